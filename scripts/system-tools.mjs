@@ -24,6 +24,8 @@ export const SYSTEM_TOOLS = {
     isInstalled: () => findChromium() && findChromedriver(),
     variables: 'GOSSIPSTORE_CHROMIUM and CHROMEDRIVER',
   },
+  // Sets the clock of a relay.
+  faketime: { packages: ['faketime'], isInstalled: () => allRun('faketime -f +0 true') },
   firefox: { packages: ['firefox-esr'], isInstalled: findFirefox, variables: 'GOSSIPSTORE_FIREFOX' },
   // Safari's engine and its driver, the GTK bindings for the tests' own browser, and a screen.
   webkit: {

@@ -55,7 +55,7 @@ export const KINDS = {
   },
   e2e: {
     title: 'e2e in Chromium',
-    tools: ['chromium'],
+    tools: ['chromium', 'faketime'],
     parts: [...PAGES_AND_RELAY, 'docs'],
     ...playwright('tests/e2e', ['--project=chromium'], ['--project=chromium-alone']),
   },

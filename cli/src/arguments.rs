@@ -168,14 +168,14 @@ pub(crate) enum Command {
 
 #[derive(Subcommand)]
 pub(crate) enum MembersCommand {
-    /// Prints the members, the former ones and the open invitations as JSON.
+    /// Prints the members, the newcomers that wait and the open invitations as JSON.
     Members,
     /// Prints a new invitation.
     Invite {
-        /// [default: writer]
+        /// A reader or a writer. Appoint admins with set-role. [default: writer]
         #[arg(long)]
         role: Option<Role>,
-        /// How many may join by it. [default: 1000; 1 for an admin]
+        /// How many may join by it. [default: 10]
         #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
         uses: Option<u32>,
         /// The time after which it ends, such as 12h. [default: 7d; never with --public]
@@ -185,7 +185,7 @@ pub(crate) enum MembersCommand {
         #[arg(long, conflicts_with_all = ["role", "uses"])]
         public: bool,
     },
-    /// Changes the role of a member.
+    /// Changes the role of a member, or accepts a newcomer that waits.
     SetRole {
         #[arg(allow_hyphen_values = true)]
         member: String,
@@ -193,19 +193,47 @@ pub(crate) enum MembersCommand {
         #[command(flatten)]
         force: Force,
     },
-    /// Removes a member.
+    /// Removes members, or newcomers that wait.
     Remove {
+        /// Their ids, with commas between.
+        #[arg(allow_hyphen_values = true)]
+        members: String,
+        /// Also removes all members that these admins have let in.
+        #[arg(long)]
+        purge: bool,
+        #[command(flatten)]
+        force: Force,
+    },
+    /// Ends an invitation, given its id.
+    Revoke {
+        id: String,
+        /// Also removes all who came by it, except admins.
+        #[arg(long)]
+        remove_members: bool,
+        #[command(flatten)]
+        force: Force,
+    },
+    /// Gives up the role of this member.
+    Leave,
+    /// Makes another member the owner, for good.
+    HandOver {
         #[arg(allow_hyphen_values = true)]
         member: String,
         #[command(flatten)]
         force: Force,
     },
-    /// Ends an invitation, given its id. Those who have joined by it stay.
-    Revoke {
-        id: String,
+    /// Moves the store to other relays, for all members.
+    SetRelays {
+        #[arg(required = true)]
+        urls: Vec<String>,
+    },
+    /// Makes room in this admin's part of the membership log. That revokes its invitations.
+    Compact {
         #[command(flatten)]
         force: Force,
     },
+    /// Lets the members stay that are listed as "returned".
+    KeepReturned,
     /// Accepts the uploads of removed members that hold the only copy of other members' writes.
     /// That includes the removed members' own changes in them, so export first.
     AcceptStrandedWrites,
@@ -220,7 +248,7 @@ pub(crate) enum Role {
 
 #[derive(Args)]
 pub(crate) struct Force {
-    /// Goes on if no mailbox answers. Writes and newcomers that only a mailbox knows may be lost.
+    /// Goes on if a mailbox does not answer. Changes that only it knows may be lost.
     #[arg(long)]
     pub(crate) force: bool,
 }

@@ -226,6 +226,44 @@ impl Member {
         shut_out(&self.store.status()).map_or(Ok(()), |reason| Err(reason.into()))
     }
 
+    /// Waits until a relay or a writer knows that this member has left.
+    pub(crate) async fn sync_leave(&self) -> Result<()> {
+        self.wait_in_time(|status| status.pending == 0).await
+    }
+
+    /// Waits until these relays have the store, and the old ones point to them.
+    pub(crate) async fn sync_move(&self, relays: &[String]) -> Result<()> {
+        let Some(mailboxes) = self.mailboxes.as_ref().filter(|_| self.timeout.is_some()) else {
+            return self.sync().await;
+        };
+        let is_new = |relay: &str| relays.iter().any(|new| new.trim() == relay);
+        self.wait_in_time(|status| status.mailboxes.iter().any(|mailbox| is_new(&mailbox.relay)))
+            .await?;
+        // Uploads have timeouts of their own.
+        mailboxes.flush().await;
+        self.wait_in_time(|status| {
+            status
+                .mailboxes
+                .iter()
+                .all(|mailbox| mailbox.state == MailboxState::Saved)
+        })
+        .await
+    }
+
+    async fn wait_in_time(&self, condition: impl Fn(&Status) -> bool) -> Result<()> {
+        let Some(timeout) = self.timeout else { return Ok(()) };
+        let late = |_| {
+            format!(
+                "the change has not reached all others: {}",
+                summary(&self.store.status())
+            )
+            .into()
+        };
+        tokio::time::timeout(timeout, self.wait_until(condition))
+            .await
+            .map_err(late)
+    }
+
     /// Syncs, and waits until the mailboxes have the membership log, too. Newcomers and removed
     /// members go there.
     pub(crate) async fn sync_log(&self) -> Result<()> {
@@ -290,8 +328,14 @@ fn shut_out(status: &Status) -> Option<&'static str> {
         .any(|mailbox| mailbox.state == MailboxState::Reading);
     match status.access {
         // The first contact may show that the member is back, by an invitation on another device.
-        Access::Removed if is_reading || status.network == Network::Connecting => None,
+        Access::Removed | Access::Waiting if is_reading || status.network == Network::Connecting => None,
         Access::Removed => Some("this member was removed; ask an admin for a new invitation"),
+        Access::Left => Some("this member has left; ask an admin for a new invitation"),
+        Access::Waiting => Some(
+            status
+                .invitation_refused
+                .map_or("an admin has yet to accept this member", describe),
+        ),
         Access::Refused => status.invitation_refused.map(describe),
         _ => None,
     }

@@ -44,12 +44,32 @@ pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<
             output = Some(members.invite(options).await?);
         }
         MembersCommand::SetRole { member, role, force } => {
-            members
-                .set_role(id_of(&member)?, Some(role.into()), force.force)
-                .await?
+            members.set_role(id_of(&member)?, role.into(), force.force).await?
         }
-        MembersCommand::Remove { member, force } => members.set_role(id_of(&member)?, None, force.force).await?,
-        MembersCommand::Revoke { id, force } => members.revoke(&id, force.force).await?,
+        MembersCommand::Remove {
+            members: ids,
+            purge,
+            force,
+        } => {
+            let ids = ids.split(',').map(id_of).collect::<std::result::Result<_, _>>()?;
+            members.remove(ids, purge, force.force).await?;
+        }
+        MembersCommand::Revoke {
+            id,
+            remove_members,
+            force,
+        } => members.revoke(&id, remove_members, force.force).await?,
+        MembersCommand::Leave => {
+            members.leave(false).await?;
+            return member.sync_leave().await;
+        }
+        MembersCommand::HandOver { member, force } => members.hand_over(id_of(&member)?, force.force).await?,
+        MembersCommand::SetRelays { urls } => {
+            members.set_relays(&urls).await?;
+            return member.sync_move(&urls).await;
+        }
+        MembersCommand::Compact { force } => members.compact(force.force).await?,
+        MembersCommand::KeepReturned => members.keep_returned().await?,
         MembersCommand::AcceptStrandedWrites => members.accept_stranded_writes().await?,
     }
     member.sync_log().await?;

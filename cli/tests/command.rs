@@ -31,7 +31,7 @@ impl Shell {
         let relay = Relay::start(options).await.unwrap();
         let owner = Membership {
             relays: vec![relay.addresses()[0].to_string()],
-            ..Membership::of_owner(Secret::from_name(&relay.peer_id().to_string()))
+            ..Membership::of_owner(Secret::from_name(&relay.peer_id().to_string()), "store")
         };
         tokio::spawn(relay.run(std::future::pending()));
         Self {
@@ -145,6 +145,45 @@ async fn a_public_link_reads_without_joining_until_it_is_revoked() {
 
     let get = format!("get a --invitation {}", shell.run("invite", 0).await);
     assert!(shell.run_as_guest(&get, 2).await.contains("gossipstore join"));
+}
+
+#[tokio::test]
+async fn a_late_newcomer_is_accepted_and_takes_the_store_over() {
+    let shell = Shell::new().await;
+    shell.run("set a 1", 0).await;
+    let invitation = shell.run("invite --uses 1", 0).await;
+    let get = |file: &str| format!("get a --file {file} --invitation {invitation}");
+    shell.run_as_guest(&get("first"), 0).await;
+    assert!(
+        shell
+            .run_as_guest(&get("late"), 2)
+            .await
+            .contains("as often as it allows")
+    );
+    let list: serde_json::Value = serde_json::from_str(&shell.run("members", 0).await).unwrap();
+    let late = list["waiting"][0]["id"].as_str().unwrap();
+    for line in [
+        &format!("set-role {late} writer"),
+        "compact",
+        &format!("hand-over {late}"),
+        "leave",
+    ] {
+        shell.run(line, 0).await;
+    }
+    assert!(shell.run("get a", 2).await.contains("has left"));
+    let others = list["members"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|member| member["id"].as_str().unwrap());
+    shell
+        .run_as_guest(
+            &format!("remove --file late {} --purge", Vec::from_iter(others).join(",")),
+            0,
+        )
+        .await;
+    assert!(shell.run_as_guest(&get("first"), 2).await.contains("removed"));
+    assert_eq!(shell.run_as_guest(&get("late"), 0).await, "1");
 }
 
 #[tokio::test]

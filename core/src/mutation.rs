@@ -123,8 +123,10 @@ pub enum Mutation {
     StageSurvivesRemoval,
     /// The vector of a reader makes a writer give up its author id.
     ReaderRenewsAuthor,
-    /// No admin closes the invitations that have ended.
-    InvitationsNeverClosed,
+    /// An admin's device closes the invitations that have ended, without being asked.
+    DeviceClosesInvitations,
+    /// An admin's device writes roles for newcomers, without being asked.
+    DeviceConfirmsJoins,
     /// The pack of a former writer is read.
     FormerWritersPackRead,
     /// The hash of a pack is not checked.

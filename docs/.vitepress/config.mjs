@@ -35,6 +35,7 @@ const SECTIONS = {
     Presence: 'guides/presence',
     Invitations: 'guides/invitations',
     'Members and roles': 'guides/members',
+    'Administering a store': 'guides/administration',
     'Offline and PWA': 'guides/offline',
     'Sync status': 'guides/sync-status',
     Undo: 'guides/undo',
@@ -55,6 +56,7 @@ const SECTIONS = {
     'Relays and mailboxes': 'concepts/relays',
     Tabs: 'concepts/tabs',
     Security: 'security',
+    'Security reference': 'security-reference',
   },
   Operate: {
     Deploy: 'deploy',

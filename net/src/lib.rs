@@ -71,7 +71,7 @@ pub use gossipstore_core::{
     roster::MemberError,
 };
 pub use handle::{Exported, Handle, RestoreOptions};
-pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole};
+pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole, WaitingInfo};
 pub use members::{InviteOptions, Members, MembersError};
 pub use node::Node;
 pub use open::{Opening, Summary, open, open_simulated, open_stored, summarize};

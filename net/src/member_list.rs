@@ -3,7 +3,7 @@
 
 use gossipstore_core::{
     id::MemberId,
-    membership::{LoggedInvitation, Member, Role},
+    membership::{LoggedInvitation, Member, OperationId, Role},
     roster::Roster,
     time::Timestamp,
 };
@@ -12,11 +12,16 @@ use serde::{Deserialize, Serialize};
 /// The members and the open invitations.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+#[serde(rename_all = "camelCase")]
 pub struct MemberList {
-    /// All members, and the former ones.
+    /// The members, with those who have left.
     pub members: Vec<MemberInfo>,
-    /// The invitations that let somebody in, as far as this device knows.
+    /// The newcomers that wait for an admin.
+    pub waiting: Vec<WaitingInfo>,
+    /// The invitations that are neither revoked nor used up.
     pub invitations: Vec<InvitationInfo>,
+    /// Whether a relay or a peer follows another owner.
+    pub has_owner_conflict: bool,
 }
 
 /// The rights of a member. Each role includes the lower ones.
@@ -32,7 +37,7 @@ pub enum MemberRole {
     Admin,
 }
 
-/// A member, or a former one.
+/// A member. It may have left.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
@@ -42,15 +47,32 @@ pub struct MemberInfo {
     /// The name that it has chosen. Nobody checks it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Its role, or `removed`.
-    #[serde(serialize_with = "role_or_removed")]
-    #[cfg_attr(target_arch = "wasm32", tsify(type = "MemberRole | 'removed'"))]
+    /// Its role, or `left`.
+    #[serde(serialize_with = "role_or_left")]
+    #[cfg_attr(target_arch = "wasm32", tsify(type = "MemberRole | 'left'"))]
     pub role: Option<MemberRole>,
-    /// The admin whose invitation it has used. Absent for the owner.
+    /// Whether it owns the store.
+    pub is_owner: bool,
+    /// The id of the invitation that it has used. Absent for the first owner.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invitation: Option<String>,
+    /// The admin that has made this invitation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invited_by: Option<String>,
     /// Whether the member of this device may change its role or remove it.
     pub can_change: bool,
+    /// Whether a former admin has removed or demoted it, which does not count any more.
+    pub returned: bool,
+}
+
+/// A newcomer that waits. Its name is unknown until it is a member.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+pub struct WaitingInfo {
+    /// Its id, which its own device shows as `me`.
+    pub id: String,
+    /// The id of its invitation.
+    pub invitation: String,
 }
 
 /// An open invitation.
@@ -72,6 +94,8 @@ pub struct InvitationInfo {
     /// When it ends, in milliseconds since 1970. Absent if it does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires: Option<u64>,
+    /// Whether it has expired or lapsed. Its holders can still ask to be accepted.
+    pub expired: bool,
     /// Whether anybody can read with it, without joining.
     pub public: bool,
 }
@@ -79,35 +103,57 @@ pub struct InvitationInfo {
 impl MemberList {
     pub(crate) fn of(roster: &Roster, now: Timestamp) -> Self {
         let log = roster.log();
-        let member = |member: &Member| MemberInfo {
-            id: MemberId::of(&member.identity).to_string(),
-            name: roster.name_of(member),
-            role: member.role.map(Into::into),
-            invited_by: member.invited_by.map(|admin| MemberId::of(&admin).to_string()),
-            can_change: member.role.is_some() && log.may_change(&roster.keys().identity(), &member.identity),
+        let member = |member: &Member| {
+            let join = member
+                .joins
+                .last()
+                .and_then(|join| join.join())
+                .filter(|join| join.invitation != OperationId::default());
+            MemberInfo {
+                id: MemberId::of(&member.identity).to_string(),
+                name: roster.name_of(member),
+                role: member.role.map(Into::into),
+                is_owner: member.identity == log.owner(),
+                invitation: join.map(|join| join.invitation.to_string()),
+                invited_by: join.map(|join| MemberId::of(&join.inviter).to_string()),
+                can_change: roster.check_above(&member.identity).is_ok(),
+                returned: log.undone_sheets(member).next().is_some(),
+            }
         };
-        let invitation = |LoggedInvitation {
-                              id,
-                              terms,
-                              inviter,
-                              joins,
-                              ..
-                          }: &LoggedInvitation| InvitationInfo {
-            id: id.to_string(),
-            role: terms.role.into(),
-            by: MemberId::of(inviter).to_string(),
-            uses: Some(terms.uses).filter(|_| !terms.is_public()),
-            used: joins.len(),
-            expires: terms.expires.checked_mul(1_000).filter(|ms| *ms <= DATE_MS_MAX),
-            public: terms.is_public(),
+        let invitation = |invitation: &LoggedInvitation| InvitationInfo {
+            id: invitation.id.to_string(),
+            role: invitation.terms.role.into(),
+            by: MemberId::of(&invitation.inviter).to_string(),
+            uses: Some(invitation.terms.uses).filter(|uses| *uses > 0),
+            used: invitation.used,
+            expires: invitation
+                .terms
+                .expires
+                .checked_mul(1_000)
+                .filter(|ms| *ms <= DATE_MS_MAX),
+            expired: !invitation.is_usable(roster.seconds(now)),
+            public: invitation.terms.is_public(),
         };
-        let open = log
-            .invitations()
-            .iter()
-            .filter(|invitation| invitation.is_open(roster.seconds(now)));
+        let mut waiting: Vec<WaitingInfo> = Vec::new();
+        for seat in log.waiting().map(|join| join.seat()) {
+            let id = MemberId::of(&seat.member).to_string();
+            if waiting.iter().all(|other| other.id != id) {
+                waiting.push(WaitingInfo {
+                    id,
+                    invitation: seat.invitation.to_string(),
+                });
+            }
+        }
         Self {
             members: log.members().iter().map(member).collect(),
-            invitations: open.map(invitation).collect(),
+            waiting,
+            invitations: log
+                .invitations()
+                .iter()
+                .filter(|invitation| !invitation.is_used_up())
+                .map(invitation)
+                .collect(),
+            has_owner_conflict: roster.has_owner_conflict(),
         }
     }
 }
@@ -135,9 +181,9 @@ impl From<MemberRole> for Role {
     }
 }
 
-fn role_or_removed<S: serde::Serializer>(role: &Option<MemberRole>, serializer: S) -> Result<S::Ok, S::Error> {
+fn role_or_left<S: serde::Serializer>(role: &Option<MemberRole>, serializer: S) -> Result<S::Ok, S::Error> {
     match role {
         Some(role) => role.serialize(serializer),
-        None => serializer.serialize_str("removed"),
+        None => serializer.serialize_str("left"),
     }
 }

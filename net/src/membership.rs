@@ -128,7 +128,7 @@ fn create(options: &Options) -> Result<Membership, OpenError> {
             address::parse(options.relays.as_ref().unwrap_or(&invitation.relays))?;
             Membership::by_invitation(secret, invitation.clone())
         }
-        None => Membership::of_owner(secret),
+        None => Membership::of_owner(secret, &options.name),
     })
 }
 
@@ -167,8 +167,10 @@ mod tests {
 
     fn invitation(owner: u8, role: Role) -> Invitation {
         let now = Timestamp::default();
-        let mut roster = Roster::open(Membership::of_owner(Secret::new([owner; 32])), &[], None, now).unwrap();
-        let ticket = roster.invite(roster.default_terms(role, now), now).unwrap();
+        let mut roster = Roster::open(Membership::of_owner(Secret::new([owner; 32]), "list"), &[], None, now).unwrap();
+        let ticket = roster
+            .invite(roster.default_terms(role, now), [role as u8; 16], now)
+            .unwrap();
         roster.invitation_for("list", ticket)
     }
 
@@ -245,8 +247,8 @@ mod tests {
             other_store()
         );
         let diverted = Invitation {
-            discovery: invitation(2, Role::Admin).discovery,
-            ..invitation(1, Role::Admin)
+            discovery: invitation(2, Role::Writer).discovery,
+            ..invitation(1, Role::Writer)
         };
         assert_eq!(open(&Options::join(diverted), &mut storage), other_store());
     }

@@ -8,7 +8,7 @@ use gossipstore_core::{
 use crate::{
     error::{OpenError, system_error, unreadable},
     options::{FileLimit, IceServer, Options},
-    status::{RelayState, RelayStatus},
+    status::RelayStatus,
     transport::{address, address::RelayAddress},
 };
 
@@ -37,9 +37,13 @@ const REPLAY_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 impl ValidatedOptions {
     pub(crate) fn new(options: Options, stored: StoredMembership, now: Timestamp) -> Result<Self, OpenError> {
-        let relays = address::parse(&stored.membership.relays)?;
         let roster = Roster::open(stored.membership, &stored.roster, options.member_name, now);
         let mut roster = roster.map_err(|error| unreadable(&error))?;
+        let may_move = options.relays.is_none() && !options.needs_token;
+        let relays = match address::parse(roster.moved_to()) {
+            Ok(moved) if may_move && !moved.is_empty() => moved,
+            _ => address::parse(&roster.membership().relays)?,
+        };
         roster.mutate(options.mutated);
         if let Some(invitation) = &options.invitation {
             roster.use_ticket(&invitation.ticket, now);
@@ -91,16 +95,6 @@ impl ValidatedOptions {
 
     /// The status of the relays before any was reached.
     pub(crate) fn initial_relay_status(&self) -> Vec<RelayStatus> {
-        let status = |address: &RelayAddress| RelayStatus {
-            address: address.text.clone(),
-            state: RelayState::Connecting,
-            error: None,
-            refused: false,
-            unresponsive: false,
-            clock_ahead_ms: None,
-            peer: address.peer,
-            services: None,
-        };
-        self.relays.iter().map(status).collect()
+        self.relays.iter().map(RelayStatus::connecting).collect()
     }
 }

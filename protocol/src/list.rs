@@ -7,6 +7,7 @@
 //!         [count, count x writer (16)]
 //! flags   1 the list is unchanged   2 the mailbox has files   4 the request is denied, and the
 //!         peer id follows   8 an offer follows   16 writers under notice follow
+//!         32 the relay has no room for the offered operations
 //! ```
 
 use alloc::vec::Vec;
@@ -15,10 +16,7 @@ pub use crate::log_offer::LogOffer;
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
     mailbox::{Request, RequestSignature},
-    members::{
-        Body, Credential, Identity, Log, LogBug, LogDigest, LogError, MEMBERS_MAX, OperationId, Role, Sender,
-        read_operations,
-    },
+    members::{Identity, Log, LogBug, LogDigest, MEMBERS_MAX, OperationId, Role},
 };
 
 /// By how many seconds the time of a request may differ from the relay's. That limits replays.
@@ -34,6 +32,8 @@ pub struct ListHead<'a> {
     pub is_unchanged: bool,
     /// Whether the mailbox has files.
     pub has_files: bool,
+    /// Whether a quota has kept offered operations out of the relay's log.
+    pub lacks_room: bool,
     /// The relay's time, in seconds since 1970.
     pub time: u64,
     /// The digest of the relay's log, with names unless the request is denied.
@@ -56,6 +56,7 @@ impl<'a> ListHead<'a> {
             self.denied_by.is_some(),
             self.offer.is_some(),
             !self.under_notice.is_empty(),
+            self.lacks_room,
         ];
         let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
         out.varint(self.time);
@@ -83,6 +84,7 @@ impl<'a> ListHead<'a> {
         let head = Self {
             is_unchanged: flags & 1 != 0,
             has_files: flags & 2 != 0,
+            lacks_room: flags & 32 != 0,
             time: reader.varint()?,
             log: LogDigest(reader.array()?),
             denied_by: match flags & 4 {
@@ -112,43 +114,12 @@ impl Log {
         let member = self.member(&request.signer).map(|member| (member.keys, member.role));
         let link = self
             .invitation(&request.signer)
-            .filter(|link| link.terms.is_public() && link.is_open(now));
+            .filter(|link| link.terms.is_public() && link.is_usable(now));
         let (keys, role) = member.or(link.map(|link| (link.keys, Some(Role::Reader))))?;
         let role = match role {
             Some(Role::Reader) if self.bugs.has(LogBug::RelayTakesReaders) => Some(Role::Writer),
             role => role,
         };
         role.filter(|_| request.time.abs_diff(now) <= CLOCK_TOLERANCE && signature.is_by(&keys.signing))
-    }
-
-    /// Merges the operations of a request at a relay, like [`Self::merge`]. Malformed ones count as
-    /// wrongly signed.
-    ///
-    /// # Errors
-    /// As [`Self::merge`].
-    pub fn merge_offer(
-        &self,
-        request: &Request<'_>,
-        signature: &RequestSignature,
-        offered: &[u8],
-        now: u64,
-    ) -> Result<Option<Self>, LogError> {
-        let offered = read_operations(offered).map_err(|_| LogError::Signature)?;
-        // The signer may be new here, as is everybody in a new mailbox.
-        let key = self
-            .operations()
-            .iter()
-            .chain(&offered)
-            .find_map(|operation| match operation.draft.body {
-                Body::Key(keys) if operation.id == request.signer => Some(keys.signing),
-                _ => None,
-            });
-        let identity = request.signer;
-        let proved = key.filter(|key| signature.is_by(key));
-        self.merge(
-            &offered,
-            proved.map_or(Sender::Unknown, |key| Sender::Peer(Credential { identity, key })),
-            now,
-        )
     }
 }

@@ -10,6 +10,7 @@ use std::{
     sync::Arc,
 };
 
+use gossipstore_relay_protocol::members::SigningKey;
 use libp2p::{PeerId, identity::Keypair};
 
 /// An Ed25519 key pair. The file contains libp2p's protobuf encoding of the private key, 68 bytes.
@@ -115,8 +116,10 @@ impl Identity {
         }
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).map_err(unreadable)?;
-        let keypair =
-            Keypair::from_protobuf_encoding(&bytes).map_err(|_| IdentityError::NotAKey { path: path.to_owned() })?;
+        let keypair = Keypair::from_protobuf_encoding(&bytes)
+            .ok()
+            .filter(|keypair| keypair.clone().try_into_ed25519().is_ok());
+        let keypair = keypair.ok_or_else(|| IdentityError::NotAKey { path: path.to_owned() })?;
         warn_if_others_can_read(&file, path);
         Ok(Self {
             keypair,
@@ -127,6 +130,30 @@ impl Identity {
     /// Returns the peer id, by which other peers know the relay.
     pub fn peer_id(&self) -> PeerId {
         self.keypair.public().to_peer_id()
+    }
+
+    /// Returns the identity of a seed, for a simulation.
+    pub fn from_seed(seed: [u8; 32]) -> Self {
+        Self {
+            keypair: Keypair::ed25519_from_bytes(seed).expect("any 32 bytes are a key"),
+            _file: None,
+        }
+    }
+
+    /// Returns the same key, to stamp joins with. Members know it from the peer id.
+    pub(crate) fn door_key(&self) -> SigningKey {
+        let keypair = self
+            .keypair
+            .clone()
+            .try_into_ed25519()
+            .expect("each identity is an Ed25519 key");
+        SigningKey::new(
+            keypair
+                .secret()
+                .as_ref()
+                .first_chunk()
+                .expect("such a key has 32 bytes"),
+        )
     }
 
     pub(crate) fn keypair(&self) -> &Keypair {

@@ -1,9 +1,7 @@
 // Invitations for tests that begin without a member.
 import { randomBytes } from 'node:crypto';
 import { GossipStore } from '@gossipstore/core';
-
-/** The same secret and the same terms give the same invitation, also in the test page. */
-const EXPIRES = new Date('2100-01-01');
+import { inviteRepeatably } from './page/repeatable-invitation.js';
 
 /** A process can open only one store of a name at a time. */
 let previous = Promise.resolve();
@@ -21,7 +19,7 @@ export const newSecret = () => new Uint8Array(randomBytes(32));
 export function invitationToList(secret, relays) {
   const invitation = previous.then(async () => {
     const store = await GossipStore.open('shopping', { secret, relays, storage: 'memory', mailbox: false });
-    return store.invite({ expires: EXPIRES, withoutRelays: true }).finally(() => store.close());
+    return inviteRepeatably(store).finally(() => store.close());
   });
   previous = Promise.allSettled([invitation]);
   return invitation;
@@ -31,4 +29,4 @@ export function invitationToList(secret, relays) {
  * Returns the end of an address with which the test page is the owner, and opens the invitation.
  * @param {Uint8Array} secret
  */
-export const asOwner = (secret) => `&owner=${secret.join('.')}&expires=${EXPIRES.getTime()}`;
+export const asOwner = (secret) => `&owner=${secret.join('.')}`;

@@ -50,9 +50,9 @@ export class Relay {
     private readonly options: string[],
   ) {}
 
-  async start(): Promise<void> {
+  async start(env: Record<string, string> = {}): Promise<void> {
     const binary = process.env.GOSSIPSTORE_RELAY ?? relayBinary('dev');
-    this.#running = await startRelay({ binary, port: this.port, identity: this.identity, options: this.options });
+    this.#running = await startRelay({ binary, port: this.port, identity: this.identity, options: this.options, env });
   }
 
   async stop(): Promise<void> {

@@ -167,12 +167,23 @@ impl From<ImportError> for Failure {
 impl From<MembersError> for Failure {
     fn from(error: MembersError) -> Self {
         let code = match error {
-            MembersError::Refused(MemberError::NotAnAdmin | MemberError::NotBelow | MemberError::NotAMember)
+            MembersError::Refused(
+                MemberError::NotAnAdmin
+                | MemberError::NotTheOwner
+                | MemberError::IsTheOwner
+                | MemberError::Overruled
+                | MemberError::NotAMember,
+            )
             | MembersError::StrandedWrites => "NotAllowed",
-            MembersError::Refused(MemberError::NoSuchMember | MemberError::NoSuchInvitation) => "NoSuchMember",
-            MembersError::Refused(MemberError::TooManyMembers) => "TooManyMembers",
-            MembersError::Refused(_) => "InvalidOptions",
-            MembersError::MailboxUnreachable => "MailboxUnreachable",
+            MembersError::Refused(
+                MemberError::NoSuchMember | MemberError::NotPresent | MemberError::NoSuchInvitation,
+            ) => "NoSuchMember",
+            MembersError::Refused(MemberError::TooManyMembers | MemberError::TooManyAdmins) => "TooManyMembers",
+            MembersError::Refused(MemberError::LogFull) => "LogFull",
+            MembersError::Refused(_) | MembersError::RelaysFixed => "InvalidOptions",
+            MembersError::MailboxUnreachable | MembersError::NoWriterLinked => "MailboxUnreachable",
+            MembersError::UnsavedWrites => "UnsavedWrites",
+            MembersError::Setup(error) => return error.into(),
             MembersError::Invitation(error) => return error.into(),
             MembersError::Store(error) => return error.into(),
             _ => return Self::internal(error),

@@ -2,7 +2,7 @@
 
 use gossipstore_core::{
     id::{MemberId, StoreId},
-    membership::{Invitation, Keys, Membership, Secret},
+    membership::{Invitation, Membership, Secret},
 };
 use gossipstore_net::MemberRole;
 use serde::Serialize;
@@ -40,13 +40,29 @@ pub fn read_recovery_copy(text: &str) -> Option<String> {
     Membership::from_text(text).map(|copy| copy.store.to_string())
 }
 
-/// Returns the id that the member with this secret has in a store.
-#[wasm_bindgen(js_name = memberOf)]
-pub fn member_of(secret: &[u8], store: &str) -> Result<String, Failure> {
-    let store = u128::from_str_radix(store, 16).map_err(Failure::internal)?;
-    let (secret, store) = (secret_of(secret)?, StoreId(store.to_be_bytes()));
-    let keys = Keys::of_member(&secret, (secret.store() != store).then_some(store));
-    Ok(MemberId::of(&keys.identity()).to_string())
+/// Returns whether a secret is that of a member. The first owner's keys also depend on the name
+/// under which it has created the store, which an invitation stands for.
+#[wasm_bindgen(js_name = isSecretOf)]
+pub fn is_secret_of(
+    secret: &[u8],
+    member: &str,
+    store: &str,
+    name: &str,
+    invitation: Option<String>,
+) -> Result<bool, Failure> {
+    let secret = secret_of(secret)?;
+    let membership = match invitation {
+        Some(text) => Membership::by_invitation(secret, Invitation::decode(&text)?),
+        None => Membership {
+            store: StoreId(
+                u128::from_str_radix(store, 16)
+                    .map_err(Failure::internal)?
+                    .to_be_bytes(),
+            ),
+            ..Membership::of_owner(secret, name)
+        },
+    };
+    Ok(MemberId::of(&membership.keys().identity()).to_string() == member)
 }
 
 pub(crate) fn secret_of(bytes: &[u8]) -> Result<Secret, Failure> {

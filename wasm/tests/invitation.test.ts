@@ -44,7 +44,7 @@ test('two stores opened without an invitation are different stores', async () =>
 test('an invitation is short and contains its relays and its role', async () => {
   const store = await kept(GossipStore.open('shopping', { ...memory, relays: [RELAY] }));
   const invitation = await store.invite({ role: 'reader' });
-  expect(invitation).toMatch(/^[\w-]{150,250}$/);
+  expect(invitation).toMatch(/^[\w-]{150,270}$/);
   expect(await GossipStore.readInvitation(invitation)).toEqual({
     name: 'shopping',
     relays: [RELAY],
@@ -60,13 +60,14 @@ test('a store without relays creates invitations only on explicit request', asyn
   await failure('InvalidOptions', () => store.invite({ withoutRelays: 1 } as object));
 });
 
-test('the same secret opens the same store', async () => {
+test('a secret opens another store for each name', async () => {
   const secret = Uint8Array.from({ length: 32 }, (_, n) => n);
   const [ann, ben] = [
-    await kept(GossipStore.open('ann', { ...memory, secret })),
+    await kept(GossipStore.open('list', { ...memory, secret })),
     await kept(GossipStore.open('ben', { ...memory, secret })),
   ];
-  expect([ann.id, ben.id]).toEqual([vectors.store, vectors.store]);
+  expect(ann.id).toBe(vectors.store);
+  expect([ben.id === ann.id, ben.me === ann.me]).toEqual([false, false]);
 });
 
 test('reports what is wrong with an invitation', async () => {

@@ -4,7 +4,7 @@ import { addMember, connect, createNetwork } from '@gossipstore/core/testing';
 import { GossipProvider } from '@gossipstore/core/yjs';
 import { expect, it, onTestFinished } from 'vitest';
 import { Doc } from 'yjs';
-import { errorsOf, failure, open, temporaryFolder } from './store.js';
+import { errorsOf, failure, meet, open, temporaryFolder } from './store.js';
 
 let joined = 0;
 
@@ -22,7 +22,7 @@ const join = async (invitation: string, options = {}) =>
 
 const untilAccess = (store: GossipStore, access: string) => expect.poll(() => store.status.access).toBe(access);
 
-it('lists the members with their names, and names the writer of a row also after a removal', async () => {
+it('lists the members with their names, and names the writer of a row until its removal', async () => {
   const ada = await owner();
   const lists: string[][] = [];
   ada.members.subscribe((members) => lists.push(members.map(({ name }) => name ?? '')));
@@ -31,14 +31,15 @@ it('lists the members with their names, and names the writer of a row also after
   await ben.members.setName('Benjamin');
   await expect
     .poll(() => ada.members.current)
-    .toEqual([
-      { id: ada.me, name: 'Ada', role: 'admin', canChange: false },
+    .toMatchObject([
+      { id: ada.me, name: 'Ada', role: 'admin', isOwner: true, canChange: false },
       { id: ben.me, name: 'Benjamin', role: 'writer', invitedBy: ada.me, canChange: true },
     ]);
   await ada.synced();
-  await ada.members.remove(ben.me);
   const row = await ada.collection('cards').get('a');
-  expect(ada.members.get(row?.updatedBy)).toMatchObject({ name: 'Benjamin', role: 'removed' });
+  expect(ada.members.get(row?.updatedBy)).toMatchObject({ name: 'Benjamin', role: 'writer' });
+  await ada.members.remove(ben.me);
+  expect(ada.members.get(row?.updatedBy)).toBeUndefined();
   expect([lists[0], lists.at(-1)]).toEqual([['Ada'], ['Ada']]);
 });
 
@@ -96,18 +97,19 @@ it('tells a removed member, which keeps its data and its late writes until it is
   expect([ben.status.access, ben.size, await ada.get('late')]).toEqual(['writer', 3, 1]);
 });
 
-it('refuses a newcomer whose invitation is used up or revoked', async () => {
+it('lets a newcomer wait whose invitation is used up, and refuses one whose invitation is revoked', async () => {
   const ada = await owner();
   await ada.set('key', 1);
   const [once, revoked] = [
     await ada.invite({ uses: 1, withoutRelays: true }),
     await ada.invite({ role: 'reader', withoutRelays: true }),
   ];
-  expect(ada.members.invitations).toMatchObject([
+  const invitations = [...ada.members.invitations].sort((a, b) => Number(a.uses) - Number(b.uses));
+  expect(invitations).toMatchObject([
     { role: 'writer', uses: 1, used: 0 },
-    { role: 'reader', uses: 1_000, public: false },
+    { role: 'reader', uses: 10, public: false },
   ]);
-  await ada.members.revoke(ada.members.invitations[1]?.id as string);
+  await ada.members.revoke(invitations[1]?.id as string);
   const first = await join(once);
   expect(first.status.access).toBe('joining');
   await connect(ada, first);
@@ -119,7 +121,7 @@ it('refuses a newcomer whose invitation is used up or revoked', async () => {
     const late = await join(invitation);
     await connect(ada, late);
     await failure(code, () => late.synced());
-    expect([late.status.access, late.size]).toEqual(['refused', 0]);
+    expect([late.status.access, late.size]).toEqual([invitation === once ? 'waiting' : 'refused', 0]);
   }
   expect([ada.members.current.length, ada.members.invitations]).toEqual([2, []]);
 });
@@ -146,6 +148,11 @@ it('names what is wrong with a call', async () => {
     ['InvalidOptions', () => ada.members.setName('x'.repeat(129))],
     ['InvalidOptions', () => ada.members.remove(undefined as never)],
     ['NoSuchMember', () => ada.members.remove('nobody')],
+    ['InvalidOptions', () => ada.members.remove([1] as never)],
+    ['InvalidOptions', () => ada.setRelays([])],
+    ['InvalidRelayAddress', () => ada.setRelays(['nowhere'])],
+    ['NotAllowed', () => ada.members.leave()],
+    ['NotAllowed', () => ada.members.handOver(ada.me)],
     ['NoSuchMember', () => ada.members.revoke('nothing')],
     ['NotAllowed', () => ada.members.setRole(ada.me, 'reader')],
   ];
@@ -197,7 +204,6 @@ it.each([1, 2, 3, 4, 5, 6])('roles and data follow a model under random calls (s
   const stores = [await network.add('owner')];
   for (const name of ['ben', 'cy', 'di', 'ed']) stores.push(await network.add(name));
   const pick = <T>(items: readonly T[]) => items[Math.floor(network.random() * items.length)] as T;
-  // Only the owner appoints, so an earlier admin is above a later one.
   const [first] = stores as [GossipStore];
   const [roles, admins, data] = [
     new Map<GossipStore, MemberRole | 'removed'>(stores.map((store) => [store, 'writer'])),
@@ -224,9 +230,9 @@ it.each([1, 2, 3, 4, 5, 6])('roles and data follow a model under random calls (s
       if (!refusal) data.set(key, step);
     }
     await network.advance(3_000);
-    if (roles.get(other) === 'removed' || (role === 'admin' && store !== first)) continue;
+    if (roles.get(other) === 'removed') continue;
     const isAllowed =
-      admins.includes(store) && (!admins.includes(other) || admins.indexOf(store) < admins.indexOf(other));
+      store === first ? other !== first : admins.includes(store) && !admins.includes(other) && role !== 'admin';
     const change = role === 'removed' ? store.members.remove(other.me) : store.members.setRole(other.me, role);
     expect(await outcome(change)).toBe(isAllowed ? 'done' : 'NotAllowed');
     if (!isAllowed || roles.get(other) === role) continue;
@@ -238,7 +244,7 @@ it.each([1, 2, 3, 4, 5, 6])('roles and data follow a model under random calls (s
   for (const [store, role] of roles) {
     expect(store.status.access).toBe(role);
     if (role === 'removed') continue;
-    expect(stores.map(({ me }) => store.members.get(me)?.role)).toEqual([...roles.values()]);
+    expect(stores.map(({ me }) => store.members.get(me)?.role ?? 'removed')).toEqual([...roles.values()]);
     expect(new Map(await store.view({ prefix: '' }).ready)).toEqual(data);
   }
 });
@@ -248,4 +254,78 @@ it('lets only an admin accept stranded writes', async () => {
   const ben = await add(ada);
   await ada.members.acceptStrandedWrites();
   await failure('NotAllowed', () => ben.members.acceptStrandedWrites());
+});
+
+it('without mailboxes, a removal needs a writer, and a forced one lets unknown newcomers wait', async () => {
+  const ada = await owner();
+  const invitation = await ada.invite({ withoutRelays: true });
+  const [ben, cat, dan] = [await join(invitation), await join(invitation), await join(invitation)];
+  await meet(ada, cat);
+  await meet(ada, ben);
+  await meet(ben, dan);
+  await failure('MailboxUnreachable', () => ada.members.remove(cat.me));
+  await ada.members.remove(cat.me, { force: true });
+  await dan.set('kept', 1);
+  await connect(ada, dan);
+  await failure('AwaitingApproval', () => dan.synced());
+  await expect.poll(() => ada.members.waiting).toMatchObject([{ id: dan.me }]);
+  await ada.members.setRole(dan.me, 'writer');
+  await expect.poll(() => ada.get('kept')).toBe(1);
+});
+
+it('tells the admins once of a removal that came too late, until they keep the member', async () => {
+  const ada = await owner();
+  const cat = await add(ada);
+  const bob = await add(ada, { role: 'admin', connected: false });
+  await bob.members.remove(cat.me, { force: true });
+  await ada.members.remove(bob.me);
+  const errors = errorsOf(ada);
+  await connect(ada, bob);
+  await expect.poll(() => ada.members.returned).toMatchObject([{ id: cat.me, role: 'writer' }]);
+  await ada.members.keepReturned();
+  expect([ada.members.returned, errors.map(({ code }) => code)]).toEqual([[], ['RemovalUndone']]);
+});
+
+it.each([true, false])('takes the newcomers of an admin with it only in a purge (%s)', async (purge) => {
+  const ada = await owner();
+  const bob = await add(ada, { role: 'admin' });
+  const puppet = await add(bob);
+  await expect.poll(() => ada.members.current.length).toBe(3);
+  await ada.members.remove(bob.me, { purge });
+  expect(ada.members.get(puppet.me)?.role).toBe(purge ? undefined : 'writer');
+});
+
+it('lets a member leave once its writes have a copy, and come back only by an admin', async () => {
+  const ada = await owner();
+  const ben = await add(ada, { connected: false });
+  await ben.set('last', 1);
+  await failure('UnsavedWrites', () => ben.members.leave());
+  await connect(ada, ben);
+  await ben.members.leave();
+  await ben.synced();
+  await failure('Removed', () => ben.set('later', 1));
+  await expect.poll(() => ada.members.left).toMatchObject([{ id: ben.me, role: 'left' }]);
+  expect([await ada.get('last'), ada.members.current.length]).toEqual([1, 1]);
+
+  await join(await ada.invite({ role: 'reader', withoutRelays: true }), { name: ben.name });
+  await untilAccess(ben, 'waiting');
+  await ada.members.setRole(ben.me, 'reader');
+  await untilAccess(ben, 'reader');
+});
+
+it('keeps its links and its name when a member gets new keys', async () => {
+  const ada = await owner();
+  const ben = await add(ada);
+  await Promise.all([ada.members.compact(), ben.members.compact()]);
+  await ada.set('after', 1);
+  await expect.poll(() => ben.get('after')).toBe(1);
+  expect(ben.members.get(ada.me)?.name).toBe('Ada');
+});
+
+it('opens the store that is here, whatever name a link gives it', async () => {
+  const storage = { directory: temporaryFolder() };
+  const ada = await owner({ storage });
+  const mallory = await join(await ada.invite({ withoutRelays: true }), { name: 'holiday photos' });
+  const opened = closing(await GossipStore.join(await mallory.invite({ withoutRelays: true }), { storage }));
+  expect([opened.name, opened.me]).toEqual([ada.name, ada.me]);
 });

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { type ErrorCode, GossipStore, GossipStoreError, type OpenOptions, type Refusals } from '@gossipstore/core';
 import { connect } from '@gossipstore/core/testing';
 import { afterEach, expect } from 'vitest';
+import { openAsOwner } from './common-store.js';
 
 /** The `refused` counters of a new store. */
 export const NOTHING_REFUSED: Refusals = {
@@ -40,8 +41,10 @@ export async function open<V = unknown>(options?: OpenOptions, name = `store ${n
 }
 
 /** Opens a replica of one common store, which only `connect` or `meet` joins to others. */
-export function member<V = unknown>(options?: OpenOptions, name?: string): Promise<GossipStore<V>> {
-  return open({ secret: new Uint8Array(32).fill(7), relays: [], storage: 'memory', ...options }, name);
+export async function member<V = unknown>(options?: OpenOptions, name = `store ${names++}`): Promise<GossipStore<V>> {
+  const store = await openAsOwner<V>(name, { storage: 'memory', ...options });
+  opened.push(store as unknown as GossipStore<never>);
+  return store;
 }
 
 /** Connects two members until they are in sync. */

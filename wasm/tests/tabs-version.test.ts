@@ -14,6 +14,7 @@ const HASHES: Record<number, string> = {
   17: '69c73ab6ab90fa93',
   18: 'f6c818e64e507e53',
   19: 'a6d5808ffde62136',
+  20: 'c5908df67bfbf1e5',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -4,11 +4,9 @@ import { connect } from '@gossipstore/core/testing';
 import { expect, it } from 'vitest';
 import { member, open, temporaryFolder } from './store.js';
 
-const secret = crypto.getRandomValues(new Uint8Array(32));
-
 it('lets two people work together, apart and together again', async () => {
-  const ada = await open<string>({ secret, storage: 'memory', relays: [] }, 'ada');
-  const ben = await open<string>({ secret, storage: 'memory', relays: [] }, 'ben');
+  const ada = await member<string>({}, 'ada');
+  const ben = await member<string>({}, 'ben');
   await ada.set('before', 'ada');
   ada.presence.set('Ada');
   const disconnect = await connect(ada, ben);
@@ -37,11 +35,11 @@ it('lets two people work together, apart and together again', async () => {
 });
 
 it('says what is wrong with the stores', async () => {
-  const ada = await open({ secret, storage: 'memory', relays: [] }, 'ada');
+  const ada = await member({}, 'ada');
   const other = await open({ storage: 'memory', relays: [] });
-  await expect(connect(ada, other)).rejects.toThrow('open both with the same `secret`');
+  await expect(connect(ada, other)).rejects.toThrow('use `addMember`');
   await expect(connect(ada, ada)).rejects.toThrow('under another name');
-  const ben = await open({ secret, storage: 'memory', relays: [] }, 'ben');
+  const ben = await member({}, 'ben');
   await ben.close();
   await expect(connect(ada, ben)).rejects.toThrow('`ben` is closed');
 });

@@ -9,6 +9,7 @@
  * fix it.
  */
 export type ErrorCode =
+  | 'AwaitingApproval'
   | 'Closed'
   | 'CounterOverflow'
   | 'FileUnavailable'
@@ -28,6 +29,7 @@ export type ErrorCode =
   | 'KeyEmpty'
   | 'InvalidKey'
   | 'KeyTooLong'
+  | 'LogFull'
   | 'MailboxUnreachable'
   | 'NoRelay'
   | 'NoSuchMember'
@@ -36,8 +38,10 @@ export type ErrorCode =
   | 'NotACounter'
   | 'NotAllowed'
   | 'NotDurable'
+  | 'OwnerConflict'
   | 'QuotaExceeded'
   | 'ReadOnly'
+  | 'RemovalUndone'
   | 'Removed'
   | 'SessionFailed'
   | 'SiblingsDropped'

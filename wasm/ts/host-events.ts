@@ -1,6 +1,6 @@
 import { eventsOf, StoreErrorEvent, type StoreEventTarget } from './events.js';
 import type { Internals } from './internals.js';
-import { accessErrors } from './membership/access.js';
+import { accessErrors, memberErrors } from './membership/access.js';
 import type { Members } from './membership/members.js';
 
 /** How many past errors an inspector can show. */
@@ -13,17 +13,21 @@ export function dispatchHostEvents(target: StoreEventTarget, internals: Internal
     if (errors.push({ at: environment.now(), error }) > ERRORS_KEPT) errors.shift();
   });
 
-  /** The codes of the errors about access that still apply, and were reported. */
+  /** The messages of the errors about access that still apply, and were reported. */
   let reportedAccess: readonly string[] = [];
+  const problems = () => [...accessErrors(status.current), ...memberErrors(members.list)];
   const reportAccess = () => {
-    const all = accessErrors(status.current);
-    const unreported = all.filter(({ code }) => !reportedAccess.includes(code));
-    reportedAccess = all.map(({ code }) => code);
+    const all = problems();
+    const unreported = all.filter(({ message }) => !reportedAccess.includes(message));
+    reportedAccess = all.map(({ message }) => message);
     for (const error of unreported) target.dispatchEvent(new StoreErrorEvent(error));
   };
 
   host.subscribe((event) => {
-    if (event.event === 'members') members.update(event.list);
+    if (event.event === 'members') {
+      members.update(event.list);
+      reportAccess();
+    }
     if (event.event === 'reopened') collections.onReopened();
     for (const consumer of [views, streams]) {
       try {
@@ -47,7 +51,7 @@ export function dispatchHostEvents(target: StoreEventTarget, internals: Internal
   });
 
   // Deferred, so that the caller of `open` can add a listener first.
-  if (accessErrors(status.current).length > 0) setTimeout(reportAccess);
+  if (problems().length > 0) setTimeout(reportAccess);
   const { lost } = status.current.storage;
   if (lost !== undefined)
     setTimeout(() => reportError({ code: 'StorageLost', message: `the stored data was lost: ${lost}` }));

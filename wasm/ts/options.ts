@@ -46,7 +46,7 @@ export interface OpenOptions extends EngineOptions {
   ice?: readonly IceServer[] | undefined;
   /**
    * The secret of a member, 32 random bytes, for applications with their own login. All devices
-   * that pass it are one member. `open` opens the store that it owns, also offline; `join` joins as
+   * that pass it are one member. `open` opens its store of that name, also offline; `join` joins as
    * that member. It is stored and need not be passed again. By default the device draws its own.
    */
   secret?: Uint8Array | undefined;

@@ -36,7 +36,15 @@ export type {
 } from './gossipstore.js';
 export type { Invitation, InviteOptions, JoinOptions } from './membership/invitation.js';
 export type { LinkOptions, OpenLinkOptions } from './membership/link.js';
-export type { ChangeMemberOptions, Member, Members, OpenInvitation } from './membership/members.js';
+export type {
+  ChangeMemberOptions,
+  Member,
+  Members,
+  OpenInvitation,
+  RemoveOptions,
+  RevokeOptions,
+  WaitingMember,
+} from './membership/members.js';
 export type { BatchOptions, ExpiringBatchOptions } from './operations/batch.js';
 export type { Change, ChangesOptions } from './operations/changes.js';
 export type { Counter } from './operations/counter.js';

@@ -35,7 +35,7 @@ import {
 } from './membership/invitation.js';
 import { join } from './membership/join.js';
 import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } from './membership/link.js';
-import { Members } from './membership/members.js';
+import { checkMove, Members } from './membership/members.js';
 import { type AcquiredStore, acquire, acquireSimulated } from './openings/open-stores.js';
 import { type Change, type ChangesOptions, checkChanges } from './operations/changes.js';
 import type { Presence } from './operations/presence.js';
@@ -253,6 +253,15 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
   }
 
   /**
+   * Moves the store to other relays, for all members. Only an admin can. Keep the store open until
+   * all of `status.mailboxes` are `saved`: then the new relays have the data, and the old ones point
+   * to them. A store with `token` uses only the option `relays`, and rejects with `InvalidOptions`.
+   */
+  async setRelays(relays: readonly string[]): Promise<void> {
+    await this.#changeMembers(checkMove(relays));
+  }
+
+  /**
    * Returns the collection of this name: rows whose fields merge one by one. Rows are apart from
    * plain keys. Calls with equal options, and the same `schema` and `upgrade`, return the same
    * object, and a call without options returns the latest one.
@@ -363,7 +372,7 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
    * has. While no writer is linked, a mailbox counts, unless `peers` asks for a number of writers.
    * That includes the writes of all earlier calls, awaited or not. If there are mailboxes, one
    * must also have the files of this device. Views then show what has arrived.
-   * Rejects if this member was removed, or its invitation was refused.
+   * Rejects if this member was removed, waits for an admin, or its invitation was refused.
    */
   async synced(options?: SyncedOptions): Promise<void> {
     const { pending, simulation, scheduler, host, views, writer } = this.internals;

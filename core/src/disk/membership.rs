@@ -74,7 +74,7 @@ mod tests {
     fn membership(relays: &[&str]) -> Membership {
         Membership {
             relays: relays.iter().map(|relay| (*relay).into()).collect(),
-            ..Membership::of_owner(Secret::new([7; 32]))
+            ..Membership::of_owner(Secret::new([7; 32]), "list")
         }
     }
 
@@ -125,7 +125,7 @@ mod tests {
                 assert!(matches!(read, Err(DiskError::Damaged { .. })), "{at}");
             }
         }
-        for bad in [&[7; 79][..], &[0; 83], &[[0; 81].as_slice(), &[1, 9, b'a']].concat()] {
+        for bad in [&[7; 79][..], &[0; 84], &[[0; 82].as_slice(), &[1, 9, b'a']].concat()] {
             assert!(Membership::decode(bad).is_err());
         }
     }

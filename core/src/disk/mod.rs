@@ -143,7 +143,7 @@ impl Default for Sizes {
 
 /// The version of the format. Any other one is rejected with its number, before anything else is
 /// read.
-pub const FORMAT: u8 = 10;
+pub const FORMAT: u8 = 11;
 
 /// The longest value in bytes that is stored in a commit or page. A longer one gets a record of its
 /// own. It is then written once, and not again with every change of its page.

@@ -41,7 +41,7 @@ pub(super) enum Contents<'a> {
     /// The sealed summary.
     Events(&'a [u8]),
     Keys {
-        /// The digest of the log inside, without names.
+        /// The digest of the rights in the log inside.
         log: LogDigest,
         /// When the first invitation among its recipients ends, in seconds since 1970.
         expires: u64,
@@ -116,13 +116,13 @@ impl<'a> Header<'a> {
         log: &Log,
         role: Option<Role>,
     ) -> bool {
-        let signer = log.member(&self.signer).filter(|signer| signer.role >= role);
+        let signer = log.member(&self.signer).filter(|signer| Some(signer.granted) >= role);
         signer
             .zip(bytes.split_last_chunk())
             .is_some_and(|(signer, (signed, signature))| {
                 signer.keys.signing.verify(
                     Purpose::Pack,
-                    log.owner(),
+                    log.store(),
                     &message(id, parent, signed),
                     &Signature(*signature),
                 )

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! key pack  = ephemeral X25519 key (32), count, count x recipient, sealed contents
-//! recipient = the first bytes of its encryption key (4), the new key, sealed (48)
+//! recipient = the first bytes of its id (8), generation (8), the new key, sealed (48)
 //! contents  = count, count x older key (32), the membership log without names
 //! ```
 //!
@@ -16,7 +16,9 @@ use zeroize::Zeroizing;
 
 use super::{PACKS_MAX, PackId, cipher::PackCipher};
 use crate::{
-    membership::{EncryptionKey, KeyPair, Log, Names, Operation, read_operations, secret::derive},
+    membership::{
+        DecryptionKeys, EncryptionKey, KeyPair, Log, Names, Operation, OperationId, read_operations, secret::derive,
+    },
     wire::bytes::{DecodeError, Reader, Writer as _},
 };
 
@@ -26,7 +28,10 @@ pub(super) const RECENT_KEYS: usize = 8;
 /// The most older keys in a key pack.
 const KEYS_MAX: usize = PACKS_MAX + RECENT_KEYS;
 
-const HINT_BYTES: usize = 4;
+/// How many recipients with an own id are tried: the member, and its invitations.
+const ATTEMPTS_MAX: usize = 8;
+
+const HINT_BYTES: usize = 16;
 const RECIPIENT_BYTES: usize = HINT_BYTES + 32 + 16;
 
 /// Names a [`PackKey`]: the beginning of its hash.
@@ -35,6 +40,14 @@ pub type KeyId = [u8; 8];
 /// A key that encrypts packs.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct PackKey(pub(super) Zeroizing<[u8; 32]>);
+
+/// A member or an invitation. With the generation, a member's secret opens the packs of its old keys.
+#[derive(Debug)]
+pub(super) struct Recipient {
+    pub(super) id: OperationId,
+    pub(super) generation: u64,
+    pub(super) key: EncryptionKey,
+}
 
 /// The contents of a key pack.
 pub(super) struct KeyPack {
@@ -49,7 +62,7 @@ pub(super) struct KeyPackWriter {
     id: PackId,
     ephemeral: KeyPair,
     key: PackKey,
-    recipients: Vec<EncryptionKey>,
+    recipients: Vec<Recipient>,
     bytes: Vec<u8>,
     contents: Vec<u8>,
 }
@@ -69,13 +82,7 @@ impl fmt::Debug for PackKey {
 
 impl KeyPackWriter {
     /// `seed` must be random.
-    pub(super) fn new(
-        id: PackId,
-        seed: &[u8; 32],
-        older: &[PackKey],
-        recipients: Vec<EncryptionKey>,
-        log: &Log,
-    ) -> Self {
+    pub(super) fn new(id: PackId, seed: &[u8; 32], older: &[PackKey], recipients: Vec<Recipient>, log: &Log) -> Self {
         let (ephemeral, key) = (
             KeyPair::new(seed),
             PackKey(Zeroizing::new(derive(seed, b"gossipstore 1 pack key"))),
@@ -103,11 +110,12 @@ impl KeyPackWriter {
     /// Encrypts the key to so many more recipients. Returns the key pack after the last.
     pub(super) fn step(&mut self, count: usize) -> Option<Vec<u8>> {
         for recipient in self.recipients.split_off(self.recipients.len().saturating_sub(count)) {
-            self.bytes.put(&recipient.0[..HINT_BYTES]);
-            match self.ephemeral.agree(&recipient) {
+            self.bytes.put(&recipient.id.0[..8]);
+            self.bytes.put(&recipient.generation.to_be_bytes());
+            match self.ephemeral.agree(&recipient.key) {
                 Some(shared) => self
                     .bytes
-                    .put(&cipher(&shared, &recipient, self.id).seal_summary(&*self.key.0)),
+                    .put(&cipher(&shared, &recipient.key, self.id).seal_summary(&*self.key.0)),
                 // With a weak key, everybody could read it.
                 None => self.bytes.put(&[0; RECIPIENT_BYTES - HINT_BYTES]),
             }
@@ -120,22 +128,26 @@ impl KeyPackWriter {
 
 impl KeyPack {
     /// Opens a key pack with one of these keys. Returns `None` if it is for none of them.
-    pub(super) fn open(id: PackId, bytes: &[u8], own: &[KeyPair]) -> Result<Option<Self>, DecodeError> {
+    pub(super) fn open(id: PackId, bytes: &[u8], own: &DecryptionKeys) -> Result<Option<Self>, DecodeError> {
         let mut reader = Reader::new(bytes);
         let ephemeral = EncryptionKey(reader.array()?);
         let count = reader.length("recipients", bytes.len() / RECIPIENT_BYTES)?;
         let recipients = reader.take(count * RECIPIENT_BYTES)?.as_chunks::<RECIPIENT_BYTES>().0;
-        let unseal = |pair: &KeyPair| {
-            let public = &pair.public.encryption;
-            let mut hinted = recipients
-                .iter()
-                .filter(|entry| entry.starts_with(&public.0[..HINT_BYTES]))
-                .peekable();
-            let cipher = cipher(&*hinted.peek().and_then(|_| pair.agree(&ephemeral))?, public, id);
-            // Trying a recipient is cheap, and a member may have copied the own hint.
-            hinted.find_map(|entry| cipher.open_summary(&entry[HINT_BYTES..])?.try_into().ok())
+        let addressed = recipients.iter().filter_map(|entry| {
+            let generation = u64::from_be_bytes(*entry[8..].first_chunk()?);
+            Some((own.find(&entry[..8], generation)?, &entry[HINT_BYTES..]))
+        });
+        let unseal = |(pair, sealed): (KeyPair, &[u8])| {
+            cipher(&*pair.agree(&ephemeral)?, &pair.public.encryption, id)
+                .open_summary(sealed)?
+                .try_into()
+                .ok()
         };
-        let Some(key) = own.iter().find_map(unseal).map(|key| PackKey(Zeroizing::new(key))) else {
+        let Some(key) = addressed
+            .take(ATTEMPTS_MAX)
+            .find_map(unseal)
+            .map(|key| PackKey(Zeroizing::new(key)))
+        else {
             return Ok(None);
         };
         let contents = PackCipher::new(&key.0, id, None).open_summary(reader.rest());

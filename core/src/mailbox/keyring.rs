@@ -8,10 +8,10 @@ use super::{
     header::{Contents, Header, PackBytes},
     key_pack::{KeyPack, PackKey},
 };
-use crate::membership::{KeyPair, LOG_BYTES_MAX, Operation};
+use crate::membership::{DecryptionKeys, LOG_BYTES_MAX, Operation};
 
 /// The longest key pack: the log, its members and invitations, and the keys.
-const KEY_PACK_BYTES_MAX: u64 = 2 * LOG_BYTES_MAX as u64;
+const KEY_PACK_BYTES_MAX: u64 = LOG_BYTES_MAX as u64 * 3 / 2;
 
 /// How many key packs of one list are read, the newest first. An honest mailbox has one or two.
 const OPENED_MAX: usize = 16;
@@ -45,7 +45,7 @@ impl Keyring {
 
     /// Reads a key pack. Returns the log inside, which the caller must merge before it uses the
     /// keys.
-    pub fn read(&mut self, listed: &Listed<'_>, bytes: &[u8], own: &[KeyPair]) -> Vec<Arc<Operation>> {
+    pub fn read(&mut self, listed: &Listed<'_>, bytes: &[u8], own: &DecryptionKeys) -> Vec<Arc<Operation>> {
         let found = PackBytes::of(blake3::Hasher::new().update(bytes));
         let is_intact = Header::parse(listed.summary).is_ok_and(|header| header.bytes == found);
         let (opened, operations) = match KeyPack::open(listed.id, bytes, own) {

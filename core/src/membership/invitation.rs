@@ -4,9 +4,9 @@
 //! ```text
 //! text     = base64url without padding (RFC 4648, section 5) of:
 //!            version (1 byte), varint length of content, content, checksum (4 bytes)
-//! content  = discovery secret (32), store (16), ticket, varint length, name,
-//!            varint count of relays, per relay varint length, address
-//! ticket   = role or 4 for a public link (1), seed (16)
+//! content  = discovery secret (32), store (16), ticket, 0 | 1 and a handover (16),
+//!            varint length, name, varint count of relays, per relay varint length, address
+//! ticket   = role or 4 for a public link (1), inviter (16), seed (16)
 //! checksum = the first bytes of SHA-256 of all bytes before it
 //! ```
 //!
@@ -18,7 +18,7 @@ use core::fmt;
 use data_encoding::BASE64URL_NOPAD;
 use sha2::{Digest as _, Sha256};
 
-use super::{DiscoverySecret, Ticket};
+use super::{DiscoverySecret, OperationId, Ticket, record::read_handover};
 use crate::{
     id::StoreId,
     wire::{
@@ -27,7 +27,7 @@ use crate::{
     },
 };
 
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 
 /// The longest store name that an invitation can carry, in bytes.
 pub const NAME_BYTES_MAX: usize = 256;
@@ -41,7 +41,7 @@ pub const RELAY_BYTES_MAX: usize = 512;
 const CHECKSUM_BYTES: usize = 4;
 
 /// The most characters that any invitation can have. Longer text is rejected before it is decoded.
-const TEXT_CHARS_MAX: usize = (65 + NAME_BYTES_MAX + RELAYS_MAX * (RELAY_BYTES_MAX + 2) + 32) * 4 / 3;
+const TEXT_CHARS_MAX: usize = (98 + NAME_BYTES_MAX + RELAYS_MAX * (RELAY_BYTES_MAX + 2) + 32) * 4 / 3;
 
 /// The contents of an invitation.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,6 +52,8 @@ pub struct Invitation {
     pub discovery: DiscoverySecret,
     /// The store, whose id makes its log verifiable.
     pub store: StoreId,
+    /// The last handover that its maker knew.
+    pub handover: Option<OperationId>,
     /// Lets its holder join or read.
     pub ticket: Ticket,
     /// The addresses of the relays where members find each other.
@@ -131,9 +133,10 @@ impl Invitation {
     /// # Errors
     /// [`InvitationError::Malformed`] if the name or the relays exceed their bounds.
     pub fn encode(&self) -> Result<String, InvitationError> {
-        validate(&self.name, &self.relays)?;
+        Self::validate(&self.name, &self.relays)?;
         let mut content = [&self.discovery.0[..], &self.store.0].concat();
         Ticket::write(Some(&self.ticket), &mut content);
+        OperationId::write_all(self.handover.as_slice(), &mut content);
         content.text(&self.name);
         content.varint(self.relays.len() as u64);
         for relay in &self.relays {
@@ -179,7 +182,7 @@ impl Invitation {
         }
         let malformed = |_| InvitationError::Malformed("has malformed contents");
         let invitation = Self::read(&content[..length]).map_err(malformed)?;
-        validate(&invitation.name, &invitation.relays)?;
+        Self::validate(&invitation.name, &invitation.relays)?;
         Ok(invitation)
     }
 
@@ -188,6 +191,7 @@ impl Invitation {
         let discovery = DiscoverySecret(reader.array()?);
         let store = StoreId(reader.array()?);
         let ticket = Ticket::read(reader)?.ok_or(WireError::OutOfRange("role"))?;
+        let handover = read_handover(reader)?;
         let name = reader.text(NAME_BYTES_MAX)?.into();
         let count = reader.length("relays", RELAYS_MAX)?;
         let relays = (0..count)
@@ -198,28 +202,33 @@ impl Invitation {
             name,
             discovery,
             store,
+            handover,
             ticket,
             relays,
         })
     }
-}
 
-fn validate(name: &str, relays: &[String]) -> Result<(), InvitationError> {
-    let problem = if name.is_empty() {
-        "names no store"
-    } else if name.len() > NAME_BYTES_MAX {
-        "has a store name longer than 256 bytes"
-    } else if relays.len() > RELAYS_MAX {
-        "names more than 16 relays"
-    } else if relays
-        .iter()
-        .any(|relay| relay.is_empty() || relay.len() > RELAY_BYTES_MAX)
-    {
-        "has a relay address that is empty or longer than 512 bytes"
-    } else {
-        return Ok(());
-    };
-    Err(InvitationError::Malformed(problem))
+    /// Checks that a name and relays fit an invitation.
+    ///
+    /// # Errors
+    /// [`InvitationError::Malformed`] if they do not.
+    pub fn validate(name: &str, relays: &[String]) -> Result<(), InvitationError> {
+        let problem = if name.is_empty() {
+            "names no store"
+        } else if name.len() > NAME_BYTES_MAX {
+            "has a store name longer than 256 bytes"
+        } else if relays.len() > RELAYS_MAX {
+            "names more than 16 relays"
+        } else if relays
+            .iter()
+            .any(|relay| relay.is_empty() || relay.len() > RELAY_BYTES_MAX)
+        {
+            "has a relay address that is empty or longer than 512 bytes"
+        } else {
+            return Ok(());
+        };
+        Err(InvitationError::Malformed(problem))
+    }
 }
 
 /// Strips the whitespace and the `#` that people paste along with a fragment, and checks the
@@ -268,11 +277,8 @@ mod tests {
             name: "shopping-list".into(),
             discovery: DiscoverySecret([0xa5; 32]),
             store: StoreId([1; 16]),
-            ticket: Ticket {
-                role: Role::Writer,
-                is_public: false,
-                seed: [2; 16],
-            },
+            handover: None,
+            ticket: Ticket::new(Role::Writer, false, OperationId([1; 16]), [2; 16]),
             relays: [RELAY.into()].into(),
         }
     }
@@ -282,16 +288,16 @@ mod tests {
     }
 
     #[test]
-    fn an_invitation_with_one_relay_has_under_250_characters() {
+    fn an_invitation_with_one_relay_has_under_270_characters() {
         let text = invitation().encode().unwrap();
         assert_eq!(decode(&text), Ok(invitation()));
-        assert_eq!(text.len(), 240, "{text}");
+        assert_eq!(text.len(), 263, "{text}");
         let long = Invitation {
             name: "n".repeat(64),
 
             ..invitation()
         };
-        assert!(long.encode().unwrap().len() < 320);
+        assert!(long.encode().unwrap().len() < 340);
     }
 
     #[test]

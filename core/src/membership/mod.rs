@@ -21,7 +21,7 @@ pub use gossipstore_relay_protocol::{
     relay_url,
 };
 pub use invitation::{Invitation, InvitationError, NAME_BYTES_MAX, RELAY_BYTES_MAX, RELAYS_MAX};
-pub use keys::{KeyPair, Keys};
+pub use keys::{DecryptionKeys, KeyPair, Keys};
 pub use proof::{Proof, Prover};
 pub use record::{Membership, Ticket};
 pub use secret::{SECRET_BYTES, Secret};

@@ -56,7 +56,8 @@ mod tests {
 
     #[test]
     fn a_proof_is_valid_for_one_store_and_one_direction_between_two_peers() {
-        let prove = |secret, from: &[u8], to: &[u8]| Secret::new([secret; 32]).discovery().prover().prove(from, to);
+        let prove =
+            |secret, from: &[u8], to: &[u8]| Secret::new([secret; 32]).discovery("list").prover().prove(from, to);
         let proof = prove(1, b"ann", b"ben");
         assert_eq!(prove(1, b"ann", b"ben"), proof);
         assert_ne!(prove(2, b"ann", b"ben"), proof, "another store");

@@ -1,8 +1,8 @@
 //! All that a device has to keep in order to stay a member.
 //!
 //! ```text
-//! membership = secret (32), discovery secret (32), store (16), 0 | ticket, count,
-//!              count x (length, address of a relay)
+//! membership = secret (32), discovery secret (32), store (16), 0 | ticket,
+//!              0 | 1 and a handover (16), count, count x (length, address of a relay)
 //! ```
 
 use alloc::{string::String, vec::Vec};
@@ -11,7 +11,7 @@ use core::fmt;
 use data_encoding::BASE64URL_NOPAD;
 use zeroize::Zeroize as _;
 
-use super::{DiscoverySecret, Identity, Invitation, KeyPair, Keys, OperationId, Role, Secret};
+use super::{DiscoverySecret, Identity, Invitation, KeyPair, Keys, LoggedInvitation, OperationId, Role, Secret};
 use crate::{
     id::StoreId,
     wire::{
@@ -32,7 +32,9 @@ pub struct Membership {
     pub discovery: DiscoverySecret,
     /// The store.
     pub store: StoreId,
-    /// The invitation that the device was given. `None` for the owner.
+    /// The last known handover. An empty log takes no other that lacks it.
+    pub handover: Option<OperationId>,
+    /// The invitation that the device was given.
     pub ticket: Option<Ticket>,
     /// The addresses of the relays with which the store was last opened.
     pub relays: Vec<String>,
@@ -45,26 +47,31 @@ pub struct Ticket {
     pub role: Role,
     /// Whether its holders read without joining.
     pub is_public: bool,
+    pub(crate) inviter: Identity,
     /// The seed of its keys.
-    pub seed: [u8; 16],
+    seed: [u8; 16],
+    id: OperationId,
 }
 
 impl Membership {
-    /// Returns the membership in the store that a secret owns.
-    pub fn of_owner(secret: Secret) -> Self {
+    /// Returns the membership in the store that a secret creates under a name.
+    pub fn of_owner(secret: Secret, name: &str) -> Self {
+        let discovery = secret.discovery(name);
         Self {
-            discovery: secret.discovery(),
-            store: secret.store(),
+            store: StoreId(Keys::of_first_owner(&secret, &discovery).identity().0),
+            discovery,
+            handover: None,
             secret,
             ticket: None,
             relays: Vec::new(),
         }
     }
 
-    /// Returns the membership of a newcomer with this secret. The owner needs no ticket.
+    /// Returns the membership of a newcomer with this secret.
     pub fn by_invitation(secret: Secret, invitation: Invitation) -> Self {
         Self {
-            ticket: Some(invitation.ticket).filter(|_| secret.store() != invitation.store),
+            ticket: Some(invitation.ticket),
+            handover: invitation.handover,
             secret,
             discovery: invitation.discovery,
             store: invitation.store,
@@ -77,13 +84,18 @@ impl Membership {
         invitation.store == self.store && invitation.discovery == self.discovery
     }
 
-    /// Derives the member's keys.
+    /// Derives the member's first keys.
     pub fn keys(&self) -> Keys {
-        Keys::of_member(&self.secret, self.ticket.as_ref().map(|_| self.store))
+        let owner = Keys::of_first_owner(&self.secret, &self.discovery);
+        if owner.identity() == self.first_owner() {
+            owner
+        } else {
+            Keys::of_member(&self.secret, self.store)
+        }
     }
 
-    /// Returns the identity of the store's owner.
-    pub fn owner(&self) -> Identity {
+    /// Returns the identity of the store's first owner, by which the log names the store.
+    pub fn first_owner(&self) -> Identity {
         OperationId(self.store.0)
     }
 
@@ -100,6 +112,7 @@ impl Membership {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = [&self.secret.bytes()[..], &self.discovery.0, &self.store.0].concat();
         Ticket::write(self.ticket.as_ref(), &mut out);
+        OperationId::write_all(self.handover.as_slice(), &mut out);
         out.varint(self.relays.len() as u64);
         self.relays.iter().for_each(|relay| out.text(relay));
         out
@@ -112,6 +125,7 @@ impl Membership {
             discovery: DiscoverySecret(reader.array()?),
             store: StoreId(reader.array()?),
             ticket: Ticket::read(&mut reader)?,
+            handover: read_handover(&mut reader)?,
             relays: Vec::new(),
         };
         // Each relay takes bytes, so the end of the record limits them.
@@ -124,6 +138,22 @@ impl Membership {
 }
 
 impl Ticket {
+    /// Returns the ticket with a seed, which must be random.
+    pub fn new(role: Role, is_public: bool, inviter: Identity, seed: [u8; 16]) -> Self {
+        Self {
+            role,
+            is_public,
+            inviter,
+            seed,
+            id: LoggedInvitation::id_of(inviter, KeyPair::new(&seed).public.signing),
+        }
+    }
+
+    /// Returns the id of the invitation.
+    pub fn id(&self) -> OperationId {
+        self.id
+    }
+
     /// Derives the keys of the invitation.
     pub fn keys(&self) -> KeyPair {
         KeyPair::new(&self.seed)
@@ -132,6 +162,7 @@ impl Ticket {
     pub(crate) fn write(ticket: Option<&Self>, out: &mut Vec<u8>) {
         let Some(ticket) = ticket else { return out.byte(0) };
         out.byte(if ticket.is_public { PUBLIC } else { ticket.role as u8 });
+        out.put(&ticket.inviter.0);
         out.put(&ticket.seed);
     }
 
@@ -140,13 +171,16 @@ impl Ticket {
         let role = match kind {
             0 => return Ok(None),
             PUBLIC => Role::Reader,
-            role => Role::from_byte(role).ok_or(WireError::OutOfRange("role"))?,
+            role => Role::from_byte(role)
+                .filter(|role| *role < Role::Admin)
+                .ok_or(WireError::OutOfRange("role"))?,
         };
-        Ok(Some(Self {
+        Ok(Some(Self::new(
             role,
-            is_public: kind == PUBLIC,
-            seed: reader.array()?,
-        }))
+            kind == PUBLIC,
+            OperationId(reader.array()?),
+            reader.array()?,
+        )))
     }
 }
 
@@ -160,4 +194,10 @@ impl fmt::Debug for Ticket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Ticket(..)")
     }
+}
+
+pub(super) fn read_handover(reader: &mut Reader<'_>) -> Result<Option<OperationId>, WireError> {
+    Ok((reader.length("handovers", 1)? == 1)
+        .then(|| reader.array().map(OperationId))
+        .transpose()?)
 }

@@ -10,8 +10,7 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-use super::{DiscoverySecret, Keys};
-use crate::id::StoreId;
+use super::DiscoverySecret;
 
 /// The length of a secret in bytes, which is also the strength of all derived keys.
 pub const SECRET_BYTES: usize = 32;
@@ -38,14 +37,9 @@ impl Secret {
         &self.0
     }
 
-    /// Returns the id of the store that this secret owns.
-    pub fn store(&self) -> StoreId {
-        StoreId(Keys::of_member(self, None).identity().0)
-    }
-
-    /// Returns the discovery secret of the store that this secret owns.
-    pub fn discovery(&self) -> DiscoverySecret {
-        DiscoverySecret(derive(&self.0, b"gossipstore 1 discovery"))
+    /// Returns the discovery secret of the store that this secret creates under a name.
+    pub fn discovery(&self, name: &str) -> DiscoverySecret {
+        DiscoverySecret(derive(&self.0, &[b"gossipstore 1 discovery", name.as_bytes()].concat()))
     }
 }
 

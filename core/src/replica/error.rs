@@ -104,7 +104,7 @@ impl fmt::Display for CommandError {
             Self::ReadOnly => write!(f, "this member may not write; ask an admin for the role `writer`"),
             Self::Removed => write!(
                 f,
-                "this member was removed from the store; ask an admin for a new invitation"
+                "this member was removed from the store, or has left it; ask an admin for a new invitation"
             ),
             Self::KeyEmpty => write!(f, "the key is empty; use a non-empty string"),
             Self::KeyTooLong { bytes } => {

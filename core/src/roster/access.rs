@@ -1,10 +1,10 @@
 //! The own place in the store: the role, or how far joining has come.
 
-use alloc::{sync::Arc, vec::Vec};
+use alloc::sync::Arc;
 
 use super::{Roster, RosterOutput};
 use crate::{
-    membership::{Identity, KeyPair, LoggedInvitation, Operation, Refusal, Role, Ticket},
+    membership::{Column, DecryptionKeys, Identity, KeyPair, Operation, Refusal, Role, Ticket, Value},
     replica::{Input, Rights},
     time::Timestamp,
 };
@@ -15,12 +15,23 @@ pub enum Access {
     /// No relay and no member has accepted it yet. If its invitation is for a writer, its writes
     /// stay local until then.
     Joining,
+    /// It has no seat, until an admin accepts it. Its writes stay local as for `Joining`.
+    Waiting,
     /// It is a member, or a visitor with a public link.
     Granted(Role),
     /// Its invitation lets nobody in.
     Refused(Refusal),
+    /// It has left.
+    Left,
     /// It was a member.
     Removed,
+}
+
+/// The join of this member by its last ticket.
+#[derive(Debug)]
+pub(super) struct Claim {
+    keys: KeyPair,
+    pub(super) join: Arc<Operation>,
 }
 
 impl Roster {
@@ -49,19 +60,24 @@ impl Roster {
         self.role().is_none() && self.membership.ticket.as_ref().is_some_and(|ticket| ticket.is_public)
     }
 
-    /// Returns whether this device may take data from a mailbox. A newcomer may not: only with its
-    /// invitation does it know the removals that its inviter knew.
+    /// Returns whether this device may take data from a mailbox.
     pub fn may_read(&self) -> bool {
-        self.role().is_some() || self.is_visitor() && self.invitation().is_some()
+        self.role().is_some() || self.is_visitor() && self.log.invitation(&self.requester().0).is_some()
     }
 
-    /// Takes another invitation to this store. A member joins again only for a higher role.
+    /// Takes another invitation to this store. A member keeps it until it has heard whether it is
+    /// still one, and joins again only for a higher role.
     pub fn use_ticket(&mut self, ticket: &Ticket, now: Timestamp) {
-        if self.membership.ticket.as_ref().is_none_or(|last| last == ticket) || self.role() >= Some(ticket.role) {
+        let is_known = self.record.tickets.last() == Some(ticket) && !self.record.is_ticket_spent;
+        let seats = self.log.seats_of(&self.keys.identity());
+        let has_seat = |ticket: &Ticket| seats.iter().any(|seat| seat.invitation == ticket.id());
+        if is_known || has_seat(ticket) || ticket.is_public && self.role().is_some() {
             return;
         }
-        self.ticket_keys = Some(ticket.keys());
-        self.membership.ticket = Some(ticket.clone());
+        self.record.tickets.retain(has_seat);
+        self.record.tickets.push(ticket.clone());
+        self.record.is_ticket_spent = false;
+        self.update_claim();
         self.update_access(now);
         self.store();
         self.announce(&Arc::clone(&self.log), None, now);
@@ -75,26 +91,18 @@ impl Roster {
 
     /// Returns the member or public link that signs requests to mailboxes, and its keys.
     pub fn requester(&self) -> (Identity, &KeyPair) {
-        match (self.invitation().filter(|_| self.is_visitor()), &self.ticket_keys) {
-            (Some(invitation), Some(keys)) => (invitation.id, keys),
-            _ => (self.keys.identity(), &self.keys.pair),
+        match self.claim.as_ref().filter(|_| self.is_visitor()) {
+            Some(claim) => (claim.join.seat().invitation, &claim.keys),
+            None => (self.keys.identity(), &self.keys.pair),
         }
     }
 
     /// Returns the keys to which a key pack may be encrypted for this device.
-    pub fn decryption_keys(&self) -> Vec<KeyPair> {
-        [&self.keys.pair]
-            .into_iter()
-            .chain(&self.ticket_keys)
-            .cloned()
-            .collect()
-    }
-
-    /// Returns the invitation of this device's ticket, once the log has it.
-    pub(super) fn invitation(&self) -> Option<&LoggedInvitation> {
-        let keys = self.ticket_keys.as_ref()?.public;
-        // The first is that of the highest admin.
-        self.log.invitations().iter().find(|invitation| invitation.keys == keys)
+    pub fn decryption_keys(&self) -> DecryptionKeys {
+        DecryptionKeys {
+            member: Some(self.keys.clone()),
+            tickets: self.record.tickets.clone(),
+        }
     }
 
     /// Returns what the replica may do. A newcomer writes locally while it waits.
@@ -102,40 +110,42 @@ impl Roster {
         let claimed = self.membership.ticket.as_ref().map(|ticket| ticket.role);
         match self.access {
             Access::Granted(role) if role >= Role::Writer => Rights::Write,
-            Access::Joining if claimed >= Some(Role::Writer) => Rights::Write,
-            Access::Removed => Rights::Removed,
+            Access::Joining | Access::Waiting if claimed >= Some(Role::Writer) => Rights::Write,
+            Access::Removed | Access::Left => Rights::Removed,
             _ => Rights::Read,
         }
     }
 
+    pub(super) fn update_claim(&mut self) {
+        self.membership.ticket = self.record.tickets.last().cloned();
+        self.claim = self.record.tickets.last().map(|ticket| Claim {
+            keys: ticket.keys(),
+            join: self.keys.join(Some(ticket), self.log.store()),
+        });
+    }
+
     /// Derives the access and the application from the log.
     pub(super) fn update_access(&mut self, now: Timestamp) {
-        let (me, role) = (self.keys.identity(), self.role());
-        let invitation = self.invitation();
-        let has_joined =
-            invitation.is_some_and(|invitation| invitation.joins.iter().any(|join| join.draft.member == me));
-        let is_of_use = |ticket: &&Ticket| {
-            let offered = invitation.map_or(ticket.role, |invitation| invitation.terms.role);
-            ticket.seed != self.flags.spent_ticket && !has_joined && role < Some(offered)
-        };
-        let ticket = self.membership.ticket.as_ref().filter(is_of_use);
-        let refusal = ticket
-            .and(invitation)
-            .and_then(|invitation| self.log.refusal(invitation, self.seconds(now)));
-        // A spent ticket without an entry means that the join has become invalid.
-        let access = match (role, ticket, refusal) {
-            (Some(role), ..) => Access::Granted(role),
-            (None, Some(_), Some(_)) if self.log.member(&me).is_some() => Access::Removed,
-            (None, Some(_), Some(refusal)) => Access::Refused(refusal),
-            (None, Some(ticket), None) if ticket.is_public => Access::Granted(Role::Reader),
-            (None, Some(_), None) => Access::Joining,
-            (None, None, _) => Access::Removed,
-        };
+        let join = self.unseated_join().cloned();
+        let refusal = join
+            .as_ref()
+            .and_then(|join| self.log.refusal(&join.seat().invitation, self.seconds(now)));
+        let access = self.access_by(join.as_deref(), refusal);
         // It is offered in spite of a refusal, because this device's clock may be wrong.
-        let joined = ticket
-            .and(invitation)
-            .filter(|invitation| !invitation.terms.is_public() && !invitation.is_closed);
-        self.application = joined.map(|invitation| self.apply_for(invitation)).unwrap_or_default();
+        let join = join.filter(|join| !self.is_visitor() && !self.log.table().removes(join.seat()));
+        let rekey = self
+            .record
+            .rekey
+            .clone()
+            .filter(|rekey| !self.log.contains(&rekey.id) && (join.is_some() || self.role().is_some()));
+        let name = join
+            .as_ref()
+            .and(self.first_name.as_ref())
+            .map(|name| self.name_operation(&self.keys, 0, name));
+        self.application = [join, rekey, name].into_iter().flatten().collect();
+        // The end of the invitation that a removed member came by is no news.
+        let refusal = refusal.filter(|refusal| access != Access::Removed || *refusal != Refusal::Revoked);
+        let was_granted = matches!(self.access, Access::Granted(_));
         if (self.access, self.refusal) != (access, refusal) {
             self.access = access;
             self.refusal = refusal;
@@ -143,30 +153,50 @@ impl Roster {
         }
         let rights = self.rights();
         // A newcomer may write, and then become a reader.
-        self.flags.may_need_reload = !self.is_writer() && (self.flags.may_need_reload || rights == Rights::Write);
-        let before = self.fed_rights.replace(rights);
-        if before != Some(rights) {
+        self.record.may_need_reload = !self.is_writer() && (self.record.may_need_reload || rights == Rights::Write);
+        let has_new_rights = self.fed_rights.replace(rights) != Some(rights);
+        if has_new_rights {
             self.feed(Input::SetRights(rights));
-            if rights == Rights::Removed && before.is_some() {
-                self.feed(Input::CopiesLost);
-            }
-            if self.flags.may_need_reload {
-                self.feed(Input::WriterRemoved);
-            }
+        }
+        // A leaver's packs stay valid.
+        if was_granted && !matches!(access, Access::Granted(_) | Access::Left) {
+            self.feed(Input::CopiesLost);
+        }
+        if has_new_rights && self.record.may_need_reload {
+            self.feed(Input::WriterRemoved);
         }
     }
 
-    fn apply_for(&self, invitation: &LoggedInvitation) -> Vec<Arc<Operation>> {
-        let (me, store) = (self.keys.identity(), self.log.owner());
-        let join = self
-            .ticket_keys
-            .as_ref()
-            .map(|keys| self.log.draft_join(me, invitation.id).sign(&keys.signing, store));
-        let name = self.first_name.as_ref().map(|name| self.name_operation(0, name));
-        [self.keys.key_operation(store)]
-            .into_iter()
-            .chain(join)
-            .chain(name)
-            .collect()
+    /// Returns the join by the last ticket, if that would give a higher role.
+    fn unseated_join(&self) -> Option<&Arc<Operation>> {
+        let join = &self.claim.as_ref()?.join;
+        let logged = self.log.invitation(&join.seat().invitation);
+        let offered = logged.map_or(self.membership.ticket.as_ref()?.role, |logged| logged.terms.role);
+        (!self.record.is_ticket_spent && !self.log.contains(&join.id) && self.role() < Some(offered)).then_some(join)
+    }
+
+    fn access_by(&self, join: Option<&Operation>, refusal: Option<Refusal>) -> Access {
+        let me = self.keys.identity();
+        let table = self.log.table();
+        let waiting = || self.log.waiting().filter(|waiting| waiting.draft.member == me);
+        let may_be_stamped = join.is_some_and(|join| {
+            refusal.is_none()
+                && !table.removes(join.seat())
+                && !waiting().any(|waiting| waiting.id == join.id && waiting.door().is_some())
+        });
+        let is_named_removed = |join: &Operation| table.value(join.seat(), Column::Role) == Some(Value::Removed);
+        match (self.role(), refusal) {
+            (Some(role), _) => Access::Granted(role),
+            (_, None) if self.is_visitor() => Access::Granted(Role::Reader),
+            _ if may_be_stamped || self.log.operations().is_empty() => Access::Joining,
+            _ if waiting().next().is_some() => Access::Waiting,
+            _ if self.log.member(&me).is_some() => Access::Left,
+            _ if self.record.is_removed || join.is_none_or(is_named_removed) => Access::Removed,
+            (_, Some(refusal)) if self.is_visitor() || refusal == Refusal::Revoked && !self.record.had_seat => {
+                Access::Refused(refusal)
+            }
+            // The join is on its way, or a flood of others has displaced it.
+            _ => Access::Waiting,
+        }
     }
 }

@@ -1,8 +1,7 @@
 //! Envelopes: gossip messages with the signature of the member that has made them.
 //!
 //! ```text
-//! ENVELOPE  35, version (1), signature (64), member (8), generation = 0 (1),
-//!           messages to the end, each with its length
+//! ENVELOPE  35, version (1), signature (64), member (8), messages to the end, each with its length
 //! ```
 //!
 //! The signature covers all that follows it. `version` is that of the last LOG of the peer that
@@ -13,7 +12,7 @@ use alloc::{collections::VecDeque, vec::Vec};
 use super::Roster;
 use crate::{
     id::{MemberId, Peer},
-    membership::{Identity, Purpose, Role, Signature, SigningKey},
+    membership::{Identity, Names, Purpose, Role, Signature, SigningKey},
     mutation::Mutation,
     wire::{
         Frame, Gossip, WireError,
@@ -62,7 +61,7 @@ impl<'a> Envelope<'a> {
         let signature = Signature(reader.array()?);
         let signed = reader.clone().rest();
         let member = MemberId(reader.array()?);
-        if kind != ENVELOPE || reader.byte()? != 0 {
+        if kind != ENVELOPE {
             return Err(WireError::UnknownFrame(kind));
         }
         let mut messages = Vec::new();
@@ -86,7 +85,7 @@ impl<'a> Envelope<'a> {
         key: &SigningKey,
         store: Identity,
     ) -> Vec<u8> {
-        let mut signed = [&member.0[..], &[0]].concat();
+        let mut signed = Vec::from(member.0);
         for message in messages {
             signed.varint(message.len() as u64);
             signed.put(message);
@@ -122,7 +121,7 @@ impl Roster {
         });
         let messages: Vec<_> = waiting.drain(..fitting.count().max(1)).collect();
         let messages = messages.iter().map(Vec::as_slice);
-        let mut envelope = Envelope::sign(messages, self.me(), &self.keys.pair.signing, self.log.owner());
+        let mut envelope = Envelope::sign(messages, self.me(), &self.keys.pair.signing, self.log.store());
         self.stamp(&mut envelope);
         Some(envelope)
     }
@@ -156,8 +155,7 @@ impl Roster {
     ) -> Result<Vec<Gossip>, EnvelopeError> {
         let signer = self
             .log
-            .find_members(&envelope.member.0)
-            .max_by_key(|signer| signer.role)
+            .find_member(&envelope.member.0)
             .filter(|signer| signer.role.is_some());
         let signer = signer.ok_or(EnvelopeError::Unauthorized)?;
         let is_direct = self
@@ -170,9 +168,18 @@ impl Roster {
             && !signer
                 .keys
                 .signing
-                .verify(Purpose::Gossip, self.log.owner(), envelope.signed, &envelope.signature)
+                .verify(Purpose::Gossip, self.log.store(), envelope.signed, &envelope.signature)
         {
-            return Err(invalid("signature"));
+            // A peer with another log may know the signer by another key.
+            let last = self.links.get(&peer).and_then(|link| link.received);
+            let had_same_log = last.is_some_and(|last| {
+                last.version == envelope.version && last.digests[1] == self.log.digest(Names::Included)
+            });
+            return Err(if had_same_log {
+                invalid("signature")
+            } else {
+                EnvelopeError::Unauthorized
+            });
         }
         let may_write = signer.role >= Some(Role::Writer) || self.mutated.is(Mutation::ReaderGossipApplied);
         let open = |bytes: &&[u8]| {

@@ -10,7 +10,7 @@ use super::{Roster, RosterOutput};
 use crate::{
     id::{MemberId, Peer},
     membership::{
-        Credential, LOG_BYTES_MAX, Log, LogDigest, LogError, Names, OperationId, Role, Sender, read_ids,
+        Credential, LOG_BYTES_MAX, Log, LogDigest, LogError, Names, OFFER_BYTES_MAX, OperationId, Role, read_ids,
         read_operations,
     },
     mutation::Mutation,
@@ -40,6 +40,7 @@ pub(super) struct Link {
     buffer: Vec<u8>,
     /// The own role and the peer's, while the link is authorized.
     pub(super) authorized: Option<[Role; 2]>,
+    was_authorized: bool,
 }
 
 impl Roster {
@@ -48,8 +49,17 @@ impl Roster {
         LogFrame::Log(self.log_state()).encode()
     }
 
-    /// Handles a new link with a peer that has proved to have a key.
-    pub fn connect(&mut self, peer: Peer, credential: Credential, now: Timestamp) {
+    /// Handles a peer that has proved to have a key: on a new link, or after a rekey. Returns
+    /// `false` if it names another member than before.
+    pub fn connect(&mut self, peer: Peer, credential: Credential, now: Timestamp) -> bool {
+        if let Some(link) = self.links.get_mut(&peer) {
+            let is_same_member = link.credential.identity == credential.identity;
+            if is_same_member {
+                link.credential = credential;
+                self.advance(peer, now);
+            }
+            return is_same_member;
+        }
         let link = Link {
             credential,
             sent: None,
@@ -60,10 +70,12 @@ impl Roster {
             answers: 0,
             buffer: Vec::new(),
             authorized: None,
+            was_authorized: false,
         };
         self.links.insert(peer, link);
         self.offer_application(peer);
         self.advance(peer, now);
+        true
     }
 
     /// Handles the end of a link. `has_left` says whether the peer has closed it.
@@ -111,14 +123,20 @@ impl Roster {
         Some(MemberId::of(&self.links.get(&peer)?.credential.identity))
     }
 
-    /// Returns whether a writer is linked, and has the same log.
+    /// Returns whether a writer is linked, and has the same decisions.
     pub fn is_level_with_writer(&self) -> bool {
         self.links.values().any(|link| {
-            link.authorized.is_some_and(|[_, role]| role >= Role::Writer)
+            self.log.role_of(&link.credential) >= Some(Role::Writer)
                 && link
                     .received
-                    .is_some_and(|state| state.digests[0] == self.log.digest(Names::Omitted))
+                    .is_some_and(|state| state.digests[0] == self.log.decisions_digest())
         })
+    }
+
+    /// Returns whether a linked writer has given its log. The link may be between two authorizations.
+    pub fn has_heard_writer(&self) -> bool {
+        let is_writer = |link: &Link| self.log.role(&link.credential.identity) >= Some(Role::Writer);
+        self.links.values().any(|link| link.was_authorized && is_writer(link))
     }
 
     /// Lets new links wait for the log of a relay, or not any more.
@@ -152,6 +170,7 @@ impl Roster {
     }
 
     fn on_log_frame(&mut self, peer: Peer, frame: LogFrame<'_>, now: Timestamp) -> Result<(), WireError> {
+        let buffered: usize = self.links.values().map(|link| link.buffer.len()).sum();
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
         };
@@ -160,7 +179,8 @@ impl Roster {
                 link.received = Some(state);
                 self.ask(peer);
             }
-            LogFrame::Part(_, bytes, _) if link.buffer.len() + bytes.len() > LOG_BYTES_MAX => {
+            // Each link has room for a usual log, and all share the room for the longest one.
+            LogFrame::Part(..) if link.buffer.len() > 2 * OFFER_BYTES_MAX && buffered > LOG_BYTES_MAX => {
                 link.buffer = Vec::new();
                 return Err(WireError::OutOfRange("length of a log"));
             }
@@ -215,22 +235,16 @@ impl Roster {
     }
 
     fn on_operations(&mut self, peer: Peer, message: &[u8], is_answer: bool, now: Timestamp) -> Result<(), WireError> {
-        let Some(credential) = self.links.get(&peer).map(|link| link.credential) else {
-            return Ok(());
-        };
-        // A newcomer learns from the echo that it is accepted.
-        let operations = read_operations(message)?;
-        let is_application = !is_answer && operations.first().is_some_and(|first| first.id == credential.identity);
-        let source = (!is_application).then_some(peer);
-        let merged = self.merge_from(&operations, Sender::Peer(credential), source, now);
+        // The link to the followers of another owner is never authorized.
+        let merged = self.merge_from(&read_operations(message)?, Some(peer), now);
         if let Some(link) = self.links.get_mut(&peer).filter(|link| is_answer && link.is_asking) {
             link.is_asking = false;
-            link.is_merged = true;
+            link.is_merged = merged != Err(LogError::OwnerConflict);
             self.ask(peer);
         }
         match merged {
             Err(LogError::Signature) => Err(WireError::OutOfRange("signature")),
-            Ok(()) | Err(LogError::Full) => Ok(()),
+            Ok(()) | Err(LogError::OwnerConflict) => Ok(()),
         }
     }
 
@@ -240,7 +254,7 @@ impl Roster {
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.is_merged |= link
             .received
-            .is_some_and(|state| state.digests[0] == self.log.digest(Names::Omitted));
+            .is_some_and(|state| state.digests[0] == self.log.decisions_digest());
         let is_waiting = !link.is_merged || self.is_awaiting_relay && link.sent.is_none_or(|sent| sent.roles.is_none());
         let stays = link
             .authorized
@@ -256,6 +270,7 @@ impl Roster {
             .map(|[theirs, own]| [own, theirs]);
         let authorized = state.roles.filter(|roles| theirs == Some(*roles));
         let before = core::mem::replace(&mut link.authorized, authorized);
+        link.was_authorized |= authorized.is_some();
         let member = MemberId::of(&link.credential.identity);
         if before.is_some() && before != authorized {
             self.outputs.push_back(RosterOutput::Feed(Input::PeerDown { peer }));
@@ -280,7 +295,7 @@ impl Roster {
     fn log_state(&self) -> LogState {
         LogState {
             version: self.version,
-            digests: [Names::Omitted, Names::Included].map(|names| self.log.digest(names)),
+            digests: [self.log.decisions_digest(), self.log.digest(Names::Included)],
             roles: None,
         }
     }

@@ -6,32 +6,37 @@
 //! connect, receive, disconnect   links: both ends merge logs and agree on their roles
 //! sign_gossip, open_envelope     signed envelopes of gossip
 //! merge                          the log of a relay
-//! invite, set_role, revoke …     own operations
+//! invite, apply, set_name        own operations
 //! ```
 //!
 //! After each call, drain [`Roster::poll_output`].
 
 mod access;
-mod admin;
+mod changes;
 mod envelope;
+mod error;
+mod inviting;
 mod links;
+mod naming;
+mod record;
 mod relay_log;
-mod renames;
+mod throttle;
 
 use alloc::{collections::VecDeque, string::String, sync::Arc, vec::Vec};
 
 pub use self::{
     access::Access,
-    admin::MemberError,
+    changes::{Change, Impact},
     envelope::{Envelope, EnvelopeError},
+    error::MemberError,
     relay_log::RelayLog,
 };
-use self::{links::Link, renames::Renames};
+use self::{access::Claim, links::Link, record::Record, throttle::Throttle};
 use crate::{
     id::{MemberId, Peer},
     membership::{
-        Body, Identity, KeyPair, Keys, Log, LogError, Member, Membership, Names, Operation, Refusal, Role, Sender,
-        Ticket,
+        Body, Keys, Log, LogError, Member, Membership, Names, Operation, PublicKey, RELAY_BYTES_MAX, RELAYS_MAX,
+        Refusal, Role,
     },
     mutation::Mutated,
     ordered::OrderedMap,
@@ -49,7 +54,8 @@ pub enum RosterOutput {
     Send(Peer, Vec<u8>),
     /// The log or the own access has changed.
     Changed,
-
+    /// This member has new keys, which it has to prove to a peer.
+    Identify(Peer),
     /// A peer has sent something that no correct one sends.
     Violation(Peer),
 }
@@ -59,10 +65,9 @@ pub enum RosterOutput {
 pub struct Roster {
     membership: Membership,
     keys: Keys,
-    /// The keys of the ticket.
-    ticket_keys: Option<KeyPair>,
+    claim: Option<Claim>,
     log: Arc<Log>,
-    flags: Flags,
+    record: Record,
     /// The name that this member takes unless it has one.
     first_name: Option<String>,
     /// The operations by which this device asks to join. They enter its log from others.
@@ -72,9 +77,12 @@ pub struct Roster {
     /// The last [`Input::SetRights`].
     fed_rights: Option<Rights>,
     links: OrderedMap<Peer, Link>,
-    renames: Renames,
+    throttle: Throttle,
+    /// See [`Self::set_relay_doors`].
+    relay_doors: Option<Vec<PublicKey>>,
     /// Whether new links wait, because a relay may be about to report a removal.
     is_awaiting_relay: bool,
+    has_owner_conflict: bool,
     /// Counts the changes of the log, modulo 256.
     version: u8,
     /// Counts the changes after which somebody may no longer read or write.
@@ -82,21 +90,8 @@ pub struct Roster {
     relay_ahead_ms: i64,
     outputs: VecDeque<RosterOutput>,
     mutated: Mutated,
-}
-
-/// The facts that are stored with the log.
-///
-/// ```text
-/// record = flags (1), the seed of the spent ticket or zeros (16), 0 | the last ticket, operations
-/// to the end ```
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-struct Flags {
-    /// Whether this device may hold events that no writer has, until it has agreed with one.
-    may_need_reload: bool,
-    /// Whether an own change of a role or an invitation has no copy elsewhere.
-    has_unsent_change: bool,
-    /// A ticket that the member did not need, or has used. It must not bring it back later.
-    spent_ticket: [u8; 16],
+    /// See [`Self::take_changes`].
+    changes: Option<Vec<(Arc<Log>, bool)>>,
 }
 
 impl Roster {
@@ -105,44 +100,57 @@ impl Roster {
     /// # Errors
     /// If the record is malformed.
     pub fn open(
-        mut membership: Membership,
+        membership: Membership,
         record: &[u8],
         first_name: Option<String>,
         now: Timestamp,
     ) -> Result<Self, WireError> {
         let mut reader = Reader::new(record);
-        let mut flags = Flags::default();
-        if !record.is_empty() {
-            flags = Flags::read(&mut reader)?;
-            membership.ticket = Ticket::read(&mut reader)?;
-        }
-        let log = Log::decode(membership.owner(), reader.rest())?;
+        let record = match record {
+            [] => Record {
+                tickets: Vec::from_iter(membership.ticket.clone()),
+                ..Record::default()
+            },
+            _ => Record::read(&mut reader)?,
+        };
         let keys = membership.keys();
-        // The owner's key follows from its secret, so it need not be stored.
-        let is_new_owner = membership.ticket.is_none() && log.operations().is_empty();
-        let first = is_new_owner.then(|| log.merge(&[keys.key_operation(log.owner())], Sender::Trusted, 0));
+        let store = membership.first_owner();
+        let log = match reader.rest() {
+            // The first owner's join follows from its secret, so it need not be stored.
+            [] if keys.identity() == store && membership.handover.is_none() => {
+                Log::decode(store, keys.join(None, store).bytes())
+            }
+            bytes => Log::decode(store, bytes),
+        };
         let mut roster = Self {
-            ticket_keys: membership.ticket.as_ref().map(|ticket| ticket.keys()),
             membership,
             keys,
-            log: Arc::new(first.and_then(Result::ok).flatten().unwrap_or(log)),
-            flags,
+            claim: None,
+            log: Arc::new(log?),
+            record,
             first_name,
             application: Vec::new(),
             access: Access::Joining,
             refusal: None,
             fed_rights: None,
             links: OrderedMap::new(),
-            renames: Renames::default(),
+            throttle: Throttle::default(),
+            relay_doors: Some(Vec::new()),
             is_awaiting_relay: false,
+            has_owner_conflict: false,
             version: 0,
             revocations: 0,
             relay_ahead_ms: 0,
             outputs: VecDeque::new(),
             mutated: Mutated::default(),
+            changes: None,
         };
+        roster.update_claim();
+        roster.follow_log();
         roster.update_access(now);
         roster.take_first_name(now);
+        // Only now, so that opening makes no writer a door.
+        roster.relay_doors = None;
         Ok(roster)
     }
 
@@ -153,6 +161,12 @@ impl Roster {
         if let Some(crate::mutation::Mutation::OfLog(bug)) = mutated.get() {
             self.log = Arc::new(self.log.with_bug(bug));
         }
+    }
+
+    /// Returns each state of the log since the last call, and whether an own call has caused it. For
+    /// simulations: nothing is recorded before the first call.
+    pub fn take_changes(&mut self) -> Vec<(Arc<Log>, bool)> {
+        self.changes.replace(Vec::new()).unwrap_or_default()
     }
 
     /// Returns the next task for the driver.
@@ -196,10 +210,41 @@ impl Roster {
 
     /// Returns whether an own change of a role or an invitation has no copy elsewhere.
     pub fn has_unsent_change(&self) -> bool {
-        self.flags.has_unsent_change
+        self.record.has_unsent_change
     }
 
-    /// Returns the time by which invitations expire: that of the relay, in seconds since 1970.
+    /// Returns whether a relay or a peer has shown another owner since this roster was opened.
+    pub fn has_owner_conflict(&self) -> bool {
+        self.has_owner_conflict
+    }
+
+    /// Returns the relays to which an admin has moved the store. They may be invalid.
+    pub fn relays(&self) -> Vec<String> {
+        let fitting = self
+            .log
+            .relays()
+            .filter(|relay| (1..=RELAY_BYTES_MAX).contains(&relay.len()));
+        fitting.take(RELAYS_MAX).map(Into::into).collect()
+    }
+
+    /// Returns the relays at the last call of [`Self::on_moved`].
+    pub fn moved_to(&self) -> &[String] {
+        &self.record.moved_to
+    }
+
+    /// Notes that [`Self::relays`] have all data, so that the earlier ones are needless.
+    pub fn on_moved(&mut self) {
+        let relays = self.relays();
+        self.update_record(&|record| record.moved_to.clone_from(&relays));
+    }
+
+    /// Returns the later of the own and the relay's time. Invitations expire by it, so that a relay
+    /// cannot keep them alive.
+    pub fn latest_seconds(&self, now: Timestamp) -> u64 {
+        self.seconds(now).max(now.0 / 1_000)
+    }
+
+    /// Returns the time of the relay, or else the own, in seconds since 1970.
     pub fn seconds(&self, now: Timestamp) -> u64 {
         now.0.saturating_add_signed(self.relay_ahead_ms) / 1_000
     }
@@ -212,63 +257,95 @@ impl Roster {
 
     /// Handles [`Event::Agreed`](crate::replica::Event::Agreed).
     pub fn on_agreed(&mut self) {
-        self.set_flags(Flags {
-            may_need_reload: false,
-            ..self.flags
-        });
+        self.update_record(&|record| record.may_need_reload = false);
     }
 
     /// Merges the operations of a relay or of a key pack.
     ///
     /// # Errors
-    /// If a signature is wrong, or the log is full. Nothing has changed then.
+    /// If a signature is wrong, or they name another owner. Nothing has changed then.
     pub fn merge(&mut self, operations: &[Arc<Operation>], now: Timestamp) -> Result<(), LogError> {
-        self.merge_from(operations, Sender::Trusted, None, now)
+        self.merge_from(operations, None, now)
     }
 
-    /// Notes that a relay or a writer has the same log.
+    /// Notes that a relay or a writer has all decisions of this log.
     pub fn on_log_copied(&mut self, now: Timestamp) {
-        let ticket = self.membership.ticket.as_ref();
-        let spent = ticket.filter(|ticket| self.log.role(&self.keys.identity()) >= Some(ticket.role));
-        self.set_flags(Flags {
-            has_unsent_change: false,
-            spent_ticket: spent.map_or(self.flags.spent_ticket, |ticket| ticket.seed),
-            ..self.flags
+        // With the invitation, the log also has the earlier removals of its admin.
+        let is_needless = self
+            .claim
+            .as_ref()
+            .zip(self.membership.ticket.as_ref())
+            .is_some_and(|(claim, ticket)| {
+                self.role() >= Some(ticket.role)
+                    && !self.log.contains(&claim.join.id)
+                    && self.log.table().state(claim.join.seat().invitation).is_some()
+            });
+        self.update_record(&|record| {
+            record.has_unsent_change = false;
+            record.is_ticket_spent |= is_needless;
         });
         self.update_access(now);
     }
 
-    /// Merges operations, and draws the consequences. `source` is a peer that has them all.
+    /// New invitations and rows are dated by this time, so that a relay cannot make them last.
+    fn earliest_seconds(&self, now: Timestamp) -> u64 {
+        self.seconds(now).min(now.0 / 1_000)
+    }
+
+    /// Merges operations. `source` is a peer that has them all.
     fn merge_from(
         &mut self,
         operations: &[Arc<Operation>],
-        sender: Sender,
         source: Option<Peer>,
         now: Timestamp,
     ) -> Result<(), LogError> {
-        let operations = self.renames.allowed(operations, now);
-        let Some(merged) = self.log.merge(&operations, sender, self.seconds(now))? else {
+        let operations = self.throttle.allowed(operations, now);
+        let merged = self
+            .log
+            .merge_at_door(&operations, &self.keys.pair.signing, self.latest_seconds(now));
+        if matches!(merged, Err(LogError::OwnerConflict)) && !core::mem::replace(&mut self.has_owner_conflict, true) {
+            self.outputs.push_back(RosterOutput::Changed);
+        }
+        let Some(merged) = merged? else {
             return Ok(());
         };
-        let before = core::mem::replace(&mut self.log, Arc::new(merged));
-        self.renames.count(&before, &self.log, self.keys.identity());
-        let has_lost = |role| {
-            let had = |member: &&Member| member.role >= Some(role);
-            before
-                .members()
+        // A former owner could show a newcomer a log in which it still decides.
+        let has_handover =
+            self.membership.handover.is_none_or(|id| merged.contains(&id)) || !self.log.handovers().is_empty();
+        if has_handover && self.throttle.admit(&self.log, &merged, self.keys.identity()) {
+            let may_have_stamped = operations
                 .iter()
-                .filter(had)
-                .any(|member| self.log.role(&member.identity) < Some(role))
-        };
-        let is_closed = |id: &Identity| self.log.invitation(id).is_none_or(|invitation| invitation.is_closed);
-        let mut open = before.invitations().iter().filter(|invitation| !invitation.is_closed);
-        let is_writer_removed = has_lost(Role::Writer);
-        let is_revoked =
-            is_writer_removed || has_lost(Role::Reader) || open.any(|invitation| is_closed(&invitation.id));
-        self.revocations += u64::from(is_revoked);
+                .any(|join| join.join().is_some() && join.door().is_none());
+            self.replace_log(merged, false, source.filter(|_| !may_have_stamped), now);
+        }
+        Ok(())
+    }
+
+    /// Takes the next log, and draws the consequences.
+    fn replace_log(&mut self, log: Log, is_own: bool, source: Option<Peer>, now: Timestamp) {
+        let before = core::mem::replace(&mut self.log, Arc::new(log));
+        self.changes
+            .iter_mut()
+            .for_each(|changes| changes.push((Arc::clone(&self.log), is_own)));
+        self.record.has_unsent_change |= is_own;
+        let is_writer_removed = self.log.has_taken(Role::Writer, &before);
+        self.revocations += u64::from(self.log.has_revoked(&before));
         self.version = self.version.wrapping_add(1);
+        let me = self.keys.identity();
+        if let Some(last) = before.member(&me).filter(|_| self.log.member(&me).is_none()) {
+            // The log drops the name with the member, who may be accepted or invited again.
+            self.first_name = self.name_of(last);
+        }
+        if self.record.had_seat && before.seats_of(&me).iter().any(|seat| self.log.table().removes(*seat)) {
+            self.record.is_removed = true;
+            self.record.is_ticket_spent |= self
+                .claim
+                .as_ref()
+                .is_some_and(|claim| self.log.table().removes(claim.join.seat()));
+        }
+        self.follow_log();
         self.update_access(now);
-        self.flags.may_need_reload |= is_writer_removed && self.rights() != Rights::Write;
+        self.record.may_need_reload |= is_writer_removed && self.rights() != Rights::Write;
         self.store();
         self.announce(&before, source, now);
         if is_writer_removed {
@@ -277,36 +354,52 @@ impl Roster {
         }
         self.outputs.push_back(RosterOutput::Changed);
         self.take_first_name(now);
-        Ok(())
+        self.update_doors(now);
     }
 
-    fn set_flags(&mut self, flags: Flags) {
-        if core::mem::replace(&mut self.flags, flags) != flags {
+    /// Takes the owner, the own seat and the generation of the own keys from the log.
+    fn follow_log(&mut self) {
+        self.membership.handover = self
+            .log
+            .handovers()
+            .last()
+            .map(|last| last.id)
+            .or(self.membership.handover);
+        if let Some(me) = self.log.member(&self.keys.identity()) {
+            self.record.had_seat = true;
+            self.record.is_removed = false;
+            if me.generation() > self.record.rekey.as_ref().map_or(0, |rekey| rekey.generation()) {
+                self.record.rekey.clone_from(&me.rekey);
+            }
+        }
+        if let Some(rekey) = self
+            .record
+            .rekey
+            .as_ref()
+            .filter(|rekey| rekey.generation() != self.keys.generation())
+        {
+            self.keys = self.keys.at(rekey.generation());
+            self.outputs
+                .extend(self.links.keys().map(|peer| RosterOutput::Identify(*peer)));
+        }
+    }
+
+    fn update_record(&mut self, update: &dyn Fn(&mut Record)) {
+        let before = self.record.clone();
+        update(&mut self.record);
+        if self.record != before {
             self.store();
             self.outputs.push_back(RosterOutput::Changed);
         }
     }
 
     fn store(&mut self) {
-        let bits = u8::from(self.flags.may_need_reload) | u8::from(self.flags.has_unsent_change) << 1;
-        let mut record = [&[bits][..], &self.flags.spent_ticket].concat();
-        Ticket::write(self.membership.ticket.as_ref(), &mut record);
+        let mut record = self.record.encode();
         record.extend(self.log.encode(&[], Names::Included));
         self.feed(Input::StoreRoster(record));
     }
 
     fn feed(&mut self, input: Input) {
         self.outputs.push_back(RosterOutput::Feed(input));
-    }
-}
-
-impl Flags {
-    fn read(reader: &mut Reader<'_>) -> Result<Self, WireError> {
-        let bits = reader.byte()?;
-        Ok(Self {
-            may_need_reload: bits & 1 != 0,
-            has_unsent_change: bits & 2 != 0,
-            spent_ticket: reader.array()?,
-        })
     }
 }

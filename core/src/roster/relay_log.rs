@@ -1,16 +1,19 @@
 //! Merges the log with that of one relay, by the LIST requests of a visit.
 
-use alloc::vec::Vec;
+use alloc::{sync::Arc, vec::Vec};
 
 use super::Roster;
 use crate::{
     mailbox::{ListHead, LogOffer},
-    membership::{LogDigest, LogError, Names, OperationId, read_operations},
+    membership::{LogDigest, LogError, Names, OFFER_BYTES_MAX, Operation, OperationId, Role, read_operations},
     time::Timestamp,
 };
 
 /// A log of up to this many bytes is sent without asking first what the relay lacks.
 const UNASKED_BYTES_MAX: usize = 4 * 1024;
+
+/// So many joins leave room for all handovers and the longest sheet in one request.
+const ADMIN_JOINS_MAX: usize = 100;
 
 /// What a device knows about the log of a relay.
 #[derive(Clone, Debug, Default)]
@@ -24,12 +27,29 @@ pub struct RelayLog {
     /// The same three when the last offer was made, if it had all that the relay lacked.
     offered: Option<(LogDigest, Option<LogDigest>, usize)>,
     is_denied: bool,
+    lacks_room: bool,
+    /// The sheets of offers that did not have room for all. They are not sent again while the
+    /// relay's log stays the same, so those that it refuses cannot hold up the others.
+    tried: Vec<OperationId>,
 }
 
 impl RelayLog {
     /// Returns whether the relay had the same log at its last answer.
     pub fn is_level(&self, roster: &Roster) -> bool {
         self.digest == Some(roster.log().digest(Names::Included))
+    }
+
+    /// Returns whether a quota has kept the last offer out.
+    pub fn lacks_room(&self) -> bool {
+        self.lacks_room
+    }
+
+    /// Lets such an offer be made again, because there may be room now.
+    pub fn begin_visit(&mut self) {
+        if self.lacks_room {
+            self.settled = None;
+            self.tried.clear();
+        }
     }
 
     /// Returns whether the next request has to make an offer.
@@ -54,13 +74,22 @@ impl RelayLog {
             .ids
             .as_deref()
             .or((log.bytes() <= UNASKED_BYTES_MAX).then_some(&[]));
+        let missing = known.map(|known| log.missing_in(known));
         self.offered = known.map(|_| self.state(roster));
         self.needs_exchange(roster).then(|| {
-            let mut operations = known
-                .map(|known| log.encode(known, Names::Included))
-                .unwrap_or_default();
-            roster
-                .application()
+            let missing = missing
+                .into_iter()
+                .flatten()
+                .filter(|operation| !self.tried.contains(&operation.id));
+            let mut offered: Vec<_> = missing.chain(roster.application()).collect();
+            if offered.iter().map(|operation| operation.bytes().len()).sum::<usize>() > OFFER_BYTES_MAX {
+                offered = first_part(offered, roster);
+                self.tried
+                    .extend(offered.iter().filter(|sheet| sheet.is_sheet()).map(|sheet| sheet.id));
+                self.offered = self.offered.filter(|_| !offered.iter().any(|sheet| sheet.is_sheet()));
+            }
+            let mut operations = Vec::new();
+            offered
                 .iter()
                 .for_each(|operation| operations.extend_from_slice(operation.bytes()));
             (log.ids(Names::Included), operations)
@@ -72,27 +101,39 @@ impl RelayLog {
     /// # Errors
     /// If its operations cannot be merged.
     pub fn on_answer(&mut self, head: &ListHead<'_>, roster: &mut Roster, now: Timestamp) -> Result<(), LogError> {
-        self.digest = Some(head.log);
+        if self.digest.replace(head.log) != Some(head.log) {
+            self.tried.clear();
+        }
         if core::mem::replace(&mut self.is_denied, head.denied_by.is_some()) && !self.is_denied {
             // The relay now also shows the names.
             self.settled = None;
         }
         if let Some(LogOffer { ids, operations }) = &head.offer {
+            self.lacks_room = head.lacks_room;
             self.ids = Some(ids.clone());
             let has_offered_all = self
                 .offered
                 .is_some_and(|(own, ..)| own == roster.log().digest(Names::Included));
             roster.merge(&read_operations(operations).map_err(|_| LogError::Signature)?, now)?;
-            // Names may change all the time, and the packs must not wait for them.
-            let lacks_only_names = || {
-                roster.log().missing_in(ids).all(|operation| operation.is_name())
+            // Names and waiting joins may change all the time, and the packs must not wait for them.
+            let log = Arc::clone(roster.log());
+            let has_all_rights = || {
+                log.missing_in(ids).all(|operation| !log.gives_rights(operation))
                     && roster.application().is_empty()
                     && !self.is_denied
             };
             let state = self.state(roster);
-            self.settled = (self.offered == Some(state) || has_offered_all && lacks_only_names()).then_some(state);
+            self.settled = (self.offered == Some(state) || has_offered_all && has_all_rights()).then_some(state);
+            // The relay may never be level: it hides names from a leaver, and may differ on a seat.
+            if !log
+                .missing_in(ids)
+                .any(|operation| log.is_decision(operation) && operation.draft.member == roster.keys().identity())
+            {
+                roster.on_log_copied(now);
+            }
         }
         if self.is_level(roster) {
+            self.lacks_room &= self.is_denied;
             roster.on_log_copied(now);
         }
         Ok(())
@@ -105,4 +146,20 @@ impl RelayLog {
             roster.application().len(),
         )
     }
+}
+
+/// Returns the operations for one request. The admins' joins come first, since all else needs them.
+fn first_part<'a>(mut operations: Vec<&'a Arc<Operation>>, roster: &Roster) -> Vec<&'a Arc<Operation>> {
+    let is_of_admin = |join: &mut &Arc<Operation>| {
+        let member = roster.log().member(&join.draft.member);
+        join.join().is_some() && member.is_some_and(|member| member.granted == Role::Admin)
+    };
+    let mut part: Vec<_> = operations.extract_if(.., is_of_admin).take(ADMIN_JOINS_MAX).collect();
+    part.append(&mut operations);
+    let mut bytes = 0;
+    part.retain(|operation| {
+        bytes += operation.bytes().len();
+        bytes <= OFFER_BYTES_MAX
+    });
+    part
 }

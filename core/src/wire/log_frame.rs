@@ -30,7 +30,7 @@ pub enum LogFrame<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogState {
     pub(crate) version: u8,
-    /// The digests without and with names.
+    /// The digests of the decisions, and of all operations.
     pub(crate) digests: [LogDigest; 2],
     /// The roles of the sender and the receiver, if the sender is ready to exchange data.
     pub(crate) roles: Option<[Role; 2]>,

@@ -6,9 +6,9 @@
 
 use gossipstore_core::{
     mailbox::{Action, Keyring, PackId, Packs, Request},
-    membership::{Membership, Role, Secret},
+    membership::{Log, Membership, Names, Role, Secret},
     mutation::Mutated,
-    roster::Roster,
+    roster::{Change, Roster},
     time::Timestamp,
 };
 
@@ -18,21 +18,47 @@ use crate::golden::{Vectors, hex, recorded};
 const TODAY: u64 = 1_750_000_000;
 const NOW: Timestamp = Timestamp(TODAY * 1_000);
 
-/// Returns all values of one story: Ann invites Ben, who joins and is removed.
+/// Returns all values of one story: Ann invites Ben, hands the store over to him, and leaves.
 fn derived_values() -> Vectors {
     let secret = Secret::new(core::array::from_fn(|at| at as u8));
     let membership = Membership {
         relays: ["/dns4/relay.example.org/tcp/443/wss/p2p/12D3KooWExample".into()].into(),
-        ..Membership::of_owner(secret.clone())
+        ..Membership::of_owner(secret.clone(), "list")
     };
     let mut ann = Roster::open(membership.clone(), &[], None, NOW).unwrap();
-    let ticket = ann.invite(ann.default_terms(Role::Writer, NOW), NOW).unwrap();
+    let ticket = ann.invite(ann.default_terms(Role::Writer, NOW), [5; 16], NOW).unwrap();
     let invitation = ann.invitation_for("shopping list", ticket);
     let joining = Membership::by_invitation(Secret::new([2; 32]), invitation.clone());
     let mut ben = Roster::open(joining, &[], Some("Ben".into()), NOW).unwrap();
-    ben.merge(ann.log().operations(), NOW).unwrap();
+    let mut operations = Vectors::new();
+    let mut known = Vec::new();
+    let mut record = |step: &str, log: &Log| {
+        operations.insert(
+            format!("operations {}: {step}", operations.len()),
+            hex(&log.encode(&known, Names::Included)),
+        );
+        known = log.ids(Names::Included);
+    };
+    record("ann invites", ann.log());
     ann.merge(ben.application(), NOW).unwrap();
-    ann.set_role(ben.me(), None, &[[9; 16]], NOW).unwrap();
+    record("ben joins", ann.log());
+    for (step, change) in [
+        ("ann adds a note", Change::AddNote(b"note".into())),
+        (
+            "ann moves the store",
+            Change::SetRelays(vec!["wss://new.example.org".into()]),
+        ),
+        ("ben becomes a reader", Change::SetRole(ben.me(), Role::Reader)),
+        ("ann rekeys", Change::Rekey(6)),
+        ("ann hands over", Change::HandOver(ben.me())),
+        ("ann leaves", Change::Leave),
+    ] {
+        ann.apply(&change, &[[9; 16]], NOW).unwrap();
+        record(step, ann.log());
+    }
+    ben.merge(ann.log().operations(), NOW).unwrap();
+    ben.apply(&Change::Remove(vec![ann.me()]), &[], NOW).unwrap();
+    record("ben removes ann", ben.log());
 
     let log = ann.log();
     let packs = Packs::new(&[], &Keyring::default(), log, Mutated::default());
@@ -40,10 +66,10 @@ fn derived_values() -> Vectors {
         .rotate(PackId([3; 16]), &[4; 32], log, TODAY)
         .step(ann.keys(), log)
         .unwrap();
-    let discovery = secret.discovery();
+    let discovery = secret.discovery("list");
     let request = Request {
         access: discovery.mailbox_access(b"relay"),
-        store: log.owner(),
+        store: log.store(),
         signer: ann.keys().identity(),
         time: TODAY,
         action: Action::List(None, None),
@@ -55,7 +81,7 @@ fn derived_values() -> Vectors {
             "secret of an open store",
             hex(Secret::from_name("shopping list").bytes()),
         ),
-        ("store", hex(&secret.store().0)),
+        ("store", hex(&membership.store.0)),
         ("member id of ben", ben.me().to_string()),
         ("name of 2025-06-15", namespace(TODAY)),
         ("name of 2025-06-14", namespace(TODAY - 24 * 60 * 60)),
@@ -72,10 +98,6 @@ fn derived_values() -> Vectors {
         ("key pack", hex(&key_pack)),
         ("header of the key pack", hex(&header)),
     ];
-    let kinds = ["key of ann", "invite", "key of ben", "join", "name of ben", "change"];
-    assert_eq!(log.operations().len(), kinds.len());
-    let operations = kinds.iter().zip(log.operations());
-    let operations = operations.map(|(kind, operation)| (format!("operation: {kind}"), hex(operation.bytes())));
     actual
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value))

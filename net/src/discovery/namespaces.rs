@@ -131,7 +131,7 @@ mod tests {
 
     fn setup() -> (Namespaces, PeerId) {
         (
-            Namespaces::new(Secret::from_name("names").discovery().namespace_key()),
+            Namespaces::new(Secret::from_name("names").discovery("list").namespace_key()),
             PeerId::random(),
         )
     }

@@ -14,15 +14,18 @@ use crate::{limits::STORES_MAX, options::IceServer, replica::SharedReplica, tran
 /// clone.
 ///
 /// An endpoint has one peer id, one connection to each relay and one link to each other device.
-/// Mostly one endpoint serves all stores. Another one is started for other ICE servers, for the
-/// token of another user, for a second replica of a store, and after 256 stores. It ends with its
-/// last store.
+/// Mostly one endpoint serves all stores. Another one is started for other relays or ICE servers,
+/// for the token of another user, for a second replica of a store, and after 256 stores. It ends
+/// with its last store.
 #[derive(Clone, Debug, Default)]
 pub struct Endpoints(Arc<Mutex<Vec<Running>>>);
 
 #[derive(Debug)]
 struct Running {
     profile: Profile,
+    /// The relays of all its stores. A stranger's store must not add an address, which could be a
+    /// proxy to the relay of the others.
+    relays: Vec<RelayAddress>,
     stores: Vec<StoreId>,
     /// Dropping it ends the endpoint. At most one arrival of each store waits here.
     arrivals: mpsc::UnboundedSender<Arrival>,
@@ -42,6 +45,8 @@ pub(super) struct Profile {
 pub(super) struct Arrival {
     pub(super) replica: Arc<SharedReplica>,
     pub(super) relays: Vec<RelayAddress>,
+    /// The value of `Settings::moved` that these include.
+    pub(super) moved: Vec<RelayAddress>,
     pub(super) permit: Permit,
     /// Dropped when the store has left.
     pub(super) left: oneshot::Sender<()>,
@@ -65,9 +70,23 @@ impl Endpoints {
         profile: Profile,
         start: impl FnOnce(Profile, mpsc::UnboundedReceiver<Arrival>) -> io::Result<()>,
     ) -> io::Result<oneshot::Receiver<()>> {
+        let moved = replica.settings().moved;
+        let relays = &Vec::from_iter(
+            relays
+                .iter()
+                .chain(moved.iter().filter(|relay| !relays.contains(relay)))
+                .cloned(),
+        )[..];
         let store = replica.read(|replica| replica.id());
+        let is_within = |some: &[RelayAddress], all: &[RelayAddress]| {
+            some.iter().all(|one| all.iter().any(|other| one.is_equivalent(other)))
+        };
         let fits = |endpoint: &Running| {
-            endpoint.profile == profile && endpoint.stores.len() < STORES_MAX && !endpoint.stores.contains(&store)
+            endpoint.profile == profile
+                && is_within(relays, &endpoint.relays)
+                && is_within(&endpoint.relays, relays)
+                && endpoint.stores.len() < STORES_MAX
+                && !endpoint.stores.contains(&store)
         };
         let mut all = self.lock();
         let index = match all.iter().position(fits) {
@@ -77,6 +96,7 @@ impl Endpoints {
                 start(profile.clone(), receiver)?;
                 all.push(Running {
                     profile,
+                    relays: relays.into(),
                     stores: Vec::new(),
                     arrivals,
                 });
@@ -95,6 +115,7 @@ impl Endpoints {
         let arrival = Arrival {
             replica: Arc::clone(replica),
             relays: relays.into(),
+            moved,
             permit,
             left,
         };

@@ -12,7 +12,7 @@ pub(crate) fn encode(roster: &Roster, local: &PeerId) -> Vec<u8> {
     let credential = roster.keys().credential();
     let signature = roster.keys().pair.signing.sign(
         Purpose::Link,
-        roster.log().owner(),
+        roster.log().store(),
         &message(&credential.identity, local),
     );
     Message::Identity(credential, signature).encode()
@@ -48,13 +48,13 @@ mod tests {
     #[test]
     fn is_valid_for_one_peer_in_one_store() {
         let roster = Roster::open(
-            Membership::of_owner(Secret::new([1; 32])),
+            Membership::of_owner(Secret::new([1; 32]), "list"),
             &[],
             None,
             Timestamp::default(),
         )
         .unwrap();
-        let (peer, store) = (PeerId::random(), roster.log().owner());
+        let (peer, store) = (PeerId::random(), roster.log().store());
         let frame = encode(&roster, &peer);
         assert_eq!(verify(&frame, store, &peer), Some(roster.keys().credential()));
         assert_eq!(

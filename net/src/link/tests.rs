@@ -22,7 +22,7 @@ fn links(store: &str, local: PeerId) -> Links {
 }
 
 fn prover(store: &str) -> Prover {
-    Secret::from_name(store).discovery().prover()
+    Secret::from_name(store).discovery("list").prover()
 }
 
 struct Side {

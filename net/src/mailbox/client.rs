@@ -9,7 +9,7 @@ use futures::future::{Either, select};
 use gossipstore_core::{
     files::FileId,
     mailbox::{Action, AnswerChecksum, CLOCK_TOLERANCE, Keyring, PackId, Packs, Request},
-    membership::{DiscoverySecret, Identity, relay_url},
+    membership::{DiscoverySecret, Identity, PublicKey, relay_url},
     ordered::OrderedSet,
     roster::{RelayLog, Roster},
     time::Timestamp,
@@ -92,6 +92,11 @@ impl Relay {
             .find(|relay| relay.peer == Some(peer) && relay.state == RelayState::Connected)?;
         let services = connected.services.filter(|services| services.has_mailboxes)?;
         Self::at(&status.address, peer, services.is_in_cluster)
+    }
+
+    /// Returns the key with which it stamps joins. The peer id of an Ed25519 key ends with that key.
+    pub(super) fn key(&self) -> Option<PublicKey> {
+        self.peer.to_bytes().last_chunk().copied().map(PublicKey)
     }
 
     pub(super) fn at(address: &str, peer: PeerId, is_in_cluster: bool) -> Option<Self> {
@@ -244,7 +249,7 @@ impl Client {
         let ahead = self.visits().ahead_seconds.unwrap_or(0);
         let (signer, key, store, now) = self.store.read_roster(|roster, now| {
             let (signer, keys) = roster.requester();
-            (signer, keys.signing.clone(), roster.log().owner(), now)
+            (signer, keys.signing.clone(), roster.log().store(), now)
         });
         let access = self.secret.mailbox_access(&self.relay.peer.to_bytes());
         let time = (now.0 / 1_000).saturating_add_signed(ahead);

@@ -5,10 +5,9 @@ use std::{pin::pin, sync::Arc, time::Duration};
 use futures::future::{Either, select};
 use gossipstore_core::{
     files::Reference,
-    id::MemberId,
     mailbox::{Action, Packs},
-    membership::Role,
     mutation::Mutation,
+    roster::Change,
 };
 
 use super::client::Client;
@@ -49,27 +48,21 @@ impl ConnectedMailbox for Client {
         })
     }
 
-    fn list_packs(&self, demoted: Option<MemberId>) -> Pending<Option<Packs>> {
+    fn list_packs(&self, change: Change) -> Pending<Option<Packs>> {
         let client = self.clone();
         Box::pin(async move {
             let previous = client.visits().packs.as_deref().cloned();
             let mut listed = client.list(previous).await.ok()?;
-            let writer = client.store.read_roster(|roster, _| {
-                let id = demoted.filter(|id| roster.check_role(*id, None).is_ok())?;
-                Some(
-                    roster
-                        .log()
-                        .find_members(&id.0)
-                        .find(|member| member.role >= Some(Role::Writer))?
-                        .identity,
-                )
-            });
-            if let Some(writer) = writer.filter(|_| !client.store.mutated().is(Mutation::RemovalWithoutNotice)) {
-                client.request(Action::Notice(writer), 0).await.ok()?;
+            let impact = client
+                .store
+                .read_roster(|roster, now| roster.preview(&change, now))
+                .unwrap_or_default();
+            if !impact.demoted.is_empty() && !client.store.mutated().is(Mutation::RemovalWithoutNotice) {
+                client.request(Action::Notice(impact.demoted), 0).await.ok()?;
                 listed = client.list(Some(listed)).await.ok()?;
             }
-            // Those who lose their roles with an invitation get no notice, and may replace these
-            // packs. Then this device uploads their events again.
+            // Unknown newcomers and the own former key get no notice, and may replace these packs.
+            // Then this device uploads their events again.
             let reading = pin!(client.read_missing(Some(listed.clone())));
             Some(match select(reading, client.store.sleep(READ_TIMEOUT)).await {
                 Either::Left((Ok(read), _)) => read,

@@ -9,14 +9,14 @@ use gossipstore_core::{
 
 use super::{client::Client, sync_error::SyncError};
 
-/// How many requests one list may take. A newcomer needs three: for the log, to join, and for the
-/// names.
+/// How many requests one list may take. A newcomer needs one, and a long log one for each part.
 const ROUNDS_MAX: usize = 6;
 
 impl Client {
     /// Returns the list. Packs that were damaged in the previous one stay marked.
     pub(super) async fn list(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
         let is_current = |packs: &&Packs| self.store.read_roster(|roster, _| packs.is_of(roster.log()));
+        self.visits().log.begin_visit();
         for _ in 0..ROUNDS_MAX {
             let offer = self.with_relay_log(|log, roster, _| log.offer(roster))?;
             let offer = offer.as_ref().map(|(ids, operations)| LogOffer {
@@ -38,7 +38,9 @@ impl Client {
                 continue;
             }
             self.visits().has_merged_logs = true;
-            if is_denied {
+            if is_denied && self.visits().log.lacks_room() {
+                return Err(SyncError::NoRoomForLog);
+            } else if is_denied {
                 return Err(SyncError::Denied(self.store.read_roster(|roster, _| roster.access())));
             }
             let mut packs = match previous.as_ref().filter(is_current) {
@@ -85,7 +87,7 @@ impl Client {
         let keyring = &self.visits().keyring;
         let (log, seconds) = self
             .store
-            .read_roster(|roster, now| (roster.log().clone(), roster.seconds(now)));
+            .read_roster(|roster, now| (roster.log().clone(), roster.latest_seconds(now)));
         let mut packs = Packs::new(list, keyring, &log, self.store.mutated());
         previous
             .into_iter()

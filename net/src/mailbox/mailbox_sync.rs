@@ -29,7 +29,7 @@ use crate::{
         events::{Events, WatchedPrefixes},
     },
     runtime::{pace::Pace, timer::Timer},
-    status::{RelayState, RelayStatus},
+    status::{MailboxState, RelayState, RelayStatus},
     storage::Pending,
     transport::address::{self, RelayAddress},
 };
@@ -49,6 +49,8 @@ pub(super) struct MailboxSync {
     relays: Vec<RelayStatus>,
     /// The number of relays in the options.
     configured_count: usize,
+    /// The relays to which the store has moved. All of them keep a copy.
+    moved: Vec<RelayAddress>,
     /// The relays that clusters have named. All of them keep a copy.
     referred: Vec<RelayAddress>,
     copies: Vec<RelayCopy>,
@@ -86,18 +88,16 @@ struct Progress(Option<Dot>, LogDigest);
 
 impl Progress {
     fn of(store: &SharedReplica) -> Self {
-        store.read_with_roster(|replica, roster, _| Self(replica.last_event(), roster.log().digest(Names::Omitted)))
+        store.read_with_roster(|replica, roster, _| Self(replica.last_event(), roster.log().rights_digest()))
     }
 }
 
 impl MailboxSync {
     pub(super) fn new(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>, referrals: Referrals) -> Self {
         let relays = store.relays();
-        let connect =
-            |position| Box::pin(visitor::connect(Arc::clone(&store), Arc::clone(&http), position)) as Pending<_>;
         let is_visitor = store.read_roster(|roster, _| roster.is_visitor());
         let mut sync = Self {
-            visitor: is_visitor.then(|| (0..relays.len()).map(connect).collect()),
+            visitor: is_visitor.then(FuturesUnordered::new),
             ticket: store.read_roster(|roster, _| roster.membership().ticket.clone()),
             token: None,
             revocations: 0,
@@ -106,7 +106,8 @@ impl MailboxSync {
             events: store.subscribe(Some(WatchedPrefixes::default())),
             http,
             referrals,
-            configured_count: relays.len(),
+            configured_count: store.configured_relay_count(),
+            moved: store.settings().moved,
             relays,
             referred: Vec::new(),
             copies: Vec::new(),
@@ -136,12 +137,21 @@ impl MailboxSync {
                 return Poll::Ready(());
             }
             if let Some(tasks) = &mut self.visitor {
+                for position in tasks.len()..self.store.relays().len() {
+                    tasks.push(Box::pin(visitor::connect(
+                        Arc::clone(&self.store),
+                        Arc::clone(&self.http),
+                        position,
+                    )));
+                }
                 while let Poll::Ready(Some(_)) = tasks.poll_next_unpin(cx) {}
             }
             let now = self.store.now();
             let relays = self.store.relays();
-            if relays != self.relays {
+            let moved = self.store.settings().moved;
+            if relays != self.relays || moved != self.moved {
                 self.relays = relays;
+                self.moved = moved;
                 self.choose_relays(now);
             }
             let progress = || Progress::of(&self.store);
@@ -159,6 +169,7 @@ impl MailboxSync {
                 continue;
             }
             self.await_logs(now);
+            self.finish_move();
             self.timer
                 .set(self.copies.iter().filter_map(RelayCopy::poll_timeout).min(), now);
             if self.timer.poll(cx).is_pending() {
@@ -219,7 +230,7 @@ impl MailboxSync {
                 chosen += usize::from(relay.services.is_some() || relay.error.is_none());
                 needs_more
             });
-        let referred = self.referred.iter().map(|relay| &relay.text);
+        let referred = self.moved.iter().chain(&self.referred).map(|relay| &relay.text);
         let mut before = std::mem::take(&mut self.copies);
         let mut has_lost_relay = false;
         for address in configured.map(|relay| &relay.address).chain(referred) {
@@ -247,6 +258,12 @@ impl MailboxSync {
                 .for_each(|copy| copy.schedule.request(Step::Locate, now));
         }
         let clients = self.copies.iter().filter_map(|copy| copy.client.clone());
+        let doors =
+            (!self.copies.is_empty()).then(|| clients.clone().filter_map(|client| client.relay.key()).collect());
+        // This fails only if the store is closed.
+        let _ = self
+            .store
+            .update_roster(|roster, now| roster.set_relay_doors(doors, now));
         self.store
             .set_connected_mailboxes(clients.map(Client::into_connected).collect());
         self.report();
@@ -279,6 +296,26 @@ impl MailboxSync {
         self.choose_relays(now);
     }
 
+    /// Lets the next opening leave out the old relays, once they point to new ones with all data.
+    fn finish_move(&self) {
+        let is_moving =
+            !self.moved.is_empty() && self.store.read_roster(|roster, _| roster.relays() != roster.moved_to());
+        let has_copy = |relay: &RelayAddress| self.copies.iter().any(|copy| copy.relay == relay.text);
+        if is_moving
+            && self.moved == self.store.settings().moved
+            && self.moved.iter().any(has_copy)
+            && self
+                .store
+                .status()
+                .mailboxes
+                .iter()
+                .all(|mailbox| mailbox.state == MailboxState::Saved)
+        {
+            // This fails only if the store is closed.
+            let _ = self.store.update_roster(|roster, _| roster.on_moved());
+        }
+    }
+
     /// Lets new links wait while a relay may be about to report a removal.
     fn await_logs(&mut self, now: Timestamp) {
         let awaited = self
@@ -308,7 +345,11 @@ impl MailboxSync {
         let is_writer = matches!(access, Access::Granted(role) if role >= Role::Writer);
         let has_revocation = std::mem::replace(&mut self.revocations, revocations) != revocations;
         let is_new_writer = !std::mem::replace(&mut self.is_writer, is_writer) && is_writer;
-        let polls_often = (self.visitor.is_some() || matches!(access, Access::Joining | Access::Granted(Role::Reader)))
+        let polls_often = (self.visitor.is_some()
+            || matches!(
+                access,
+                Access::Joining | Access::Waiting | Access::Granted(Role::Reader)
+            ))
             && !self.store.has_writers();
         if self.store.read_roster(|roster, _| {
             std::mem::replace(&mut self.ticket, roster.membership().ticket.clone()) != self.ticket

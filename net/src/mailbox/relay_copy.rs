@@ -23,7 +23,7 @@ use super::{
     client::Client,
     files::FileSync,
     schedule::{Schedule, Step},
-    sync_error::SyncError,
+    sync_error::{NO_ROOM_FOR_LOG, SyncError},
     uploading::Uploaded,
 };
 use crate::{replica::mailboxes::MailboxReport, storage::Pending, transport::address::RelayAddress};
@@ -202,7 +202,14 @@ impl RelayCopy {
                     client.store.read(|replica| packs.defect(replica.vector()))
                 });
                 if step == Step::Upload || defect.is_some() {
-                    self.error = defect.map(|defect| explain(defect).into());
+                    let lacks_room = self
+                        .client
+                        .as_ref()
+                        .is_some_and(|client| client.visits().log.lacks_room());
+                    self.error = defect
+                        .map(explain)
+                        .or(lacks_room.then_some(NO_ROOM_FOR_LOG))
+                        .map(Into::into);
                 }
                 let is_changed = self
                     .packs

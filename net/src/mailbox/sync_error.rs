@@ -7,6 +7,9 @@ use gossipstore_core::{mailbox::STATUS_OUTDATED, membership::LogError, roster::A
 use super::HttpError;
 use crate::{error::StoreError, storage::StorageError};
 
+pub(super) const NO_ROOM_FOR_LOG: &str =
+    "the relay or the quota is too full for the last changes of members; delete data, or ask its operator";
+
 #[derive(Debug)]
 pub(super) enum SyncError {
     HttpClient(HttpError),
@@ -16,6 +19,8 @@ pub(super) enum SyncError {
     Denied(Access),
     /// The relay's membership log cannot be merged.
     Log(LogError),
+    /// A quota keeps this newcomer out of the relay's log.
+    NoRoomForLog,
     /// The two logs differ in another way after each exchange.
     LogUnsettled,
     /// The log has changed since the list was read.
@@ -73,10 +78,13 @@ impl fmt::Display for SyncError {
             Self::Denied(Access::Joining) => {
                 f.write_str("the relay does not know the invitation yet; the admin who made it has to be online once")
             }
+            Self::Denied(Access::Waiting) => f.write_str("an admin has yet to accept this member"),
+            Self::Denied(Access::Left) => f.write_str("this member has left; ask an admin for a new invitation"),
+            Self::NoRoomForLog => f.write_str(NO_ROOM_FOR_LOG),
             Self::Denied(Access::Refused(_)) => f.write_str("the invitation has ended; ask an admin for a new one"),
             Self::Denied(Access::Removed) => f.write_str("this member was removed; ask an admin for a new invitation"),
             Self::Denied(Access::Granted(_)) => {
-                f.write_str("the relay does not know this member or link; an admin has to be online once")
+                f.write_str("the relay does not know this member or link; an admin has to be online once, and may have to accept it")
             }
             Self::Log(error) => error.fmt(f),
             Self::LogUnsettled | Self::LogChanged => f.write_str("the membership log keeps changing"),

@@ -108,7 +108,7 @@ impl Client {
     async fn rotate(&self, packs: &mut Packs) -> Result<(), SyncError> {
         let (log, seconds) = self
             .store
-            .read_roster(|roster, now| (roster.log().clone(), roster.seconds(now)));
+            .read_roster(|roster, now| (roster.log().clone(), roster.latest_seconds(now)));
         if !packs.is_of(&log) {
             return Err(SyncError::LogChanged);
         } else if packs.choose_key(&log, seconds) {
@@ -167,7 +167,7 @@ impl Client {
         let vector = loop {
             let step = |replica: &Replica, roster: &Roster, now| match replica.store() {
                 // Nothing that was written after a removal is encrypted with an earlier key.
-                _ if !packs.has_current_key(roster.log(), roster.seconds(now)) => Err(SyncError::LogChanged),
+                _ if !packs.has_current_key(roster.log(), roster.latest_seconds(now)) => Err(SyncError::LogChanged),
                 store if mode.is_merge && store.deferred_count() > 0 => Err(SyncError::Postponed),
                 store if packs.would_lack_values(store) && replica.is_fetching() => Err(SyncError::Postponed),
                 store if packs.would_lack_values(store) => Err(SyncError::ValuesMissing),
@@ -198,7 +198,7 @@ impl Client {
         };
         let sealed = self
             .store
-            .read_roster(|roster, _| upload.seal(&recorder, vector, roster.keys(), roster.log().owner()));
+            .read_roster(|roster, _| upload.seal(&recorder, vector, roster.keys(), roster.log().store()));
         let sealed = sealed.ok_or(SyncError::TooManyAuthors)?;
         self.wait_until_ungated().await?;
         let bytes = recorder.take();
@@ -361,7 +361,7 @@ fn record_last(
     roster: &Roster,
     now: Timestamp,
 ) -> Option<(Upload, Sealed, Vec<u8>)> {
-    let has_key = roster.is_writer() && packs.has_current_key(roster.log(), roster.seconds(now));
+    let has_key = roster.is_writer() && packs.has_current_key(roster.log(), roster.latest_seconds(now));
     // A withheld write is of another tab, which takes over, and uploads everything.
     if !has_key || replica.is_output_gated() || packs.would_lack_values(replica.store()) {
         return None;
@@ -369,7 +369,7 @@ fn record_last(
     let upload = packs.plan_last(id, replica.vector(), repeated_max)?;
     let mut recorder = upload.record(replica.store());
     let vector = record_at_once(&mut recorder, replica)?;
-    let sealed = upload.seal(&recorder, vector, roster.keys(), roster.log().owner())?;
+    let sealed = upload.seal(&recorder, vector, roster.keys(), roster.log().store())?;
     Some((upload, sealed, recorder.take()))
 }
 

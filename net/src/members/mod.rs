@@ -1,36 +1,31 @@
 //! Invitations and changes of roles. `gossipstore_core::roster` has the rules. This module adds
 //! what takes time: it reads the mailboxes before a right is taken away, and waits for the disk.
 
-mod closing;
+mod expiry;
+mod reading;
 
-use std::{error::Error, fmt, sync::Arc, time::Duration};
+use std::{error::Error, fmt, sync::Arc};
 
-use futures::{
-    StreamExt as _,
-    future::{Either, select},
-    stream::FuturesUnordered,
-};
 use gossipstore_core::{
     id::MemberId,
-    mailbox::Packs,
-    membership::{Invitation, InvitationError, PackHash, Role, Terms},
+    membership::{Invitation, InvitationError, OperationId, PackHash, Role, Terms},
     replica::CommandError,
-    roster::{MemberError, Roster},
+    roster::{Change, MemberError, Roster},
     time::Timestamp,
 };
 
 use crate::{
-    error::StoreError,
+    error::{OpenError, StoreError, system_error},
     member_list::{MemberList, MemberRole},
-    replica::{SharedReplica, events::WatchedPrefixes},
+    replica::SharedReplica,
+    transport::address,
 };
 
-/// How long a change waits for the first mailbox, and then for the others. A slow relay must not
-/// hold up a removal.
-const READING_TIMEOUT: Duration = Duration::from_secs(30);
-const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// The members of an open store. Cheap to clone.
+///
+/// A call that takes a right away first reads the mailboxes, so that the writes and the newcomers in
+/// them stay. One mailbox has to answer, or all if the key of an admin ends. A store without
+/// mailboxes needs a linked writer instead. With `force`, the call goes on in any case.
 #[derive(Clone, Debug)]
 pub struct Members {
     store: Arc<SharedReplica>,
@@ -41,9 +36,9 @@ pub struct Members {
 /// The conditions of a new invitation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct InviteOptions {
-    /// The role that it gives. The default is writer, and reader for a public link.
+    /// Reader or writer. The default is writer, and reader for a public link.
     pub role: Option<MemberRole>,
-    /// How many may join by it. The default is 1,000, and 1 for an admin.
+    /// How many may join by it. The default is 10.
     pub uses: Option<u32>,
     /// When it ends, in seconds since 1970. The default is in seven days, and never for a public
     /// link.
@@ -58,8 +53,16 @@ pub struct InviteOptions {
 pub enum MembersError {
     /// The rules do not allow it. Nothing was changed.
     Refused(MemberError),
-    /// The store has mailboxes, and none has answered. Nothing was changed.
+    /// Too few mailboxes have answered. Nothing was changed.
     MailboxUnreachable,
+    /// The store has no mailboxes, and none of its other writers is linked. Nothing was changed.
+    NoWriterLinked,
+    /// Writes or files exist only on this device. Nothing was changed.
+    UnsavedWrites,
+    /// The list of relays is empty, or the application alone chooses them. Nothing was changed.
+    RelaysFixed,
+    /// A relay's address is invalid, or the system provides no random bytes. Nothing was changed.
+    Setup(OpenError),
     /// The member has stranded writes, which its removal would give up. Nothing was changed.
     StrandedWrites,
     /// The name of the store or its relays do not fit an invitation. Nothing was changed.
@@ -82,73 +85,131 @@ impl Members {
     /// Returns an invitation for [`Options::join`](crate::Options::join): text for the fragment of
     /// a link.
     ///
-    /// With the default options, it returns the last such invitation while half of its time is
-    /// left. Other members than admins get the one that they came by, while that is open.
+    /// With the default options, it returns the last such invitation while half of its time and
+    /// uses are left. Other members than admins get the one that they came by.
     ///
     /// # Errors
     /// Fails if this member is no admin, or if the options do not fit together.
     pub async fn invite(&self, options: InviteOptions) -> Result<String, MembersError> {
+        let nonce = self.random_bytes()?;
         self.change(|roster, now| {
             // A name that is too long must not leave an invitation behind.
             let terms = options.terms(roster, now)?;
-            let mut invitation = roster.invitation_for(&self.name, roster.keys().ticket(0, terms, &[]));
+            let mut invitation = roster.invitation_for(&self.name, roster.keys().ticket(nonce, terms));
             invitation.encode()?;
             invitation.ticket = match options == InviteOptions::default() {
-                true => roster.invite_by_default(now)?,
-                false => roster.invite(terms, now)?,
+                true => roster.invite_by_default(nonce, now)?,
+                false => roster.invite(terms, nonce, now)?,
             };
             Ok(invitation.encode()?)
         })
         .await
     }
 
-    /// Changes the role of a member, or removes it with `None`. A lower role also revokes the
-    /// invitations that it has made or come by.
-    ///
-    /// Before a right is taken away, the mailboxes are read, so that the member's writes in them
-    /// stay. With `force`, the change is also made if none answers.
+    /// Changes the role of a member, or accepts a newcomer that waits. A lower role also revokes the
+    /// invitations that the member has made or come by.
     ///
     /// # Errors
-    /// Fails if this member is no admin above the other. Without `force`, it also fails if no
-    /// mailbox answers, or if a removal would give up stranded writes.
-    pub async fn set_role(&self, member: MemberId, role: Option<MemberRole>, force: bool) -> Result<(), MembersError> {
-        let role = role.map(Into::into);
-        // The log of a mailbox may have the member, or another role for it.
-        let checked = self.store.read_roster(|roster, _| roster.check_role(member, role));
-        let packs = match checked {
-            Err(error) if error != MemberError::NoSuchMember => return Err(error.into()),
-            Ok(false) => Vec::new(),
-            _ => {
-                let demoted = (role < Some(Role::Writer)).then_some(member);
-                let was_writer = self.is_writer(member);
-                let mut reading = self.read_mailboxes(demoted).await;
-                if !was_writer && self.is_writer(member) {
-                    // The mailboxes that answered before this was known have got no notice.
-                    reading = self.read_mailboxes(demoted).await;
-                }
-                let vector = self.store.read(|replica| replica.vector().clone());
-                if role.is_none() && !force && reading.lists.iter().any(|list| list.has_stranded_of(member, &vector)) {
-                    return Err(MembersError::StrandedWrites);
-                }
-                reading.checked_packs(force)?
-            }
-        };
-        self.change(|roster, now| Ok(roster.set_role(member, role, &packs, now)?))
+    /// Fails if this member is no admin, or if it changes an admin and is not the owner.
+    pub async fn set_role(&self, member: MemberId, role: MemberRole, force: bool) -> Result<(), MembersError> {
+        self.apply(Change::SetRole(member, role.into()), force).await
+    }
+
+    /// Removes members, or newcomers that wait, and revokes their invitations. With `purges`, an
+    /// admin goes with all members that it has let in.
+    ///
+    /// # Errors
+    /// As [`Self::set_role`]. Without `force`, it also fails if it would give up stranded writes.
+    pub async fn remove(&self, members: Vec<MemberId>, purges: bool, force: bool) -> Result<(), MembersError> {
+        self.apply(
+            if purges {
+                Change::Purge(members)
+            } else {
+                Change::Remove(members)
+            },
+            force,
+        )
+        .await
+    }
+
+    /// Ends an invitation. Its members stay, or with `removes_members` only the admins among them.
+    ///
+    /// # Errors
+    /// Fails if this member is no admin, or if there is no such invitation.
+    pub async fn revoke(&self, invitation: &str, removes_members: bool, force: bool) -> Result<(), MembersError> {
+        let id = u128::from_str_radix(invitation, 16).map_err(|_| MemberError::NoSuchInvitation)?;
+        let id = OperationId(id.to_be_bytes());
+        self.apply(
+            if removes_members {
+                Change::Ban(id)
+            } else {
+                Change::Revoke(id)
+            },
+            force,
+        )
+        .await
+    }
+
+    /// Gives up the role of this member, on all its devices. It waits until this device's writes
+    /// have a copy elsewhere, unless `force`.
+    ///
+    /// # Errors
+    /// Fails for the owner, and if the writes have no copy after 30 seconds.
+    pub async fn leave(&self, force: bool) -> Result<(), MembersError> {
+        if self
+            .store
+            .read_roster(|roster, now| roster.preview(&Change::Leave, now))?
+            .takes_right
+            && !force
+        {
+            self.until_copied().await?;
+        }
+        self.commit(&Change::Leave, &[]).await
+    }
+
+    /// Makes another member the owner, for good. This member stays an admin.
+    ///
+    /// # Errors
+    /// Fails if this member is not the owner.
+    pub async fn hand_over(&self, member: MemberId, force: bool) -> Result<(), MembersError> {
+        self.apply(Change::HandOver(member), force).await
+    }
+
+    /// Replaces this member's keys, and revokes its invitations. If its sheet is more than half
+    /// full, the new one forgets former members. Other devices with its secret follow.
+    ///
+    /// # Errors
+    /// Fails if this device is no member.
+    pub async fn compact(&self, force: bool) -> Result<(), MembersError> {
+        self.apply(Change::Rekey(u32::from_le_bytes(self.random_bytes()?)), force)
             .await
     }
 
-    /// Ends an invitation. Those who have joined by it stay. `force` is as for [`Self::set_role`].
+    /// Lets the members stay whose removals were undone; see
+    /// [`MemberInfo::returned`](crate::MemberInfo::returned).
     ///
     /// # Errors
-    /// Fails if this member is no admin, if there is no such invitation, or if no mailbox answers.
-    pub async fn revoke(&self, invitation: &str, force: bool) -> Result<(), MembersError> {
-        let id = self.store.read_roster(|roster, _| {
-            let mut ids = roster.log().invitations().iter().map(|invitation| invitation.id);
-            let id = ids.find(|id| id.to_string() == invitation).unwrap_or_default();
-            roster.check_revoke(&id).map(|_| id)
-        })?;
-        let packs = self.read_mailboxes(None).await.checked_packs(force)?;
-        self.change(|roster, now| Ok(roster.revoke(&id, &packs, now)?)).await
+    /// Fails if this member is no admin.
+    pub async fn keep_returned(&self) -> Result<(), MembersError> {
+        self.commit(&Change::KeepReturned, &[]).await
+    }
+
+    /// Moves the store to other relays, for all members. The old mailboxes point to the new ones.
+    ///
+    /// # Errors
+    /// Fails if this member is no admin, if an address is invalid, and if the store was opened
+    /// without relays or with a token.
+    pub async fn set_relays(&self, relays: &[String]) -> Result<(), MembersError> {
+        let parsed = address::parse(relays).map_err(MembersError::Setup)?;
+        let relays: Vec<String> = parsed.iter().map(|relay| relay.text.trim().into()).collect();
+        if relays.is_empty() || !self.store.follows_moves() {
+            return Err(MembersError::RelaysFixed);
+        }
+        // New invitations have to carry them.
+        Invitation::validate("store", &relays)?;
+        let change = Change::SetRelays(relays);
+        self.store.read_roster(|roster, now| roster.preview(&change, now))?;
+        self.commit(&change, &[]).await
     }
 
     /// Accepts the uploads of removed writers that are the only copy of other members' writes; see
@@ -158,7 +219,7 @@ impl Members {
     /// # Errors
     /// Fails if this member is no admin, or if no mailbox answers.
     pub async fn accept_stranded_writes(&self) -> Result<(), MembersError> {
-        let reading = self.read_mailboxes(None).await;
+        let reading = self.read_mailboxes(&Change::Vouch).await;
         reading.check_answered()?;
         let vector = self.store.read(|replica| replica.vector().clone());
         let packs: Vec<_> = reading
@@ -166,7 +227,7 @@ impl Members {
             .iter()
             .flat_map(|list| list.stranded_hashes(&vector))
             .collect();
-        self.change(|roster, now| Ok(roster.vouch_for(&packs, now)?)).await
+        self.commit(&Change::Vouch, &packs).await
     }
 
     /// Takes the invitation and the member's name of another call that opens this store; see
@@ -207,11 +268,19 @@ impl Members {
         Ok(())
     }
 
-    fn is_writer(&self, member: MemberId) -> bool {
-        self.store.read_roster(|roster, _| {
-            let mut found = roster.log().find_members(&member.0);
-            found.any(|member| member.role >= Some(Role::Writer))
-        })
+    async fn apply(&self, change: Change, force: bool) -> Result<(), MembersError> {
+        self.commit(&change, &self.prepare(&change, force).await?).await
+    }
+
+    async fn commit(&self, change: &Change, packs: &[PackHash]) -> Result<(), MembersError> {
+        self.change(|roster, now| Ok(roster.apply(change, packs, now)?)).await
+    }
+
+    fn random_bytes<const N: usize>(&self) -> Result<[u8; N], MembersError> {
+        self.store
+            .environment()
+            .random_bytes()
+            .map_err(|error| MembersError::Setup(system_error(&error)))
     }
 
     /// Changes the roster, and waits until that is durable.
@@ -226,54 +295,6 @@ impl Members {
             self.store.check_disk(CommandError::NotDurable)?;
         }
         Ok(result)
-    }
-
-    /// Returns the lists of the mailboxes that answer, after merging their logs.
-    async fn read_mailboxes(&self, demoted: Option<MemberId>) -> Reading {
-        let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
-        while self.store.is_connecting_to_mailbox() && events.next().await.is_some() {}
-        let (count, connected) = self.store.connected_mailboxes();
-        let mut lists: FuturesUnordered<_> = connected.iter().map(|mailbox| mailbox.list_packs(demoted)).collect();
-        let mut reading = Reading {
-            count,
-            lists: Vec::new(),
-        };
-        let mut deadline = self.store.sleep(READING_TIMEOUT);
-        while let Either::Left((Some(list), _)) = select(lists.next(), &mut deadline).await {
-            if list.is_some() && reading.lists.is_empty() {
-                deadline = self.store.sleep(STRAGGLER_TIMEOUT);
-            }
-            reading.lists.extend(list);
-        }
-        reading
-    }
-}
-
-/// The result of asking all mailboxes for their lists.
-struct Reading {
-    /// The number of mailboxes.
-    count: usize,
-    /// The lists of those that have answered.
-    lists: Vec<Packs>,
-}
-
-impl Reading {
-    fn check_answered(&self) -> Result<(), MembersError> {
-        match self.count > 0 && self.lists.is_empty() {
-            true => Err(MembersError::MailboxUnreachable),
-            false => Ok(()),
-        }
-    }
-
-    fn checked_packs(&self, force: bool) -> Result<Vec<PackHash>, MembersError> {
-        if !force {
-            self.check_answered()?;
-        }
-        Ok(self.valid_packs())
-    }
-
-    fn valid_packs(&self) -> Vec<PackHash> {
-        self.lists.iter().flat_map(Packs::hashes).collect()
     }
 }
 
@@ -321,8 +342,16 @@ impl fmt::Display for MembersError {
         match self {
             Self::Refused(error) => error.fmt(f),
             Self::MailboxUnreachable => f.write_str(
-                "no mailbox has answered, so writes and newcomers that only a mailbox knows would be lost; try again when online; a removal can also be made with `force`",
+                "a mailbox has not answered, and may have writes or changes of members that would be lost; try again when online, or pass `force`",
             ),
+            Self::NoWriterLinked => f.write_str(
+                "the store has no mailbox and no other writer is online, so newcomers may be unknown here; try again later, or pass `force`",
+            ),
+            Self::UnsavedWrites => f.write_str("some writes or files exist only on this device; sync first, or pass `force`"),
+            Self::RelaysFixed => f.write_str(
+                "a move needs at least one new relay, and a store that was opened with relays and without a token; otherwise pass the new `relays` when opening it",
+            ),
+            Self::Setup(error) => error.fmt(f),
             Self::StrandedWrites => f.write_str(
                 "this member has stranded writes, which its removal would give up; accept them first, make it a reader for now, or pass `force`",
             ),

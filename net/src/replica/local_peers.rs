@@ -289,7 +289,11 @@ impl SharedReplica {
 
     pub(super) fn receive_frame(&self, peer: Peer, frame: &[u8]) {
         self.deliver(peer, frame.len(), |state| {
-            state.receive(peer, Message::parse(frame), frame)
+            let message = Message::parse(frame);
+            if let Ok(Message::Identity(credential, _)) = message {
+                state.roster.connect(peer, credential, state.clock.now());
+            }
+            state.receive(peer, message, frame);
         });
     }
 

@@ -6,15 +6,16 @@ use gossipstore_core::{
     causality::VersionVector,
     files::Reference,
     id::AuthorId,
-    id::MemberId,
     mailbox::Packs,
-    membership::{LogDigest, Names},
+    membership::{LogDigest, Names, RELAYS_MAX},
+    roster::Change,
 };
 
 use super::{Phase, SharedReplica, State, events::NodeEvent};
 use crate::{
     status::{MailboxState, MailboxStatus, RelayState, RelayStatus},
     storage::{MaybeSend, MaybeSync, Pending},
+    transport::address,
 };
 
 const DISCONNECTED: &str = "the application has disconnected the store; call `reconnect`";
@@ -30,8 +31,8 @@ pub(crate) trait ConnectedMailbox: MaybeSend + MaybeSync {
     fn read_packs(&self) -> Pending<Result<(), String>>;
 
     /// Merges the logs, and returns the present list of packs. `None` if it does not answer.
-    /// It first announces that `demoted` will lose its right to write.
-    fn list_packs(&self, demoted: Option<MemberId>) -> Pending<Option<Packs>>;
+    /// It first announces the writers that a change will demote.
+    fn list_packs(&self, change: Change) -> Pending<Option<Packs>>;
 }
 
 /// The facts about a mailbox. The status compares them with the replica each time it is read, so it
@@ -53,6 +54,9 @@ pub(crate) struct MailboxReport {
 #[derive(Default)]
 pub(super) struct RelayView {
     status: Vec<RelayStatus>,
+    follows_moves: bool,
+    /// The number of relays that the store was opened with. They come first.
+    configured_count: usize,
     mailboxes: Vec<MailboxReport>,
     connected: Vec<Arc<dyn ConnectedMailbox>>,
 }
@@ -60,6 +64,7 @@ pub(super) struct RelayView {
 impl RelayView {
     pub(super) fn new(status: Vec<RelayStatus>) -> Self {
         Self {
+            configured_count: status.len(),
             status,
             ..Self::default()
         }
@@ -152,6 +157,22 @@ impl SharedReplica {
         state.waiters.set_reading_mailbox(is_reading, &state.replica);
     }
 
+    /// Returns whether the store uses the relays that its log names.
+    pub(crate) fn follows_moves(&self) -> bool {
+        self.lock().relays.follows_moves
+    }
+
+    /// Begins to use the relays that the log names.
+    pub(crate) fn begin_following_moves(&self) {
+        let mut state = self.lock();
+        state.relays.follows_moves = true;
+        state.follow_move();
+    }
+
+    pub(crate) fn configured_relay_count(&self) -> usize {
+        self.lock().relays.configured_count
+    }
+
     /// Returns the status of the relays.
     pub(crate) fn relays(&self) -> Vec<RelayStatus> {
         self.lock().relays.status.clone()
@@ -192,6 +213,23 @@ impl SharedReplica {
 }
 
 impl State {
+    pub(super) fn follow_move(&mut self) {
+        let texts = self.roster.relays();
+        let moved: Vec<_> = texts.iter().filter_map(|text| address::parse_one(text).ok()).collect();
+        if !self.relays.follows_moves || moved == self.network.settings.moved {
+            return;
+        }
+        // A driver reports on them, too, but a visitor has none.
+        for relay in &moved {
+            let status = &mut self.relays.status;
+            if status.len() < 2 * RELAYS_MAX && status.iter().all(|known| known.address != relay.text) {
+                status.push(RelayStatus::connecting(relay));
+            }
+        }
+        self.network.settings.moved = moved;
+        self.network.has_news_for_driver = true;
+    }
+
     pub(super) fn mailbox_status(&self) -> Vec<MailboxStatus> {
         // A long write is pending before the vector covers it.
         let is_complete = |stored: &VersionVector| {

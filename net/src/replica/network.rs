@@ -26,6 +26,8 @@ pub(crate) struct Settings {
     pub(crate) is_disconnected: bool,
     pub(crate) needs_token: bool,
     pub(crate) token: Option<Token>,
+    /// The relays to which an admin has moved the store.
+    pub(crate) moved: Vec<RelayAddress>,
     /// The relays that a cluster has named.
     pub(crate) referred: Vec<RelayAddress>,
     /// How often a caller has reported a change of the network.
@@ -43,6 +45,8 @@ impl Settings {
 pub(super) struct NetworkState {
     pub(super) settings: Settings,
     pub(super) peer_numbers: PeerNumbers,
+    /// Whether the log has changed the relays or the own keys since the driver last ran.
+    pub(super) has_news_for_driver: bool,
     pace: Pace,
     /// The peer whose frame or message left the replica with unfinished work.
     work_source: Option<Peer>,
@@ -174,6 +178,11 @@ impl SharedReplica {
         }
     }
 
+    /// Returns whether the log has changed the relays or the own keys since the last call.
+    pub(crate) fn take_news(&self) -> bool {
+        std::mem::take(&mut self.lock().network.has_news_for_driver)
+    }
+
     pub(crate) fn take_uncharged_work(&self) -> Option<(Peer, Duration)> {
         self.lock().network.uncharged.take()
     }
@@ -214,7 +223,10 @@ impl SharedReplica {
 
 impl State {
     pub(super) fn has_work_for_driver(&self) -> bool {
-        !self.outgoing.is_empty() || self.links.has_work_for_driver() || self.network.uncharged.is_some()
+        !self.outgoing.is_empty()
+            || self.links.has_work_for_driver()
+            || self.network.uncharged.is_some()
+            || self.network.has_news_for_driver
     }
 
     /// Tells the replica if the wall clock has jumped. Returns whether it has.

@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn limits_the_bytes_of_waiting_gossip_and_makes_room_when_it_is_sent() {
         let roster = Roster::open(
-            Membership::of_owner(Secret::new([1; 32])),
+            Membership::of_owner(Secret::new([1; 32]), "list"),
             &[],
             None,
             Timestamp::default(),

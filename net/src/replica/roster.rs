@@ -3,7 +3,7 @@
 
 use gossipstore_core::{
     id::Peer,
-    membership::{Credential, Role},
+    membership::{Credential, Role, Signature},
     replica::{CommandError, Event, Input, Replica, Rights},
     roster::{Envelope, EnvelopeError, Roster, RosterOutput},
     time::Timestamp,
@@ -63,15 +63,12 @@ impl SharedReplica {
         state.links.add(peer, linked, state.clock.now());
     }
 
-    /// Takes the key that a peer has proved to have. Returns `false` if it has done so before.
+    /// Takes the key that a peer has proved to have. Returns `false` if it was another member.
     pub(crate) fn identify(&self, peer: Peer, credential: Credential) -> bool {
         let state = &mut *self.lock();
-        let is_new = state.roster.peer_member(peer).is_none();
-        if is_new {
-            state.roster.connect(peer, credential, state.clock.now());
-            state.drain_roster();
-        }
-        is_new
+        let is_valid = state.roster.connect(peer, credential, state.clock.now());
+        state.drain_roster();
+        is_valid
     }
 
     /// Removes a link. `has_left` says whether the other end closed the connection.
@@ -188,7 +185,16 @@ impl State {
                     self.feed_replica(input);
                 }
                 RosterOutput::Send(peer, frame) => self.send(peer, frame),
+                // In this process, no signature is needed.
+                RosterOutput::Identify(peer) if self.links.local(peer).is_some() => {
+                    self.send(
+                        peer,
+                        Message::Identity(self.roster.keys().credential(), Signature([0; 64])).encode(),
+                    );
+                }
+                RosterOutput::Identify(_) => self.network.has_news_for_driver = true,
                 RosterOutput::Changed => {
+                    self.follow_move();
                     self.has_rejected_writes &= !self.roster.is_writer();
                     self.waiters.members.notify();
                     self.files.notify();

@@ -5,7 +5,7 @@ use std::{future::poll_fn, sync::Arc, task::Poll, time::Duration};
 
 use gossipstore_core::{
     id::Peer,
-    membership::Credential,
+    membership::{Credential, Log},
     replica::Input,
     roster::{Envelope, Roster},
     time::Timestamp,
@@ -124,6 +124,11 @@ impl SimulatedNode {
     /// Calls `read` with the roster. It must not use the store.
     pub fn read_roster<T>(&self, read: impl FnOnce(&Roster) -> T) -> T {
         self.store.read_roster(|roster, _| read(roster))
+    }
+
+    /// See [`Roster::take_changes`].
+    pub fn take_log_changes(&self) -> Vec<(Arc<Log>, bool)> {
+        self.store.lock().roster.take_changes()
     }
 
     /// Takes the next message for a member, with its description.

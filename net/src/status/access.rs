@@ -19,8 +19,12 @@ pub enum Access {
     Admin,
     /// No relay and no member has accepted it yet.
     Joining,
+    /// An admin has to accept it. It keeps the data that it has.
+    Waiting,
     /// Its invitation lets nobody in.
     Refused,
+    /// It has left. It keeps the data that it has.
+    Left,
     /// It was a member. It keeps the data that it has.
     Removed,
 }
@@ -54,6 +58,8 @@ impl From<roster::Access> for Access {
             roster::Access::Granted(Role::Writer) => Self::Writer,
             roster::Access::Granted(Role::Admin) => Self::Admin,
             roster::Access::Joining => Self::Joining,
+            roster::Access::Waiting => Self::Waiting,
+            roster::Access::Left => Self::Left,
             roster::Access::Refused(_) => Self::Refused,
             roster::Access::Removed => Self::Removed,
         }

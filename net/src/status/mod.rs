@@ -251,6 +251,19 @@ pub struct RelayStatus {
 }
 
 impl RelayStatus {
+    pub(crate) fn connecting(address: &crate::transport::address::RelayAddress) -> Self {
+        Self {
+            address: address.text.clone(),
+            state: RelayState::Connecting,
+            error: None,
+            refused: false,
+            unresponsive: false,
+            clock_ahead_ms: None,
+            peer: address.peer,
+            services: None,
+        }
+    }
+
     pub(crate) fn fail(&mut self, reason: &str) {
         self.state = RelayState::Waiting;
         self.error = Some(reason.into());

@@ -86,10 +86,7 @@ fn the_same_seed_gives_the_same_bytes() {
 #[test]
 fn the_simulation_finds_every_deliberate_bug() {
     for (bug, promise, first) in BUGS {
-        let setup = Setup {
-            bug: Some(bug),
-            ..Setup::default()
-        };
+        let setup = Setup { bug: Some(bug) };
         println!("{bug:?}: seed {}", find(breaks(promise), setup, first));
     }
 }
@@ -98,22 +95,8 @@ fn the_simulation_finds_every_deliberate_bug() {
 fn the_simulation_finds_that_repeating_foreign_packs_strands_writes() {
     let setup = Setup {
         bug: Some(Mutation::ForeignPacksRepeated),
-        ..Setup::default()
     };
     println!("seed {}", find(|world| world.has_stranded.get(), setup, 400));
-}
-
-/// A known defect of the membership log. The other schedules avoid it.
-#[test]
-fn the_simulation_finds_that_an_expired_invitation_can_shut_members_out() {
-    find(
-        breaks(Promise::Membership),
-        Setup {
-            invitations_expire: true,
-            bug: None,
-        },
-        0,
-    );
 }
 
 /// Returns the first seed that shows a fault with a setup, and none without.

@@ -49,8 +49,9 @@ enum Message {
 
 impl Relay {
     pub fn new(number: usize) -> Self {
-        let peer = PeerId::from_bytes(&[0, 1, number as u8]).unwrap();
-        let mailboxes = SimulatedMailboxes::new(MailboxOptions::new("".into()), peer);
+        let identity = gossipstore_relay::Identity::from_seed([number as u8; 32]);
+        let peer = identity.peer_id();
+        let mailboxes = SimulatedMailboxes::new(MailboxOptions::new("".into()), identity);
         Self {
             mailboxes,
             is_up: true,

@@ -14,7 +14,9 @@ use gossipstore_core::{
     sim::Random,
     time::Timestamp,
 };
-use gossipstore_net::{FileLimit, Handle, Invitation, InviteOptions, MemberRole, Options, Secret, summarize};
+use gossipstore_net::{
+    FileLimit, Handle, Invitation, InviteOptions, MemberRole, Members, MembersError, Options, Secret, summarize,
+};
 
 use crate::{
     device::{Device, address_of},
@@ -68,8 +70,6 @@ const KINDS: &[(&str, usize, Step)] = &[
 
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Setup {
-    /// Whether invitations end after seven days, as they do by default.
-    pub invitations_expire: bool,
     pub bug: Option<Mutation>,
 }
 
@@ -220,10 +220,8 @@ impl World {
                 FileLimit::All,
             ]);
             if device != OWNER {
-                let expires = (!setup.invitations_expire).then_some(u64::MAX);
                 let terms = InviteOptions {
                     uses: Some(9),
-                    expires,
                     ..InviteOptions::default()
                 };
                 let members = self.store(OWNER).members();
@@ -334,7 +332,7 @@ impl World {
             .pick(&[None, Some(MemberRole::Reader), Some(MemberRole::Writer)]);
         let members = self.store(OWNER).members();
         let id = self.people[device].id;
-        let result = self.call(OWNER, async move { members.set_role(id, role, false).await });
+        let result = self.call(OWNER, set_or_remove(members, id, role, false));
         self.note(format!("to {role:?}: {result:?}"));
         if device != OWNER && role != Some(MemberRole::Writer) {
             self.people[device].was_demoted = true;
@@ -470,6 +468,18 @@ impl World {
     }
 }
 
+async fn set_or_remove(
+    members: Members,
+    id: MemberId,
+    role: Option<MemberRole>,
+    force: bool,
+) -> Result<(), MembersError> {
+    match role {
+        Some(role) => members.set_role(id, role, force).await,
+        None => members.remove(vec![id], false, force).await,
+    }
+}
+
 #[test]
 fn a_change_of_their_author_gives_up_no_stranded_writes() {
     const AUTHOR: usize = 1;
@@ -477,7 +487,7 @@ fn a_change_of_their_author_gives_up_no_stranded_writes() {
     let set_role = |world: &mut World, device: usize, role, force| {
         let members = world.store(OWNER).members();
         let id = world.people[device].id;
-        let result = world.call(OWNER, async move { members.set_role(id, role, force).await });
+        let result = world.call(OWNER, set_or_remove(members, id, role, force));
         world.wait(MINUTE);
         result
     };
@@ -500,7 +510,7 @@ fn a_change_of_their_author_gives_up_no_stranded_writes() {
     world.switch_network(OWNER);
     world.network.update_connections();
 
-    let refused = Err(gossipstore_net::MembersError::StrandedWrites);
+    let refused = Err(MembersError::StrandedWrites);
     assert_eq!(set_role(&mut world, AUTHOR, None, false), refused);
     set_role(&mut world, AUTHOR, Some(MemberRole::Reader), false).unwrap();
     assert!(accept_stranded_writes(&mut world.network, OWNER));

@@ -18,10 +18,10 @@ pub use self::listing::Listing;
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
     log_offer::LogOffer,
-    members::{Identity, OperationId, PublicKey, Purpose, Role, Signature, SigningKey},
+    members::{Identity, OperationId, PublicKey, Purpose, Role, Signature, SigningKey, read_ids},
 };
 
-const VERSION: u8 = 5;
+const VERSION: u8 = 6;
 
 const LIST: u8 = 1;
 const GET: u8 = 2;
@@ -178,8 +178,8 @@ pub enum Action<'a> {
         /// The number of bytes, up to [`PART_BYTES_MAX`].
         length: usize,
     },
-    /// Announces that a writer is about to lose its right. Each list names it until then.
-    Notice(Identity),
+    /// Announces that writers are about to lose their right. Each list names them until then.
+    Notice(Vec<Identity>),
     /// Compares bytes of a file with the relay's checksums. Damaged bytes then count as missing.
     Verify {
         /// The file.
@@ -336,9 +336,9 @@ impl<'a> Request<'a> {
                 }
                 out.put(part.bytes);
             }
-            Action::Notice(writer) => {
+            Action::Notice(writers) => {
                 out.byte(NOTICE);
-                out.put(&writer.0);
+                OperationId::write_all(writers, &mut out);
             }
             Action::Erase => out.byte(ERASE),
             Action::Locate(locator) => {
@@ -447,7 +447,7 @@ impl<'a> Action<'a> {
                     bytes,
                 }));
             }
-            NOTICE => Action::Notice(OperationId(reader.array()?)),
+            NOTICE => Action::Notice(read_ids(&mut reader)?),
             ERASE => Action::Erase,
             LOCATE => Action::Locate(Locator(reader.array()?)),
             other => return Err(RequestError::UnknownAction(other)),

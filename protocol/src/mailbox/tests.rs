@@ -77,7 +77,7 @@ fn requests_round_trip() {
         part(Some(listing)),
         part(Some(snapshot)),
         Action::Erase,
-        Action::Notice(request(Action::Erase).signer),
+        Action::Notice([request(Action::Erase).signer].into()),
     ] {
         let encoded = request(action.clone()).encode(&key());
         let (decoded, signature) = Request::decode(&encoded).unwrap();

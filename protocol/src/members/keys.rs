@@ -1,10 +1,12 @@
 //! Ed25519 signatures (RFC 8032), each bound to a purpose and a store.
 
+use alloc::vec::Vec;
 use core::fmt;
 
 use ed25519_dalek::{Signer as _, VerifyingKey};
 
-use super::Identity;
+use super::{Identity, OperationId};
+use crate::bytes::{DecodeError, Reader, Writer as _};
 
 /// The public half of a [`SigningKey`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -13,6 +15,24 @@ pub struct PublicKey(pub [u8; 32]);
 /// A public key of X25519 (RFC 7748), to which pack keys are encrypted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct EncryptionKey(pub [u8; 32]);
+
+/// The public keys of a member or an invitation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct PublicKeys {
+    /// Verifies its signatures.
+    pub signing: PublicKey,
+    /// Pack keys are encrypted to it.
+    pub encryption: EncryptionKey,
+}
+
+/// The keys that the identity of a member stands for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RootKeys {
+    /// Verifies its rekeys and handovers.
+    pub identity: PublicKey,
+    /// Its keys of generation 0.
+    pub first: PublicKeys,
+}
 
 /// A signature.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -40,6 +60,10 @@ pub enum Purpose {
     Pack = 4,
     /// A request to a mailbox.
     Request = 5,
+    /// A join, by the key of its invitation.
+    Ticket = 6,
+    /// A join, by a door.
+    Stamp = 7,
 }
 
 /// A private key. Its memory is overwritten when it is dropped.
@@ -57,13 +81,48 @@ impl SigningKey {
         PublicKey(self.0.verifying_key().to_bytes())
     }
 
-    /// Signs bytes. `store` is the identity of the store's owner.
+    /// Signs bytes for a store.
     pub fn sign(&self, purpose: Purpose, store: Identity, bytes: &[u8]) -> Signature {
         Signature(self.0.sign(&message(purpose, store, bytes)).to_bytes())
     }
 }
 
+impl PublicKeys {
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        out.put([self.signing.0, self.encryption.0].as_flattened());
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            signing: PublicKey(reader.array()?),
+            encryption: EncryptionKey(reader.array()?),
+        })
+    }
+}
+
+impl RootKeys {
+    /// Returns the identity of the member.
+    pub fn id(&self) -> Identity {
+        OperationId::hash(
+            "gossipstore 1 identity",
+            &[&self.identity.0, &self.first.signing.0, &self.first.encryption.0],
+        )
+    }
+}
+
+impl Credential {
+    /// Returns the id by which a table names the key of an admin.
+    pub fn id(&self) -> OperationId {
+        OperationId::hash("gossipstore 1 credential", &[&self.identity.0, &self.key.0])
+    }
+}
+
 impl PublicKey {
+    /// Returns the id by which a table names a door.
+    pub fn id(&self) -> OperationId {
+        OperationId::hash("gossipstore 1 door", &[&self.0])
+    }
+
     /// Returns whether [`SigningKey::sign`] has made a signature. Weak keys are refused, so that
     /// all implementations agree.
     pub fn verify(&self, purpose: Purpose, store: Identity, bytes: &[u8], signature: &Signature) -> bool {
@@ -88,7 +147,7 @@ fn message(purpose: Purpose, store: Identity, bytes: &[u8]) -> [u8; 32] {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::OperationId, *};
+    use super::*;
 
     const STORE: Identity = OperationId([1; 16]);
 

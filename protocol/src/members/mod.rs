@@ -1,25 +1,41 @@
-//! The membership log: a set of signed operations that says who may read, write and administer a
-//! store (`core/PROTOCOL.md`, section 10). Members and relays evaluate it with this code.
+//! The membership log: signed operations that say who may read, write and administer a store
+//! (`core/PROTOCOL.md`, section 10). Members and relays evaluate it with this code.
 //!
-//! * `keys`: signatures.
-//! * `operation`: the five kinds of operations, and their bytes.
-//! * `roles`: the meaning of a set of operations, as a pure function.
-//! * `log`: the stored operations, and the rules by which others are let in.
-//! * `drafts`: new operations, with all that they have to list.
+//! Each admin signs a *sheet* with all its rows. The sheets of the present admins form one *table*,
+//! in which the greatest value of each row counts.
+//!
+//! * `keys`, `operation`, `row` and `invitation`: the values, and their bytes.
+//! * `table`: sorted rows, and their union.
+//! * `evaluation`: decides which operations count, as a pure function.
+//! * `log`: its result. `door` lets newcomers in, and `undone` reports lost decisions.
+//! * `edit`: the rows for each call of an admin. `carry` saves those of a key that ends.
 
 mod bug;
-mod drafts;
+mod carry;
+mod door;
+mod edit;
+mod evaluation;
 mod groups;
+mod invitation;
 mod keys;
+mod limits;
 mod log;
+mod member;
 mod operation;
-mod roles;
+mod row;
+mod table;
+mod undone;
 
 pub use bug::LogBug;
-pub use keys::{Credential, EncryptionKey, PublicKey, Purpose, Signature, SigningKey};
-pub use log::{LOG_BYTES_MAX, Log, LogDigest, LogError, MEMBERS_MAX, Names, OPERATIONS_MAX, Refusal, Sender};
+pub use door::Refusal;
+pub use edit::Edit;
+pub use invitation::{Invitation, Terms};
+pub use keys::{Credential, EncryptionKey, PublicKey, PublicKeys, Purpose, RootKeys, Signature, SigningKey};
+pub use limits::*;
+pub use log::{Log, LogDigest, LogError, Names};
+pub use member::{Member, Role, Seat};
 pub use operation::{
-    Act, Body, Draft, Identity, NAME_BYTES_MAX, Operation, OperationId, PackHash, PublicKeys, Role, Target, Terms,
-    read_ids, read_operations,
+    Body, Draft, Handover, Identity, Join, Operation, OperationId, PackHash, Rekey, read_ids, read_operations,
 };
-pub use roles::{Invitation, Member};
+pub use row::{Column, Row, Value};
+pub use table::Table;

@@ -1,131 +1,113 @@
 //! The operations of the membership log, and their bytes.
 //!
 //! ```text
-//! operation = signer (32), kind (1), body, count, count x seen (16), count, count x pack (16),
-//!             signature (64)
-//! key     1   generation = 0 (1), signing key (32), encryption key (32)
-//! invite  2   act, role (1), uses (0: public), expiry, signing key (32), encryption key (32)
-//! join    3   member (16), invitation (16)
-//! change  4   act, count, count x invitation (16), 0 | 1 + role (1), member (16), name (16)
-//! name    5   member (16), counter, length, sealed name
-//! act       = member (16), appointment (16), number
+//! operation = kind (1), member (16), signer's key (32), body, signature (64)
+//! join      1   identity key (32), encryption key (32), inviter (16), invitation (16)
+//!               after the signature: count, count x (key (32), signature (64))
+//! sheet     2   length, rows, count, count x pack (16)
+//! rekey     3   generation, two keys (64), has a sheet (1), count, count x pack (16)
+//! handover  4   the first two keys (64), previous (16), invitation (16), member (16), sheet (16)
+//! leave     5   invitation (16)
+//! name      6   counter, length, sealed name
 //! ```
 
 use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
 
-use super::{EncryptionKey, OPERATIONS_MAX, PublicKey, Purpose, Signature, SigningKey};
+use super::{
+    Credential, EncryptionKey, Invitation, NAME_BYTES_MAX, OPERATIONS_MAX, PublicKey, PublicKeys, Purpose,
+    REKEY_PACKS_MAX, RootKeys, SHEET_BYTES_MAX, Seat, Signature, SigningKey, Table, limits::SHEET_PACKS_MAX,
+    table::EMPTY,
+};
 use crate::bytes::{DecodeError, Reader, Writer as _};
-
-/// The longest name of a member, in bytes of UTF-8.
-pub const NAME_BYTES_MAX: usize = 128;
 
 /// A sealed name also has a nonce and a tag.
 const SEALED_NAME_BYTES_MAX: usize = NAME_BYTES_MAX + 12 + 16;
 
-/// The most changes that a join lists. They are concurrent changes about one member.
-pub(super) const JOIN_SEEN_MAX: usize = 8;
+const JOIN: u8 = 1;
+const SHEET: u8 = 2;
+const REKEY: u8 = 3;
+const HANDOVER: u8 = 4;
+const LEAVE: u8 = 5;
+const NAME: u8 = 6;
 
-/// The most packs that a change lists: those of four full mailboxes.
-pub(super) const LISTED_PACKS_MAX: usize = 1_024;
+/// The further signatures of a join, in their order.
+const COSIGNATURES: [Purpose; 2] = [Purpose::Ticket, Purpose::Stamp];
 
-const KEY: u8 = 1;
-const INVITE: u8 = 2;
-const JOIN: u8 = 3;
-const CHANGE: u8 = 4;
-const NAME: u8 = 5;
-
-/// The hash of an operation without its signature.
+/// The hash of an operation without its signatures. The log's other ids have the same form.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct OperationId(pub [u8; 16]);
 
-/// Names a member: the id of its `key` operation. The owner's is also the id of the store.
+/// Names a member: the hash of its [`RootKeys`]. The first owner's is also the id of the store.
 pub type Identity = OperationId;
 
 /// The hash of a pack's header.
 pub type PackHash = [u8; 16];
 
-/// The rights of a member. Each role includes the lower ones.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Role {
-    /// Reads the data.
-    Reader = 1,
-    /// Also changes the data.
-    Writer = 2,
-    /// Also invites members, and changes their roles.
-    Admin = 3,
-}
-
-/// The public keys of a member or an invitation.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct PublicKeys {
-    /// Verifies its signatures.
-    pub signing: PublicKey,
-    /// Pack keys are encrypted to it.
-    pub encryption: EncryptionKey,
-}
-
-/// The conditions of an invitation.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Terms {
-    /// The role that it gives.
-    pub role: Role,
-    /// How many may join by it. 1 for admins. 0 for a public link, whose holders read without
-    /// joining.
-    pub uses: u32,
-    /// When it ends, in seconds since 1970. [`u64::MAX`] for never.
-    pub expires: u64,
-}
-
-/// The authority for an operation of an admin.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Act {
-    /// The operation that has made the signer an admin.
-    pub appointment: OperationId,
-    /// Orders the operations of one admin, and so ranks the admins that they appoint.
-    pub number: u64,
-}
-
-/// The member that a change is about.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Target {
-    /// The member.
-    pub member: Identity,
-    /// Its new role. `None` removes it.
-    pub role: Option<Role>,
-    /// Its last `name` operation, which stays valid after a removal. Zeros if it has none.
-    pub name: OperationId,
-}
-
 /// The part of an operation that depends on its kind.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Body {
-    /// Publishes the keys of a member. Its identity key signs it.
-    Key(PublicKeys),
-    /// Opens an invitation with its own keys. An admin signs it.
-    Invite(Act, Terms, PublicKeys),
-    /// Uses the invitation with this id. The invitation's key signs it.
-    Join(OperationId),
-    /// Changes a role, and closes the invitations with these ids. An admin signs it.
-    Change(Act, Option<Target>, Vec<OperationId>),
+    /// Asks for a seat. The member's first key signs it, then the invitation's key, then a door.
+    Join(Join),
+    /// All rows of an admin, and packs that stay valid although their signers may not write.
+    Sheet(Table, Vec<PackHash>),
+    /// Replaces the member's keys. Its identity key signs it.
+    Rekey(Rekey),
+    /// Names the next owner. The owner's identity key signs it.
+    Handover(Handover),
+    /// Leaves the seat by this invitation.
+    Leave(OperationId),
     /// Sets the member's name: a counter, of which the greatest counts, and the sealed name.
     Name(u64, Vec<u8>),
+}
+
+/// See [`Body::Join`]. That of the first owner has zeros for both ids, and only one signature.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Join {
+    /// The keys of the newcomer.
+    pub root: RootKeys,
+    /// The admin that has made the invitation.
+    pub inviter: Identity,
+    /// The invitation.
+    pub invitation: OperationId,
+}
+
+/// See [`Body::Rekey`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Rekey {
+    /// The greatest generation counts.
+    pub generation: u64,
+    /// The new keys.
+    pub keys: PublicKeys,
+    /// Whether a sheet by the new key comes with it, which has the rows of the old key.
+    pub has_sheet: bool,
+    /// Packs that stay valid although the old key may have signed them.
+    pub packs: Vec<PackHash>,
+}
+
+/// See [`Body::Handover`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Handover {
+    /// The signer's first keys, which prove its identity after its join is gone.
+    pub first: PublicKeys,
+    /// The handover to the signer. Zeros for the first owner.
+    pub previous: OperationId,
+    /// The next owner.
+    pub to: Seat,
+    /// A sheet that counts as the next owner's.
+    pub sheet: OperationId,
 }
 
 /// An operation without its signature.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Draft {
-    /// The member that acts, or that joins. A `key` operation defines it.
+    /// The member that acts.
     pub member: Identity,
     /// The effect.
     pub body: Body,
-    /// Operations that the signer had seen, in ascending order. The list is not transitive.
-    pub seen: Vec<OperationId>,
-    /// Packs that stay valid although their signers may lose the right to write.
-    pub packs: Vec<PackHash>,
 }
 
-/// A signed operation. The signature may be wrong, unless a log holds it.
+/// A signed operation. The signatures may be wrong, unless a log holds it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Operation {
     /// Its id.
@@ -134,151 +116,125 @@ pub struct Operation {
     pub signer: PublicKey,
     /// Its contents.
     pub draft: Draft,
+    cosignatures: Vec<(PublicKey, Signature)>,
     bytes: Vec<u8>,
-}
-
-impl Terms {
-    /// Returns whether a log accepts an invitation with these terms.
-    pub fn is_valid(&self) -> bool {
-        match self.role {
-            Role::Reader => true,
-            Role::Writer => self.uses > 0,
-            Role::Admin => self.uses == 1,
-        }
-    }
-
-    /// Returns whether this is a public link.
-    pub fn is_public(&self) -> bool {
-        self.uses == 0
-    }
-}
-
-impl Role {
-    /// Returns the role with this number.
-    pub fn from_byte(byte: u8) -> Option<Self> {
-        [Self::Reader, Self::Writer, Self::Admin]
-            .into_iter()
-            .find(|role| *role as u8 == byte)
-    }
+    /// The number of bytes before the first signature.
+    signed_length: usize,
 }
 
 impl Draft {
-    /// Returns a draft that lists nothing.
+    /// Returns the draft of a member's operation.
     pub fn new(member: Identity, body: Body) -> Self {
-        Self {
-            member,
-            body,
-            seen: Vec::new(),
-            packs: Vec::new(),
-        }
-    }
-
-    /// Returns the id that the operation will have with this signer.
-    pub fn id(&self, signer: PublicKey) -> OperationId {
-        OperationId::of(&self.encode(signer))
+        Self { member, body }
     }
 
     /// Signs the draft for a store.
-    pub fn sign(mut self, key: &SigningKey, store: Identity) -> Arc<Operation> {
+    pub fn sign(self, key: &SigningKey, store: Identity) -> Arc<Operation> {
         let signer = key.public();
-        let mut bytes = self.encode(signer);
+        let mut bytes = [&[0][..], &self.member.0, &signer.0].concat();
+        bytes[0] = self.body.write(&mut bytes);
         let id = OperationId::of(&bytes);
+        let signed_length = bytes.len();
         bytes.put(&key.sign(Purpose::Operation, store, &bytes).0);
-        if matches!(self.body, Body::Key(_)) {
-            self.member = id;
-        }
+        bytes.extend(matches!(self.body, Body::Join(_)).then_some(0));
         Arc::new(Operation {
             id,
             signer,
             draft: self,
+            cosignatures: Vec::new(),
             bytes,
+            signed_length,
         })
     }
+}
 
-    fn encode(&self, signer: PublicKey) -> Vec<u8> {
-        let mut out = Vec::from(signer.0);
-        let mut begin = |kind, act: Option<&Act>| {
-            out.byte(kind);
-            out.put(&self.member.0);
-            if let Some(act) = act {
-                out.put(&act.appointment.0);
-                out.varint(act.number);
-            }
+impl Body {
+    /// Appends the body, and returns its kind.
+    fn write(&self, out: &mut Vec<u8>) -> u8 {
+        let mut write_counted = |count: usize, bytes: &[u8]| {
+            out.varint(count as u64);
+            out.put(bytes);
         };
-        match &self.body {
-            Body::Key(keys) => out.put(&[&[KEY, 0], &keys.signing.0[..], &keys.encryption.0].concat()),
-            Body::Invite(act, terms, keys) => {
-                begin(INVITE, Some(act));
-                out.byte(terms.role as u8);
-                out.varint(terms.uses.into());
-                out.varint(terms.expires);
-                out.put(&keys.signing.0);
-                out.put(&keys.encryption.0);
+        match self {
+            Self::Sheet(table, packs) => {
+                let rows = table.encode();
+                write_counted(rows.len(), &rows);
+                write_counted(packs.len(), packs.as_flattened());
+                SHEET
             }
-            Body::Join(invitation) => {
-                begin(JOIN, None);
+            Self::Join(join) => {
+                out.put([join.root.identity.0, join.root.first.encryption.0].as_flattened());
+                out.put([join.inviter.0, join.invitation.0].as_flattened());
+                JOIN
+            }
+            Self::Rekey(rekey) => {
+                out.varint(rekey.generation);
+                rekey.keys.write(out);
+                out.byte(rekey.has_sheet.into());
+                out.varint(rekey.packs.len() as u64);
+                out.put(rekey.packs.as_flattened());
+                REKEY
+            }
+            Self::Handover(Handover {
+                first,
+                previous,
+                to,
+                sheet,
+            }) => {
+                first.write(out);
+                out.put([previous.0, to.invitation.0, to.member.0, sheet.0].as_flattened());
+                HANDOVER
+            }
+            Self::Leave(invitation) => {
                 out.put(&invitation.0);
+                LEAVE
             }
-            Body::Change(act, target, closes) => {
-                begin(CHANGE, Some(act));
-                OperationId::write_all(closes, &mut out);
-                out.byte(target.map_or(0, |target| 1 + target.role.map_or(0, |role| role as u8)));
-                if let Some(target) = target {
-                    out.put(&target.member.0);
-                    out.put(&target.name.0);
-                }
-            }
-            Body::Name(counter, sealed) => {
-                begin(NAME, None);
+            Self::Name(counter, sealed) => {
                 out.varint(*counter);
                 out.varint(sealed.len() as u64);
                 out.put(sealed);
+                NAME
             }
         }
-        OperationId::write_all(&self.seen, &mut out);
-        out.varint(self.packs.len() as u64);
-        out.put(self.packs.as_flattened());
-        out
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let kind = reader.byte()?;
-        let member = match kind {
-            KEY if reader.byte()? != 0 => return Err(DecodeError::OutOfRange("generation")),
-            KEY => Identity::default(),
-            _ => OperationId(reader.array()?),
-        };
-        let body = match kind {
-            KEY => Body::Key(read_keys(reader)?),
-            INVITE => Body::Invite(read_act(reader)?, read_terms(reader)?, read_keys(reader)?),
-            JOIN => Body::Join(OperationId(reader.array()?)),
-            CHANGE => {
-                let (act, closes) = (read_act(reader)?, read_ids(reader)?);
-                Body::Change(act, read_target(reader)?, closes)
+    fn read(reader: &mut Reader<'_>, kind: u8, signer: Credential) -> Result<Self, DecodeError> {
+        Ok(match kind {
+            JOIN => Self::Join(Join {
+                root: RootKeys {
+                    identity: PublicKey(reader.array()?),
+                    first: PublicKeys {
+                        signing: signer.key,
+                        encryption: EncryptionKey(reader.array()?),
+                    },
+                },
+                inviter: OperationId(reader.array()?),
+                invitation: OperationId(reader.array()?),
+            }),
+            SHEET => {
+                let length = reader.length("sheet", SHEET_BYTES_MAX)?;
+                let table = Table::decode(reader.take(length)?, signer.identity)?;
+                Self::Sheet(table, read_hashes(reader, SHEET_PACKS_MAX)?.into())
             }
+            REKEY => Self::Rekey(Rekey {
+                generation: reader.varint()?,
+                keys: PublicKeys::read(reader)?,
+                has_sheet: reader.length("flag", 1)? == 1,
+                packs: read_hashes(reader, REKEY_PACKS_MAX)?.into(),
+            }),
+            HANDOVER => Self::Handover(Handover {
+                first: PublicKeys::read(reader)?,
+                previous: OperationId(reader.array()?),
+                to: Seat::new(OperationId(reader.array()?), OperationId(reader.array()?)),
+                sheet: OperationId(reader.array()?),
+            }),
+            LEAVE => Self::Leave(OperationId(reader.array()?)),
             NAME => {
                 let counter = reader.varint()?;
                 let length = reader.length("name", SEALED_NAME_BYTES_MAX)?;
-                Body::Name(counter, reader.take(length)?.into())
+                Self::Name(counter, reader.take(length)?.into())
             }
             _ => return Err(DecodeError::OutOfRange("kind of operation")),
-        };
-        let seen = read_ids(reader)?;
-        // Only admins can make long operations.
-        let seen_max = match kind {
-            KEY | NAME => 0,
-            JOIN => JOIN_SEEN_MAX,
-            _ => OPERATIONS_MAX,
-        };
-        if seen.len() > seen_max || !seen.is_sorted_by(|a, b| a < b) {
-            return Err(DecodeError::OutOfRange("list of seen operations"));
-        }
-        let count = reader.length("packs", if kind == CHANGE { LISTED_PACKS_MAX } else { 0 })?;
-        Ok(Self {
-            member,
-            body,
-            seen,
-            packs: reader.take(16 * count)?.as_chunks().0.into(),
         })
     }
 }
@@ -289,12 +245,36 @@ impl Operation {
         &self.bytes
     }
 
-    /// Returns whether [`Self::signer`] has signed it for this store.
+    /// Returns whether all its signatures were made for this store.
     pub fn verify(&self, store: Identity) -> bool {
-        self.bytes.split_last_chunk().is_some_and(|(signed, signature)| {
+        let (signed, rest) = self.bytes.split_at(self.signed_length);
+        let is_signed = |signature: &[u8; 64]| {
             self.signer
                 .verify(Purpose::Operation, store, signed, &Signature(*signature))
-        })
+        };
+        let mut others = self.cosignatures.iter().zip(COSIGNATURES);
+        rest.first_chunk().is_some_and(is_signed)
+            && others.all(|((key, signature), purpose)| key.verify(purpose, store, signed, signature))
+    }
+
+    /// Returns a join with its next signature: the invitation's, or else a door's *stamp*, which
+    /// replaces an earlier one.
+    pub fn cosign(&self, key: &SigningKey, store: Identity) -> Arc<Self> {
+        let mut join = self.clone();
+        join.cosignatures.truncate(1);
+        let signature = key.sign(
+            COSIGNATURES[join.cosignatures.len()],
+            store,
+            &self.bytes[..self.signed_length],
+        );
+        join.cosignatures.push((key.public(), signature));
+        join.bytes.truncate(self.signed_length + size_of::<Signature>());
+        join.bytes.byte(join.cosignatures.len() as u8);
+        for (key, signature) in &join.cosignatures {
+            join.bytes.put(&key.0);
+            join.bytes.put(&signature.0);
+        }
+        Arc::new(join)
     }
 
     /// Returns whether it sets a name.
@@ -302,48 +282,119 @@ impl Operation {
         matches!(self.draft.body, Body::Name(..))
     }
 
-    pub(super) fn act(&self) -> Option<Act> {
-        match self.draft.body {
-            Body::Invite(act, ..) | Body::Change(act, ..) => Some(act),
-            Body::Key(_) | Body::Join(_) | Body::Name(..) => None,
-        }
+    /// Returns whether it is a sheet.
+    pub fn is_sheet(&self) -> bool {
+        matches!(self.draft.body, Body::Sheet(..))
     }
 
-    pub(super) fn target(&self) -> Option<Target> {
-        match self.draft.body {
-            Body::Change(_, target, _) => target,
+    /// Returns the body of a join.
+    pub fn join(&self) -> Option<&Join> {
+        match &self.draft.body {
+            Body::Join(join) => Some(join),
             _ => None,
         }
     }
 
-    /// Returns the member that it gives a role, or takes one from.
-    pub(super) fn subject(&self) -> Option<Identity> {
+    /// Returns the seat that it asks for or leaves.
+    pub fn seat(&self) -> Seat {
         match self.draft.body {
-            Body::Join(_) => Some(self.draft.member),
-            _ => Some(self.target()?.member),
+            Body::Join(Join { invitation, .. }) | Body::Leave(invitation) => Seat::new(invitation, self.draft.member),
+            _ => Seat::uninvited(self.draft.member),
         }
     }
 
-    pub(super) fn has_seen(&self, other: &Self) -> bool {
-        self.draft.seen.binary_search(&other.id).is_ok()
+    /// Returns the key that has stamped a join.
+    pub fn door(&self) -> Option<PublicKey> {
+        Some(self.cosignatures.get(1)?.0)
+    }
+
+    /// Returns the rows of a sheet. Other operations have none.
+    pub fn table(&self) -> &Table {
+        match &self.draft.body {
+            Body::Sheet(table, _) => table,
+            _ => &EMPTY,
+        }
+    }
+
+    /// Returns the generation of a rekey, or else 0.
+    pub fn generation(&self) -> u64 {
+        match &self.draft.body {
+            Body::Rekey(rekey) => rekey.generation,
+            _ => 0,
+        }
+    }
+
+    /// Returns the packs that it lists.
+    pub fn packs(&self) -> &[PackHash] {
+        match &self.draft.body {
+            Body::Sheet(_, packs) | Body::Rekey(Rekey { packs, .. }) => packs,
+            _ => &[],
+        }
+    }
+
+    /// Returns the member with the key that has signed.
+    pub fn credential(&self) -> Credential {
+        Credential {
+            identity: self.draft.member,
+            key: self.signer,
+        }
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let start = reader.clone().rest();
-        let signer = PublicKey(reader.array()?);
-        let mut draft = Draft::read(reader)?;
-        let length = start.len() - reader.clone().rest().len();
-        let id = OperationId::of(&start[..length]);
-        if matches!(draft.body, Body::Key(_)) {
-            draft.member = id;
+        let consumed = |reader: &Reader<'_>| &start[..start.len() - reader.clone().rest().len()];
+        let kind = reader.byte()?;
+        let signer = Credential {
+            identity: OperationId(reader.array()?),
+            key: PublicKey(reader.array()?),
+        };
+        let body = Body::read(reader, kind, signer)?;
+        let signed = consumed(reader);
+        reader.take(size_of::<Signature>())?;
+        let mut cosignatures = Vec::new();
+        if kind == JOIN {
+            for _ in 0..reader.length("signatures", COSIGNATURES.len())? {
+                cosignatures.push((PublicKey(reader.array()?), Signature(reader.array()?)));
+            }
         }
-        let signature = reader.take(size_of::<Signature>())?;
-        Ok(Self {
-            id,
-            signer,
-            draft,
-            bytes: start[..length + signature.len()].into(),
-        })
+        let operation = Self {
+            id: OperationId::of(signed),
+            signer: signer.key,
+            draft: Draft::new(signer.identity, body),
+            cosignatures,
+            bytes: consumed(reader).into(),
+            signed_length: signed.len(),
+        };
+        operation
+            .fits_its_ids()
+            .then_some(operation)
+            .ok_or(DecodeError::OutOfRange("keys of an operation"))
+    }
+
+    /// Returns whether its keys are those that the member and the invitation stand for.
+    fn fits_its_ids(&self) -> bool {
+        match self.draft.body {
+            Body::Join(Join {
+                root,
+                inviter,
+                invitation,
+            }) => {
+                root.id() == self.draft.member
+                    && match self.cosignatures.first() {
+                        Some((key, _)) => Invitation::id_of(inviter, *key) == invitation,
+                        None => [inviter, invitation] == [OperationId::default(); 2],
+                    }
+            }
+            Body::Handover(Handover { first, .. }) => {
+                RootKeys {
+                    identity: self.signer,
+                    first,
+                }
+                .id()
+                    == self.draft.member
+            }
+            _ => true,
+        }
     }
 }
 
@@ -354,9 +405,17 @@ impl OperationId {
         ids.iter().for_each(|id| out.put(&id.0));
     }
 
-    fn of(bytes: &[u8]) -> Self {
-        let hash = blake3::derive_key("gossipstore 1 operation", bytes);
-        Self(core::array::from_fn(|at| hash[at]))
+    pub(super) fn hash(context: &str, parts: &[&[u8]]) -> Self {
+        let mut hasher = blake3::Hasher::new_derive_key(context);
+        for part in parts {
+            hasher.update(part);
+        }
+        let hash = hasher.finalize();
+        Self(core::array::from_fn(|at| hash.as_bytes()[at]))
+    }
+
+    fn of(signed: &[u8]) -> Self {
+        Self::hash("gossipstore 1 operation", &[signed])
     }
 }
 
@@ -375,13 +434,14 @@ impl fmt::Debug for OperationId {
 /// Decodes operations up to the end of the bytes. It verifies no signature.
 ///
 /// # Errors
-/// If one is malformed.
+/// If one is malformed, or they are more than [`OPERATIONS_MAX`].
 pub fn read_operations(bytes: &[u8]) -> Result<Vec<Arc<Operation>>, DecodeError> {
-    let (mut reader, mut operations) = (Reader::new(bytes), Vec::new());
-    while !reader.is_empty() {
+    let mut reader = Reader::new(bytes);
+    let mut operations = Vec::new();
+    while !reader.is_empty() && operations.len() < OPERATIONS_MAX {
         operations.push(Arc::new(Operation::read(&mut reader)?));
     }
-    Ok(operations)
+    reader.finish().map(|()| operations)
 }
 
 /// Reads a count, and so many ids.
@@ -389,52 +449,13 @@ pub fn read_operations(bytes: &[u8]) -> Result<Vec<Arc<Operation>>, DecodeError>
 /// # Errors
 /// If they are too many, or cut off.
 pub fn read_ids(reader: &mut Reader<'_>) -> Result<Vec<OperationId>, DecodeError> {
-    let count = reader.length("operations", OPERATIONS_MAX)?;
-    Ok(reader
-        .take(16 * count)?
-        .as_chunks()
-        .0
+    Ok(read_hashes(reader, OPERATIONS_MAX)?
         .iter()
         .map(|id| OperationId(*id))
         .collect())
 }
 
-fn read_keys(reader: &mut Reader<'_>) -> Result<PublicKeys, DecodeError> {
-    Ok(PublicKeys {
-        signing: PublicKey(reader.array()?),
-        encryption: EncryptionKey(reader.array()?),
-    })
-}
-
-fn read_act(reader: &mut Reader<'_>) -> Result<Act, DecodeError> {
-    Ok(Act {
-        appointment: OperationId(reader.array()?),
-        number: reader.varint()?,
-    })
-}
-
-fn read_terms(reader: &mut Reader<'_>) -> Result<Terms, DecodeError> {
-    let terms = Terms {
-        role: read_role(reader.byte()?)?,
-        uses: u32::try_from(reader.varint()?).map_err(|_| DecodeError::OutOfRange("uses"))?,
-        expires: reader.varint()?,
-    };
-    terms.is_valid().then_some(terms).ok_or(DecodeError::OutOfRange("uses"))
-}
-
-fn read_target(reader: &mut Reader<'_>) -> Result<Option<Target>, DecodeError> {
-    let role = match reader.byte()? {
-        0 => return Ok(None),
-        1 => None,
-        role => Some(read_role(role - 1)?),
-    };
-    Ok(Some(Target {
-        role,
-        member: OperationId(reader.array()?),
-        name: OperationId(reader.array()?),
-    }))
-}
-
-fn read_role(byte: u8) -> Result<Role, DecodeError> {
-    Role::from_byte(byte).ok_or(DecodeError::OutOfRange("role"))
+fn read_hashes<'a>(reader: &mut Reader<'a>, max: usize) -> Result<&'a [[u8; 16]], DecodeError> {
+    let count = reader.length("ids", max)?;
+    Ok(reader.take(16 * count)?.as_chunks().0)
 }

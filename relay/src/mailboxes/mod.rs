@@ -28,8 +28,10 @@ mod visit;
 
 use std::{collections::HashMap, io, sync::Arc, time::SystemTime};
 
-use gossipstore_relay_protocol::mailbox::{Action, Request};
-use libp2p::PeerId;
+use gossipstore_relay_protocol::{
+    mailbox::{Action, Request},
+    members::SigningKey,
+};
 use tokio::sync::Semaphore;
 
 use self::{
@@ -50,6 +52,7 @@ pub(crate) use self::{
 };
 use crate::{
     cluster::Cluster,
+    identity::Identity,
     metrics::Metrics,
     site_buckets::SiteBuckets,
     storage::{Name, Objects},
@@ -72,6 +75,7 @@ struct Shared {
     storage: Arc<dyn Objects>,
     /// The relay's peer id.
     peer: Vec<u8>,
+    door_key: SigningKey,
     options: MailboxOptions,
     cluster: Option<Cluster>,
     locks: Locks,
@@ -89,13 +93,14 @@ impl Mailboxes {
     /// Returns an error if the storage cannot be written, or if another relay uses the folder.
     pub(crate) async fn open(
         options: MailboxOptions,
-        peer: PeerId,
+        identity: &Identity,
         cluster: Option<Cluster>,
         metrics: Arc<Metrics>,
     ) -> io::Result<Self> {
+        let peer = identity.peer_id();
         let storage = options.storage.clone();
         let storage = tokio::task::spawn_blocking(move || storage.open(peer)).await??;
-        let shared = Arc::new(Shared::new(options, storage, peer.to_bytes(), cluster, metrics));
+        let shared = Arc::new(Shared::new(options, storage, identity, cluster, metrics));
         tokio::spawn(sweep::run(Arc::downgrade(&shared)));
         Ok(Self(shared))
     }
@@ -175,14 +180,15 @@ impl Shared {
     fn new(
         options: MailboxOptions,
         storage: Arc<dyn Objects>,
-        peer: Vec<u8>,
+        identity: &Identity,
         cluster: Option<Cluster>,
         metrics: Arc<Metrics>,
     ) -> Self {
         Self {
             quota: Quota::new(options.clone(), Arc::clone(&storage), metrics),
             storage,
-            peer,
+            peer: identity.peer_id().to_bytes(),
+            door_key: identity.door_key(),
             cluster,
             options,
             locks: Locks::default(),

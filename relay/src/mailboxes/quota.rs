@@ -14,6 +14,10 @@ const UPLOAD_RATE: Rate = Rate {
     per_second: 2 * GIB / (24 * 60 * 60),
 };
 
+/// By so many bytes, logs that take a right away may exceed the quota of a subject. They may exceed
+/// the limit of the relay by as much, and a sixty-fourth.
+const REVOCATION_RESERVE: u64 = 64 * 1024;
+
 /// The sender of a request.
 #[derive(Clone, Debug)]
 pub(crate) struct Payer {
@@ -81,6 +85,22 @@ impl Quota {
         self.charge(growth.added, payer)
     }
 
+    /// Like [`Self::admit`], with a reserve: a full quota must not keep a removal out.
+    pub(super) fn admit_revocation(&self, added: u64, payer: &Payer) -> Result<(), Refusal> {
+        self.check_subject(
+            Growth {
+                credit: REVOCATION_RESERVE,
+                ..Growth::of(added)
+            },
+            payer,
+        )?;
+        let max = self.options.total_bytes;
+        match self.usage.total().saturating_add(added) > max.saturating_add(max / 64 + REVOCATION_RESERVE) {
+            true => Err(Refusal::RelayFull),
+            false => self.charge(added, payer),
+        }
+    }
+
     pub(super) fn check_subject(&self, growth: Growth, payer: &Payer) -> Result<(), Refusal> {
         let max = self.options.subject_bytes;
         let stored = self.usage.of(&payer.subject);
@@ -95,7 +115,7 @@ impl Quota {
     }
 
     /// Checks only that the storage has room, and the rate of the sender's uploads.
-    pub(super) fn charge(&self, added: u64, payer: &Payer) -> Result<(), Refusal> {
+    fn charge(&self, added: u64, payer: &Payer) -> Result<(), Refusal> {
         if !self.storage.has_room(added)? {
             return Err(Refusal::RelayFull);
         }

@@ -6,7 +6,6 @@ use gossipstore_relay_protocol::{
     mailbox::{AccessKey, FileId, PackId},
     members::{Identity, Log},
 };
-use libp2p::PeerId;
 
 use super::{MailboxOptions, Payer, Refusal, Shared, blob, sweep::sweep_one};
 use crate::{
@@ -20,12 +19,19 @@ use crate::{
 pub struct SimulatedMailboxes {
     shared: Shared,
     storage: Arc<Memory>,
+    identity: crate::Identity,
 }
 
 impl SimulatedMailboxes {
     /// Returns empty mailboxes. [`MailboxOptions::storage`] is not used.
-    pub fn new(options: MailboxOptions, relay: PeerId) -> Self {
-        Self::empty(options, relay.to_bytes())
+    pub fn new(options: MailboxOptions, identity: crate::Identity) -> Self {
+        let storage = Arc::<Memory>::default();
+        let shared = Shared::new(options, storage.clone(), &identity, None, Arc::default());
+        Self {
+            shared,
+            storage,
+            identity,
+        }
     }
 
     /// Answers the body of a request.
@@ -84,7 +90,7 @@ impl SimulatedMailboxes {
     /// Replaces the log of a mailbox, for example by one with a deliberate bug.
     pub fn set_log(&self, access: &AccessKey, log: &Arc<Log>, now: u64) {
         // Memory does not fail.
-        let _ = self.shared.update(Name::of(access, log.owner()), "", now, |mailbox| {
+        let _ = self.shared.update(Name::of(access, log.store()), "", now, |mailbox| {
             Ok(self.shared.logs.write(mailbox, log)?)
         });
     }
@@ -93,17 +99,11 @@ impl SimulatedMailboxes {
     pub fn is_empty(&self) -> bool {
         self.storage.lock().indexes.is_empty()
     }
-
-    fn empty(options: MailboxOptions, relay: Vec<u8>) -> Self {
-        let storage = Arc::<Memory>::default();
-        let shared = Shared::new(options, storage.clone(), relay, None, Arc::default());
-        Self { shared, storage }
-    }
 }
 
 impl Clone for SimulatedMailboxes {
     fn clone(&self) -> Self {
-        let copy = Self::empty(self.shared.options.clone(), self.shared.peer.clone());
+        let copy = Self::new(self.shared.options.clone(), self.identity.clone());
         copy.storage.lock().clone_from(&self.storage.lock());
         copy
     }

@@ -29,8 +29,11 @@ impl Fixture {
     fn new() -> Self {
         let data = tempfile::tempdir().unwrap();
         let options = MailboxOptions::new(data.path().into());
-        let owner =
-            gossipstore_core::membership::Keys::of_member(&gossipstore_core::membership::Secret::new([1; 32]), None);
+        let owner = gossipstore_core::membership::Membership::of_owner(
+            gossipstore_core::membership::Secret::new([1; 32]),
+            "list",
+        )
+        .keys();
         let blobs = Blobs {
             storage: options.storage.open(PeerId::random()).unwrap(),
             name: Name::of(&AccessKey([1; 32]), owner.identity()),

@@ -5,7 +5,7 @@ use std::{ops::Range, sync::Arc, time::Instant};
 use gossipstore_relay_protocol::{
     list::{ListHead, LogOffer},
     mailbox::{Action, FileId, ListDigest, PART_BYTES_MAX, Request, RequestSignature},
-    members::{Log, LogError, Names, Role},
+    members::{Log, LogError, Names, Operation, Role, read_operations},
 };
 
 use super::{
@@ -113,8 +113,8 @@ impl Visit<'_> {
                 }
                 Ok(Content::default())
             }
-            Action::Notice(writer) => {
-                mailbox.give_notice(*writer, &log);
+            Action::Notice(writers) => {
+                mailbox.give_notice(writers, &log);
                 Ok(Content::default())
             }
             Action::Erase => {
@@ -176,13 +176,8 @@ impl Visit<'_> {
         known: Option<ListDigest>,
         offer: Option<&LogOffer<'_>>,
     ) -> Result<Content, Refusal> {
-        if let Some(offer) = offer.filter(|offer| !offer.operations.is_empty())
-            && let Some(merged) = self.merge(&log, offer.operations)?
-        {
-            let before = std::mem::replace(&mut log, Arc::new(merged));
-            self.store_log(mailbox, &log)?;
-            mailbox.end_notices(&before, &log);
-        }
+        let offered = offer.map_or(&[][..], |offer| offer.operations);
+        let lacks_room = !offered.is_empty() && !self.take_offer(mailbox, &mut log, offered)?;
         let is_member = self.role(&log).is_some();
         if is_member {
             mailbox.record_visit();
@@ -196,6 +191,7 @@ impl Visit<'_> {
             } else {
                 Vec::new()
             },
+            lacks_room,
             time: self.now,
             log: log.digest(Names::visible_to(is_member)),
             denied_by: (!is_member).then_some(&self.shared.peer),
@@ -212,34 +208,59 @@ impl Visit<'_> {
         Ok(Content::list(head.encode(), mailbox.blobs.clone(), packs))
     }
 
+    /// Merges and stores offered operations. Returns whether there was room for all. If not, the
+    /// request is still answered, so that members can read.
+    fn take_offer(&self, mailbox: &mut Mailbox, log: &mut Arc<Log>, offered: &[u8]) -> Result<bool, Refusal> {
+        let mut offered = read_operations(offered).map_err(|_| Refusal::ForgedLog)?;
+        for is_complete in [true, false] {
+            let Some(merged) = self.merge(log, &offered)?.map(Arc::new) else {
+                return Ok(is_complete);
+            };
+            match self.admit_log(mailbox, log, &merged) {
+                Ok(()) => {
+                    self.shared.logs.write(mailbox, &merged)?;
+                    mailbox.end_notices(log, &merged);
+                    *log = merged;
+                    return Ok(is_complete);
+                }
+                // Newcomers must not keep a removal out.
+                Err(Refusal::SubjectFull { .. } | Refusal::RelayFull) if log.bytes() > 0 => {
+                    offered.retain(|operation| merged.is_decision(operation));
+                }
+                Err(refusal) => return Err(refusal),
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns the log with the offered operations, if they change it. Anybody may offer some, so
     /// the time for this is limited.
-    fn merge(&self, log: &Log, offered: &[u8]) -> Result<Option<Log>, Refusal> {
+    fn merge(&self, log: &Log, offered: &[Arc<Operation>]) -> Result<Option<Log>, Refusal> {
         let (merge_time, source, start) = (&self.shared.merge_time, self.payer.source, Instant::now());
         if !merge_time.try_take(source, 1, start) {
             return Err(Refusal::Busy);
         }
-        let merged = log.merge_offer(self.request, self.signature, offered, self.now);
+        let merged = log.merge_at_door(offered, &self.shared.door_key, self.now);
         // A changed log is written as a whole, which takes about a microsecond for 100 bytes.
         let written = merged.iter().flatten().map(|log| log.bytes() as u64 / 100).sum::<u64>();
         merge_time.take(source, start.elapsed().as_micros() as u64 + written, start);
         match merged {
             Err(LogError::Signature) => Err(Refusal::ForgedLog),
-            // The member sees that its operations are missing, and may still read.
-            Err(LogError::Full) => Ok(None),
+            // The member finds the conflict in the answer, and reports it.
+            Err(LogError::OwnerConflict) => Ok(None),
             Ok(merged) => Ok(merged),
         }
     }
 
-    fn store_log(&self, mailbox: &mut Mailbox, log: &Arc<Log>) -> Result<(), Refusal> {
-        let (quota, stored) = (&self.shared.quota, blob::length(&mailbox.index().log));
+    fn admit_log(&self, mailbox: &Mailbox, before: &Log, log: &Log) -> Result<(), Refusal> {
+        let quota = &self.shared.quota;
+        let stored = blob::length(&mailbox.index().log);
         let added = in_blocks(log.bytes() as u64).saturating_sub(in_blocks(stored));
-        // The limits of the subject and of the relay must not keep a removal out.
         match stored {
-            0 => quota.admit(Growth::of(added + BLOCK_BYTES), self.payer)?,
-            _ if added == 0 => {}
-            _ => quota.charge(added, self.payer)?,
+            0 => quota.admit(Growth::of(added + BLOCK_BYTES), self.payer),
+            _ if added == 0 => Ok(()),
+            _ if log.has_revoked(before) => quota.admit_revocation(added, self.payer),
+            _ => quota.admit(Growth::of(added), self.payer),
         }
-        Ok(self.shared.logs.write(mailbox, log)?)
     }
 }

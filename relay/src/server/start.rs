@@ -178,12 +178,7 @@ async fn open_mailboxes(
         return Ok(None);
     };
     let cluster = options.cluster.is_some().then(|| cluster.clone());
-    let opened = Mailboxes::open(
-        mailboxes.clone(),
-        options.identity.peer_id(),
-        cluster,
-        Arc::clone(metrics),
-    );
+    let opened = Mailboxes::open(mailboxes.clone(), &options.identity, cluster, Arc::clone(metrics));
     opened.await.map(Some).map_err(|error| StartError::Mailboxes {
         storage: mailboxes.storage.clone(),
         error,

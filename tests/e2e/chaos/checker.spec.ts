@@ -83,8 +83,10 @@ test.describe.configure({ mode: 'default' });
 
 test.beforeAll(async () => {
   const secret = crypto.getRandomValues(new Uint8Array(32));
-  const open = (name: string) => GossipStore.open(name, { secret, storage: 'memory', relays: [] });
-  const stores = [await open('ada'), await open('ben')] as const;
+  const options = { secret, storage: 'memory', relays: [] } as const;
+  const ada = await GossipStore.open('ada', options);
+  const ben = await GossipStore.join(await ada.invite({ withoutRelays: true }), { ...options, name: 'ben' });
+  const stores = [ada, ben] as const;
   await connect(...stores);
   const log = (entries: Entry[]) => history.push(...entries);
   const workloads = await Promise.all(

@@ -1,6 +1,7 @@
 // The page that the browser tests of the engine drive: a list of plain keys under `item/`. Its
 // address is `#join=INVITATION`, or `#list=NAME` with an optional `&relay=ADDRESS`.
 import { GossipStore } from '@gossipstore/core';
+import { inviteRepeatably } from './repeatable-invitation.js';
 
 /** More entries are stored, but not shown. */
 const ROWS_MAX = 1_000;
@@ -27,7 +28,7 @@ async function open() {
   const { name } = await GossipStore.readInvitation(link.get('join'));
   const secret = link.has('owner') ? Uint8Array.from(link.get('owner').split('.')) : undefined;
   const store = await GossipStore.join(link.get('join'), { name, secret });
-  if (secret) await store.invite({ expires: new Date(Number(link.get('expires'))), withoutRelays: true });
+  if (secret) await inviteRepeatably(store);
   history.replaceState(null, '', `#list=${name}`);
   return store;
 }

@@ -63,12 +63,12 @@ fn memberships(seeds: &mut Seeds) {
     let (owner, now) = (
         Membership {
             relays: ["/dns4/relay.example.org".into()].into(),
-            ..Membership::of_owner(Secret::new([0; 32]))
+            ..Membership::of_owner(Secret::new([0; 32]), "list")
         },
         Default::default(),
     );
     let mut roster = Roster::open(owner, &[], None, now).expect("no record");
-    let ticket = roster.invite_by_default(now).expect("the owner is an admin");
+    let ticket = roster.invite_by_default([0; 16], now).expect("the owner is an admin");
     let invitation = roster.invitation_for("fuzz", ticket);
     let mut frames = Vec::new();
     for frame in [roster.greeting()]
@@ -80,9 +80,8 @@ fn memberships(seeds: &mut Seeds) {
     seeds.insert(("membership", "frames".into()), frames);
     // The owner invites an admin, who joins.
     let script = [
-        &[0, 1, 0, 0, 0, 3, 0, 255, 255, 255, 255, 0, 0][..],
-        &[1, 1, 0, 4, 0, 0, 1],
-        &[0; 7],
+        &[0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 1, 0, 1, 0, 8, 1, 0][..],
+        &[1, 0, 1, 0, 0, 0],
     ]
     .concat();
     seeds.insert(("membership", "operations".into()), script);

@@ -1,16 +1,16 @@
 //! The membership log: operations that four members sign with any contents, and the bytes of peers
 //! and relays that carry it.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use gossipstore_core::{
-    id::Peer,
+    id::{MemberId, Peer},
     mailbox::{Keyring, ListHead, Packs, Request, read_list},
     membership::{
-        Act, Body, Draft, Keys, Log, Membership, Names, Role, Secret, Sender, Target, Terms, read_operations,
+        Body, Draft, Keys, Log, LogError, LoggedInvitation, Membership, Names, Operation, Role, Row, Seat, Secret, Table, Terms, Ticket, Value, read_operations,
     },
     mutation::Mutated,
-    roster::{Envelope, Roster},
+    roster::{Change, Envelope, Roster},
     time::Timestamp,
     wire::Message,
 };
@@ -20,9 +20,16 @@ use crate::tape::Tape;
 /// Signing takes time, so a script has at most this many operations.
 const OPERATIONS_MAX: usize = 24;
 
-/// The first is the owner. Each invitation has the keys of one of them.
+/// The first is the owner. Each has one invitation.
 static MEMBERS: LazyLock<[Keys; 4]> =
-    LazyLock::new(|| [0, 1, 2, 3].map(|seed| Keys::of_member(&Secret::new([seed; 32]), None)));
+    LazyLock::new(|| [0, 1, 2, 3].map(|seed| Membership::of_owner(Secret::new([seed; 32]), "list").keys()));
+static TICKETS: LazyLock<[Ticket; 4]> = LazyLock::new(|| MEMBERS.each_ref().map(|keys| keys.ticket([0; 16], TERMS)));
+
+const TERMS: Terms = Terms {
+    role: Role::Writer,
+    uses: 2,
+    expires: 2,
+};
 
 /// Plays the input as a script of operations, and as the messages of a peer and a relay.
 pub fn run(input: &[u8]) {
@@ -31,77 +38,79 @@ pub fn run(input: &[u8]) {
 }
 
 fn play_operations(tape: &mut Tape<'_>) {
-    let owner = MEMBERS[0].identity();
-    let mut made = Vec::from(MEMBERS.each_ref().map(|keys| keys.key_operation(owner)));
-    let mut log = Log::new(owner)
-        .merge(&made, Sender::Unknown, 0)
-        .expect("a valid key")
-        .expect("the owner's key");
+    let store = MEMBERS[0].identity();
+    let mut made = vec![MEMBERS[0].join(None, store)];
+    let mut log = Log::decode(store, made[0].bytes()).expect("a valid join");
     while !tape.is_empty() && made.len() < OPERATIONS_MAX {
-        let [signer, other] = [(); 2].map(|()| &MEMBERS[tape.below(4)]);
-        let [appointment, named] = [(); 2].map(|()| made[tape.below(made.len())].id);
-        let (act, role) = (
-            Act {
-                appointment,
-                number: tape.byte().into(),
-            },
-            Role::from_byte(tape.byte() % 4),
-        );
-        let mut draft = match tape.below(3) {
-            0 => {
-                let terms = Terms {
-                    role: role.unwrap_or(Role::Reader),
-                    uses: role.map_or(0, |_| 1),
-                    expires: 2,
-                };
-                Draft::new(signer.identity(), Body::Invite(act, terms, other.pair.public))
-            }
-            1 => Draft::new(other.identity(), Body::Join(named)),
-            _ => {
-                let target = Target {
-                    member: other.identity(),
-                    role,
-                    name: named,
-                };
-                Draft::new(signer.identity(), Body::Change(act, Some(target), vec![named]))
-            }
-        };
-        draft.seen = made
-            .iter()
-            .rev()
-            .take(8)
-            .map(|operation| operation.id)
-            .filter(|_| tape.byte() > 64)
-            .collect();
-        draft.seen.sort();
-        draft.seen.dedup();
-        let operation = draft.sign(&signer.pair.signing, owner);
-        assert_eq!(
-            read_operations(operation.bytes()).as_deref(),
-            Ok(std::slice::from_ref(&operation))
-        );
+        let operation = sign_any(tape, &made, &log);
+        assert_eq!(read_operations(operation.bytes()).as_deref(), Ok(std::slice::from_ref(&operation)));
         made.push(operation);
-        let sender = [Sender::Trusted, Sender::Unknown, Sender::Peer(signer.credential())][tape.below(3)];
-        log = log
-            .merge(&made, sender, tape.below(4) as u64)
-            .expect("valid signatures")
-            .unwrap_or(log);
-        assert_eq!(log.role(&owner), Some(Role::Admin), "the owner stays");
+        match log.merge(&made[tape.below(made.len())..]) {
+            Ok(merged) => log = merged.unwrap_or(log),
+            Err(error) => assert_eq!(error, LogError::OwnerConflict),
+        }
+        assert_eq!(log.role(&log.owner()), Some(Role::Admin), "there is an owner");
+        let copy = Log::decode(store, &log.encode(&[], Names::Included)).expect("valid bytes");
+        assert_eq!((copy.rights_digest(), copy.members()), (log.rights_digest(), log.members()), "a copy means the same");
     }
-    let copy = Log::new(owner)
-        .merge(log.operations(), Sender::Trusted, 0)
-        .expect("valid signatures");
-    let copy = copy.expect("the owner's key");
-    assert_eq!(
-        (copy.digest(Names::Included), copy.members()),
-        (log.digest(Names::Included), log.members()),
-        "a copy means the same"
-    );
+    remove_all(&log);
+}
+
+/// Whatever the others have signed, the first owner can purge them while it is the owner.
+fn remove_all(log: &Log) {
+    let now = Timestamp::default();
+    let mut owner = Roster::open(Membership::of_owner(Secret::new([0; 32]), "list"), &[], None, now).expect("no record");
+    owner.merge(log.operations(), now).expect("valid signatures");
+    if log.owner() == log.store() {
+        let others = owner.log().operations().iter().filter(|join| join.join().is_some() && join.draft.member != log.store());
+        let change = Change::Purge(others.map(|join| MemberId::of(&join.draft.member)).collect());
+        owner.apply(&change, &[], now).expect("the owner may do that");
+        let copy = Log::decode(log.store(), &owner.log().encode(&[], Names::Included)).expect("valid bytes");
+        assert_eq!(copy.members().len(), 1);
+    }
+}
+
+fn sign_any(tape: &mut Tape<'_>, made: &[Arc<Operation>], log: &Log) -> Arc<Operation> {
+    let store = log.store();
+    let number = tape.below(4);
+    let signer = MEMBERS[number].at(tape.below(3) as u64);
+    let body = match tape.below(5) {
+        0 => {
+            let mut table = Table::default();
+            (0..tape.below(6)).for_each(|_| table.insert(any_row(tape, number)));
+            Body::Sheet(table, Vec::new())
+        }
+        1 => return signer.join(Some(&TICKETS[tape.below(4)]), store).cosign(&MEMBERS[tape.below(4)].pair.signing, store),
+        2 => return signer.rekey(tape.below(2) == 1, &[], store),
+        3 => return signer.handover(any_seat(tape), made[tape.below(made.len())].id, log),
+        _ => Body::Leave(any_seat(tape).invitation),
+    };
+    Draft::new(signer.identity(), body).sign(&signer.pair.signing, store)
+}
+
+fn any_row(tape: &mut Tape<'_>, signer: usize) -> Row {
+    let seat = any_seat(tape);
+    let other = MEMBERS[tape.below(4)].credential();
+    match tape.below(12) {
+        0 => Row::open(&LoggedInvitation::new(MEMBERS[signer].identity(), [0; 16], TERMS, TICKETS[signer].keys().public)),
+        1 => Row::new(Seat::new(seat.invitation, other.key.id()), Value::Door),
+        kind @ 2..4 => Row::new(Seat::of_invitation(seat.invitation), [Value::Closed, Value::Banned][kind % 2]),
+        kind @ 4..6 => Row::new(Seat::uninvited(other.id()), [Value::Key, Value::MutedKey][kind % 2]),
+        kind @ 6..8 => Row::new(seat, [Value::Removed, Value::NeverAdmin][kind % 2]),
+        kind => Row {
+            time: [0, 1, 2, u64::MAX][tape.below(4)],
+            ..Row::new(seat, [Value::Admin, Value::NoAdmin, Value::Writer, Value::Reader][kind % 4])
+        },
+    }
+}
+
+fn any_seat(tape: &mut Tape<'_>) -> Seat {
+    Seat::new(TICKETS.get(tape.below(5)).map(Ticket::id).unwrap_or_default(), MEMBERS[tape.below(4)].identity())
 }
 
 fn play_messages(input: &[u8]) {
     let (now, peer) = (Timestamp::default(), Peer(1));
-    let mut roster = Roster::open(Membership::of_owner(Secret::new([0; 32])), &[], None, now).expect("no record");
+    let mut roster = Roster::open(Membership::of_owner(Secret::new([0; 32]), "list"), &[], None, now).expect("no record");
     let _ = Roster::open(roster.membership().clone(), input, None, now);
     let _ = Request::decode(input);
     roster.connect(peer, MEMBERS[0].credential(), now);

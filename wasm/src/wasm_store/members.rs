@@ -16,10 +16,17 @@ use crate::{convert, error::Failure, promise::promise};
 enum MemberChange {
     /// The role, the number of uses, the expiry in seconds since 1970, and whether it is public.
     Invite(Option<MemberRole>, Option<u32>, Option<f64>, bool),
-    /// The member, its role or none, and whether to force it.
-    SetRole(String, Option<MemberRole>, bool),
-    /// The invitation, and whether to force it.
-    Revoke(String, bool),
+    /// The last flag of each change says whether to force it.
+    SetRole(String, MemberRole, bool),
+    /// The members, and whether to purge them.
+    Remove(Vec<String>, bool, bool),
+    /// The invitation, and whether to remove its members.
+    Revoke(String, bool, bool),
+    Leave(bool),
+    HandOver(String, bool),
+    Compact(bool),
+    SetRelays(Vec<String>),
+    KeepReturned,
     SetName(String),
     AcceptStrandedWrites,
 }
@@ -56,11 +63,17 @@ impl WasmStore {
                         .await?
                         .into());
                 }
-                MemberChange::SetRole(member, role, force) => {
-                    let member = MemberId::parse(&member).ok_or(MembersError::Refused(MemberError::NoSuchMember))?;
-                    members.set_role(member, role, force).await?;
+                MemberChange::SetRole(member, role, force) => members.set_role(id_of(&member)?, role, force).await?,
+                MemberChange::Remove(ids, purges, force) => {
+                    let ids = ids.iter().map(|id| id_of(id)).collect::<Result<_, _>>()?;
+                    members.remove(ids, purges, force).await?;
                 }
-                MemberChange::Revoke(invitation, force) => members.revoke(&invitation, force).await?,
+                MemberChange::Revoke(id, removes_members, force) => members.revoke(&id, removes_members, force).await?,
+                MemberChange::Leave(force) => members.leave(force).await?,
+                MemberChange::HandOver(member, force) => members.hand_over(id_of(&member)?, force).await?,
+                MemberChange::Compact(force) => members.compact(force).await?,
+                MemberChange::SetRelays(relays) => members.set_relays(&relays).await?,
+                MemberChange::KeepReturned => members.keep_returned().await?,
                 MemberChange::SetName(name) => members.set_name(&name).await?,
                 MemberChange::AcceptStrandedWrites => members.accept_stranded_writes().await?,
             }
@@ -88,4 +101,8 @@ impl WasmStore {
     pub fn exchange_logs(&self, other: &WasmStore) -> Result<(), Failure> {
         Ok(self.handle()?.members().exchange_logs(&other.handle()?.members())?)
     }
+}
+
+fn id_of(text: &str) -> Result<MemberId, MembersError> {
+    MemberId::parse(text).ok_or(MemberError::NoSuchMember.into())
 }

@@ -40,6 +40,7 @@ export class World {
   readonly #name: string;
   readonly #cacheItems: number;
   #frame: HTMLIFrameElement | undefined;
+  #invitation = '';
   #links: (() => void)[] = [];
 
   /** @param cacheItems how many values the first member keeps in memory */
@@ -51,6 +52,7 @@ export class World {
 
   async open(): Promise<void> {
     await this.openPage();
+    this.#invitation = await (this.tabs[PAGE] as Tab).store.invite({ withoutRelays: true });
     await this.openFrame();
     for (const n of [2, 3]) this.tabs.push(await this.#open(window, `${this.#name} ${n}`, { storage: 'memory' }));
   }
@@ -105,7 +107,9 @@ export class World {
   async #open(realm: Window, name: string, options: Core.OpenOptions): Promise<Tab> {
     const { core, Date: clock } = realm as unknown as typeof globalThis;
     clock.now = () => now;
-    const store = await core.GossipStore.open(name, { ...OPTIONS, ...options });
+    const store = await (name === this.#name
+      ? core.GossipStore.open(name, { ...OPTIONS, ...options })
+      : core.GossipStore.join(this.#invitation, { ...OPTIONS, name, ...options }));
     store.addEventListener('error', ({ error }) => this.errors.push(error));
     for (const type of ['error', 'unhandledrejection'] as const) {
       realm[`on${type}`] = (event: unknown) => void this.errors.push((event as PromiseRejectionEvent).reason ?? event);

@@ -13,7 +13,7 @@ export {
 } from '../simulation/network.js';
 
 export interface AddMemberOptions {
-  /** Default: `writer`. */
+  /** Default: `writer`. Only the owner can add an admin. */
   role?: MemberRole | undefined;
   /** The name that the other members see. */
   name?: string | undefined;
@@ -37,7 +37,7 @@ export async function addMember<V, P>(
   const { role, name, connected = true, ...unknown } = options;
   for (const option in unknown) throw new TypeError(`addMember: there is no option \`${option}\``);
   const host = hostOf(store);
-  const invitation = await store.invite({ role, uses: 1, withoutRelays: true });
+  const invitation = await store.invite({ role: role === 'admin' ? 'writer' : role, uses: 1, withoutRelays: true });
   const member = await GossipStore.join<V, P>(invitation, {
     name: `added member ${++added}`,
     memberName: name,
@@ -45,6 +45,7 @@ export async function addMember<V, P>(
     relays: [],
   });
   host.exchangeLogs(hostOf(member));
+  if (role === 'admin') await store.members.setRole(member.me, role);
   const separate = await connect(store, member);
   await member.synced();
   if (!connected) separate();
@@ -54,18 +55,18 @@ export async function addMember<V, P>(
 /**
  * Links two stores of this process as if a network connected them: they exchange data and
  * presences, pass on those of others, and each sees the other in `status.peers`. Roles are checked
- * as on any link. Both must be the same store under different names: see `addMember`, or open them
- * with one `secret`. One in IndexedDB must be led by this tab.
+ * as on any link. Both must be the same store under different names: see `addMember`, or `join`
+ * with a `name`. One in IndexedDB must be led by this tab.
  *
  * Resolves with a function that separates them again, as when a device goes offline. Closing one of
  * the stores separates them, too, and so does a change of the leading tab.
  */
 export async function connect<V, P>(one: GossipStore<V, P>, other: GossipStore<V, P>): Promise<() => void> {
   if (one.id !== other.id) {
-    throw new Error('connect: these are two different stores; open both with the same `secret`, or join by invitation');
+    throw new Error('connect: these are two different stores; use `addMember`, or join by invitation');
   }
   if (one.internals.shared === other.internals.shared) {
-    throw new Error('connect: both are the same replica; open the store a second time under another name');
+    throw new Error('connect: both are the same replica; join the store a second time under another name');
   }
   return linkDirectly(hostOf(one), hostOf(other));
 }

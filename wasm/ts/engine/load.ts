@@ -14,7 +14,7 @@ import { configuredWasm, dropConfiguredFile, findWasm, wasmNotFound } from './wa
 
 export type Bindings = Pick<
   typeof published,
-  'WasmStore' | 'limits' | 'memberOf' | 'readInvitation' | 'readRecoveryCopy' | 'rescue' | 'summarize'
+  'WasmStore' | 'limits' | 'isSecretOf' | 'readInvitation' | 'readRecoveryCopy' | 'rescue' | 'summarize'
 >;
 
 let starting: Promise<Bindings> | undefined;

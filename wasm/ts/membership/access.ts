@@ -1,6 +1,6 @@
 /** The errors that tell a device that it is not let in, or not any more. */
 import { GossipStoreError } from '../errors.js';
-import type { Status } from '../gossipstore.js';
+import type { MemberList, Status } from '../gossipstore.js';
 
 const REFUSALS = {
   expired: ['InvitationExpired', 'the invitation has expired; ask an admin for a new one'],
@@ -9,12 +9,17 @@ const REFUSALS = {
   tooManyMembers: ['TooManyMembers', 'the store has as many members as it may; ask an admin for a public link'],
 } as const;
 
+/** Returns whether nobody exchanges data with this device until an admin acts. */
+export function isShutOut(access: Status['access']): boolean {
+  return ['waiting', 'refused', 'left', 'removed'].includes(access);
+}
+
 /** Returns what a status says about lost or refused rights, the gravest first. */
 export function accessErrors(status: Status): GossipStoreError[] {
   const { access, invitationRefused, writesRejected, network, mailboxes } = status;
   // The first contact may show that the member is back, by an invitation on another device.
   const isChecking = network === 'connecting' || mailboxes.some(({ state }) => state === 'reading');
-  if (access === 'removed' && isChecking) return [];
+  if ((access === 'removed' || access === 'waiting') && isChecking) return [];
   const errors: GossipStoreError[] = [];
   if (access === 'removed') {
     const remedy = 'this device keeps the data that it has, and a new invitation lets it in again';
@@ -29,9 +34,32 @@ export function accessErrors(status: Status): GossipStoreError[] {
       ),
     );
   }
-  if (invitationRefused) {
+  if (access === 'waiting') {
+    const [code, reason] = REFUSALS[invitationRefused ?? 'revoked'];
+    const wait = 'this device waits until an admin accepts it, and its writes stay here';
+    const isUnseen = code === 'InvitationRevoked';
+    errors.push(new GossipStoreError(isUnseen ? 'AwaitingApproval' : code, isUnseen ? wait : `${wait}: ${reason}`));
+  } else if (invitationRefused) {
     const [code, message] = REFUSALS[invitationRefused];
     errors.push(new GossipStoreError(code, message));
+  }
+  return errors;
+}
+
+/** Returns the problems in a list of members. The message of each is the same while it lasts. */
+export function memberErrors({ members, hasOwnerConflict }: MemberList): GossipStoreError[] {
+  const errors: GossipStoreError[] = [];
+  const ids = members.filter(({ returned, canChange }) => returned && canChange).map(({ id }) => id);
+  if (ids.length > 0) {
+    const reason = `a former admin has removed or demoted ${ids.join(', ')}, which has arrived too late to count`;
+    const remedy = 'pass the ids in `members.returned` to `members.remove`, or call `members.keepReturned`';
+    errors.push(new GossipStoreError('RemovalUndone', `${reason}; ${remedy}`));
+  }
+  if (hasOwnerConflict) {
+    const reason = 'an owner has handed the store over twice, and a relay or a device follows the other heir';
+    errors.push(
+      new GossipStoreError('OwnerConflict', `${reason}; move to another relay, and let such devices join anew`),
+    );
   }
   return errors;
 }

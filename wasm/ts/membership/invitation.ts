@@ -16,9 +16,9 @@ export const INVITATION_FIELD = 'join';
 const SUFFIX_DIGITS = 8;
 
 export interface InviteOptions {
-  /** The role that it gives. Default: `writer`. */
-  role?: MemberRole | undefined;
-  /** How many may join by it. Default: 1,000. An invitation for an admin has one use. */
+  /** The role that it gives. Default: `writer`. The owner appoints admins by `members.setRole`. */
+  role?: 'reader' | 'writer' | undefined;
+  /** How many may join by it, up to 1,000. Default: 10. Further holders wait for an admin. */
   uses?: number | undefined;
   /**
    * When it ends. Those who have joined by then stay. Default: in seven days; never for a public
@@ -68,6 +68,9 @@ export function checkInvite(options: InviteOptions | undefined, relayCount: numb
     throw invalidOptions('invite', `\`uses\` must be a whole number from 1 to ${USES_MAX}`);
   }
   const checkedRole = role === undefined ? undefined : checkRole('invite', role);
+  if (checkedRole === 'admin') {
+    throw invalidOptions('invite', 'no invitation makes an admin; invite a writer, and call `members.setRole`');
+  }
   const change: MemberChange = {
     invite: [checkedRole, uses, checkExpiry(expires), checkFlag('invite', 'public', isPublic)],
   };

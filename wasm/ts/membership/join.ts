@@ -9,7 +9,7 @@ import { loadRecoveryCopy } from '../engine/recovery-copy.js';
 import { GossipStoreError } from '../errors.js';
 import { inspect } from '../openings/open-stores.js';
 import { type CheckedOptions, checkOpen, type StorageOption } from '../options.js';
-import { exists } from '../storage/list.js';
+import { exists, namesIn } from '../storage/list.js';
 import { checkInvitation, checkJoin, decode, type JoinOptions, nameSuffix } from './invitation.js';
 
 /** How many characters of an invitation's name are kept, so that the longer name fits another. */
@@ -40,8 +40,14 @@ export async function join<S>(
   // with the same first digits as another one, but not with the same id.
   const joinedNames = [base + nameSuffix(decoded.store), `${base} (${decoded.store})`];
   const freeNames = isNameExact && requested !== undefined ? [requested] : joinedNames;
-  for (const name of new Set([checked.name, ...freeNames])) {
-    const resident = await residentOf(name, checked.storage);
+  // A link can give any name to a store that is here. A second replica would trust its relays.
+  const others = freeNames === joinedNames && checked.storage !== 'memory' ? await storedNames(checked.storage) : [];
+  for (const name of new Set([checked.name, ...others, ...freeNames])) {
+    const resident = await residentOf(name, checked.storage).catch((error) => {
+      // Another process may have an unrelated store open.
+      if (name === checked.name || freeNames.includes(name)) throw error;
+      return undefined;
+    });
     const isMember = resident?.store === decoded.store;
     // Opening a store that cannot be read reports why.
     const isFree = freeNames.includes(name) && resident?.store === undefined;
@@ -58,6 +64,11 @@ export async function join<S>(
 /** Returns whether this device has a store, or can restore it from its recovery copy. */
 export async function hasStore(name: string, storage: StorageOption): Promise<boolean> {
   return recoveryOf(name, storage) !== undefined || exists(name, await placeOf(name, storage));
+}
+
+async function storedNames(storage: StorageOption): Promise<string[]> {
+  // Without a storage, the store opens in memory.
+  return namesIn('join', storage).catch(() => []);
 }
 
 async function residentOf(name: string, storage: StorageOption): Promise<Resident | undefined> {

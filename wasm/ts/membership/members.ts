@@ -1,20 +1,31 @@
 /** The members of a store, and the calls of its admins. */
 import { checkFlag, checkOptions, checkText, invalidOptions } from '../check.js';
-import type { InvitationInfo, MemberChange, MemberInfo, MemberList, MemberRole } from '../gossipstore.js';
+import type { InvitationInfo, MemberChange, MemberInfo, MemberList, MemberRole, WaitingInfo } from '../gossipstore.js';
 import { checkMemberName } from '../options.js';
 import { Listeners } from '../views/listeners.js';
 import type { View } from '../views/view.js';
 import { checkRole } from './invitation.js';
 
 export type Member = Readonly<MemberInfo>;
+export type WaitingMember = Readonly<WaitingInfo>;
 export type OpenInvitation = Readonly<InvitationInfo>;
 
 export interface ChangeMemberOptions {
   /**
-   * Whether to make the change even if no mailbox answers. Writes and newcomers that only a mailbox
-   * knows may be lost then.
+   * Whether to make the change even if a mailbox does not answer, or without mailboxes no other
+   * writer. Writes and changes of members that only they know may be lost then.
    */
   force?: boolean | undefined;
+}
+
+export interface RemoveOptions extends ChangeMemberOptions {
+  /** Whether an admin goes with all members that it has invited or accepted. */
+  purge?: boolean | undefined;
+}
+
+export interface RevokeOptions extends ChangeMemberOptions {
+  /** Whether all who came by the invitation are removed, except admins. */
+  removeMembers?: boolean | undefined;
 }
 
 /** The order of the roles in the list. */
@@ -24,6 +35,9 @@ const RANKS = ['admin', 'writer', 'reader'];
  * The members of a store, as a live view: admins first, then writers and readers, each by name. It
  * is empty until a newcomer has reached a relay or a member. Changes resolve when they are durable
  * on this device, and later calls wait for them.
+ *
+ * A call that takes a right away first reads the mailboxes. It rejects with `MailboxUnreachable` if
+ * none answers. One that ends an admin's rights or keys needs the answers of all.
  */
 export class Members implements View<readonly Member[]> {
   readonly initial: readonly Member[] = Object.freeze([]);
@@ -32,19 +46,20 @@ export class Members implements View<readonly Member[]> {
   readonly #listeners = new Listeners();
   #byId = new Map<string, Member>();
   #current = this.initial;
-  #invitations: readonly OpenInvitation[] = [];
+  #left = this.initial;
+  #returned = this.initial;
+  #list: MemberList;
   /** The last list as JSON, to tell whether a new one differs. */
   #json = '';
 
   /** @internal */
   constructor(list: MemberList, change: (change: MemberChange) => Promise<unknown>) {
     this.#change = change;
+    this.#list = list;
     this.update(list);
   }
 
-  /**
-   * The members, without the removed ones. A new array after each change, also of the invitations.
-   */
+  /** The present members. A new array after each change, also of the other lists. */
   get current(): readonly Member[] {
     return this.#current;
   }
@@ -53,9 +68,32 @@ export class Members implements View<readonly Member[]> {
     return Promise.resolve(this.#current);
   }
 
-  /** The invitations that let somebody in. */
+  /** The invitations that are neither revoked nor used up, in the order of their expiry. */
   get invitations(): readonly OpenInvitation[] {
-    return this.#invitations;
+    return this.#list.invitations;
+  }
+
+  /**
+   * Up to 64 newcomers that no invitation has let in. `setRole` accepts one, and `remove` declines
+   * it. Any former holder of a link can appear here, so ask the person for its `store.me`.
+   */
+  get waiting(): readonly WaitingMember[] {
+    return this.#list.waiting;
+  }
+
+  /** The members who have left. Modified software could come back until they are removed. */
+  get left(): readonly Member[] {
+    return this.#left;
+  }
+
+  /** The members whose removal or demotion was undone; see the error `RemovalUndone`. */
+  get returned(): readonly Member[] {
+    return this.#returned;
+  }
+
+  /** @internal */
+  get list(): MemberList {
+    return this.#list;
   }
 
   readonly subscribe = (listener: (current: readonly Member[]) => void): (() => void) => {
@@ -64,15 +102,14 @@ export class Members implements View<readonly Member[]> {
     return unsubscribe;
   };
 
-  /** Returns the member behind a `by` or an `updatedBy`. A former one has the role `removed`. */
+  /** Returns the member behind a `by` or an `updatedBy`. A removed one is unknown. */
   get(id: string | undefined): Member | undefined {
     return this.#byId.get(id as string);
   }
 
   /**
-   * Changes the role of a member; see `canChange`. A lower role also revokes the invitations that
-   * the member has made or come by. For that the mailboxes are read first, and it rejects with
-   * `MailboxUnreachable` if none answers.
+   * Changes the role of a member, or accepts one that waits. Only the owner appoints and changes
+   * admins. A lower role also revokes the invitations that the member has made or come by.
    */
   async setRole(id: string, role: MemberRole, options?: ChangeMemberOptions): Promise<void> {
     await this.#change({
@@ -81,16 +118,47 @@ export class Members implements View<readonly Member[]> {
   }
 
   /**
-   * Removes a member, like a lower role in `setRole`. It keeps the data that it has, and can
-   * neither read nor write anything new. Only a new invitation brings it back.
+   * Removes members, all or none, and revokes invitations as `setRole` does. They keep the data
+   * that they have, and can neither read nor write anything new until they are invited again.
    */
-  async remove(id: string, options?: ChangeMemberOptions): Promise<void> {
-    await this.#change({ setRole: [checkId('remove', id), undefined, checkForce('remove', options)] });
+  async remove(ids: string | readonly string[], options?: RemoveOptions): Promise<void> {
+    const { purge, ...rest } = checkOptions('remove', options, ['purge', 'force']);
+    const checked = Array.from(Array.isArray(ids) ? ids : [ids], (id) => checkId('remove', id));
+    await this.#change({ remove: [checked, checkFlag('remove', 'purge', purge), checkForce('remove', rest)] });
   }
 
-  /** Ends one of `invitations`, after reading the mailboxes. Those who have joined by it stay. */
-  async revoke(id: string, options?: ChangeMemberOptions): Promise<void> {
-    await this.#change({ revoke: [checkId('revoke', id), checkForce('revoke', options)] });
+  /** Ends one of `invitations`, or the `invitation` of a member. By default its members stay. */
+  async revoke(id: string, options?: RevokeOptions): Promise<void> {
+    const { removeMembers, ...rest } = checkOptions('revoke', options, ['removeMembers', 'force']);
+    const removes = checkFlag('revoke', 'removeMembers', removeMembers);
+    await this.#change({ revoke: [checkId('revoke', id), removes, checkForce('revoke', rest)] });
+  }
+
+  /**
+   * Gives up the role of this member, on all its devices. It first waits up to 30 seconds until
+   * this device's writes have a copy, and else rejects with `UnsavedWrites`, unless `force` is set.
+   * Await `synced()` before closing the store. The owner has to call `handOver` first.
+   */
+  async leave(options?: { force?: boolean | undefined }): Promise<void> {
+    await this.#change({ leave: checkForce('leave', options) });
+  }
+
+  /** Makes another member the owner, for good. Only the owner can, and it stays an admin. */
+  async handOver(id: string, options?: ChangeMemberOptions): Promise<void> {
+    await this.#change({ handOver: [checkId('handOver', id), checkForce('handOver', options)] });
+  }
+
+  /**
+   * Makes room after `LogFull`, by forgetting former members. It revokes the invitations that this
+   * member has made, and lets the one expire that it came by.
+   */
+  async compact(options?: ChangeMemberOptions): Promise<void> {
+    await this.#change({ compact: checkForce('compact', options) });
+  }
+
+  /** Lets all of `returned` keep their roles, and ends the reports from those former admins. */
+  async keepReturned(): Promise<void> {
+    await this.#change('keepReturned');
   }
 
   /**
@@ -118,10 +186,13 @@ export class Members implements View<readonly Member[]> {
     if (json === this.#json) return;
     this.#json = json;
     this.#byId = new Map(list.members.map((member) => [member.id, member]));
-    const present = list.members.filter(({ role }) => role !== 'removed');
+    const present = list.members.filter(({ role }) => role !== 'left');
     const byName = (a: Member, b: Member) => (a.name ?? '').localeCompare(b.name ?? '');
     this.#current = present.sort((a, b) => RANKS.indexOf(a.role) - RANKS.indexOf(b.role) || byName(a, b));
-    this.#invitations = list.invitations;
+    this.#left = list.members.filter(({ role }) => role === 'left');
+    this.#returned = present.filter(({ returned }) => returned);
+    const end = ({ expires }: OpenInvitation) => expires ?? Number.MAX_VALUE;
+    this.#list = { ...list, invitations: [...list.invitations].sort((a, b) => end(a) - end(b)) };
     this.#listeners.notify();
   }
 }
@@ -134,4 +205,11 @@ function checkId(method: string, id: unknown): string {
 
 function checkForce(method: string, options: ChangeMemberOptions | undefined): boolean {
   return checkFlag(method, 'force', checkOptions(method, options, ['force']).force);
+}
+
+/** Checks the argument of `setRelays`. The engine checks the addresses. */
+export function checkMove(relays: readonly string[]): MemberChange {
+  const list = Array.isArray(relays) ? Array.from(relays) : [];
+  if (list.length > 0 && list.every((relay) => typeof relay === 'string')) return { setRelays: list };
+  throw invalidOptions('setRelays', 'pass an array with the address of at least one relay');
 }

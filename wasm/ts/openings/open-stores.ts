@@ -158,7 +158,8 @@ class OpenStore {
     const { invitation, memberName, secret } = request;
     const { store, me } = state.opened;
     const isShared = request !== this.#request || state.status.role === 'follower';
-    const isOtherMember = isShared && secret !== undefined && (await loadWasm()).memberOf(secret, store) !== me;
+    const isOtherMember =
+      isShared && secret !== undefined && !(await loadWasm()).isSecretOf(secret, me, store, request.name, invitation);
     if (isOtherMember || (request.store ?? store) !== store) {
       await this.release(opening);
       const remedy = 'give this one another name';

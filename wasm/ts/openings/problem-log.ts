@@ -2,7 +2,7 @@
 
 import { setRealTimeout } from '../engine/background.js';
 import type { Status } from '../gossipstore.js';
-import { accessErrors } from '../membership/access.js';
+import { accessErrors, isShutOut } from '../membership/access.js';
 
 /** How long a problem must last, in milliseconds. Most end with the next attempt. */
 const WARNING_DELAY_MS = 5_000;
@@ -51,7 +51,7 @@ function* problemsOf(status: Status): Generator<[place: string, text: string]> {
     yield ['referrals', `a relay names another relay, which is not used. ${remedy}`];
   }
   // To be offline is no problem.
-  if (disconnected || access === 'removed' || access === 'refused' || globalThis.navigator?.onLine === false) return;
+  if (disconnected || isShutOut(access) || globalThis.navigator?.onLine === false) return;
   if (files.problem) yield ['files', `${files.pending} files exist only on this device: ${files.problem}`];
   for (const { address, error, refused: isRefused, clockAheadMs } of relays) {
     const mailbox = mailboxes.find(({ relay }) => relay === address);

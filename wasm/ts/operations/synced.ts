@@ -2,7 +2,7 @@
 import { checkOptions, checkSignal, invalidOptions } from '../check.js';
 import type { StoreHost } from '../engine/host.js';
 import type { Status } from '../gossipstore.js';
-import { accessErrors } from '../membership/access.js';
+import { accessErrors, isShutOut } from '../membership/access.js';
 
 export interface SyncedOptions {
   /** How many other writers must hold the same data. Default: one writer, or else a mailbox. */
@@ -59,7 +59,9 @@ export async function untilStatus(
 
 function isSynced(status: Status, minPeers: number | undefined): boolean {
   const { access, mailboxes, files, pending } = status;
-  if (access === 'removed' || access === 'refused' || status.writesRejected) {
+  // Only the news of its leaving can still go out, and that counts as one pending write.
+  if (access === 'left' && pending === 0) return true;
+  if (isShutOut(access) || status.writesRejected) {
     const [error] = accessErrors(status);
     if (error) throw error;
     return false;

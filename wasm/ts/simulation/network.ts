@@ -132,9 +132,16 @@ export class Network {
     );
     const member = new Member(number, store, clockOffset);
     member.engine?.setTime(START_MS + clockOffset + this.#now);
-    this.#invitation ??= await store.invite({ expires: NEVER, withoutRelays: true });
+    this.#invitation ??= await store.invite({ uses: 1_000, expires: NEVER, withoutRelays: true });
     // Twice, because only the inviter may know the invitation.
-    for (const other of [...this.#members, ...this.#members]) other.host?.exchangeLogs(member.host as LocalHost);
+    const introduce = () => {
+      for (const other of [...this.#members, ...this.#members]) other.host?.exchangeLogs(member.host as LocalHost);
+    };
+    introduce();
+    if (invitation && role === 'admin') {
+      await this.#inviterFor(role)?.store.members.setRole(store.me, role);
+      introduce();
+    }
     for (const other of neighbours ?? this.#members) this.#links.push(new Link(other, member));
     this.#members.push(member);
     // A store that is closed or disconnected loses its links at once.
@@ -245,10 +252,22 @@ export class Network {
   }
 
   async #invite(role: MemberRole): Promise<string | undefined> {
-    const admin = this.#members.find(({ engine, store }) => engine && store.status.access === 'admin');
-    if (admin) return admin.store.invite({ role, uses: 1, expires: NEVER, withoutRelays: true });
+    const admin = this.#inviterFor(role);
+    if (admin)
+      return admin.store.invite({
+        role: role === 'admin' ? 'writer' : role,
+        uses: 1,
+        expires: NEVER,
+        withoutRelays: true,
+      });
     if (role === 'writer') return this.#invitation;
     throw invalid('add', 'no admin is open that could invite a member with this role');
+  }
+
+  /** Only the owner appoints admins. */
+  #inviterFor(role: MemberRole): Member | undefined {
+    const admins = this.#members.filter(({ engine, store }) => engine && store.status.access === 'admin');
+    return admins.find(({ store }) => role !== 'admin' || store.members.get(store.me)?.isOwner);
   }
 
   #endOfSleeps(): number {

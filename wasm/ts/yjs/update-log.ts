@@ -111,7 +111,7 @@ export class UpdateLog {
       !this.#applied.has(id) && !this.#unreadable.has(id) && !this.#writes.has(id);
     this.#apply([...stored.values()].filter(isNew));
     // Only a writer can bring them back.
-    if (['reader', 'removed'].includes(this.#store.status.access)) gone.length = 0;
+    if (['reader', 'left', 'removed'].includes(this.#store.status.access)) gone.length = 0;
     const candidates = [...gone, ...this.#unchecked.splice(0).map((bytes) => StoredUpdate.create('', '', bytes))];
     if (candidates.length === 0) return;
     const isStored = Coverage.union([...this.#applied.values()].map(({ coverage }) => coverage));

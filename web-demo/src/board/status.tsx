@@ -28,7 +28,8 @@ export function WhereaboutsLine() {
 }
 
 export function ProblemBanner() {
-  const problem = describeProblem(useStatus(useBoard().store), navigator.onLine);
+  const { store } = useBoard();
+  const problem = describeProblem(useStatus(store), navigator.onLine, store.me);
   return (
     <div role="status">
       {problem && (

@@ -9,8 +9,8 @@ const LOOPBACK = ['localhost', '127.0.0.1', '[::1]'];
 
 /** The kinds of links: their options, and what they allow. */
 const KINDS = {
-  'Can edit': [{}, 'For some days, anybody who opens the link joins this board and can change it.'],
-  'Can view': [{ role: 'reader' }, 'For a week, anybody who opens the link joins this board and can view it.'],
+  'Can edit': [{}, 'For some days, the first ten who open the link join this board and can change it.'],
+  'Can view': [{ role: 'reader' }, 'For a week, the first ten who open the link join this board and can view it.'],
   Public: [{ public: true }, 'Anybody can view this board with the link, without joining, until you end it.'],
 } as const;
 

@@ -1,75 +1,147 @@
 // What an admin can do with the other people of a board, and with its links.
-import type { MemberRole } from '@gossipstore/core';
-import { useMembers } from '@gossipstore/core/react';
+import type { Member, MemberRole } from '@gossipstore/core';
+import { useMembers, useStatus } from '@gossipstore/core/react';
 import { useState } from 'react';
-import { Face, useBoard, useNameOf } from '../board/context.js';
-import { describeError, describeLink, ROLES } from './words.js';
-
-/** Runs a change, and says why it has failed. */
-type Change = (change: Promise<unknown>) => void;
+import { Face, nameOf, useBoard } from '../board/context.js';
+import { type Asked, type Change, Question } from './question.js';
+import { Requests } from './requests.js';
+import { describeError, describeLink, describeRole, ROLES } from './words.js';
 
 export function MemberList({ present }: { present: readonly string[] }) {
   const { store } = useBoard();
-  const others = useMembers(store).filter(({ id }) => id !== store.me);
-  const nameOf = useNameOf();
+  const members = useMembers(store);
+  const me = members.find(({ id }) => id === store.me);
   const [problem, setProblem] = useState('');
-  const [leaving, setLeaving] = useState<string>();
   const run: Change = (change) => {
     setProblem('');
     change.catch((error) => setProblem(describeError(error)));
   };
-  const choose = (id: string, value: string) =>
-    value === 'remove' ? setLeaving(id) : run(store.members.setRole(id, value as MemberRole));
   return (
     <>
       <ul className="people">
-        {others.map(({ id, role, canChange }) => (
-          <li key={id} className="row">
-            <Face by={id} isAway={!present.includes(id)} />
-            {leaving === id ? (
-              <>
-                <span className="grow">Remove {nameOf(id)}? They keep what they have, and see nothing new.</span>
-                <button type="button" className="link" onClick={() => setLeaving(undefined)}>
-                  Cancel
-                </button>
-                <button type="button" className="button small" onClick={() => run(store.members.remove(id))}>
-                  Remove
-                </button>
-              </>
-            ) : (
-              <>
-                <span className="grow">
-                  {nameOf(id)} <span className="hint">{present.includes(id) ? 'here' : 'away'}</span>
-                </span>
-                {canChange ? (
-                  <select
-                    className="field"
-                    aria-label={`Role of ${nameOf(id)}`}
-                    value={role}
-                    onChange={({ target }) => choose(id, target.value)}
-                  >
-                    {Object.entries(ROLES).map(([value, label]) => (
-                      <option key={value} value={value}>
-                        {label}
-                      </option>
-                    ))}
-                    <option value="remove">Remove…</option>
-                  </select>
-                ) : (
-                  <span className="hint">{ROLES[role as MemberRole]}</span>
-                )}
-              </>
-            )}
-          </li>
-        ))}
+        {members.map(
+          (member) =>
+            member !== me && <Person key={member.id} member={member} isHere={present.includes(member.id)} run={run} />,
+        )}
       </ul>
-      {store.status.access === 'admin' && <Links run={run} />}
+      {me?.role === 'admin' && (
+        <>
+          <Requests run={run} />
+          <Links run={run} />
+          <Move run={run} />
+        </>
+      )}
+      {me && !me.isOwner && <Leave run={run} />}
       {problem && (
         <p className="banner fault" role="alert">
           {problem}
         </p>
       )}
     </>
+  );
+}
+
+function Person({ member, isHere, run }: { member: Member; isHere: boolean; run: Change }) {
+  const { members, me } = useBoard().store;
+  const [asked, setAsked] = useState<Asked>();
+  const { id, role, invitation = '', canChange } = member;
+  const isOwner = members.get(me)?.isOwner;
+  // People choose their own names.
+  const hasNamesake = members.current.some((other) => other !== member && nameOf(other) === nameOf(member));
+  const name = hasNamesake ? `${nameOf(member)} (${id})` : nameOf(member);
+  const byLink = members.current.filter((other) => other.invitation === invitation && other.role !== 'admin').length;
+  const questions: Record<string, Asked> = {
+    remove: {
+      text: `Remove ${name}? They keep what they have, and see nothing new.`,
+      label: 'Remove',
+      change: () => members.remove(id),
+    },
+    ban: {
+      text: `Remove all ${byLink} people who came by the same link as ${name}?`,
+      label: 'Remove all',
+      change: () => members.revoke(invitation, { removeMembers: true }),
+    },
+    owner: {
+      text: `Give this board to ${name}? You cannot take it back.`,
+      label: 'Hand over',
+      change: () => members.handOver(id),
+    },
+  };
+  const choose = (value: string) =>
+    questions[value] ? setAsked(questions[value]) : run(members.setRole(id, value as MemberRole));
+  return (
+    <li className="row">
+      <Face by={id} isAway={!isHere} />
+      {asked ? (
+        <Question asked={asked} run={run} onEnd={() => setAsked(undefined)} />
+      ) : (
+        <>
+          <span className="grow">
+            {name} <span className="hint">{isHere ? 'here' : 'away'}</span>
+          </span>
+          {canChange ? (
+            <select
+              className="field"
+              aria-label={`Role of ${name}`}
+              value={role}
+              onChange={({ target }) => choose(target.value)}
+            >
+              <option value="reader">{ROLES.reader}</option>
+              <option value="writer">{ROLES.writer}</option>
+              {isOwner && <option value="admin">{ROLES.admin}</option>}
+              {isOwner && <option value="owner">Make owner…</option>}
+              <option value="remove">Remove…</option>
+              {byLink > 1 && role !== 'admin' && <option value="ban">Ban their link…</option>}
+            </select>
+          ) : (
+            <span className="hint">{describeRole(member)}</span>
+          )}
+        </>
+      )}
+    </li>
+  );
+}
+
+function Leave({ run }: { run: Change }) {
+  const { members } = useBoard().store;
+  const [isAsking, setAsking] = useState(false);
+  const asked = {
+    text: 'Leave this board? Only an admin can let you in again.',
+    label: 'Leave',
+    change: () => members.leave(),
+  };
+  return (
+    <div className="row">
+      {isAsking ? (
+        <Question asked={asked} run={run} onEnd={() => setAsking(false)} />
+      ) : (
+        <button type="button" className="link" onClick={() => setAsking(true)}>
+          Leave this board…
+        </button>
+      )}
+    </div>
+  );
+}
+
+function Move({ run }: { run: Change }) {
+  const { store } = useBoard();
+  const { relays, mailboxes } = useStatus(store);
+  if (relays.length === 0) return null;
+  return (
+    <details>
+      <summary>Move to another relay</summary>
+      {mailboxes.map(({ relay, state }) => (
+        <p key={relay} className="hint" style={{ overflowWrap: 'anywhere' }}>
+          {relay} {state === 'saved' ? 'has the board.' : 'is not up to date yet.'}
+        </p>
+      ))}
+      <form className="row" action={(form) => run(store.setRelays([String(form.get('relay'))]))}>
+        <input className="field grow" name="relay" aria-label="Address of the relay" placeholder="wss://…" required />
+        <button type="submit" className="button">
+          Move
+        </button>
+      </form>
+    </details>
   );
 }
 

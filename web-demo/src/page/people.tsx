@@ -1,5 +1,4 @@
 // The people of this board, and the other boards of this browser.
-import type { MemberRole } from '@gossipstore/core';
 import { useMembers } from '@gossipstore/core/react';
 import { useEffect, useState } from 'react';
 import { Face, useBoard, useNameOf, usePeople, usePresent } from '../board/context.js';
@@ -9,7 +8,7 @@ import { MemberList } from './members.js';
 import { OWN_BOARD, openStore, type Settings } from './open.js';
 import { load, save } from './saved.js';
 import { showToast } from './toasts.js';
-import { describeError, listOf, ROLES } from './words.js';
+import { describeError, describeRole, listOf } from './words.js';
 
 const FACES_MAX = 5;
 
@@ -50,6 +49,11 @@ export function People({ settings }: { settings: Settings }) {
     save('boards', { ...loadBoards(), [store.name]: `${title}, shared with ${others}` });
     document.title = `${title} · GossipStore`;
   }, [store, title, others]);
+  const waitingCount = store.members.get(store.me)?.role === 'admin' ? store.members.waiting.length : 0;
+  useEffect(() => {
+    if (waitingCount > 0)
+      showToast({ text: 'Somebody asks to join.', action: { label: 'Decide', run: () => setOpen(true) } });
+  }, [waitingCount]);
   useEffect(() => offerLastBoard(store.name), [store]);
   return (
     <>
@@ -92,7 +96,7 @@ function OwnName() {
           value={typed ?? me.name ?? ''}
           onChange={({ target }) => rename(target.value)}
         />
-        <span className="hint">{ROLES[me.role as MemberRole]}</span>
+        <span className="hint">{describeRole(me)}</span>
       </div>
     </div>
   );

@@ -40,7 +40,10 @@ export function showToast(toast: Toast): void {
 export function showError(error: unknown): void {
   console.warn(error);
   // The status shows these.
-  if (error instanceof GossipStoreError && /^(SessionFailed|MailboxUnreachable|Removed|Invitation.*)$/.test(error.code))
+  if (
+    error instanceof GossipStoreError &&
+    /^(SessionFailed|MailboxUnreachable|Removed|AwaitingApproval|Invitation.*)$/.test(error.code)
+  )
     return;
   showToast({ text: describeError(error), isFault: true });
 }

@@ -1,5 +1,5 @@
 // Errors and the status of a store, in words for people who have never heard of replicas.
-import type { ErrorCode, MemberRole, OpenInvitation, Status } from '@gossipstore/core';
+import type { ErrorCode, Member, MemberRole, OpenInvitation, Status } from '@gossipstore/core';
 
 const ASK_AGAIN = 'Ask for a new link.';
 
@@ -8,6 +8,10 @@ const ERRORS: Partial<Record<ErrorCode, string>> = {
 
   ReadOnly: 'You can only view this board.',
   NotAllowed: 'Only an admin of this board can do that.',
+  RemovalUndone: 'Somebody is still here whom a former admin has removed. Open People to decide.',
+  OwnerConflict: 'This board was handed over to two people at once. Some devices no longer sync with this one.',
+  UnsavedWrites: 'Your last changes have not gone out yet. Please try again when you are online.',
+  NoSuchMember: 'That person or link is no longer part of this board.',
   TooManyMembers: 'This board has as many people as it can have. A public link still works.',
   MailboxUnreachable: 'That needs the relay, which cannot be reached at the moment. Please try again later.',
   WritesRejected: 'Your last changes came after you lost the right to edit. They stay on this device only.',
@@ -35,12 +39,15 @@ export function describeError(error: unknown): string {
 
 export const ROLES: Record<MemberRole, string> = { reader: 'Can view', writer: 'Can edit', admin: 'Admin' };
 
+export const describeRole = ({ isOwner, role }: Member): string => (isOwner ? 'Owner' : ROLES[role as MemberRole]);
+
 export const dateOf = (time: number): string =>
   new Date(time).toLocaleDateString('en-GB', { day: 'numeric', month: 'long' });
 
-export function describeLink({ role, used, expires, public: isPublic }: OpenInvitation): string {
+export function describeLink({ role, used, uses, expires, expired, public: isPublic }: OpenInvitation): string {
+  if (expired) return isPublic ? 'Expired public link' : 'Expired. Its holders can still ask to join';
   const until = expires === undefined ? '' : `, until ${dateOf(expires)}`;
-  return isPublic ? `Anybody can view${until}` : `${ROLES[role]}, used by ${used}${until}`;
+  return isPublic ? `Anybody can view${until}` : `${ROLES[role]}, used by ${used} of ${uses}${until}`;
 }
 
 export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
@@ -96,7 +103,7 @@ export interface Problem {
 }
 
 /** Returns the worst lasting problem. */
-export function describeProblem(status: Status, isOnline: boolean): Problem | undefined {
+export function describeProblem(status: Status, isOnline: boolean, me = ''): Problem | undefined {
   const { storage, relays, mailboxes, peers, pending, disconnected, access } = status;
   if (access === 'removed') {
     return {
@@ -104,6 +111,11 @@ export function describeProblem(status: Status, isOnline: boolean): Problem | un
       title: 'You were removed from this board.',
       text: 'You see it as it was then. A new link lets you in again.',
     };
+  }
+  if (access === 'left')
+    return { kind: 'viewing', title: 'You have left this board.', text: 'You see it as it was then.' };
+  if (access === 'waiting') {
+    return { kind: 'waiting', title: 'An admin has to let you in.', text: `Tell them your code: ${me}` };
   }
   if (access === 'refused') return { kind: 'fault', title: 'This link lets nobody in any more.', text: ASK_AGAIN };
   if (storage.problem && storage.kind !== 'memory') {

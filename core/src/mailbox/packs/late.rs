@@ -67,8 +67,8 @@ impl Packs {
         let is_unread = self.is_locked(&header.key) || matches!(summary, Some(Err(WireError::Version(_))));
         let mut counts = summary.and_then(Result::ok).unwrap_or_default();
         counts.retain(|(author, _)| {
-            log.find_members(&author.member().0)
-                .any(|member| member.role.is_some() && member.identity != header.signer)
+            log.find_member(&author.member().0)
+                .is_some_and(|member| member.identity != header.signer)
         });
         self.late.push(LatePack {
             id: listed.id,

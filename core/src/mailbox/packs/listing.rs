@@ -14,7 +14,7 @@ use crate::{
         header::{self, Contents, Header},
         keyring::Opened,
     },
-    membership::{Log, Names, PackHash, Role},
+    membership::{Log, PackHash, Role},
     mutation::{Mutated, Mutation},
     wire::WireError,
 };
@@ -24,7 +24,7 @@ impl Packs {
     /// read are not an error. Call [`Self::choose_key`] before an upload is planned.
     pub fn new(list: &[Listed<'_>], keyring: &Keyring, log: &Log, mutated: Mutated) -> Self {
         let mut packs = Self {
-            log: log.digest(Names::Omitted),
+            log: log.rights_digest(),
             keys: keyring.keys(),
             mutated,
             ..Self::default()
@@ -69,7 +69,10 @@ impl Packs {
             match is_built_on || log.vouches_for(&hash) || is_signed() {
                 true => events.push((listed, header, hash)),
                 false => {
-                    if header.is_signed(listed.summary, listed.id, listed.parent, log, None) {
+                    // The log has no former keys, so their signatures cannot be checked.
+                    if log.member(&header.signer).is_none_or(|signer| signer.rekey.is_some())
+                        || header.is_signed(listed.summary, listed.id, listed.parent, log, None)
+                    {
                         late.push((listed, header, hash));
                     }
                     packs.void.push(listed.id);

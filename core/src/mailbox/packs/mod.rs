@@ -28,7 +28,7 @@ use crate::{
     causality::VersionVector,
     files::FileId,
     id::AuthorId,
-    membership::{Identity, Keys, Log, LogDigest, Names, PackHash},
+    membership::{Identity, Keys, Log, LogDigest, PackHash},
     mutation::{Mutated, Mutation},
     store::Store,
     wire::{
@@ -46,7 +46,7 @@ type Summary = Vec<(AuthorId, u64)>;
 /// The packs that a mailbox lists.
 #[derive(Clone, Debug, Default)]
 pub struct Packs {
-    /// The digest of the log by which the list was evaluated, without names.
+    /// The digest of the rights by which the list was evaluated.
     log: LogDigest,
     /// The keys that this device has, the most recent first.
     keys: Vec<(KeyId, PackKey)>,
@@ -198,7 +198,7 @@ impl Packs {
 
     /// Returns whether the list was evaluated by this log. If not, it has to be read again.
     pub fn is_of(&self, log: &Log) -> bool {
-        self.log == log.digest(Names::Omitted)
+        self.log == log.rights_digest()
     }
 
     /// Tells the writer `me` whose removals are announced (PROTOCOL.md, "Notices").
@@ -312,7 +312,7 @@ impl Packs {
     }
 
     /// Returns the hashes of all valid packs, which a removal has to list.
-    pub fn hashes(&self) -> impl Iterator<Item = PackHash> + '_ {
+    pub fn hashes(&self) -> impl DoubleEndedIterator<Item = PackHash> + '_ {
         let unread = self
             .unread_hashes
             .iter()

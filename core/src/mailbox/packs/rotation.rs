@@ -8,10 +8,10 @@ use crate::{
     mailbox::{
         KeyId, Keyring,
         header::{Contents, Header, PackBytes},
-        key_pack::{KeyPackWriter, PackKey, RECENT_KEYS},
+        key_pack::{KeyPackWriter, PackKey, RECENT_KEYS, Recipient},
         keyring::Opened,
     },
-    membership::{Keys, Log, LogDigest, Names},
+    membership::{Keys, Log, LogDigest},
     mutation::Mutation,
 };
 
@@ -48,8 +48,9 @@ impl Packs {
         let needed = self.used_keys.iter().filter(|id| self.key(id).is_some());
         let is_current = |listed: &&ListedKeys| {
             listed.is_valid
-                && (listed.log == log.digest(Names::Omitted)
-                    || self.mutated.is(Mutation::NoRotation) && self.is_newest(listed, log))
+                && (listed.log == log.rights_digest()
+                    || self.mutated.is(Mutation::NoRotation)
+                        && log.table().rows().iter().any(|row| log.table().removes(row.seat)))
                 && (now < listed.expires || self.mutated.is(Mutation::ExpiryKeepsKey))
                 && needed.clone().all(|id| listed.keys.contains(id))
         };
@@ -83,10 +84,14 @@ impl Packs {
     /// Begins a key pack for the members and open invitations of a log. `seed` must be random.
     pub fn rotate(&self, id: PackId, seed: &[u8; 32], log: &Log, now: u64) -> Rotation {
         let members = log.members().iter().filter(|member| member.role.is_some());
-        let open = log.invitations().iter().filter(|invitation| invitation.is_open(now));
+        let open = log.invitations().iter().filter(|invitation| invitation.is_usable(now));
         let recipients = members
-            .map(|member| member.keys)
-            .chain(open.clone().map(|invitation| invitation.keys));
+            .map(|member| (member.identity, member.generation(), member.keys.encryption))
+            .chain(
+                open.clone()
+                    .map(|invitation| (invitation.id, 0, invitation.keys.encryption)),
+            )
+            .map(|(id, generation, key)| Recipient { id, generation, key });
         let is_kept = |(at, (id, _)): &(usize, &(KeyId, PackKey))| {
             (*at < RECENT_KEYS || self.used_keys.contains(id)) && !self.mutated.is(Mutation::OldKeysDropped)
         };
@@ -97,7 +102,7 @@ impl Packs {
             .filter(is_kept)
             .map(|(_, (_, key))| key.clone())
             .collect();
-        let writer = KeyPackWriter::new(id, seed, &ring, recipients.map(|keys| keys.encryption).collect(), log);
+        let writer = KeyPackWriter::new(id, seed, &ring, recipients.collect(), log);
         ring.insert(0, writer.key().clone());
         // Another writer may be uploading under a key that this device cannot read.
         let is_replaced = |listed: &&ListedKeys| {
@@ -108,7 +113,7 @@ impl Packs {
             listed: ListedKeys {
                 id,
                 keys: ring.iter().map(PackKey::id).collect(),
-                log: log.digest(Names::Omitted),
+                log: log.rights_digest(),
                 expires: open
                     .map(|invitation| invitation.terms.expires)
                     .min()
@@ -134,13 +139,6 @@ impl Packs {
         self.key_packs.retain(|listed| !rotation.replaces.contains(&listed.id));
         self.key_packs.push(rotation.listed);
     }
-
-    /// For a deliberate bug: returns whether no member or invitation was added since a key pack.
-    fn is_newest(&self, listed: &ListedKeys, log: &Log) -> bool {
-        let last = log.operations().iter().rfind(|operation| !operation.is_name());
-        self.key_packs.last().is_some_and(|last| last.id == listed.id)
-            && last.is_some_and(|last| matches!(last.draft.body, crate::membership::Body::Change(..)))
-    }
 }
 
 impl Rotation {
@@ -163,7 +161,7 @@ impl Rotation {
                 keys: &self.listed.keys,
             },
         };
-        let header = header.sign(self.listed.id, None, keys, log.owner());
+        let header = header.sign(self.listed.id, None, keys, log.store());
         Some((bytes, header))
     }
 }

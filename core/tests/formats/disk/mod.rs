@@ -248,7 +248,7 @@ fn every_kind() -> StoredReplica {
     stored.flush(false);
     let membership = Membership {
         relays: ["/dns4/relay.example.org/tcp/443/wss".into()].into(),
-        ..Membership::of_owner(Secret::new([1; 32]))
+        ..Membership::of_owner(Secret::new([1; 32]), "list")
     };
     assert!(StoredMembership::insert(&membership).apply(&mut stored.records));
     stored

@@ -24,7 +24,7 @@ use crate::support::{Driver, config, connect, disconnect, settle};
 /// All members are devices of the owner. These are its roster, its key pack, and the key in that.
 static OWNER: LazyLock<(Roster, StoredPack, Keyring)> = LazyLock::new(|| {
     let roster = Roster::open(
-        Membership::of_owner(Secret::new([7; 32])),
+        Membership::of_owner(Secret::new([7; 32]), "list"),
         &[],
         None,
         Timestamp::default(),
@@ -219,7 +219,7 @@ impl Member {
         };
         let roster = &OWNER.0;
         let sealed = upload
-            .seal(&recorder, vector, roster.keys(), roster.log().owner())
+            .seal(&recorder, vector, roster.keys(), roster.log().store())
             .unwrap();
         (sealed, recorder.take())
     }

@@ -19,6 +19,9 @@ use crate::{
     replica::{LinkedPeer, trace::MessageDirection},
 };
 
+/// The time that verifying an IDENTITY counts as. A peer may repeat it after each rekey.
+const IDENTITY_COST: std::time::Duration = std::time::Duration::from_millis(1);
+
 impl Driver {
     pub(super) fn on_channel(
         &mut self,
@@ -70,6 +73,15 @@ impl Driver {
         self.discover_at = Some(now);
     }
 
+    /// Proves the present keys to all peers.
+    pub(super) fn identify_again(&mut self, connections: &mut Connections) {
+        let local = *connections.swarm.local_peer_id();
+        let frame = self.replica.read_roster(|roster, _| identity::encode(roster, &local));
+        for (peer, _) in Vec::from_iter(self.peers.iter()) {
+            self.send_to(peer, &frame, connections);
+        }
+    }
+
     /// Handles the end of a channel, or of the attempt to open one.
     pub(super) fn remove_member(
         &mut self,
@@ -109,7 +121,8 @@ impl Driver {
         match Message::parse(&frame) {
             Ok(Message::Members(ids)) => self.on_introduction(peer, &ids, connections, now),
             Ok(Message::Identity(credential, signature)) => {
-                let store = self.replica.read_roster(|roster, _| roster.log().owner());
+                cost.work = IDENTITY_COST;
+                let store = self.replica.read_roster(|roster, _| roster.log().store());
                 if !identity::is_valid(&credential, &signature, store, &member)
                     || !self.replica.identify(peer, credential)
                 {

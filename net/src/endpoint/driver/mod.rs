@@ -34,7 +34,7 @@ pub(super) struct Driver {
     left: oneshot::Sender<()>,
     /// The settings as they were last applied.
     settings: Settings,
-    /// The relays of the options, and then those of [`Settings::referred`].
+    /// The relays of the options and of [`Settings::moved`], and then those of [`Settings::referred`].
     relays: Vec<RelayAddress>,
     configured_count: usize,
     /// The relays that discovery knows to be connected.
@@ -59,6 +59,7 @@ impl Driver {
         let Arrival {
             replica,
             relays,
+            moved,
             permit,
             left,
         } = arrival;
@@ -71,6 +72,7 @@ impl Driver {
             left,
             settings: Settings {
                 network_changes: replica.settings().network_changes,
+                moved,
                 ..Settings::default()
             },
             replica,
@@ -143,7 +145,9 @@ impl Driver {
         }
         let (settings, phase) = (self.replica.settings(), self.replica.phase());
         let is_same_user = settings.token.as_ref().map(|token| &*token.subject) == subject;
-        if !settings.is_online() || !is_same_user || matches!(phase, Phase::Superseded | Phase::Closed) {
+        // With other relays, the store needs another endpoint.
+        let has_moved = settings.moved != self.settings.moved;
+        if !settings.is_online() || !is_same_user || has_moved || matches!(phase, Phase::Superseded | Phase::Closed) {
             self.ends_at = Some(now);
         } else if phase == Phase::Closing && self.ends_at.is_none() {
             let has_members = self.peers.iter().len() > 0;
@@ -200,6 +204,10 @@ impl Driver {
         }
         if !std::mem::take(&mut self.is_woken) {
             return;
+        }
+        if self.replica.take_news() {
+            self.identify_again(connections);
+            self.is_woken = true;
         }
         for peer in self.replica.take_violations() {
             self.replica.count_refusals(|refused| refused.frames += 1);

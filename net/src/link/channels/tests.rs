@@ -4,7 +4,7 @@ use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 use super::*;
 
 fn prover(store: u64) -> Prover {
-    Secret::from_name(&store.to_string()).discovery().prover()
+    Secret::from_name(&store.to_string()).discovery("list").prover()
 }
 
 /// Returns the two ends of a link, each with these stores.

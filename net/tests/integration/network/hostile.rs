@@ -245,7 +245,7 @@ async fn tells_a_member_of_one_store_nothing_about_another() {
 
     // Without the secret, a store that is open looks like one that is not.
     for (id, store) in [(3, "a guess"), (5, "another guess")] {
-        let proof = hostile.prove(&Membership::of_owner(Secret::from_name(store)));
+        let proof = hostile.prove(&Membership::of_owner(Secret::from_name(store), store));
         assert_eq!(hostile.open_channel(&mut stream, id, &proof).await, (CLOSE, Vec::new()));
     }
     // Frames for channels that it has not opened reach no store.

@@ -70,7 +70,7 @@ pub(crate) struct HostilePeer {
 impl HostilePeer {
     /// Connects to the only peer of `friend`. The hostile peer is the owner of `store`.
     pub(crate) async fn attack(store: &str, relay: &RunningRelay, friend: &Member) -> Self {
-        Self::attack_as(Membership::of_owner(Secret::from_name(store)), relay, friend).await
+        Self::attack_as(Membership::of_owner(Secret::from_name(store), store), relay, friend).await
     }
 
     /// Like [`Self::attack`], with the secrets of any member.
@@ -248,7 +248,7 @@ impl HostilePeer {
             .keys
             .pair
             .signing
-            .sign(Purpose::Link, self.membership.owner(), &signed);
+            .sign(Purpose::Link, self.membership.first_owner(), &signed);
         // IDENTITY, the LOG of an empty log, and an empty answer to the victim's IDS.
         let frames = [
             [&[27][..], &identity.0, &key.0, &signature.0].concat(),
@@ -278,7 +278,12 @@ impl HostilePeer {
 
     /// Like [`Self::gossip`], in the name of any member.
     pub(crate) async fn gossip_as(&mut self, member: MemberId, message: &[u8]) {
-        let envelope = Envelope::sign([message], member, &self.keys.pair.signing, self.membership.owner());
+        let envelope = Envelope::sign(
+            [message],
+            member,
+            &self.keys.pair.signing,
+            self.membership.first_owner(),
+        );
         let stream = self.gossip.as_mut().expect("the stream is open");
         let message = [&[0; 8][..], &envelope[..]].concat();
         if stream.write_all(&frame(message.len() as u32, &message)).await.is_ok() {

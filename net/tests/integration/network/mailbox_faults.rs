@@ -248,7 +248,7 @@ async fn members_repair_a_mailbox_whose_index_is_cut_or_lost() {
 /// Uploads a pack whose summary names an event that it does not have. It is a valid empty session,
 /// or else garbage.
 async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
-    let owner = Membership::of_owner(Secret::from_name("mailbox"));
+    let owner = Membership::of_owner(Secret::from_name("mailbox"), "mailbox");
     let roster = Roster::open(owner.clone(), &[], None, Timestamp::default()).unwrap();
     let (log, mut keyring) = (roster.log(), Keyring::default());
     let operations = &log.encode(&[], Names::Included);
@@ -278,7 +278,7 @@ async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
         (recorder, bytes)
     });
     let header = upload
-        .seal(&recorder, claimed, roster.keys(), log.owner())
+        .seal(&recorder, claimed, roster.keys(), log.store())
         .unwrap()
         .header;
     let bytes = if is_sealed { bytes } else { vec![3; bytes.len()] };
@@ -305,7 +305,7 @@ pub(super) fn put_whole<'a>(id: PackId, bytes: &'a [u8], summary: &'a [u8]) -> A
 
 /// Returns the bytes of all packs that a newcomer would read.
 pub(super) async fn listed_bytes(relay: &RunningRelay) -> u64 {
-    let owner = Membership::of_owner(Secret::from_name("mailbox"));
+    let owner = Membership::of_owner(Secret::from_name("mailbox"), "mailbox");
     let answer = request(relay, &owner, Action::List(None, None)).await.unwrap();
     read_list(ListHead::split(&answer).unwrap().1)
         .unwrap()
@@ -322,7 +322,7 @@ pub(super) async fn request(relay: &RunningRelay, member: &Membership, action: A
     let keys = member.keys();
     let request = Request {
         access: member.discovery.mailbox_access(&peer.to_bytes()),
-        store: member.owner(),
+        store: member.first_owner(),
         signer: keys.identity(),
         time: std::time::UNIX_EPOCH.elapsed().unwrap().as_secs(),
         action,

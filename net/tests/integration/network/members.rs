@@ -5,7 +5,7 @@ use std::{fs, path::Path, time::Duration};
 use gossipstore_core::{
     id::MemberId,
     mailbox::{Action, FileId, ListHead, LogOffer, PackId, read_list},
-    membership::{Body, Draft, Log, Names, Role, read_operations},
+    membership::{DecryptionKeys, Log, Role},
     replica::CommandError,
     wire::Gossip,
 };
@@ -30,7 +30,7 @@ struct Person {
 
 impl Person {
     fn owner(relay: &RunningRelay) -> Self {
-        let options = Options::new("store")
+        let options = Options::new("mailbox")
             .secret(Secret::from_name("mailbox"))
             .relays([&relay.address]);
         Self {
@@ -75,9 +75,9 @@ impl Person {
         self.visit(async |member| member.handle.membership()).await
     }
 
-    async fn set_role(&self, member: &Membership, role: Option<MemberRole>) {
+    async fn remove(&self, member: &Membership) {
         let id = MemberId::of(&member.keys().identity());
-        self.visit(async |admin| admin.handle.members().set_role(id, role, false).await.unwrap())
+        self.visit(async |admin| admin.handle.members().remove(vec![id], false, false).await.unwrap())
             .await;
     }
 }
@@ -117,7 +117,7 @@ async fn exchange(relay: &RunningRelay, member: &Membership, operations: &[u8]) 
     };
     let answer = request(relay, member, Action::List(None, Some(offer))).await.unwrap();
     Log::decode(
-        member.owner(),
+        member.first_owner(),
         ListHead::split(&answer).unwrap().0.offer.unwrap().operations,
     )
     .unwrap()
@@ -144,9 +144,10 @@ async fn assert_cannot_change(relay: &RunningRelay, member: &Membership) {
         assert_eq!(request(relay, member, action).await, Err(403));
     }
     let log = exchange(relay, member, &[]).await;
-    let act = log.next_act(&log.owner()).unwrap();
-    let promotion = log.draft_role(keys.identity(), act, keys.identity(), Some(Role::Admin), &[]);
-    exchange(relay, member, promotion.sign(&keys.pair.signing, log.owner()).bytes()).await;
+    let mut edit = log.edit(keys.identity(), 1);
+    edit.set_role(&keys.identity(), Role::Admin);
+    let promotion = edit.finish(&[]).unwrap();
+    exchange(relay, member, promotion.sign(&keys.pair.signing, log.store()).bytes()).await;
     assert!(disk() == before, "the mailbox has changed");
 }
 
@@ -180,7 +181,7 @@ async fn a_removed_member_keeps_its_writes_and_reads_nothing_new_even_with_the_h
     let ben = Person::invited(&owner.invite(InviteOptions::default()).await, "Ben");
     let membership = ben.join().await;
     ben.visit(async |ben| ben.put("ben's", "value").await).await;
-    owner.set_role(&membership, None).await;
+    owner.remove(&membership).await;
     let file = owner
         .visit(async |owner| owner.add_file("photo", b"after the removal").await)
         .await;
@@ -203,13 +204,16 @@ async fn a_removed_member_keeps_its_writes_and_reads_nothing_new_even_with_the_h
     // invitation's.
     let answer = request(
         &relay,
-        &Membership::of_owner(Secret::from_name("mailbox")),
+        &Membership::of_owner(Secret::from_name("mailbox"), "mailbox"),
         Action::List(None, None),
     )
     .await
     .unwrap();
     let list = read_list(ListHead::split(&answer).unwrap().1).unwrap();
-    let own = [membership.keys().pair, membership.ticket.as_ref().unwrap().keys()];
+    let own = DecryptionKeys {
+        member: Some(membership.keys()),
+        tickets: vec![membership.ticket.clone().unwrap()],
+    };
     let mut keyring = gossipstore_core::mailbox::Keyring::default();
     assert!(keyring.next_to_read(&list).is_some());
     while let Some(listed) = keyring.next_to_read(&list) {
@@ -231,7 +235,10 @@ async fn an_invitation_that_has_ended_lets_nobody_in() {
     let revoked = owner.invite(InviteOptions::default()).await;
     let revoke = async |owner: &Member| {
         let members = owner.handle.members();
-        members.revoke(&members.list().invitations[0].id, false).await.unwrap();
+        members
+            .revoke(&members.list().invitations[0].id, false, false)
+            .await
+            .unwrap();
     };
     owner.visit(revoke).await;
     let (used, expires) = (
@@ -253,28 +260,27 @@ async fn an_invitation_that_has_ended_lets_nobody_in() {
         (expired, InvitationRefusal::Expired),
     ] {
         let late = Person::invited(&invitation, "Late").open().await;
-        late.until_access(Access::Refused).await;
+        late.until_access(if refusal == InvitationRefusal::Revoked {
+            Access::Refused
+        } else {
+            Access::Waiting
+        })
+        .await;
         assert_eq!(
             (late.handle.status().invitation_refused, late.len()),
             (Some(refusal), 0)
         );
 
-        // A modified client applies anyway.
-        let (member, ticket) = (late.handle.membership(), invitation.ticket.keys());
+        // A modified client stamps its own join.
+        let member = late.handle.membership();
         late.close().await;
-        let (log, keys) = (exchange(&relay, &member, &[]).await, member.keys());
-        let id = log
-            .invitations()
-            .iter()
-            .find(|logged| logged.keys == ticket.public)
-            .unwrap()
-            .id;
-        let join = Draft::new(keys.identity(), Body::Join(id)).sign(&ticket.signing, log.owner());
-        let application = [keys.key_operation(log.owner()).bytes(), join.bytes()].concat();
-        assert_eq!(read_operations(&application).unwrap().len(), 2);
+        let keys = member.keys();
+        let join = keys
+            .join(Some(&invitation.ticket), member.first_owner())
+            .cosign(&keys.pair.signing, member.first_owner());
         assert_eq!(
-            exchange(&relay, &member, &application).await.ids(Names::Omitted),
-            log.ids(Names::Omitted)
+            exchange(&relay, &member, join.bytes()).await.role(&keys.identity()),
+            None
         );
     }
 }
@@ -290,7 +296,7 @@ async fn a_member_who_was_away_for_five_removals_continues() {
         guest
             .visit(async |guest| guest.put(&format!("guest {number}"), &"x".repeat(3_000)).await)
             .await;
-        owner.set_role(&guest.join().await, None).await;
+        owner.remove(&guest.join().await).await;
     }
     away.visit(async |ann| {
         assert_eq!(ann.len(), 6);
@@ -312,10 +318,10 @@ async fn a_removal_waits_for_a_mailbox_unless_it_is_forced() {
     relay.stop().await;
     let members = owner.handle.members();
     assert_eq!(
-        members.set_role(id, None, false).await,
+        members.remove(vec![id], false, false).await,
         Err(MembersError::MailboxUnreachable)
     );
-    members.set_role(id, None, true).await.unwrap();
+    members.remove(vec![id], false, true).await.unwrap();
     assert_eq!(owner.handle.status().pending, 1);
 }
 
@@ -327,7 +333,7 @@ async fn a_removed_member_does_not_count_on_an_upload_that_came_too_late() {
     let id = MemberId::of(&writer.join().await.keys().identity());
     owner.visit(async |member| member.put("early", "value").await).await;
     let offline = Member::run(open_stored(owner.options.clone(), owner.disk.clone()).await.unwrap());
-    offline.handle.members().set_role(id, None, true).await.unwrap();
+    offline.handle.members().remove(vec![id], false, true).await.unwrap();
     offline.close().await;
     writer.visit(async |member| member.put("late", "value").await).await;
     owner.join().await;
@@ -401,9 +407,20 @@ async fn on_a_link_a_reader_cannot_write_or_pose_as_another_and_a_removed_member
         (0, 0, 2)
     );
 
-    victim.handle.members().set_role(id, None, false).await.unwrap();
+    victim.handle.members().remove(vec![id], false, false).await.unwrap();
     assert_eq!(victim.handle.status().peers.len(), 1);
     victim.put("secret", "value").await;
     friend.until("the write", |friend| friend.len() == 1).await;
     hostile.until_rejected().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn linked_devices_follow_a_rekey() {
+    let relay = RunningRelay::start().await;
+    let [laptop, phone] = [(); 2].map(|()| Member::open("rekey", &[&relay]));
+    laptop.until_in_sync_with(1).await;
+    laptop.handle.members().compact(false).await.unwrap();
+    laptop.put("after", "value").await;
+    phone.until("the write", |phone| phone.len() == 1).await;
+    assert_eq!(phone.handle.status().refused.unauthenticated, 0);
 }

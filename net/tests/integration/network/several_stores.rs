@@ -152,3 +152,18 @@ async fn all_stores_link_again_after_a_restart_of_the_relay() {
         exchange(ann, ben, "after").await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proxy_in_the_link_of_a_stranger_carries_no_other_store() {
+    let relay = RunningRelay::start().await;
+    let proxy = Proxy::start(&relay).await;
+    let device = Endpoints::default();
+    let mut others = Vec::new();
+    let mut stores = Vec::new();
+    for (name, address) in [("of a stranger", &proxy.address), ("own", &relay.address)] {
+        stores.push(Member::open_on(&device, name, address));
+        others.push(Member::open(name, &[&relay]));
+        others.last().unwrap().until_in_sync_with(1).await;
+    }
+    assert_eq!(peer_ids(&others).len(), 2);
+}

@@ -1,194 +1,247 @@
-//! The acts of honest admins.
+//! The calls of honest people about members.
+
+use std::time::Duration;
 
 use gossipstore_core::{
     id::MemberId,
-    membership::{Body, Identity, Invitation, OperationId, Role, Secret, Terms},
+    membership::{Identity, Invitation, Role, Secret},
     roster::Roster,
 };
 use gossipstore_net::{InviteOptions, Options};
 
-use super::{Checked, DEVICES_MAX, World, check, oracle::Operations};
-
-/// An invitation of an honest admin.
-#[derive(Clone)]
-pub(super) struct Invited {
-    pub(super) id: OperationId,
-    pub(super) terms: Terms,
-    pub(super) invitation: Invitation,
-    pub(super) inviters_log: Operations,
-}
+use super::{Checked, DEVICES_MAX, World, check, wishes::Call};
 
 impl World {
     pub(super) fn invite(&mut self, at: usize) -> Checked {
         if self.devices.len() + self.adversary.identities().len() > DEVICES_MAX + 1 {
             return Ok(());
         }
-        let (role, uses) = match self.random.chance(self.profile.admins) {
-            true => (Role::Admin, 1),
-            false => self.random.pick(&[
-                (Role::Reader, 0),
-                (Role::Reader, 1),
-                (Role::Reader, 2),
-                (Role::Writer, 1),
-                (Role::Writer, 1),
-                (Role::Writer, 2),
-                (Role::Writer, 3),
-            ]),
-        };
-        let expires = self.seconds() + 3 + self.random.below(25) as u64;
+        let (role, uses) = self.random.pick(&[
+            (Role::Reader, 0),
+            (Role::Reader, 1),
+            (Role::Reader, 2),
+            (Role::Writer, 1),
+            (Role::Writer, 1),
+            (Role::Writer, 2),
+            (Role::Writer, 3),
+        ]);
         let options = InviteOptions {
             role: Some(role.into()),
             uses: Some(uses),
-            expires: Some(expires),
+            expires: Some(self.seconds() + 3 + self.random.below(40) as u64),
             is_public: uses == 0,
         };
         let members = self.devices[at].store().members();
-        let inviters_log = self.devices[at].known.clone();
+        self.devices[at].call = Some(Call::Invite);
         let Ok(text) = self.call(at, async move { members.invite(options).await })? else {
             return Ok(());
         };
         let invitation = Invitation::decode(&text).unwrap();
-        let keys = invitation.ticket.keys().public;
-        let log = self.devices[at].log();
-        let invited = Invited {
-            id: log
-                .invitations()
-                .iter()
-                .find(|logged| logged.keys == keys)
-                .ok_or("an invitation is not in the log")?
-                .id,
-            terms: Terms { role, uses, expires },
-            invitation,
-            inviters_log,
-        };
-        self.invitations.push(invited.clone());
+        let terms = self.oracle.terms[&invitation.ticket.id()];
+        check(
+            (terms.role, terms.uses, Some(terms.expires)) == (role, uses, options.expires),
+            "an invitation has other terms",
+        )?;
+        self.invitations.push(invitation.clone());
         self.count("invitations");
         self.announce(at)?;
-        self.hand_over(invited)
+        self.pass_on(invitation)
     }
 
     pub(super) fn reuse_invitation(&mut self) -> Checked {
         let recent = self.invitations[self.invitations.len().saturating_sub(3)..].to_vec();
-        self.any(&recent).map_or(Ok(()), |invited| self.hand_over(invited))
+        self.any(&recent).map_or(Ok(()), |invitation| self.pass_on(invitation))
     }
 
     pub(super) fn change_any(&mut self, at: usize) -> Checked {
         let log = self.devices[at].log();
         let members = log.members().iter().map(|member| member.identity);
-        let members = Vec::from_iter(members.chain(self.adversary.identities().repeat(2)));
-        let role = self.random.pick(&[
-            None,
-            None,
-            None,
-            Some(Role::Reader),
-            Some(Role::Writer),
-            Some(Role::Admin),
-        ]);
-        self.any(&members)
-            .map_or(Ok(()), |member| self.change(at, member, role))
+        let waiting = log.waiting().map(|join| join.draft.member);
+        let mut members = Vec::from_iter(members.chain(waiting).chain(self.adversary.identities()));
+        members.retain(|member| *member != self.devices[at].identity());
+        let (Some(member), Some(other), Some(invitation)) = (
+            self.any(&members),
+            self.any(&members),
+            self.any(&self.invitations.clone()),
+        ) else {
+            return Ok(());
+        };
+        let call = match self.random.below(100) {
+            ..30 => Call::Remove(vec![member]),
+            30..35 => Call::Remove(vec![member, other]),
+            35..42 => Call::Purge(vec![member]),
+            42..58 => Call::SetRole(member, Role::Reader),
+            58..74 => Call::SetRole(member, Role::Writer),
+            74..81 => Call::Revoke(invitation.ticket.id()),
+            81..87 => Call::Ban(invitation.ticket.id()),
+            87..93 => Call::Rekey,
+            93 => Call::KeepReturned,
+            // Two handovers by one owner split a store, which is a stated limit.
+            _ if log.handovers().len() == self.handovers
+                && self.devices.iter().any(|device| device.identity() == member) =>
+            {
+                Call::HandOver(member)
+            }
+            _ => Call::SetRole(member, Role::Admin),
+        };
+        self.ask(at, call)
     }
 
-    pub(super) fn change(&mut self, at: usize, member: Identity, role: Option<Role>) -> Checked {
-        self.reach_some_relays(at)?;
-        let before = self.devices[at].log();
-        let members = self.devices[at].store().members();
-        let change = async move {
-            members
-                .set_role(MemberId::of(&member), role.map(Into::into), true)
-                .await
-        };
-        let is_done = self.call(at, change)?.is_ok();
+    /// Lets an admin decide offline, while somebody ends its key or decides on the same member.
+    pub(super) fn race(&mut self, at: usize) -> Checked {
         let log = self.devices[at].log();
-        let Some(change) = log.operations().iter().find(|operation| {
-            is_done
-                && !before.contains(&operation.id)
-                && matches!(operation.draft.body, Body::Change(_, Some(_), _))
-                && operation.draft.member == self.devices[at].identity()
-        }) else {
-            check(
-                !is_done || log.role(&member) == role,
-                "a change has resolved without an effect",
-            )?;
-            return self.announce(at);
+        let me = self.devices[at].identity();
+        let below = Vec::from_iter(log.members().iter().filter(|member| member.granted < Role::Admin));
+        let rivals = Vec::from_iter(
+            (0..self.devices.len())
+                .filter(|other| *other != at && [me, log.owner()].contains(&self.devices[*other].identity())),
+        );
+        let (Some(member), Some(rival), true) = (self.any(&below), self.any(&rivals), self.profile.reachable < 100)
+        else {
+            return Ok(());
         };
-        let before = before.role(&member);
-        // A relay that has not let this admin in gives it no list, and so misses the removal.
-        let admin = change.draft.member;
-        self.may_lose_writes |= self.relays.iter().any(|relay| relay.log().role(&admin).is_none());
-        let pack_count = (0..self.relays.len())
-            .flat_map(|relay| self.held_vectors(relay))
-            .count();
-        check(
-            self.may_lose_writes || role > before || change.draft.packs.len() == pack_count,
-            "a change leaves out a valid pack",
-        )?;
-        self.trace(|| format!("    {member:?} becomes {role:?}"));
-        self.count(if role.is_none() {
-            "removals"
-        } else {
-            "changes of a role"
-        });
-        let meaning = self.meaning(&self.devices[at].known.clone());
-        check(
-            meaning.roles.get(&member).copied() == role,
-            "a change has no effect where it was made",
-        )?;
-        let mut came_by = meaning
-            .invitations
-            .values()
-            .filter(|opening| opening.joins.iter().any(|(other, _)| *other == member));
-        check(
-            role > before || came_by.all(|opening| opening.is_closed || opening.terms.role == Role::Admin),
-            "a member can come back by its old invitation",
-        )?;
-        // The admin goes on with its work, while the change is on its way.
-        if self.random.chance(50) {
-            self.write(at)?;
+        let first = self.any(&[
+            Call::Remove(vec![member.identity]),
+            Call::Ban(member.joins[0].seat().invitation),
+        ]);
+        let seconds = match self.devices[rival].identity() == me {
+            true => [Call::Rekey, Call::Rekey, Call::SetRole(member.identity, Role::Writer)],
+            false => [
+                Call::Remove(vec![me]),
+                Call::SetRole(me, Role::Writer),
+                Call::SetRole(member.identity, Role::Admin),
+            ],
+        };
+        self.cut(at)?;
+        let reachable = std::mem::take(&mut self.profile.reachable);
+        self.ask(at, first.unwrap())?;
+        self.profile.reachable = reachable;
+        let second = self.any(&seconds).unwrap();
+        self.ask(rival, second)
+    }
+
+    /// Makes a call with the relays that happen to answer.
+    pub(super) fn ask(&mut self, at: usize, call: Call) -> Checked {
+        // People do not make two calls in one second.
+        self.wait(Duration::from_secs(1))?;
+        self.reach_some_relays(at)?;
+        let members = self.devices[at].store().members();
+        let ids = |all: Vec<Identity>| all.iter().map(MemberId::of).collect();
+        self.trace(|| format!("    device {at} ({:?}) asks {call:?}", self.devices[at].identity()));
+        self.devices[at].call = Some(call.clone());
+        let asked = call.clone();
+        let result = self.call(at, async move {
+            match asked {
+                Call::SetRole(member, role) => members.set_role(MemberId::of(&member), role.into(), true).await,
+                Call::Remove(all) => members.remove(ids(all), false, true).await,
+                Call::Purge(all) => members.remove(ids(all), true, true).await,
+                Call::Revoke(id) => members.revoke(&id.to_string(), false, true).await,
+                Call::Ban(id) => members.revoke(&id.to_string(), true, true).await,
+                Call::Leave => members.leave(true).await,
+                Call::Rekey => members.compact(true).await,
+                Call::HandOver(member) => members.hand_over(MemberId::of(&member), true).await,
+                Call::KeepReturned => members.keep_returned().await,
+                Call::Invite => unreachable!(),
+            }
+        })?;
+        self.trace(|| format!("    {result:?}"));
+        if result.is_ok() {
+            self.check_effect(at, &call)?;
+            // The admin goes on with its work, while the change is on its way.
+            if self.random.chance(50) {
+                self.write(at)?;
+            }
         }
         self.announce(at)
     }
 
-    pub(super) fn revoke(&mut self, at: usize) -> Checked {
-        let Some(invited) = self.any(&self.invitations.clone()) else {
-            return Ok(());
-        };
-        self.reach_some_relays(at)?;
-        let members = self.devices[at].store().members();
-        let _ = self.call(at, async move { members.revoke(&invited.id.to_string(), true).await })?;
-        self.announce(at)
+    /// Lets the owner answer all that its device reports.
+    pub(super) fn decide_open_cases(&mut self, owner: usize) -> Checked {
+        let log = self.devices[owner].log();
+        let returned = log
+            .members()
+            .iter()
+            .filter(|member| log.undone_sheets(member).next().is_some());
+        let returned = Vec::from_iter(returned.map(|member| member.identity));
+        if !returned.is_empty() {
+            self.ask(owner, Call::Remove(returned.clone()))?;
+            let log = self.devices[owner].log();
+            check(
+                returned.iter().all(|member| log.member(member).is_none()),
+                "one call does not remove the returned",
+            )?;
+        }
+        for join in self.devices[owner].log().waiting() {
+            self.ask(owner, Call::SetRole(join.draft.member, Role::Reader))?;
+        }
+        Ok(())
     }
 
-    /// Gives an invitation to a newcomer, to a former member, or to the adversary.
-    fn hand_over(&mut self, invited: Invited) -> Checked {
+    fn check_effect(&mut self, at: usize, call: &Call) -> Checked {
+        let log = self.devices[at].log();
+        let (event, has_effect) = match call {
+            Call::SetRole(member, role) => ("changes of a role", log.role(member) == Some(*role)),
+            Call::Remove(all) | Call::Purge(all) => {
+                ("removals", all.iter().all(|member| log.seats_of(member).is_empty()))
+            }
+            Call::Revoke(id) | Call::Ban(id) => ("revocations", log.invitation(id).is_none()),
+            Call::Leave => ("leaves", self.devices[at].role().is_none()),
+            Call::Rekey => (
+                "rekeys",
+                self.devices[at].keys().generation() >> 32 >= self.seconds() - 1,
+            ),
+            Call::HandOver(member) => (
+                "handovers",
+                log.owner() == *member && self.devices[at].role() == Some(Role::Admin),
+            ),
+            Call::KeepReturned | Call::Invite => (
+                "kept returns",
+                log.members()
+                    .iter()
+                    .all(|member| log.undone_sheets(member).next().is_none()),
+            ),
+        };
+        self.handovers = self.handovers.max(log.handovers().len());
+        self.count(event);
+        check(has_effect, "a call has no effect where it was made")
+    }
+
+    /// Gives an invitation to a newcomer, to another device, or to the adversary.
+    fn pass_on(&mut self, invitation: Invitation) -> Checked {
         // A hostile writer may do so much that it hides the faults of others.
-        let is_for_reader = invited.invitation.ticket.role == Role::Reader;
+        let is_for_reader = invitation.ticket.role == Role::Reader;
         if self
             .random
             .chance(self.profile.hostile_members << usize::from(is_for_reader))
         {
-            return self.give_to_adversary(&invited);
+            self.give_to_adversary(&invitation.ticket)?;
+            return self
+                .adversary
+                .identities()
+                .pop()
+                .map_or(Ok(()), |member| self.perhaps_appoint(member));
         }
-        let former = self
-            .devices
-            .iter()
-            .position(|device| device.role().is_none() && !device.roster(Roster::is_visitor));
-        let at = match former.filter(|_| !invited.invitation.ticket.is_public && self.random.chance(40)) {
+        let known = (0..self.devices.len()).filter(|at| {
+            let device = &self.devices[*at];
+            !device.roster(Roster::is_visitor) && (device.role().is_none() || self.random.chance(10))
+        });
+        let known = Vec::from_iter(known);
+        let at = match self
+            .any(&known)
+            .filter(|_| !invitation.ticket.is_public && self.random.chance(40))
+        {
             Some(at) => {
-                let device = &mut self.devices[at];
-                device
+                self.devices[at]
                     .store()
                     .members()
-                    .introduce(Some(&invited.invitation), None)
+                    .introduce(Some(&invitation), None)
                     .unwrap();
-                if device.store().membership().ticket.as_ref() == Some(&invited.invitation.ticket) {
-                    device.owed = invited.inviters_log;
-                }
                 at
             }
             None if self.devices.len() >= DEVICES_MAX => return Ok(()),
             None => {
-                let options = Options::join(invited.invitation).secret(Secret::new(self.random.bytes()));
-                let device = self.new_member(options, invited.inviters_log);
+                let options = Options::join(invitation.clone()).secret(Secret::new(self.random.bytes()));
+                let device = self.new_member(options);
                 self.devices.push(device);
                 self.devices.len() - 1
             }
@@ -197,16 +250,27 @@ impl World {
             format!(
                 "    device {at} ({:?}) takes {:?}",
                 self.devices[at].identity(),
-                invited.id
+                invitation.ticket.id()
             )
         });
         self.leave_relays(at)?;
         let relay = self.random.below(self.relays.len());
         self.visit(at, relay)?;
+        self.perhaps_appoint(self.devices[at].identity())?;
         // A new admin may act before any writer has given it the keys of the packs.
-        match !self.may_lose_writes && self.devices[at].role() == Some(Role::Admin) && self.random.chance(50) {
+        match self.random.chance(self.profile.admins / 2) {
             true => self.change_any(at),
             false => Ok(()),
+        }
+    }
+
+    fn perhaps_appoint(&mut self, member: Identity) -> Checked {
+        let owners = Vec::from_iter(
+            (0..self.devices.len()).filter(|at| self.devices[*at].log().owner() == self.devices[*at].identity()),
+        );
+        match self.any(&owners).filter(|_| self.random.chance(self.profile.admins)) {
+            Some(owner) => self.ask(owner, Call::SetRole(member, Role::Admin)),
+            None => Ok(()),
         }
     }
 

@@ -1,5 +1,5 @@
-//! The adversary: members, former members and finders of links with modified software. It sees all
-//! operations and all packs, and signs whatever its keys can sign.
+//! The adversary: members, former members, thieves and finders of links with modified software. It
+//! sees all operations and all packs, and signs whatever its keys can sign.
 
 use std::{collections::BTreeSet, rc::Rc, sync::Arc, time::Duration};
 
@@ -11,7 +11,8 @@ use gossipstore_core::{
     id::{AuthorId, MemberId, Peer},
     mailbox::{Action, KeyId, Keyring, Listing, LogOffer, PackId, Packs, Part, Request, Upload},
     membership::{
-        Act, Body, Draft, Identity, KeyPair, Keys, Operation, OperationId, Role, Secret, Target, Terms, read_operations,
+        Body, Credential, DecryptionKeys, Draft, Identity, Keys, Log, Operation, Role, Row, Seat, Secret, SigningKey,
+        Table, Ticket, Value, read_operations,
     },
     mutation::Mutated,
     replica::{Config, Input, Opener, Replica},
@@ -22,12 +23,12 @@ use gossipstore_core::{
 };
 
 use super::{
-    Checked, World,
-    admins::Invited,
-    check,
+    Checked, World, check,
     links::Wire,
+    meaning::Meaning,
     oracle,
     packs::{Contents, SentPack},
+    wishes::stated_in,
 };
 
 const INTRUDERS_MAX: usize = 3;
@@ -36,7 +37,7 @@ const INTRUDERS_MAX: usize = 3;
 pub(super) struct Adversary {
     intruders: Vec<Intruder>,
     /// The invitations that it holds.
-    pub(super) tickets: Vec<(OperationId, KeyPair)>,
+    pub(super) tickets: Vec<Ticket>,
     /// The pack keys that it has.
     pub(super) keys: BTreeSet<KeyId>,
     /// The key packs that it has opened.
@@ -60,6 +61,13 @@ impl Adversary {
         self.intruders.iter().map(|intruder| intruder.keys.identity()).collect()
     }
 
+    pub(super) fn credentials(&self) -> Vec<Credential> {
+        self.intruders
+            .iter()
+            .map(|intruder| intruder.keys.credential())
+            .collect()
+    }
+
     pub(super) fn wait(&mut self, time: Duration) {
         self.intruders
             .iter_mut()
@@ -68,10 +76,21 @@ impl Adversary {
 
     /// Tries all its keys on a key pack.
     pub(super) fn open_key_pack(&mut self, pack: &Rc<SentPack>) {
-        let members = self.intruders.iter().map(|intruder| &intruder.keys.pair);
-        let own = Vec::from_iter(members.chain(self.tickets.iter().map(|(_, keys)| keys)).cloned());
+        // A thief has the keys of one generation, and cannot derive others.
+        let is_addressed = |keys: &Keys| {
+            let recipient = [&keys.identity().0[..8], &keys.generation().to_be_bytes()].concat();
+            pack.bytes.windows(16).any(|bytes| bytes == recipient)
+        };
+        let own = || DecryptionKeys {
+            member: self
+                .intruders
+                .iter()
+                .map(|intruder| intruder.keys.clone())
+                .find(is_addressed),
+            tickets: self.tickets.clone(),
+        };
         if matches!(pack.contents, Contents::Keys(_))
-            && !Keyring::default().read(&pack.listed(), &pack.bytes, &own).is_empty()
+            && !Keyring::default().read(&pack.listed(), &pack.bytes, &own()).is_empty()
         {
             self.keys.extend(pack.key_ids());
             self.opened.push(Rc::clone(pack));
@@ -93,7 +112,7 @@ impl Adversary {
                 answers.push(frame);
             }
             Message::Log(LogFrame::Part(PartKind::Ids, ..)) => answers = PartKind::Answer.frames(&[]),
-            Message::Log(_) => {}
+            Message::Log(_) | Message::Identity(..) => {}
             _ => driver.feed(Input::Received { peer, frame }),
         }
         driver.feed(Input::Drained { peer });
@@ -124,10 +143,27 @@ impl Adversary {
 }
 
 impl World {
-    pub(super) fn give_to_adversary(&mut self, invited: &Invited) -> Checked {
-        self.adversary
-            .tickets
-            .push((invited.id, invited.invitation.ticket.keys()));
+    /// Steals the present keys and the invitation of a device, but not its identity key.
+    pub(super) fn steal(&mut self, at: usize) -> Checked {
+        let keys = self.devices[at].keys();
+        let ticket = self.devices[at]
+            .store()
+            .membership()
+            .ticket
+            .or(self.invitations.first().map(|first| first.ticket.clone()));
+        let Some(ticket) =
+            ticket.filter(|_| self.adversary.intruders.len() < INTRUDERS_MAX && self.devices[at].role().is_some())
+        else {
+            return Ok(());
+        };
+        self.trace(|| format!("    the keys of {:?} are stolen", keys.identity()));
+        self.count("thefts");
+        self.add_intruder(keys);
+        self.give_to_adversary(&ticket)
+    }
+
+    pub(super) fn give_to_adversary(&mut self, ticket: &Ticket) -> Checked {
+        self.adversary.tickets.push(ticket.clone());
         self.packs.iter().for_each(|pack| self.adversary.open_key_pack(pack));
         self.learn_old_packs();
         match self.random.chance(self.profile.joins_early) {
@@ -146,62 +182,13 @@ impl World {
         }
         match roll {
             ..30 => {
-                let operation = self.forge(&self.adversary.intruders[by].keys.clone());
-                self.oracle.add(&operation);
+                self.publish_forgery(by);
                 self.spread(by, None)
             }
             30..33 => self.impersonate_admin(by),
             33..80 if self.profile.has_links => self.attack_device(by),
             _ => self.upload_hostile_pack(by),
         }
-    }
-
-    /// Signs any invitation or change, with any claim about what the signer has seen.
-    pub(super) fn forge(&mut self, keys: &Keys) -> Arc<Operation> {
-        let (me, all) = (keys.identity(), self.oracle.all());
-        let ids = |is_chosen: &dyn Fn(&Draft) -> bool| {
-            Vec::from_iter(
-                all.iter()
-                    .filter(|operation| is_chosen(&operation.draft))
-                    .map(|operation| operation.id),
-            )
-        };
-        let appointments = ids(&|draft| match draft.body {
-            Body::Join(_) => draft.member == me,
-            Body::Change(_, Some(target), _) => target.member == me,
-            _ => false,
-        });
-        let act = Act {
-            appointment: self.any(&appointments).unwrap_or(me),
-            number: 0,
-        };
-        let mut draft = if self.random.chance(30) {
-            let role = self.random.pick(&[Role::Writer, Role::Admin]);
-            let terms = Terms {
-                role,
-                uses: if role == Role::Admin { 1 } else { 9 },
-                expires: u64::MAX,
-            };
-            Draft::new(me, Body::Invite(act, terms, keys.pair.public))
-        } else {
-            let target = Target {
-                member: self.any(&ids(&|draft| matches!(draft.body, Body::Key(_)))).unwrap(),
-                role: Role::from_byte(self.random.below(4) as u8),
-                name: OperationId::default(),
-            };
-            let closes = self.some(&ids(&|draft| matches!(draft.body, Body::Invite(..))));
-            Draft {
-                packs: vec![self.pack_id().0],
-                ..Draft::new(me, Body::Change(act, Some(target), closes))
-            }
-        };
-        draft.seen = self.some(&ids(&|_| true));
-        draft.seen.sort();
-        let operation = draft.sign(&keys.pair.signing, self.store());
-        if matches!(operation.draft.body, Body::Invite(..)) && self.adversary.identities().contains(&me) {
-            self.adversary.tickets.push((operation.id, keys.pair.clone()));
-        }
-        operation
     }
 
     /// Returns the list of a hostile relay: some of all packs, of which it may have rewritten one.
@@ -228,7 +215,7 @@ impl World {
                 for (left, key) in keys.iter().enumerate().rev() {
                     driver.set(key, &"v".repeat(if left == 0 { padding } else { 0 }));
                 }
-                record(&upload, &driver, &self.devices[0].keys, self.store()).0
+                record(&upload, &driver, &self.devices[0].keys(), self.store()).0
             };
             // The header names the length. A long pack is cut short, after its first chunks.
             let length = pack.bytes.len();
@@ -257,75 +244,85 @@ impl World {
         Driver::open(config, self.now, Vec::new()).unwrap()
     }
 
+    fn add_intruder(&mut self, keys: Keys) {
+        let peer = Peer(self.random.next_u64() >> 1);
+        let driver = self.hostile_driver(MemberId::of(&keys.identity()));
+        self.adversary.intruders.push(Intruder { peer, keys, driver });
+    }
+
+    fn publish_forgery(&mut self, by: usize) {
+        let operation = self.forge(&self.adversary.intruders[by].keys.clone());
+        self.trace(|| {
+            format!(
+                "    {:?} forges {:?}: {:.300}",
+                operation.draft.member,
+                operation.id,
+                format!("{:?}", stated_in(&operation))
+            )
+        });
+        self.oracle.add(&operation);
+        // A thief of the owner's key can dismiss admins, and need not carry their rows.
+        if self
+            .devices
+            .iter()
+            .any(|device| device.identity() == operation.draft.member)
+        {
+            let dismissals = operation
+                .table()
+                .rows()
+                .iter()
+                .filter(|row| matches!(row.value, Value::NoAdmin | Value::NeverAdmin));
+            dismissals.for_each(|row| {
+                self.intents
+                    .end(row.seat.member, operation.draft.member, &Meaning::default())
+            });
+        }
+    }
+
     fn hostile_join(&mut self, ticket: usize, again: Option<usize>) -> Checked {
         let count = self.adversary.intruders.len();
         let by = again.unwrap_or(count.min(INTRUDERS_MAX - 1));
         if by == count {
-            let keys = Keys::of_member(&Secret::new(self.random.bytes()), None);
-            self.oracle.add(&keys.key_operation(self.store()));
-            let (peer, driver) = (
-                Peer(self.random.next_u64() >> 1),
-                self.hostile_driver(MemberId::of(&keys.identity())),
-            );
-            self.adversary.intruders.push(Intruder { peer, keys, driver });
+            let keys = Keys::of_member(&Secret::new(self.random.bytes()), self.devices[0].store().store());
+            self.add_intruder(keys);
         }
-        let (keys, (invitation, ticket)) = (
-            self.adversary.intruders[by].keys.clone(),
-            self.adversary.tickets[ticket].clone(),
-        );
-        let is_about = |operation: &Arc<Operation>| matches!(operation.draft.body, Body::Change(_, Some(target), _) if target.member == keys.identity());
-        let mut seen = Vec::from_iter(
-            self.oracle
-                .all()
-                .into_iter()
-                .rev()
-                .filter(is_about)
-                .take(8)
-                .map(|change| change.id),
-        );
-        seen.sort();
-        let join = Draft {
-            seen,
-            ..Draft::new(keys.identity(), Body::Join(invitation))
-        }
-        .sign(&ticket.signing, self.store());
-        self.trace(|| format!("    intruder {:?} joins by {invitation:?}", keys.identity()));
+        let join = self.adversary.intruders[by]
+            .keys
+            .join(Some(&self.adversary.tickets[ticket]), self.store());
+        self.trace(|| format!("    an intruder asks for {:?}", join.seat()));
         self.oracle.add(&join);
+        // It stamps with the key of a hostile relay or member, whether that is a door or not.
+        let relays = (0..self.profile.hostile_relays).map(|number| SigningKey::new(&[number as u8; 32]));
+        let doors = Vec::from_iter(
+            self.adversary
+                .intruders
+                .iter()
+                .map(|intruder| intruder.keys.pair.signing.clone())
+                .chain(relays),
+        );
+        if let Some(door) = self.any(&doors).filter(|_| self.random.chance(60)) {
+            self.oracle.add(&join.cosign(&door, self.store()));
+        }
         if self.random.chance(30) {
-            let operation = self.forge(&keys);
-            self.oracle.add(&operation);
+            self.publish_forgery(by);
         }
         self.spread(by, None)?;
         self.spread(by, None)
     }
 
-    /// Offers an operation in the name of the owner.
+    /// Offers a sheet in the name of the owner.
     fn impersonate_admin(&mut self, by: usize) -> Checked {
-        let (owner, keys) = (self.store(), &self.adversary.intruders[by].keys);
-        let target = Target {
-            member: keys.identity(),
-            role: Some(Role::Admin),
-            name: OperationId::default(),
-        };
-        let draft = Draft::new(
-            owner,
-            Body::Change(
-                Act {
-                    appointment: owner,
-                    number: 1 << 20,
-                },
-                Some(target),
-                Vec::new(),
-            ),
-        );
-        let mut bytes = draft.sign(&keys.pair.signing, owner).bytes().to_vec();
-        bytes[..32].copy_from_slice(&self.devices[0].keys.pair.public.signing.0);
+        let mut table = Table::default();
+        table.insert(Row::new(Seat::uninvited(self.adversary.identities()[by]), Value::Admin));
+        let sheet = Draft::new(self.store(), Body::Sheet(table, Vec::new()));
+        let mut bytes = sheet.sign(&SigningKey::new(&[9; 32]), self.store()).bytes().to_vec();
+        bytes[17..49].copy_from_slice(&self.devices[0].node().credential().key.0);
         self.spread(by, read_operations(&bytes).unwrap().pop())
     }
 
     /// Offers some operations to a relay or a device.
     fn spread(&mut self, by: usize, forged: Option<Arc<Operation>>) -> Checked {
-        let share = self.random.pick(&[85, 100, 100]);
+        let share = self.random.pick(&[60, 85, 100, 100]);
         let offered = self
             .oracle
             .all()
@@ -340,35 +337,29 @@ impl World {
         let target = self
             .random
             .below(self.relays.len() + self.devices.len() * usize::from(self.profile.has_links) / 2);
-        let (before, after) = if target < self.relays.len() {
+        let check_refused = |log: &Log| {
+            check(
+                forged.as_ref().is_none_or(|forged| !log.contains(&forged.id)),
+                "a forged signature is accepted",
+            )
+        };
+        if target < self.relays.len() {
             let before = self.relays[target].log();
             let offer = LogOffer {
                 ids: Vec::new(),
                 operations: &bytes,
             };
             self.request(target, &keys, Action::List(None, Some(offer)));
-            (before, self.relays[target].log())
-        } else {
-            let at = self.random.below(self.devices.len());
-            self.connect_intruder(by, at)?;
-            let device = &self.devices[at];
-            let before = device.log();
-            for frame in PartKind::Push.frames(&bytes) {
-                device.node().receive(peer, frame);
-            }
-            let after = device.log();
-            check(
-                forged.as_ref().is_none_or(|forged| !after.contains(&forged.id)),
-                "a forged signature is accepted",
-            )?;
-            self.pump(at)?;
-            (before, after)
-        };
-        check(
-            forged.is_none_or(|forged| !after.contains(&forged.id)),
-            "a forged signature is accepted",
-        )?;
-        self.check_newcomers(&before, &after)
+            check_refused(&self.relays[target].log())?;
+            return self.check_relay(target, &before);
+        }
+        let at = self.random.below(self.devices.len());
+        self.connect_intruder(by, at)?;
+        for frame in PartKind::Push.frames(&bytes) {
+            self.devices[at].node().receive(peer, frame);
+        }
+        check_refused(&self.devices[at].log())?;
+        self.pump(at)
     }
 
     fn connect_intruder(&mut self, by: usize, at: usize) -> Checked {
@@ -537,7 +528,7 @@ impl World {
             };
             if self.request(relay, &keys, Action::Put(part)) {
                 check(
-                    self.meaning(&known).is_writer(&keys.identity()),
+                    self.meaning(&known).role_of(&keys.credential()) >= Some(Role::Writer),
                     "a non-writer changes an honest mailbox",
                 )?;
                 self.count("packs of hostile writers");
@@ -548,7 +539,7 @@ impl World {
     }
 
     /// Sends a request to the real mailboxes of a relay. Returns whether they have carried it out.
-    fn request(&self, relay: usize, keys: &Keys, action: Action<'_>) -> bool {
+    pub(super) fn request(&self, relay: usize, keys: &Keys, action: Action<'_>) -> bool {
         let request = Request {
             access: self.relays[relay].access.clone(),
             store: self.store(),
@@ -562,7 +553,7 @@ impl World {
             .is_ok()
     }
 
-    fn pack_id(&mut self) -> PackId {
+    pub(super) fn pack_id(&mut self) -> PackId {
         PackId(*self.random.bytes().first_chunk().unwrap())
     }
 }

@@ -37,6 +37,7 @@ impl World {
             return Ok(());
         };
         if !self.profile.has_links
+            || b.is_unused
             || a.roster(Roster::is_visitor)
             || b.roster(Roster::is_visitor)
             || self.wires.contains_key(&(a.peer, b.peer))
@@ -45,8 +46,8 @@ impl World {
         }
         self.wires
             .extend([(a.peer, b.peer), (b.peer, a.peer)].map(|ends| (ends, Wire::default())));
-        a.node().link(b.peer, b.keys.credential()).unwrap();
-        b.node().link(a.peer, a.keys.credential()).unwrap();
+        a.node().link(b.peer, b.node().credential()).unwrap();
+        b.node().link(a.peer, a.node().credential()).unwrap();
         self.pump(one)?;
         self.pump(other)
     }

@@ -6,7 +6,7 @@ use futures::{FutureExt as _, task::LocalSpawnExt as _};
 use gossipstore_core::{
     causality::VersionVector,
     id::Peer,
-    membership::{Identity, Keys, Log, LogDigest, Names, Role},
+    membership::{Identity, Keys, Log, Names, Role},
     mutation::Mutated,
     replica::Rights,
     roster::Roster,
@@ -14,7 +14,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{Handle, Options, SimulatedNode};
 
-use super::{Checked, World, check, oracle::Operations};
+use super::{Checked, DEVICES_MAX, World, check, oracle::Operations, wishes::Call};
 use crate::device::{App, Device, Request};
 
 /// The length of a value that makes a pack longer than one encrypted chunk.
@@ -24,12 +24,13 @@ pub(super) struct Member {
     /// The number by which others know its device.
     pub(super) peer: Peer,
     pub(super) device: Device,
-    pub(super) keys: Keys,
     /// The requests that are on their way to a relay.
     pub(super) requests: VecDeque<Request>,
-    /// The log of its inviter, which it has to learn before it exchanges any data.
-    pub(super) owed: Operations,
-    pub(super) observed: Option<LogDigest>,
+    /// The last call of its person.
+    pub(super) call: Option<Call>,
+    pub(super) observed: Arc<Log>,
+    /// Whether it lies in a drawer, and takes no step.
+    pub(super) is_unused: bool,
     /// Its log, and all that its log has ever had.
     pub(super) known: Operations,
     pub(super) ever: Operations,
@@ -39,7 +40,11 @@ pub(super) struct Member {
 
 impl Member {
     pub(super) fn identity(&self) -> Identity {
-        self.keys.identity()
+        self.roster(|roster| roster.keys().identity())
+    }
+
+    pub(super) fn keys(&self) -> Keys {
+        self.roster(|roster| roster.keys().clone())
     }
 
     pub(super) fn app(&mut self) -> &mut App {
@@ -72,19 +77,22 @@ impl Member {
 }
 
 impl World {
-    pub(super) fn new_member(&mut self, mut options: Options, owed: Operations) -> Member {
+    pub(super) fn new_member(&mut self, mut options: Options) -> Member {
         options.mutated = Mutated::new(self.bug);
         let mut device = Device::new(options, self.random.bytes(), self.now.0);
         device.open(&[0, 1]);
         device.options.invitation = None;
+        let node = &device.app.as_ref().unwrap().node;
+        node.take_log_changes();
+        let observed = node.read_roster(|roster| Arc::clone(roster.log()));
         Member {
             peer: Peer(self.random.next_u64() >> 1),
-            keys: device.app.as_ref().unwrap().store.membership().keys(),
             device,
             requests: VecDeque::new(),
-            owed,
-            observed: None,
-            known: Operations::new(),
+            call: None,
+            known: self.oracle.positions(&observed),
+            observed,
+            is_unused: false,
             ever: Operations::new(),
             checked: VersionVector::new(),
         }
@@ -151,7 +159,30 @@ impl World {
         let before = state(member);
         member.device.app = None;
         member.device.open(&[0, 1]);
+        member.node().take_log_changes();
         check(state(member) == before, "a restart changes the log or the data")?;
+        self.leave_relays(at)
+    }
+
+    /// Gives a member another device, which knows only its secrets.
+    pub(super) fn add_device(&mut self, at: usize) -> Checked {
+        if self.devices.len() > DEVICES_MAX {
+            return Ok(());
+        }
+        let options = Options {
+            recovery: Some(self.devices[at].store().membership()),
+            ..self.devices[at].device.options.clone()
+        };
+        let device = self.new_member(options);
+        self.devices.push(device);
+        self.count("further devices");
+        self.leave_relays(self.devices.len() - 1)
+    }
+
+    /// Puts a device into a drawer, or takes it out.
+    pub(super) fn put_away(&mut self, at: usize) -> Checked {
+        self.devices[at].is_unused ^= true;
+        self.cut(at)?;
         self.leave_relays(at)
     }
 
@@ -166,7 +197,7 @@ impl World {
             recovery: Some(member.store().membership()),
             ..member.device.options.clone()
         };
-        self.devices[at] = self.new_member(options, member.owed.clone());
+        self.devices[at] = self.new_member(options);
         self.count("lost devices");
         self.leave_relays(at)?;
         self.visit(at, 1)

@@ -4,25 +4,30 @@
 //!
 //! * `member` and `admins` make the calls of honest people.
 //! * `links` and `relays` carry the messages, one at a time, and `packs` reads the uploads.
-//! * `adversary` has the attacks.
-//! * `meaning` is a model of the log, and `oracle` has the invariants.
+//! * `adversary` and `forgery` have the attacks.
+//! * `wishes` records what people ask for, and `meaning` gives the members that follow from it.
+//! * `intents` and `oracle` have the invariants.
 //!
 //! `GOSSIPSTORE_SEED=42 cargo test --test product members::no` prints the steps of one schedule.
+//! `GOSSIPSTORE_BUG=NoLapse,AnyDoor` limits the search for deliberate bugs to these.
 
 mod admins;
 mod adversary;
+mod forgery;
+mod intents;
 mod links;
 mod meaning;
 mod member;
 mod oracle;
 mod packs;
 mod relays;
+mod wishes;
 
 use std::{collections::BTreeMap, rc::Rc, time::Duration};
 
 use gossipstore_core::{
     id::Peer,
-    membership::{LogBug, Role, Secret},
+    membership::{Invitation, LogBug, Role, Secret},
     mutation::Mutation,
     sim::Random,
     time::Timestamp,
@@ -30,7 +35,8 @@ use gossipstore_core::{
 use gossipstore_net::Options;
 
 use self::{
-    admins::Invited, adversary::Adversary, links::Wire, member::Member, oracle::Oracle, packs::SentPack, relays::Relay,
+    adversary::Adversary, intents::Intents, links::Wire, member::Member, oracle::Oracle, packs::SentPack,
+    relays::Relay, wishes::Call,
 };
 use crate::{report, seeds, sweep};
 
@@ -47,44 +53,65 @@ type Checked = Result<(), String>;
 type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
 
 /// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
-const BUGS: [(Mutation, u64); 37] = [
-    (Mutation::KeyPackNotRequired, 389),
-    (Mutation::OfLog(LogBug::UnseenActCounts), 1),
-    (Mutation::OfLog(LogBug::LowerEndsHigher), 48),
-    (Mutation::OfLog(LogBug::HigherRoleWins), 24),
-    (Mutation::OfLog(LogBug::SeenNotRequired), 0),
-    (Mutation::OfLog(LogBug::InvalidStored), 0),
-    (Mutation::OfLog(LogBug::InvitationOutlivesAdmin), 3),
-    (Mutation::OfLog(LogBug::InvitationStaysOpen), 1),
-    (Mutation::OfLog(LogBug::CloseIgnored), 13),
-    (Mutation::OfLog(LogBug::SurplusListed), 64),
-    (Mutation::OfLog(LogBug::LowerClosesAdminInvitation), 6),
-    (Mutation::OfLog(LogBug::NewcomersUnchecked), 8),
-    (Mutation::OfLog(LogBug::JoinListsItself), 8),
-    (Mutation::OfLog(LogBug::PacksIgnored), 0),
-    (Mutation::OfLog(LogBug::AnybodyListsPacks), 6),
-    (Mutation::OfLog(LogBug::SignatureUnchecked), 6),
-    (Mutation::OfLog(LogBug::RelayTakesReaders), 7),
-    (Mutation::KeyPackLogIgnored, 118),
-    (Mutation::ReaderIsSource, 14),
-    (Mutation::ReaderGossipApplied, 32),
-    (Mutation::ForeignAuthorGossiped, 25),
-    (Mutation::GossipUnverified, 25),
-    (Mutation::GossipOvertakesLog, 13),
-    (Mutation::RemovedStaysLinked, 6),
-    (Mutation::ReaderNeverReloads, 117),
-    (Mutation::ReaderKeepsLies, 105),
-    (Mutation::StageSurvivesRemoval, 94),
-    (Mutation::ReaderRenewsAuthor, 94),
-    (Mutation::InvitationsNeverClosed, 0),
-    (Mutation::FormerWritersPackRead, 3),
-    (Mutation::PackHashUnchecked, 19),
-    (Mutation::UnverifiedStageKept, 228),
+const BUGS: [(Mutation, u64); 58] = [
+    (Mutation::OfLog(LogBug::SignsOthersRows), 0),
+    (Mutation::OfLog(LogBug::NewestSheetWins), 0),
+    (Mutation::OfLog(LogBug::FormerAdminCounts), 0),
+    (Mutation::OfLog(LogBug::AdminAppoints), 18),
+    (Mutation::OfLog(LogBug::AdminRemovesAdmin), 3),
+    (Mutation::OfLog(LogBug::VoidSheetDropped), 0),
+    (Mutation::OfLog(LogBug::RemovalIsDated), 4),
+    (Mutation::OfLog(LogBug::RoleBeatsBan), 167),
+    (Mutation::OfLog(LogBug::CounterAsTime), 0),
+    (Mutation::OfLog(LogBug::RemovedStayStored), 35),
+    (Mutation::OfLog(LogBug::StaleRemovalSparesAdmin), 0),
+    (Mutation::OfLog(LogBug::AnyDoor), 3),
+    (Mutation::OfLog(LogBug::DoorIgnoresExpiry), 5),
+    (Mutation::OfLog(LogBug::NoLapse), 0),
+    (Mutation::OfLog(LogBug::UsesUnchecked), 2),
+    (Mutation::OfLog(LogBug::SeatsByHash), 2),
+    (Mutation::OfLog(LogBug::StampBeatsClosing), 3),
+    (Mutation::OfLog(LogBug::ClosingKeepsNobody), 0),
+    (Mutation::OfLog(LogBug::AcceptKeepsNobody), 5),
+    (Mutation::OfLog(LogBug::KeepingIsDated), 0),
+    (Mutation::OfLog(LogBug::NobodyWaits), 1),
+    (Mutation::OfLog(LogBug::InvitationStaysOpen), 0),
+    (Mutation::OfLog(LogBug::RemovalsNotCarried), 3),
+    (Mutation::OfLog(LogBug::InvitationOutlivesKey), 0),
+    (Mutation::OfLog(LogBug::PurgeCarriesAll), 3),
+    (Mutation::OfLog(LogBug::TrimmingForgetsNamed), 33),
+    (Mutation::OfLog(LogBug::TrimmingForgetsInvitations), 29),
+    (Mutation::OfLog(LogBug::OldKeyCounts), 5),
+    (Mutation::OfLog(LogBug::OldKeyLeaves), 1),
+    (Mutation::OfLog(LogBug::LastRekeyWins), 8),
+    (Mutation::OfLog(LogBug::RekeyWithoutSheet), 0),
+    (Mutation::OfLog(LogBug::HandoverWithoutSheet), 0),
+    (Mutation::OfLog(LogBug::LaterHandoverWins), 0),
+    (Mutation::OfLog(LogBug::PacksIgnored), 34),
+    (Mutation::OfLog(LogBug::SignatureUnchecked), 14),
+    (Mutation::OfLog(LogBug::RelayTakesReaders), 3),
+    (Mutation::KeyPackLogIgnored, 399),
+    (Mutation::ReaderIsSource, 98),
+    (Mutation::ReaderGossipApplied, 23),
+    (Mutation::ForeignAuthorGossiped, 3),
+    (Mutation::GossipUnverified, 159),
+    (Mutation::GossipOvertakesLog, 137),
+    (Mutation::RemovedStaysLinked, 18),
+    (Mutation::ReaderNeverReloads, 37),
+    (Mutation::ReaderKeepsLies, 23),
+    (Mutation::StageSurvivesRemoval, 306),
+    (Mutation::ReaderRenewsAuthor, 33),
+    (Mutation::DeviceClosesInvitations, 0),
+    (Mutation::DeviceConfirmsJoins, 0),
+    (Mutation::FormerWritersPackRead, 23),
+    (Mutation::PackHashUnchecked, 99),
+    (Mutation::UnverifiedStageKept, 53),
     (Mutation::NoRotation, 6),
-    (Mutation::ExpiryKeepsKey, 3),
+    (Mutation::ExpiryKeepsKey, 36),
     (Mutation::OldKeysDropped, 4),
-    (Mutation::LockedPackReplaced, 26),
-    (Mutation::LockedPackUnlisted, 400),
+    (Mutation::LockedPackReplaced, 79),
+    (Mutation::LockedPackUnlisted, 1924),
+    (Mutation::KeyPackNotRequired, 4024),
 ];
 
 /// The conditions of a schedule. Chances are in percent.
@@ -97,11 +124,14 @@ struct Profile {
     hostile_relays: usize,
     has_links: bool,
     loses_devices: bool,
+    /// Whether relays lose and restore mailboxes.
+    loses_mailboxes: bool,
+    has_thieves: bool,
     /// The chance that an admin reaches a relay.
     reachable: usize,
     /// The chance that a device stays connected after a visit.
     stays: usize,
-    /// The chance that an invitation is for an admin.
+    /// The chance that the owner appoints a newcomer.
     admins: usize,
 }
 
@@ -111,17 +141,19 @@ const CALM: Profile = Profile {
     hostile_relays: 0,
     has_links: true,
     loses_devices: false,
+    loses_mailboxes: false,
+    has_thieves: false,
     reachable: 80,
     stays: 25,
     admins: 25,
 };
 
 #[rustfmt::skip]
-const PROFILES: [Profile; 11] = [
+const PROFILES: [Profile; 15] = [
     CALM,
     Profile { has_links: false, ..CALM },
-    Profile { admins: 65, reachable: 25, ..CALM },
-    Profile { admins: 65, reachable: 25, hostile_members: 30, ..CALM },
+    Profile { admins: 65, reachable: 45, ..CALM },
+    Profile { admins: 65, reachable: 45, hostile_members: 30, ..CALM },
     Profile { has_links: false, loses_devices: true, reachable: 100, admins: 50, ..CALM },
     Profile { has_links: false, loses_devices: true, reachable: 40, ..CALM },
     Profile { hostile_members: 35, ..CALM },
@@ -129,6 +161,10 @@ const PROFILES: [Profile; 11] = [
     Profile { hostile_members: 25, hostile_relays: 1, ..CALM },
     Profile { hostile_members: 25, hostile_relays: 2, ..CALM },
     Profile { hostile_members: 30, joins_early: 0, admins: 10, ..CALM },
+    Profile { loses_mailboxes: true, has_links: false, ..CALM },
+    Profile { loses_mailboxes: true, admins: 80, reachable: 55, ..CALM },
+    Profile { loses_mailboxes: true, admins: 80, hostile_members: 25, hostile_relays: 1, ..CALM },
+    Profile { has_thieves: true, admins: 50, hostile_members: 5, ..CALM },
 ];
 
 struct World {
@@ -144,7 +180,9 @@ struct World {
     /// What is on its way from one party to another.
     wires: BTreeMap<(Peer, Peer), Wire>,
     relays: Vec<Relay>,
-    invitations: Vec<Invited>,
+    invitations: Vec<Invitation>,
+    handovers: usize,
+    intents: Intents,
     /// All packs that were ever made. The adversary is given each of them.
     packs: Vec<Rc<SentPack>>,
     /// The bytes of each pack, as far as they were sent.
@@ -172,12 +210,14 @@ impl World {
             relays: Vec::new(),
             parts: BTreeMap::new(),
             invitations: Vec::new(),
+            handovers: 0,
+            intents: Intents::default(),
             packs: Vec::new(),
             adversary: Adversary::default(),
             oracle: Oracle::default(),
             counts: BTreeMap::new(),
         };
-        let device = world.new_member(owner, Default::default());
+        let device = world.new_member(owner);
         world.devices.push(device);
         world.relays = (0..2).map(|number| world.new_relay(number)).collect();
         world
@@ -194,25 +234,38 @@ impl World {
     }
 
     fn step(&mut self, step: usize) -> Checked {
-        let at = self.random.below(self.devices.len());
-        let admins = (0..self.devices.len()).filter(|at| self.devices[*at].role() == Some(Role::Admin));
+        let any = self.random.below(self.devices.len());
+        let used = Vec::from_iter((0..self.devices.len()).filter(|at| !self.devices[*at].is_unused));
+        let at = self.any(&used).unwrap_or(any);
+        let faults = usize::from(self.profile.loses_mailboxes);
+        let thieves = usize::from(self.profile.has_thieves);
+        let admins = used
+            .into_iter()
+            .filter(|at| self.devices[*at].role() == Some(Role::Admin));
         let admin = self.any(&Vec::from_iter(admins)).unwrap_or(at);
         let (relay, links) = (
             self.random.below(self.relays.len()),
             usize::from(self.profile.has_links),
         );
-        let steps: [Step<'_>; 13] = [
+        let steps: [Step<'_>; 20] = [
             (50, "write", &|world| world.write(at)),
             (60, "visit", &|world| world.visit(at, relay)),
             (25 * links, "connect", &|world| world.connect_any(at)),
             (50 * links, "deliver", &Self::deliver_some),
             (8 * links, "cut", &|world| world.cut(at)),
             (if step < 15 { 80 } else { 10 }, "invite", &|world| world.invite(admin)),
-            (8, "use an invitation again", &Self::reuse_invitation),
-            (if step > 10 { 25 } else { 0 }, "change", &|world| {
+            (12, "use an invitation again", &Self::reuse_invitation),
+            (if step > 10 { 35 } else { 0 }, "change", &|world| {
                 world.change_any(admin)
             }),
-            (3, "revoke", &|world| world.revoke(admin)),
+            (self.profile.admins / 8, "race", &|world| world.race(admin)),
+            (2, "leave", &|world| world.ask(at, Call::Leave)),
+            (2 + 15 * thieves, "rekey", &|world| world.ask(at, Call::Rekey)),
+            (10 * thieves, "steal", &|world| world.steal(at)),
+            (3 + 4 * faults, "add a device", &|world| world.add_device(admin)),
+            (10 * faults, "put a device away", &|world| world.put_away(any)),
+            (20 * faults, "disturb a relay", &|world| world.disturb_relay(relay)),
+            (2 * faults, "stay away", &Self::stay_away),
             (2, "rename", &|world| world.rename(at)),
             (3, "restart", &|world| world.restart(at)),
             (10 * usize::from(self.profile.loses_devices), "lose", &|world| {
@@ -234,32 +287,34 @@ impl World {
         for at in 0..self.devices.len() {
             self.leave_relays(at)?;
             self.cut(at)?;
+            self.devices[at].is_unused = false;
         }
         self.relays.iter_mut().for_each(|relay| relay.is_hostile = false);
         if !self.may_lose_writes {
             (0..self.devices.len()).try_for_each(|at| self.lose(at))?;
         }
         self.wait(Duration::from_secs(40))?;
-        self.settle()?;
+        self.meet()?;
+        self.meet()?;
+        self.check_removals(self.owner())?;
         if self.adversary.is_present() && self.random.chance(50) {
-            // The removal of an admin may undo that of another member.
-            for member in self.adversary.identities().repeat(2) {
-                self.change(0, member, None)?;
+            for member in self.adversary.identities() {
+                match self.devices.iter().position(|device| device.identity() == member) {
+                    Some(robbed) => self.ask(robbed, Call::Rekey)?,
+                    None => self.ask(self.owner(), Call::Purge(vec![member]))?,
+                }
             }
-            self.settle()?;
         }
-        self.probe()
+        self.settle()?;
+        self.probe()?;
+        self.purge_a_flood()
     }
 
     /// Lets all devices visit and meet until they agree. Readers take minutes for that.
     fn settle(&mut self) -> Checked {
         for _ in 0..20 {
-            self.trace(|| format!("{}\nall visit and meet", self.describe()));
-            for at in 0..self.devices.len() {
-                (0..self.relays.len()).try_for_each(|relay| self.visit(at, relay))?;
-                (0..at).try_for_each(|other| self.connect(at, other))?;
-            }
-            self.deliver_all()?;
+            self.decide_open_cases(self.owner())?;
+            self.meet()?;
             if self.check_agreement().is_ok() {
                 return Ok(());
             }
@@ -269,6 +324,15 @@ impl World {
             }
         }
         self.check_agreement()
+    }
+
+    fn meet(&mut self) -> Checked {
+        self.trace(|| format!("{}\nall visit and meet", self.describe()));
+        for at in 0..self.devices.len() {
+            (0..self.relays.len()).try_for_each(|relay| self.visit(at, relay))?;
+            (0..at).try_for_each(|other| self.connect(at, other))?;
+        }
+        self.deliver_all()
     }
 
     fn wait(&mut self, time: Duration) -> Checked {
@@ -322,7 +386,7 @@ fn check(condition: bool, violation: &str) -> Checked {
 
 #[test]
 fn no_schedule_violates_a_promise_to_members() {
-    let seeds = seeds(110, 5_000);
+    let seeds = seeds(105, 10_000);
     let all_counts = sweep(&seeds, |seed| {
         let mut world = World::new(seed, None);
         world.run().map(|()| world.counts)
@@ -336,9 +400,18 @@ fn no_schedule_violates_a_promise_to_members() {
 
 #[test]
 fn schedules_find_each_deliberate_bug_of_members() {
+    let is_chosen = |(bug, _): &(Mutation, u64)| {
+        std::env::var("GOSSIPSTORE_BUG")
+            .ok()
+            .is_none_or(|names| names.split(',').any(|name| format!("{bug:?}").contains(name)))
+    };
     let is_hidden = |(bug, first): &(Mutation, u64)| {
         let violation = |seed, bug| World::new(seed, bug).run().err();
-        let mut seeds = *first..first + SCHEDULES_PER_BUG;
+        let mut seeds = if std::env::var("GOSSIPSTORE_SEED").is_ok() {
+            seeds(0, 0)
+        } else {
+            *first..first + SCHEDULES_PER_BUG
+        };
         let found = seeds.find_map(|seed| {
             Some((
                 seed,
@@ -348,5 +421,5 @@ fn schedules_find_each_deliberate_bug_of_members() {
         println!("{bug:?}: {found:?}");
         found.is_none()
     };
-    assert_eq!(Vec::from_iter(BUGS.into_iter().filter(is_hidden)), []);
+    assert_eq!(Vec::from_iter(BUGS.into_iter().filter(is_chosen).filter(is_hidden)), []);
 }

@@ -1,11 +1,11 @@
 //! The invariants.
 //!
-//! 1. Each log means what the model says, and holds no more than the model keeps.
+//! 1. Each change of a role is one that people have asked for: see `intents`.
 //! 2. An entry of the adversary reaches a device only if some device took it from a writer.
 //! 3. The adversary reads a write only if the logs of its writer and its sender entitle it.
-//! 4. Only an open invitation, a writer or an admin's operation lets a newcomer in.
-//! 5. A non-admin changes no role and does not make the log grow. No admin changes one above it.
-//! 6. At rest, all agree on the roles, members on the data, and no invitation has too many members.
+//! 4. A handover is never undone.
+//! 5. A non-admin changes nobody else's role, and only the owner changes an admin.
+//! 6. At rest, after the owner has answered the reports, all agree on the roles and the data.
 //! 7. If each removal reaches the mailboxes at once, no acknowledged write is lost.
 //! 8. Among honest members, no write arrives before the removals that its writer knew.
 
@@ -19,15 +19,18 @@ use gossipstore_core::{
     causality::VersionVector,
     id::Dot,
     mailbox::PackId,
-    membership::{Body, Identity, Log, Names, Operation, OperationId, Role, Sender},
+    membership::{Identity, Log, Names, Operation, OperationId, Role, Terms},
     replica::{Replica, Scan},
 };
+use gossipstore_net::Access;
 
 use super::{
     Checked, World, check,
+    intents::check_complete,
     meaning::Meaning,
     member::Member,
     packs::{Contents, SentPack},
+    wishes::Call,
 };
 
 /// A set of operations, by their positions in [`Oracle::all`].
@@ -37,7 +40,10 @@ pub(super) type Operations = BTreeSet<usize>;
 pub(super) struct Oracle {
     /// All operations but names, in the order in which they were made.
     operations: Vec<Arc<Operation>>,
-    positions: HashMap<OperationId, usize>,
+    positions: HashMap<(OperationId, Option<[u8; 32]>), usize>,
+    pub(super) terms: BTreeMap<OperationId, Terms>,
+    /// The members that had a stamp and no seat in some log.
+    pub(super) waited: BTreeSet<Identity>,
     meanings: HashMap<Operations, Rc<Meaning>>,
     pub(super) writes: Vec<Written>,
     /// The events that honest mailboxes have acknowledged.
@@ -59,14 +65,27 @@ impl Oracle {
         self.operations.clone()
     }
 
+    pub(super) fn has(&self, operation: &Operation) -> bool {
+        self.positions
+            .contains_key(&(operation.id, operation.door().map(|door| door.0)))
+    }
+
     pub(super) fn add(&mut self, operation: &Arc<Operation>) -> usize {
-        *self.positions.entry(operation.id).or_insert_with(|| {
-            self.operations.push(Arc::clone(operation));
-            self.operations.len() - 1
-        })
+        *self
+            .positions
+            .entry((operation.id, operation.door().map(|door| door.0)))
+            .or_insert_with(|| {
+                self.operations.push(Arc::clone(operation));
+                self.operations.len() - 1
+            })
     }
 
     pub(super) fn positions(&mut self, log: &Log) -> Operations {
+        self.waited.extend(
+            log.waiting()
+                .filter(|join| join.door().is_some())
+                .map(|join| join.draft.member),
+        );
         log.operations()
             .iter()
             .filter(|operation| !operation.is_name())
@@ -77,79 +96,83 @@ impl Oracle {
     pub(super) fn on_write(&mut self, device: &Member) {
         self.writes.push(Written {
             dot: device.store().read(Replica::last_event).unwrap(),
-            log: &device.known | &device.owed,
+            log: device.known.clone(),
             is_leaked: false,
         });
-    }
-
-    fn evaluate(&self, owner: Identity, set: &Operations, waiting: Option<OperationId>) -> Meaning {
-        Meaning::of(
-            owner,
-            &Vec::from_iter(set.iter().map(|at| &*self.operations[*at])),
-            waiting,
-        )
     }
 }
 
 impl World {
     pub(super) fn meaning(&mut self, set: &Operations) -> Rc<Meaning> {
         if !self.oracle.meanings.contains_key(set) {
-            let meaning = self.oracle.evaluate(self.store(), set, None);
+            let all = Vec::from_iter(set.iter().map(|at| &*self.oracle.operations[*at]));
+            let meaning = Meaning::of(self.store(), &all, &self.oracle.terms);
             self.oracle.meanings.insert(set.clone(), Rc::new(meaning));
         }
         Rc::clone(&self.oracle.meanings[set])
     }
 
-    /// Notes the log of a device, and compares it with the model if it has changed.
+    /// Invariant 1, for each change of a device's log since the last look.
     pub(super) fn observe_log(&mut self, at: usize) -> Checked {
-        let device = &mut self.devices[at];
-        let log = device.log();
-        for operation in device
-            .roster(|roster| roster.application().to_vec())
-            .iter()
-            .filter(|operation| !operation.is_name())
-        {
-            self.oracle.add(operation);
+        let me = self.devices[at].identity();
+        for (log, is_call) in self.devices[at].node().take_log_changes() {
+            let before = std::mem::replace(&mut self.devices[at].observed, Arc::clone(&log));
+            let call = self.devices[at].call.take_if(|_| is_call);
+            self.trace(|| format!("      device {at}: {}", describe(&log)));
+            if matches!(call, Some(Call::Rekey | Call::HandOver(_))) {
+                // A relay may pass on all but the sheet.
+                let part = Vec::from_iter(log.operations().iter().filter(|one| !one.is_sheet()).cloned());
+                before
+                    .merge(&part)
+                    .unwrap()
+                    .map_or(Ok(()), |merged| check_complete(&before, &merged))?;
+            }
+            if matches!(call, Some(Call::Rekey)) {
+                let meaning = self.meaning(&self.devices[at].known.clone());
+                self.intents.end(me, me, &meaning);
+            }
+            self.check_step(&before, &log, Some(me), call.as_ref())
+                .map_err(|fault| format!("device {at}: {fault}"))?;
+            if is_call
+                && !self.may_lose_writes
+                && log.has_taken(Role::Writer, &before)
+                && !matches!(call, Some(Call::Leave))
+            {
+                let held = (0..self.relays.len())
+                    .flat_map(|relay| self.held_vectors(relay))
+                    .count();
+                let new = log
+                    .operations()
+                    .iter()
+                    .filter(|operation| !before.contains(&operation.id));
+                let listed = new.map(|operation| operation.packs().len()).max();
+                // A surplus newcomer is no member at one of the relays, which gives it no list.
+                self.may_lose_writes = self.relays.iter().any(|relay| relay.log().role(&me).is_none());
+                check(
+                    listed >= Some(held) || self.may_lose_writes || !self.oracle.waited.is_empty(),
+                    "a change leaves out a valid pack",
+                )?;
+            }
+            let device = &mut self.devices[at];
+            device.known = self.oracle.positions(&log);
+            device.ever.extend(&device.known);
         }
-        if device.observed.replace(log.digest(Names::Omitted)) == Some(log.digest(Names::Omitted)) {
-            return Ok(());
+        let application = self.devices[at].roster(|roster| roster.application().to_vec());
+        for join in application.iter().filter(|join| join.join().is_some()) {
+            self.oracle.add(join);
         }
-        device.known = self.oracle.positions(&log);
-        device.ever.extend(&device.known);
-        self.check_log(&log)
+        Ok(())
     }
 
-    /// Invariant 1.
-    fn check_log(&mut self, log: &Log) -> Checked {
-        let known = self.oracle.positions(log);
-        let meaning = self.meaning(&known);
-        let roles = BTreeMap::from_iter(
-            log.members()
-                .iter()
-                .filter_map(|member| Some((member.identity, member.role?))),
-        );
-        check(roles == meaning.roles, "the roles are not those of the model")?;
-        check(
-            BTreeSet::from_iter(log.ids(Names::Omitted)) == meaning.kept,
-            "a log holds other operations than the model",
-        )?;
-        let invitations = log
-            .invitations()
-            .iter()
-            .map(|invitation| (invitation.id, (invitation.is_closed, invitation.joins.len())));
-        let expected = meaning
-            .invitations
-            .iter()
-            .map(|(id, opening)| (*id, (opening.is_closed, opening.joins.len())));
-        check(
-            BTreeMap::from_iter(invitations).into_iter().eq(expected),
-            "the invitations are not those of the model",
-        )?;
-        let mut packs = log.operations().iter().flat_map(|operation| &operation.draft.packs);
-        check(
-            packs.all(|pack| log.vouches_for(pack) == meaning.vouched.contains(pack)),
-            "the valid packs are not those of the model",
-        )
+    /// The same for a relay.
+    pub(super) fn check_relay(&mut self, relay: usize, before: &Log) -> Checked {
+        let log = self.relays[relay].log();
+        if log.digest(Names::Omitted) == before.digest(Names::Omitted) {
+            return Ok(());
+        }
+        self.trace(|| format!("      relay {relay}: {}", describe(&log)));
+        self.check_step(before, &log, None, None)
+            .map_err(|fault| format!("relay {relay}: {fault}"))
     }
 
     /// Invariant 2.
@@ -180,7 +203,7 @@ impl World {
             .writes
             .iter()
             .filter(|write| vector.covers(&write.dot) && !before.covers(&write.dot));
-        let known = &device.known | &device.owed;
+        let known = device.known.clone();
         let missing = Operations::from_iter(new.flat_map(|write| &write.log - &known));
         if missing.is_empty() {
             return Ok(());
@@ -204,11 +227,11 @@ impl World {
     }
 
     fn has_hostile_writer(&mut self, at: usize) -> bool {
-        let meaning = self.meaning(&(&self.devices[at].known | &self.devices[at].owed));
+        let meaning = self.meaning(&self.devices[at].known.clone());
         self.adversary
-            .identities()
+            .credentials()
             .iter()
-            .any(|intruder| meaning.is_writer(intruder))
+            .any(|key| meaning.role_of(key) >= Some(Role::Writer))
     }
 
     /// Invariant 3, for writes that a device has sent to the adversary, or that its upload has made
@@ -225,18 +248,18 @@ impl World {
                 matches!(&keys.contents, Contents::Keys(log) if !log.is_subset(&ever))
                     && pack.is_some_and(|pack| keys.key_ids().contains(&pack.key_ids()[0]))
             };
-            let known = &(&device.known | &device.owed) | &write.log;
+            let known = &device.known | &write.log;
             let meaning = self.meaning(&known);
             let is_entitled = self
                 .adversary
-                .identities()
+                .credentials()
                 .iter()
-                .any(|intruder| meaning.roles.contains_key(intruder))
+                .any(|key| meaning.role_of(key).is_some())
                 || self
                     .adversary
                     .tickets
                     .iter()
-                    .any(|(id, _)| meaning.is_open(id, self.seconds()))
+                    .any(|ticket| meaning.is_usable(&ticket.id(), self.seconds()))
                 || self.adversary.opened.iter().any(is_for_newcomer);
             check(
                 is_entitled,
@@ -272,102 +295,69 @@ impl World {
         self.packs.iter().filter(is_readable).cloned().collect()
     }
 
-    /// Invariant 4, for a log before and after an offer of the adversary.
-    pub(super) fn check_newcomers(&mut self, before: &Log, after: &Log) -> Checked {
-        self.check_log(after)?;
-        let (known, now) = (self.oracle.positions(after), self.seconds());
-        let was_open = |id: &OperationId, role: Role| {
-            // A newcomer may remove the admin who has invited it.
-            let honest = || {
-                self.invitations
-                    .iter()
-                    .find(|invited| invited.id == *id)
-                    .map(|invited| invited.terms)
-            };
-            let terms = after.invitation(id).map(|invitation| invitation.terms).or_else(honest);
-            before.invitation(id).is_none_or(|invitation| invitation.is_open(now))
-                && terms.is_some_and(|terms| now < terms.expires && terms.role >= role)
-        };
-        // A hostile writer may let in anybody, and close its own invitation afterwards.
-        let intruders = self.adversary.identities();
-        let makes_writer = |join: &Arc<Operation>| {
-            intruders.contains(&join.draft.member)
-                && matches!(&join.draft.body, Body::Join(id) if was_open(id, Role::Writer))
-        };
-        let was_writer = intruders
-            .iter()
-            .any(|intruder| before.role(intruder) >= Some(Role::Writer))
-            || self.oracle.operations.iter().any(makes_writer);
-        let mut newcomers = 0;
-        for join in after
-            .operations()
-            .iter()
-            .filter(|operation| !before.contains(&operation.id))
-        {
-            let Body::Join(invitation) = &join.draft.body else {
+    /// Invariants 4 and 5: each honest member turns hostile, and signs whatever it can.
+    pub(super) fn probe(&mut self) -> Checked {
+        let log = self.devices[self.owner()].log();
+        for at in 0..self.devices.len() {
+            let keys = self.devices[at].keys();
+            let me = keys.identity();
+            let mut offered = vec![self.forge(&keys)];
+            if let Some(heir) = log.member(&me).filter(|_| me == self.store() && offered[0].is_sheet()) {
+                offered.push(keys.handover(heir.joins[0].seat(), offered[0].id, &Log::new(me)));
+            }
+            let Some(after) = log.merge(&offered).ok().flatten().filter(|_| me != log.owner()) else {
                 continue;
             };
-            let without = self.oracle.evaluate(self.store(), &known, Some(join.id));
-            let is_allowed = was_writer
-                || was_open(invitation, Role::Reader)
-                || intruders.iter().any(|intruder| without.is_writer(intruder))
-                || without.kept.contains(&join.id);
-            check(is_allowed, "an invitation that has ended lets somebody in")?;
-            newcomers += 1;
+            check(after.owner() == log.owner(), "a former owner takes the store back")?;
+            let is_admin = log.member(&me).is_some_and(|me| me.granted == Role::Admin);
+            for other in log
+                .members()
+                .iter()
+                .chain(after.members())
+                .filter(|other| other.identity != me)
+            {
+                let [was, is] = [&*log, &after].map(|log| log.member(&other.identity).map(|member| member.granted));
+                check(
+                    was == is || is_admin && was.max(is) < Some(Role::Admin),
+                    "a member changes one that it may not",
+                )?;
+            }
         }
-        (0..newcomers).for_each(|_| self.count("hostile joins"));
         Ok(())
     }
 
-    /// Invariant 5: each honest member turns hostile, and signs whatever it can.
-    pub(super) fn probe(&mut self) -> Checked {
-        let log = self.relays[0].log();
-        let known = self.oracle.positions(&log);
-        let before = self.meaning(&known);
-        for at in 1..self.devices.len() {
-            let keys = self.devices[at].keys.clone();
-            let offered = [self.forge(&keys)];
-            let Ok(Some(after)) = log.merge(&offered, Sender::Peer(keys.credential()), self.seconds()) else {
-                continue;
-            };
-            let rank = before
-                .admins
-                .get(&keys.identity())
-                .ok_or("a non-admin changes the log")?;
-            let mut above = before.admins.iter().filter(|(_, other)| *other < rank);
-            check(
-                above.all(|(admin, _)| after.role(admin) == Some(Role::Admin)),
-                "an admin changes one above it",
-            )?;
-            self.check_log(&after)?;
-        }
-        Ok(())
+    /// Returns a device of the owner.
+    pub(super) fn owner(&self) -> usize {
+        let owner = self.relays[0].log().owner();
+        self.devices
+            .iter()
+            .position(|device| device.identity() == owner)
+            .unwrap()
     }
 
     /// Invariants 6 and 7.
     pub(super) fn check_agreement(&mut self) -> Checked {
         let log = self.relays[0].log();
-        self.check_log(&log)?;
-        let known = self.oracle.positions(&log);
-        let meaning = self.meaning(&known);
-        let has_hostile_writer = self
-            .adversary
-            .identities()
-            .iter()
-            .any(|intruder| meaning.is_writer(intruder));
-        let owner = &self.devices[0];
+        let has_hostile_writer = self.has_hostile_writer(self.owner());
+        let owner = &self.devices[self.owner()];
         let digest = |member: &Member| member.store().read(|replica| replica.store().content_digest());
         for (at, device) in self.devices.iter().enumerate() {
             let role = device.role();
             check(
-                role == meaning.roles.get(&device.identity()).copied(),
+                role == log.role(&device.identity()),
                 &format!("device {at} is wrong about its role"),
             )?;
             if role.is_none() {
+                let is_shown = log.waiting().any(|join| join.draft.member == device.identity());
+                let access = device.store().status().access;
+                check(
+                    access != Access::Waiting || is_shown,
+                    &format!("device {at} waits unseen"),
+                )?;
                 continue;
             }
             check(
-                device.known == known,
+                device.log().rights_digest() == log.rights_digest(),
                 &format!("device {at} has another log than the relay"),
             )?;
             check(
@@ -382,25 +372,8 @@ impl World {
                 &format!(
                     "device {at} ({role:?}) has {:?}, and the owner {:?}",
                     keys(device),
-                    keys(&self.devices[0])
+                    keys(owner)
                 ),
-            )?;
-        }
-        // A hostile admin may let in anybody.
-        let is_by_intruder = |operation: &Arc<Operation>| {
-            matches!(operation.draft.body, Body::Change(..))
-                && self.adversary.identities().contains(&operation.draft.member)
-        };
-        for opening in self
-            .invitations
-            .iter()
-            .filter_map(|invited| meaning.invitations.get(&invited.id))
-        {
-            check(opening.is_closed, "an invitation that has ended is not closed")?;
-            let members = opening.joins.iter().filter(|(_, stands)| *stands).count();
-            check(
-                members <= opening.terms.uses as usize || log.operations().iter().any(is_by_intruder),
-                "an invitation has more members than uses",
             )?;
         }
         check(
@@ -421,4 +394,15 @@ pub(super) fn keys(device: &Member) -> Vec<String> {
 
 fn holds(pack: &SentPack, dot: &Dot) -> bool {
     matches!(&pack.contents, Contents::Events(_, [since, vector]) if vector.covers(dot) && !since.covers(dot))
+}
+
+fn describe(log: &Log) -> String {
+    let members = log
+        .members()
+        .iter()
+        .map(|member| format!("{:?} {:?}, ", member.identity, member.role));
+    let waiting = log.waiting().map(|join| format!("{:?} waits, ", join.draft.member));
+    let sheets = log.operations().iter().filter(|sheet| sheet.is_sheet());
+    let sheets = sheets.map(|sheet| format!("{:?}{} ", sheet.id, if log.is_decision(sheet) { "" } else { " void" }));
+    members.chain(waiting).chain(sheets).collect()
 }

@@ -1,12 +1,11 @@
 //! Carries the requests of devices to the relay's real mailboxes, or to the adversary.
 
-use std::{collections::BTreeMap, rc::Rc, sync::Arc};
+use std::{collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
 
 use gossipstore_core::{
     causality::VersionVector,
-    id::MemberId,
     mailbox::{AccessKey, Action, AnswerChecksum, ListHead, LogOffer, PackId, Request},
-    membership::{Body, Identity, Log, LogDigest, OperationId},
+    membership::{Identity, Log, LogDigest, OperationId},
     mutation::Mutation,
 };
 use gossipstore_net::mailbox::HttpError;
@@ -25,6 +24,7 @@ pub(super) struct Relay {
     pub(super) server: network::Relay,
     pub(super) access: AccessKey,
     store: Identity,
+    backup: Option<network::Relay>,
     /// The lies of a hostile relay, for each device that is connected.
     lies: BTreeMap<usize, Lies>,
 }
@@ -61,8 +61,36 @@ impl World {
             server,
             access,
             store: self.store(),
+            backup: None,
             lies: BTreeMap::new(),
         }
+    }
+
+    /// Lets an operator lose the mailbox, make a backup, or restore one.
+    pub(super) fn disturb_relay(&mut self, number: usize) -> Checked {
+        (0..self.devices.len()).try_for_each(|at| self.leave_relay(at, number))?;
+        let relay = &mut self.relays[number];
+        match relay.backup.take() {
+            Some(backup) => relay.server = backup,
+            None if self.random.chance(50) => relay.server = network::Relay::new(number),
+            None => relay.backup = Some(relay.server.clone()),
+        }
+        self.count("faults of relays");
+        Ok(())
+    }
+
+    /// Lets so much time pass without a visit that the relays delete the mailboxes.
+    pub(super) fn stay_away(&mut self) -> Checked {
+        for at in 0..self.devices.len() {
+            self.leave_relays(at)?;
+            self.cut(at)?;
+        }
+        self.wait(Duration::from_secs(91 * 24 * 60 * 60))?;
+        self.relays
+            .iter()
+            .for_each(|relay| relay.server.mailboxes.sweep(self.seconds()));
+        self.count("absences of 91 days");
+        Ok(())
     }
 
     /// Connects a device anew, and answers all its requests. It may stay connected.
@@ -141,6 +169,7 @@ impl World {
         let relay = request.relay;
         let action = Request::decode(&request.body).unwrap().0.action;
         let before = self.held_events(relay);
+        let log_before = self.relays[relay].log();
         let answer = match self.relays[relay].is_hostile {
             true => Ok(self.lie(at, relay, &action, AnswerChecksum::new(&request.body))),
             false => self.relays[relay]
@@ -157,19 +186,13 @@ impl World {
         });
         if matches!(action, Action::List(..)) {
             check(answer.is_ok(), "a relay refuses an honest log")?;
+            self.check_relay(relay, &log_before)?;
         } else if !self.may_lose_writes {
             let after = self.held_events(relay);
-            // "Counts are not exact at once": a newcomer beyond the uses of its invitation has a
-            // role for a while.
-            let log = self.relays[relay].log();
-            let is_surplus = |id: MemberId| {
-                log.find_members(&id.0).all(|member| member.role.is_none())
-                    && !log.operations().iter().any(|operation| {
-                        matches!(operation.draft.body, Body::Change(_, Some(target), _) if MemberId::of(&target.member) == id)
-                    })
-            };
+            // The writes of a newcomer that has to wait stay on its device.
+            let waits = |id: &[u8]| self.oracle.waited.iter().any(|member| member.0.starts_with(id));
             check(
-                before.beyond(&after).all(|(author, _)| is_surplus(author.member())),
+                before.beyond(&after).all(|(author, _)| waits(&author.member().0)),
                 "an upload takes events out of a mailbox",
             )?;
             self.may_lose_writes = !after.dominates(&before);
@@ -226,6 +249,7 @@ impl World {
                 under_notice: Vec::new(),
                 is_unchanged: false,
                 has_files: false,
+                lacks_room: false,
                 time: self.seconds(),
                 log: LogDigest::default(),
                 denied_by: None,
@@ -244,13 +268,15 @@ impl World {
     }
 
     fn choose_lies(&mut self) -> Lies {
-        let hides_changes = self.random.chance(90);
-        let hidden = self.oracle.all().into_iter().filter(|operation| match hides_changes {
-            true => matches!(operation.draft.body, Body::Change(..)),
-            false => self.random.chance(10),
+        let all = self.oracle.all();
+        let hides_news = self.random.chance(80);
+        let first_hidden = all.len() - self.random.below(all.len());
+        let hidden = all.iter().enumerate().filter(|(at, operation)| match hides_news {
+            true => *at >= first_hidden && operation.join().is_none(),
+            false => self.random.chance(25),
         });
         Lies {
-            hidden: hidden.map(|operation| operation.id).collect(),
+            hidden: hidden.map(|(_, operation)| operation.id).collect(),
             packs: self.hostile_list(),
         }
     }

@@ -1,5 +1,7 @@
 //! The removals that admins have announced, and that have yet to arrive (PROTOCOL.md, "Notices").
 
+use std::collections::BTreeSet;
+
 use gossipstore_relay_protocol::{
     mailbox::{PACKS_KEPT_UNDER_NOTICE, PackId},
     members::{Identity, Log, MEMBERS_MAX, OperationId, Role},
@@ -22,14 +24,15 @@ impl Mailbox {
             .collect()
     }
 
-    pub(in crate::mailboxes) fn give_notice(&mut self, writer: Identity, log: &Log) {
+    pub(in crate::mailboxes) fn give_notice(&mut self, writers: &[Identity], log: &Log) {
         let given = self.now;
+        let writers = BTreeSet::from_iter(writers.iter().copied());
         let notices = &mut self.change().notices;
-        notices.retain(|notice| notice.writer != writer.0);
-        notices.push(Notice {
+        notices.retain(|notice| writer_of(notice).is_some_and(|writer| !writers.contains(&writer)));
+        notices.extend(writers.iter().map(|writer| Notice {
             writer: writer.0.into(),
             given,
-        });
+        }));
         self.prune_notices(log);
     }
 
@@ -41,9 +44,10 @@ impl Mailbox {
     /// Drops the notices whose changes have arrived. A later change may have come with them, and
     /// have given the right back.
     pub(in crate::mailboxes) fn end_notices(&mut self, before: &Log, log: &Log) {
-        for writer in log.demoted_since(before) {
-            self.change().notices.retain(|notice| notice.writer != writer.0);
-        }
+        let is_pending = |writer| !log.has_decided_on(&writer, before);
+        self.change()
+            .notices
+            .retain(|notice| writer_of(notice).is_some_and(is_pending));
         self.prune_notices(log);
     }
 

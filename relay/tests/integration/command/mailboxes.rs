@@ -12,7 +12,7 @@ use gossipstore_core::{
         AccessKey, Action, AnswerChecksum, CLOCK_TOLERANCE, FileId, ListHead, Listing, LogOffer, PackId, Part, Request,
         STATUS_OUTDATED, read_list,
     },
-    membership::{Keys, Secret},
+    membership::{Body, Draft, Keys, LoggedInvitation, OperationId, Role, Row, Seat, Secret, Table, Terms, Value},
 };
 use gossipstore_net::mailbox::{HttpClient as _, NativeHttpClient};
 use gossipstore_relay_protocol::admission::with_token;
@@ -35,7 +35,7 @@ pub(super) struct Mailbox {
 }
 
 fn owner() -> Keys {
-    Keys::of_member(&Secret::new([1; 32]), None)
+    gossipstore_net::Membership::of_owner(Secret::new([1; 32]), "list").keys()
 }
 
 fn id(number: u128) -> PackId {
@@ -57,7 +57,7 @@ impl Mailbox {
             access,
             token,
         };
-        let key = mailbox.keys.key_operation(mailbox.keys.identity());
+        let key = mailbox.keys.join(None, mailbox.keys.identity());
         let offer = LogOffer {
             ids: Vec::new(),
             operations: key.bytes(),
@@ -190,7 +190,7 @@ async fn a_request_needs_the_signature_of_its_signer_and_the_present_time() {
     mailbox.put(1, None, &[]).await.unwrap();
     let (erase, stranger) = (
         mailbox.request(Action::Erase),
-        Keys::of_member(&Secret::new([2; 32]), None),
+        gossipstore_net::Membership::of_owner(Secret::new([2; 32]), "list").keys(),
     );
     let at = |time| Request { time, ..erase.clone() }.encode(&mailbox.keys.pair.signing);
     for request in [
@@ -372,4 +372,53 @@ async fn downloads_of_another_address_or_of_a_foreign_page_are_throttled() {
         // A lower bound, which a busy machine cannot break.
         assert!(started_at.elapsed() >= Duration::from_secs(1), "{header}");
     }
+}
+
+#[tokio::test]
+async fn a_log_counts_against_the_limit_of_the_relay_with_a_reserve_for_revocations() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &["--max-mailboxes-mib", "1"]);
+    let keys = owner();
+    let terms = Terms {
+        role: Role::Writer,
+        uses: 1,
+        expires: u64::MAX,
+    };
+    let open = Row::open(&LoggedInvitation::new(
+        keys.identity(),
+        [0; 16],
+        terms,
+        keys.pair.public,
+    ));
+    let closed = Row::new(open.seat, Value::Closed);
+    let mut refused = Vec::new();
+    for (access, kib, row) in [
+        (1, 500, &open),
+        (2, 480, &open),
+        (2, 550, &open),
+        (2, 700, &closed),
+        (2, 550, &closed),
+    ] {
+        let mut table = Table::default();
+        for member in 1..kib * 1024 / 17_u128 {
+            table.insert(Row::new(
+                Seat::uninvited(OperationId(member.to_be_bytes())),
+                Value::Removed,
+            ));
+        }
+        table.insert(row.clone());
+        let sheet =
+            Draft::new(keys.identity(), Body::Sheet(table, Vec::new())).sign(&keys.pair.signing, keys.identity());
+        let offer = LogOffer {
+            ids: Vec::new(),
+            operations: sheet.bytes(),
+        };
+        let answer = Mailbox::at(&relay, access)
+            .await
+            .send(Action::List(None, Some(offer)))
+            .await
+            .unwrap();
+        refused.push(ListHead::split(&answer).unwrap().0.lacks_room);
+    }
+    assert_eq!(refused, [false, false, true, true, false]);
 }

@@ -1,0 +1,264 @@
+//! The changes that people ask for: who may make them, and the operations that they sign.
+
+use alloc::{string::String, sync::Arc, vec, vec::Vec};
+
+use super::{MemberError, Roster};
+use crate::{
+    id::MemberId,
+    membership::{
+        ADMINS_MAX, Body, Draft, Edit, HANDOVERS_MAX, Identity, MEMBERS_MAX, Member, Operation, OperationId, PackHash,
+        Role,
+    },
+    time::Timestamp,
+};
+
+/// A change of the membership log.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Change {
+    /// Gives a member a role, or accepts one that waits.
+    SetRole(MemberId, Role),
+    /// Removes members, or newcomers that wait.
+    Remove(Vec<MemberId>),
+    /// The same. Admins among them go with all whom they have let in.
+    Purge(Vec<MemberId>),
+    /// Closes an invitation. Its members stay.
+    Revoke(OperationId),
+    /// Closes an invitation, and removes its members except admins.
+    Ban(OperationId),
+    /// Gives up the own role.
+    Leave,
+    /// Makes a member the owner.
+    HandOver(MemberId),
+    /// Replaces the own keys. The number must be random.
+    Rekey(u32),
+    /// Moves the store to these relays.
+    SetRelays(Vec<String>),
+    /// Adds a note of the owner, of up to 12 KiB. Relays and former members can read it.
+    AddNote(Vec<u8>),
+    /// Ends the present reports of undone removals.
+    KeepReturned,
+    /// Only makes packs valid.
+    Vouch,
+}
+
+/// The risks of a change. Mailboxes have to be read before one that has any.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Impact {
+    /// Whether a member or an invitation loses a right.
+    pub takes_right: bool,
+    /// Whether the key of an admin or a writer ends, so that its unseen acts become void.
+    pub ends_key: bool,
+    /// The other members that lose the right to write.
+    pub demoted: Vec<Identity>,
+    /// The members that are removed.
+    pub removed: Vec<MemberId>,
+}
+
+impl Roster {
+    /// Checks a change, and returns what it would do.
+    ///
+    /// # Errors
+    /// As [`Self::apply`].
+    pub fn preview(&self, change: &Change, now: Timestamp) -> Result<Impact, MemberError> {
+        let merged = self.log.merge(&self.operations_for(change, &[], now)?).ok().flatten();
+        let after = merged.as_ref().unwrap_or(&self.log);
+        let is_overruled = match change {
+            Change::SetRole(id, role) => after.find_member(&id.0).is_none_or(|member| member.granted != *role),
+            Change::SetRelays(relays) => !after.relays().eq(relays),
+            _ => false,
+        };
+        let mut impact = Impact {
+            takes_right: after.has_revoked(&self.log),
+            ends_key: matches!(change, Change::Rekey(_) | Change::HandOver(_)),
+            ..Impact::default()
+        };
+        for member in self.log.members() {
+            let granted = after.member(&member.identity).map(|member| member.granted);
+            let loses = |role| member.granted >= role && granted < Some(role);
+            impact.ends_key |= loses(Role::Admin);
+            impact.demoted.extend(loses(Role::Writer).then_some(member.identity));
+            impact
+                .removed
+                .extend(loses(Role::Reader).then(|| MemberId::of(&member.identity)));
+        }
+        impact.takes_right |= impact.ends_key;
+        if is_overruled {
+            Err(MemberError::Overruled)
+        } else {
+            Ok(impact)
+        }
+    }
+
+    /// Makes a change. `packs` are the valid packs that the mailboxes have just listed, the most
+    /// important first.
+    ///
+    /// # Errors
+    /// If this member lacks the right, the change names something unknown, or a limit is reached.
+    pub fn apply(&mut self, change: &Change, packs: &[PackHash], now: Timestamp) -> Result<(), MemberError> {
+        self.decide(&self.operations_for(change, packs, now)?, now)
+    }
+
+    /// Checks that this member may change or remove another.
+    ///
+    /// # Errors
+    /// If it is no admin, or the other is the owner, or an admin and this is not the owner.
+    pub fn check_above(&self, other: &Identity) -> Result<(), MemberError> {
+        self.check_admin()?;
+        match self.log.member(other).map(|other| other.granted) {
+            _ if *other == self.log.owner() => Err(MemberError::IsTheOwner),
+            Some(Role::Admin) => self.check_owner(),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn check_admin(&self) -> Result<(), MemberError> {
+        (self.role() == Some(Role::Admin))
+            .then_some(())
+            .ok_or(MemberError::NotAnAdmin)
+    }
+
+    pub(super) fn edit(&self, now: Timestamp) -> Edit<'_> {
+        self.log.edit(self.keys.identity(), self.earliest_seconds(now))
+    }
+
+    pub(super) fn sign_sheet(&self, edit: Edit<'_>, packs: &[PackHash]) -> Result<Arc<Operation>, MemberError> {
+        let draft = edit.finish(packs).ok_or(MemberError::LogFull)?;
+        Ok(draft.sign(&self.keys.pair.signing, self.log.store()))
+    }
+
+    /// Adds own operations to the log.
+    pub(super) fn decide(&mut self, operations: &[Arc<Operation>], now: Timestamp) -> Result<(), MemberError> {
+        if let Some(merged) = self.log.merge(operations).map_err(|_| MemberError::Overruled)? {
+            self.replace_log(merged, true, None, now);
+        }
+        Ok(())
+    }
+
+    fn operations_for(
+        &self,
+        change: &Change,
+        packs: &[PackHash],
+        now: Timestamp,
+    ) -> Result<Vec<Arc<Operation>>, MemberError> {
+        let log = &self.log;
+        let mut edit = self.edit(now);
+        match change {
+            Change::Leave => return self.leave(),
+            Change::Rekey(random) => return self.rekey(*random, packs, now),
+            Change::HandOver(id) => return self.hand_over(*id, packs, now),
+            _ if self.check_admin().is_err() => return Err(MemberError::NotAnAdmin),
+            Change::SetRole(id, role) => edit.set_role(&self.check_role(*id, *role)?, *role),
+            Change::Remove(ids) | Change::Purge(ids) => {
+                let members: Vec<_> = ids.iter().map(|id| self.find_below(*id)).collect::<Result<_, _>>()?;
+                edit.remove(&members, matches!(change, Change::Purge(_)));
+            }
+            Change::Revoke(id) | Change::Ban(id)
+                if log.table().state(*id).is_none() && log.joins_by(*id).all(|join| join.door().is_none()) =>
+            {
+                return Err(MemberError::NoSuchInvitation);
+            }
+            Change::Revoke(id) => edit.close(*id),
+            Change::Ban(id) => edit.ban(*id),
+            Change::SetRelays(relays) => edit.set_relays(&relays.join("\n")),
+            Change::AddNote(note) => self.check_owner().map(|()| edit.add_note(note))?,
+            Change::KeepReturned => {
+                let sheets = log.members().iter().flat_map(|member| log.undone_sheets(member));
+                sheets.for_each(|sheet| edit.mute(sheet.credential()));
+            }
+            Change::Vouch => {}
+        }
+        let is_needed = edit.has_effect() || !packs.is_empty();
+        Ok(Vec::from_iter(
+            is_needed.then(|| self.sign_sheet(edit, packs)).transpose()?,
+        ))
+    }
+
+    fn check_role(&self, id: MemberId, role: Role) -> Result<Identity, MemberError> {
+        let identity = self.find_below(id)?;
+        let before = self.log.role(&identity);
+        let is_waiting = self.log.waiting().any(|join| join.draft.member == identity);
+        if before.is_none() && (!is_waiting || role == Role::Admin) {
+            return Err(MemberError::NotPresent);
+        } else if self.log.member(&identity).is_none() && self.log.members().len() >= MEMBERS_MAX {
+            return Err(MemberError::TooManyMembers);
+        } else if role == Role::Admin {
+            self.check_appointment(&identity)?;
+        }
+        Ok(identity)
+    }
+
+    fn check_appointment(&self, member: &Identity) -> Result<(), MemberError> {
+        self.check_owner()?;
+        let is_other_admin = |other: &&Member| other.granted == Role::Admin && other.identity != *member;
+        let has_room = self.log.members().iter().filter(is_other_admin).count() <= ADMINS_MAX;
+        has_room.then_some(()).ok_or(MemberError::TooManyAdmins)
+    }
+
+    fn leave(&self) -> Result<Vec<Arc<Operation>>, MemberError> {
+        let me = self.log.member(&self.keys.identity()).ok_or(MemberError::NotAMember)?;
+        if me.identity == self.log.owner() {
+            return Err(MemberError::IsTheOwner);
+        }
+        let drafts = me
+            .seats()
+            .map(|seat| Draft::new(me.identity, Body::Leave(seat.invitation)));
+        Ok(drafts
+            .map(|draft| draft.sign(&self.keys.pair.signing, self.log.store()))
+            .collect())
+    }
+
+    fn rekey(&self, random: u32, packs: &[PackHash], now: Timestamp) -> Result<Vec<Arc<Operation>>, MemberError> {
+        let store = self.log.store();
+        let me = self.log.member(&self.keys.identity()).ok_or(MemberError::NotAMember)?;
+        // Two devices must not choose one generation, and the later choice has to win.
+        let seconds = self.earliest_seconds(now).max((me.generation() >> 32) + 1);
+        let generation = seconds.checked_mul(1 << 32).ok_or(MemberError::Overruled)? | u64::from(random);
+        let next = self.keys.at(generation);
+        let mut operations = vec![next.rekey(me.granted == Role::Admin, packs, store)];
+        if me.granted == Role::Admin {
+            let mut edit = self.edit(now);
+            edit.rekey(me, next.credential());
+            operations.push(
+                edit.finish(packs)
+                    .ok_or(MemberError::LogFull)?
+                    .sign(&next.pair.signing, store),
+            );
+        }
+        operations.extend(self.name_of(me).map(|name| self.name_operation(&next, 1, &name)));
+        Ok(operations)
+    }
+
+    fn hand_over(&self, id: MemberId, packs: &[PackHash], now: Timestamp) -> Result<Vec<Arc<Operation>>, MemberError> {
+        self.check_owner()?;
+        let heir = self
+            .log
+            .member(&self.check_role(id, Role::Admin)?)
+            .ok_or(MemberError::NotPresent)?;
+        let seat = heir.seats().last().ok_or(MemberError::NotPresent)?;
+        if self.log.handovers().len() >= HANDOVERS_MAX {
+            return Err(MemberError::LogFull);
+        }
+        let mut edit = self.edit(now);
+        edit.hand_over(self.keys.credential(), heir.credential());
+        let sheet = self.sign_sheet(edit, packs)?;
+        Ok(vec![self.keys.handover(seat, sheet.id, &self.log), sheet])
+    }
+
+    /// Returns the identity of a present, waiting or removed member that this one may change.
+    fn find_below(&self, id: MemberId) -> Result<Identity, MemberError> {
+        let seats = self
+            .log
+            .waiting()
+            .map(|join| join.seat())
+            .chain(self.log.removed_seats());
+        let member = self.log.find_member(&id.0).map(|member| member.identity);
+        let identity = member.or_else(|| seats.map(|seat| seat.member).find(|other| MemberId::of(other) == id));
+        let identity = identity.ok_or(MemberError::NoSuchMember)?;
+        self.check_above(&identity).map(|()| identity)
+    }
+
+    fn check_owner(&self) -> Result<(), MemberError> {
+        let is_owner = self.log.owner() == self.keys.identity() && self.role().is_some();
+        is_owner.then_some(()).ok_or(MemberError::NotTheOwner)
+    }
+}

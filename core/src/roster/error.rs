@@ -1,0 +1,60 @@
+//! The reasons for which a change of members is refused.
+
+use core::fmt;
+
+/// Why an operation was not made. Nothing has changed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum MemberError {
+    /// This member is no admin.
+    NotAnAdmin,
+    /// Only the owner may do this.
+    NotTheOwner,
+    /// The owner cannot leave or lose its role.
+    IsTheOwner,
+    /// This device is no member.
+    NotAMember,
+    /// The log has no such member.
+    NoSuchMember,
+    /// The member waits, has left or was removed, and so cannot get this role.
+    NotPresent,
+    /// The log has no such invitation.
+    NoSuchInvitation,
+    /// The role and the number of uses do not fit together, or the expiry has passed.
+    InvalidTerms,
+    /// The name is longer than [`MEMBER_NAME_BYTES_MAX`](crate::membership::MEMBER_NAME_BYTES_MAX).
+    NameTooLong,
+    /// The store has [`MEMBERS_MAX`](crate::membership::MEMBERS_MAX) members.
+    TooManyMembers,
+    /// The store has [`ADMINS_MAX`](crate::membership::ADMINS_MAX) admins beside its owner.
+    TooManyAdmins,
+    /// This admin's room in the log is full.
+    LogFull,
+    /// Modified software has written a row with a time that no later one can exceed.
+    Overruled,
+}
+
+impl fmt::Display for MemberError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NotAnAdmin => "only an admin can do this; ask one to do it, or for the role `admin`",
+            Self::NotTheOwner => "only the owner can appoint or change admins, and hand the store over; ask the owner",
+            Self::IsTheOwner => "this member owns the store; hand it over to another member first",
+            Self::NotAMember => "this device is no member of the store; ask an admin for an invitation",
+            Self::NoSuchMember => "the store has no member with this id; take one from the list of members",
+            Self::NotPresent => "this member has no role; accept it as a writer first if it waits, or else invite it again",
+            Self::NoSuchInvitation => "the store has no invitation with this id; take one from the list of invitations",
+            Self::InvalidTerms => {
+                "an invitation is for up to 1,000 readers or writers, a public link is for readers, and both must expire \
+                 in the future; check the options and this device's clock, and appoint admins after they have joined"
+            }
+            Self::NameTooLong => "a member's name may have up to 128 bytes of UTF-8; shorten it",
+            Self::TooManyMembers => "the store has 1,000 members; remove some, or let readers use a public link",
+            Self::TooManyAdmins => "the store has 16 admins beside its owner; make one of them a writer",
+            Self::LogFull => "this admin's part of the membership log is full; compact it, and try again",
+            Self::Overruled => "an admin with modified software has blocked this change; the owner has to remove that admin",
+        })
+    }
+}
+
+impl core::error::Error for MemberError {}

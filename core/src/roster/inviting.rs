@@ -1,0 +1,169 @@
+//! New invitations, and their doors.
+
+use alloc::vec::Vec;
+
+use super::{MemberError, Roster};
+use crate::{
+    membership::{Edit, Invitation, LoggedInvitation, MEMBERS_MAX, OperationId, PublicKey, Role, Terms, Ticket, Value},
+    mutation::Mutation,
+    time::Timestamp,
+};
+
+/// The terms of an invitation for which none are given.
+const DEFAULT_USES: u32 = 10;
+const DEFAULT_SECONDS: u64 = 7 * 24 * 60 * 60;
+
+/// The most doors of an invitation. A hostile relay could show a new key at each visit.
+const DOORS_MAX: usize = 16;
+
+/// How many writers become doors in a store without mailboxes.
+const WRITER_DOORS_MAX: usize = 8;
+
+impl Roster {
+    /// Returns the terms of an invitation for a role, if no others are given.
+    pub fn default_terms(&self, role: Role, now: Timestamp) -> Terms {
+        Terms {
+            role,
+            uses: DEFAULT_USES,
+            expires: self.earliest_seconds(now) + DEFAULT_SECONDS,
+        }
+    }
+
+    /// Opens an invitation. `nonce` must be random.
+    ///
+    /// # Errors
+    /// If this member is no admin, the terms are invalid, or the store or the log is full.
+    pub fn invite(&mut self, terms: Terms, nonce: [u8; 16], now: Timestamp) -> Result<Ticket, MemberError> {
+        self.check_admin()?;
+        if !terms.is_valid() || terms.expires <= self.seconds(now) {
+            return Err(MemberError::InvalidTerms);
+        } else if !terms.is_public() && self.log.members().len() >= MEMBERS_MAX {
+            return Err(MemberError::TooManyMembers);
+        }
+        let ticket = self.keys.ticket(nonce, terms);
+        let invitation = LoggedInvitation::new(ticket.inviter, nonce, terms, ticket.keys().public);
+        let mut edit = self.edit(now);
+        edit.invite(&invitation);
+        if !terms.is_public() {
+            self.add_doors(&mut edit, invitation.id);
+        }
+        self.decide(&[self.sign_sheet(edit, &[])?], now)?;
+        Ok(ticket)
+    }
+
+    /// Returns an invitation for writers: an earlier one with the default terms while half of its
+    /// time and uses are left, or else a new one. Other members than admins get the one that they
+    /// came by.
+    ///
+    /// # Errors
+    /// If this member is no admin, and its own invitation has ended.
+    pub fn invite_by_default(&mut self, nonce: [u8; 16], now: Timestamp) -> Result<Ticket, MemberError> {
+        let terms = self.default_terms(Role::Writer, now);
+        let seconds = self.seconds(now);
+        if let Err(error) = self.check_admin() {
+            let seats = self.log.seats_of(&self.keys.identity());
+            let is_usable = |ticket: &&Ticket| {
+                (seats.is_empty() || seats.iter().any(|seat| seat.invitation == ticket.id()))
+                    && self.log.refusal(&ticket.id(), seconds).is_none()
+            };
+            return self.record.tickets.iter().rfind(is_usable).cloned().ok_or(error);
+        }
+        let is_reusable = |earlier: &&LoggedInvitation| {
+            earlier.inviter == self.keys.identity()
+                && earlier.is_usable(seconds)
+                && (earlier.terms.role, earlier.terms.uses) == (terms.role, terms.uses)
+                && earlier.terms.expires.abs_diff(terms.expires) <= DEFAULT_SECONDS / 2
+                && earlier.used <= DEFAULT_USES as usize / 2
+                // It could not bring back a member who has left.
+                && self.log.joins_by(earlier.id).all(|join| self.log.role(&join.draft.member).is_some())
+        };
+        match self.log.invitations().iter().find(is_reusable) {
+            Some(earlier) => Ok(self.keys.ticket(earlier.nonce, earlier.terms)),
+            None => self.invite(terms, nonce, now),
+        }
+    }
+
+    /// Returns the invitation that carries a ticket. `name` is the store's.
+    pub fn invitation_for(&self, name: &str, ticket: Ticket) -> Invitation {
+        let moved_to = self.relays();
+        Invitation {
+            name: name.into(),
+            discovery: self.membership.discovery.clone(),
+            store: self.membership.store,
+            handover: self.membership.handover,
+            ticket,
+            relays: if moved_to.is_empty() {
+                self.membership.relays.clone()
+            } else {
+                moved_to
+            },
+        }
+    }
+
+    /// Takes the keys of the connected relays that keep mailboxes, or `None` if the store has no
+    /// mailboxes. They become doors of this admin's usable invitations.
+    pub fn set_relay_doors(&mut self, keys: Option<Vec<PublicKey>>, now: Timestamp) {
+        if core::mem::replace(&mut self.relay_doors, keys) != self.relay_doors {
+            self.update_doors(now);
+        }
+    }
+
+    /// Signs the only rows that need no call. They change no role by themselves, and they let an
+    /// invitation work that was made offline.
+    pub(super) fn update_doors(&mut self, now: Timestamp) {
+        if self.check_admin().is_err() {
+            return;
+        }
+        let mut edit = self.edit(now);
+        for invitation in self
+            .log
+            .invitations()
+            .iter()
+            .filter(|invitation| !invitation.terms.is_public())
+        {
+            let is_usable = invitation.is_usable(self.seconds(now));
+            if is_usable && invitation.inviter == self.keys.identity() {
+                self.add_doors(&mut edit, invitation.id);
+            } else if !is_usable && self.mutated.is(Mutation::DeviceClosesInvitations) {
+                edit.close(invitation.id);
+            } else if self.mutated.is(Mutation::DeviceConfirmsJoins) {
+                edit.confirm_seats(invitation.id);
+            }
+        }
+        // With a full sheet, newcomers wait until an admin accepts them.
+        if edit.has_effect()
+            && let Ok(sheet) = self.sign_sheet(edit, &[])
+        {
+            let _ = self.merge(&[sheet], now);
+        }
+    }
+
+    fn add_doors(&self, edit: &mut Edit<'_>, invitation: OperationId) {
+        let count = self
+            .log
+            .table()
+            .under(invitation)
+            .iter()
+            .filter(|row| row.value == Value::Door)
+            .count();
+        let writers = self
+            .log
+            .members()
+            .iter()
+            .filter(|member| member.role >= Some(Role::Writer));
+        let (others, max) = match &self.relay_doors {
+            Some(relays) => (relays.clone(), DOORS_MAX),
+            None => (
+                writers.map(|writer| writer.keys.signing).collect(),
+                1 + WRITER_DOORS_MAX,
+            ),
+        };
+        let keys = [self.keys.credential().key].into_iter().chain(others);
+        for key in keys
+            .filter(|key| !self.log.is_door(invitation, *key))
+            .take(max.saturating_sub(count))
+        {
+            edit.add_door(invitation, key);
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The facts that a device stores with its log.
+//!
+//! ```text
+//! record = flags (1), tickets, 0, count, count x (length, relay), length, the own rekey,
+//!          operations to the end
+//! ```
+
+use alloc::{string::String, sync::Arc, vec::Vec};
+
+use crate::{
+    membership::{Operation, RELAY_BYTES_MAX, RELAYS_MAX, Ticket, read_operations},
+    wire::{
+        WireError,
+        bytes::{Reader, Writer as _},
+    },
+};
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Record {
+    /// Whether this device may hold events that no writer has, until it has agreed with one.
+    pub(super) may_need_reload: bool,
+    /// Whether an own decision has no copy elsewhere.
+    pub(super) has_unsent_change: bool,
+    /// Whether the member did not need the last ticket, or was removed with it. It is not used again.
+    pub(super) is_ticket_spent: bool,
+    /// Whether the member has had a seat, and whether its last seat was removed. The log may forget both.
+    pub(super) had_seat: bool,
+    pub(super) is_removed: bool,
+    /// The tickets of the own seats, and then the last one that was given.
+    pub(super) tickets: Vec<Ticket>,
+    /// The relays of the last move that this device has seen complete.
+    pub(super) moved_to: Vec<String>,
+    /// The member's last rekey. A log drops it with the member, who may be invited again.
+    pub(super) rekey: Option<Arc<Operation>>,
+}
+
+impl Record {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let flags = [
+            self.may_need_reload,
+            self.has_unsent_change,
+            self.is_ticket_spent,
+            self.had_seat,
+            self.is_removed,
+        ];
+        let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
+        self.tickets
+            .iter()
+            .map(Some)
+            .chain([None])
+            .for_each(|ticket| Ticket::write(ticket, &mut out));
+        out.varint(self.moved_to.len() as u64);
+        self.moved_to.iter().for_each(|relay| out.text(relay));
+        let rekey = self.rekey.as_ref().map_or(&[][..], |rekey| rekey.bytes());
+        out.varint(rekey.len() as u64);
+        out.put(rekey);
+        out
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, WireError> {
+        let flags = reader.byte()?;
+        let mut record = Self {
+            may_need_reload: flags & 1 != 0,
+            has_unsent_change: flags & 2 != 0,
+            is_ticket_spent: flags & 4 != 0,
+            had_seat: flags & 8 != 0,
+            is_removed: flags & 16 != 0,
+            ..Self::default()
+        };
+        while let Some(ticket) = Ticket::read(reader)? {
+            record.tickets.push(ticket);
+        }
+        for _ in 0..reader.length("relays", RELAYS_MAX)? {
+            record.moved_to.push(reader.text(RELAY_BYTES_MAX)?.into());
+        }
+        let length = reader.length("rekey", usize::MAX)?;
+        record.rekey = read_operations(reader.take(length)?)?.pop();
+        Ok(record)
+    }
+}

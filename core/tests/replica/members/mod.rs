@@ -1,0 +1,279 @@
+//! The limits of the membership log, and attacks that need exact bytes. `net/tests/product` has the
+//! simulation.
+
+mod model_check;
+
+use std::sync::{Arc, LazyLock};
+
+use gossipstore_core::{
+    id::{MemberId, Peer, StoreId},
+    mailbox::{ListHead, LogOffer},
+    membership::{
+        Body, Draft, Keys, Log, LogError, Membership, Names, OFFER_BYTES_MAX, Operation, OperationId, Role, Row,
+        SHEET_BYTES_MAX, Seat, Secret, Table, Terms, Ticket, Value, WAITING_MAX, read_operations,
+    },
+    roster::{Access, Change, MemberError, RelayLog, Roster},
+    time::Timestamp,
+    wire::{LogFrame, Message, PartKind},
+};
+
+const NOW: Timestamp = Timestamp(1_000_000);
+const HOUR_MS: i64 = 60 * 60 * 1_000;
+
+static STORE: LazyLock<StoreId> = LazyLock::new(|| owner().membership().store);
+
+fn owner() -> Roster {
+    let mut owner = Roster::open(Membership::of_owner(Secret::new([0; 32]), "list"), &[], None, NOW).unwrap();
+    owner.set_relay_doors(Some(Vec::new()), NOW);
+    owner
+}
+
+fn keys(number: u32) -> Keys {
+    Keys::of_member(&Secret::from_name(&number.to_string()), *STORE)
+}
+
+fn id(number: u32) -> MemberId {
+    MemberId::of(&keys(number).identity())
+}
+
+fn invite(admin: &mut Roster, role: Role, uses: u32) -> Ticket {
+    let terms = Terms {
+        uses,
+        ..admin.default_terms(role, NOW)
+    };
+    admin.invite(terms, admin.log().digest(Names::Omitted).0, NOW).unwrap()
+}
+
+fn join(ticket: &Ticket, number: u32) -> Arc<Operation> {
+    keys(number).join(Some(ticket), OperationId(STORE.0))
+}
+
+fn newcomer(admin: &Roster, ticket: &Ticket, number: u32) -> Roster {
+    let invitation = admin.invitation_for("list", ticket.clone());
+    Roster::open(
+        Membership::by_invitation(Secret::from_name(&number.to_string()), invitation),
+        &[],
+        None,
+        NOW,
+    )
+    .unwrap()
+}
+
+fn add(admin: &mut Roster, ticket: &Ticket, number: u32) -> Roster {
+    let mut member = newcomer(admin, ticket, number);
+    admin.merge(member.application(), NOW).unwrap();
+    member.merge(admin.log().operations(), NOW).unwrap();
+    member
+}
+
+fn appoint(owner: &mut Roster, number: u32) -> Result<(), MemberError> {
+    let ticket = invite(owner, Role::Writer, 1);
+    add(owner, &ticket, number);
+    owner.apply(&Change::SetRole(id(number), Role::Admin), &[], NOW)
+}
+
+/// Returns a sheet of about so many bytes, which removes members that never were.
+fn padding(signer: &Keys, number: u8, bytes: usize) -> Arc<Operation> {
+    let mut table = Table::default();
+    for member in 1..bytes as u128 / 17 {
+        table.insert(Row::new(
+            Seat::new(OperationId([number; 16]), OperationId(member.to_be_bytes())),
+            Value::Removed,
+        ));
+    }
+    Draft::new(signer.identity(), Body::Sheet(table, Vec::new())).sign(&signer.pair.signing, OperationId(STORE.0))
+}
+
+/// Gives a device the answer of a relay to its next offer. Returns the length of that offer.
+fn exchange(device: &mut Roster, known: &mut RelayLog, relay: &mut Log) -> usize {
+    let (ids, offered) = known.offer(device).unwrap();
+    if let Some(merged) = relay.merge(&read_operations(&offered).unwrap()).unwrap() {
+        *relay = merged;
+    }
+    let operations = &relay.encode(&ids, Names::Included);
+    let head = ListHead {
+        under_notice: Vec::new(),
+        is_unchanged: false,
+        has_files: false,
+        lacks_room: false,
+        time: 0,
+        log: relay.digest(Names::Included),
+        denied_by: None,
+        offer: Some(LogOffer {
+            ids: relay.ids(Names::Included),
+            operations,
+        }),
+    };
+    known.on_answer(&head, device, NOW).unwrap();
+    offered.len()
+}
+
+fn name(roster: &Roster, keys: &Keys, counter: u64) -> Arc<Operation> {
+    Draft::new(keys.identity(), Body::Name(counter, Vec::new())).sign(&keys.pair.signing, roster.log().store())
+}
+
+#[test]
+fn one_request_takes_no_more_seats_than_uses_and_a_ban_leaves_17_bytes() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 1);
+    let joins = Vec::from_iter((0..100).map(|number| join(&ticket, number)));
+    owner.merge(&joins, NOW).unwrap();
+    assert_eq!(
+        (owner.log().members().len(), owner.log().waiting().count()),
+        (2, WAITING_MAX)
+    );
+    owner.apply(&Change::Ban(ticket.id()), &[], NOW).unwrap();
+    owner.merge(&joins, NOW).unwrap();
+    // The owner's join, an empty sheet, and one row.
+    assert_eq!(owner.log().bytes(), 210 + 115 + 17);
+}
+
+#[test]
+fn no_changed_byte_of_a_stamped_join_gives_a_seat() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 1);
+    let log = owner.log();
+    let stamped = join(&ticket, 1).cosign(&owner.keys().pair.signing, log.store());
+    let members = |bytes: &[u8]| Some(log.merge(&read_operations(bytes).ok()?).ok()??.members().len());
+    assert_eq!(members(stamped.bytes()), Some(2));
+    for at in 0..stamped.bytes().len() {
+        let mut changed = stamped.bytes().to_vec();
+        changed[at] ^= 1;
+        assert_eq!(members(&changed), None, "byte {at}");
+    }
+}
+
+#[test]
+fn an_admin_fills_only_its_own_room_and_its_removal_frees_that() {
+    let mut owner = owner();
+    appoint(&mut owner, 1).unwrap();
+    owner
+        .merge(
+            &Vec::from_iter((1..5).map(|number| padding(&keys(1), number, SHEET_BYTES_MAX))),
+            NOW,
+        )
+        .unwrap();
+    assert_eq!(owner.log().bytes() / SHEET_BYTES_MAX, 2);
+    appoint(&mut owner, 2).unwrap();
+
+    // The log reaches a relay in parts.
+    let mut known = RelayLog::default();
+    let mut relay = Log::new(owner.log().store());
+    for _ in 0..3 {
+        assert!(exchange(&mut owner, &mut known, &mut relay) <= OFFER_BYTES_MAX);
+    }
+    assert!(known.is_level(&owner));
+
+    owner.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
+    assert!(owner.log().bytes() < 1_200, "{}", owner.log().bytes());
+}
+
+#[test]
+fn a_full_sheet_still_takes_removals_and_a_rekey_makes_room_and_keeps_notes() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 2);
+    owner.merge(&[join(&ticket, 1), join(&ticket, 2)], NOW).unwrap();
+    owner.apply(&Change::AddNote(b"note".into()), &[], NOW).unwrap();
+    let old = Arc::clone(owner.log());
+    owner.merge(&[padding(owner.keys(), 1, 650 * 1024)], NOW).unwrap();
+    assert_eq!(owner.invite_by_default([1; 16], NOW), Err(MemberError::LogFull));
+    owner.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
+    owner.apply(&Change::Rekey(0), &[], NOW).unwrap();
+    owner.invite_by_default([1; 16], NOW).unwrap();
+    owner.merge(old.operations(), NOW).unwrap();
+    assert_eq!(
+        [1, 2].map(|number| owner.log().role(&keys(number).identity())),
+        [None, Some(Role::Writer)]
+    );
+    assert!(owner.log().notes().eq([b"note"]));
+}
+
+#[test]
+fn the_owner_appoints_at_most_16_admins() {
+    let mut owner = owner();
+    (0..16).for_each(|number| appoint(&mut owner, number).unwrap());
+    assert_eq!(appoint(&mut owner, 16), Err(MemberError::TooManyAdmins));
+}
+
+#[test]
+fn a_former_owner_captures_neither_a_member_nor_a_newcomer() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 9);
+    add(&mut owner, &ticket, 1);
+    let mut member = add(&mut owner, &ticket, 2);
+    let mut former = self::owner();
+    former.merge(owner.log().operations(), NOW).unwrap();
+    owner.apply(&Change::HandOver(id(1)), &[], NOW).unwrap();
+    former.apply(&Change::HandOver(id(2)), &[], NOW).unwrap();
+    member.merge(owner.log().operations(), NOW).unwrap();
+    assert_eq!(
+        member.merge(former.log().operations(), NOW),
+        Err(LogError::OwnerConflict)
+    );
+    assert!(member.has_owner_conflict());
+    let mut newcomer = newcomer(&owner, &ticket, 3);
+    newcomer.merge(former.log().operations(), NOW).unwrap();
+    newcomer.merge(owner.log().operations(), NOW).unwrap();
+    assert_eq!(
+        [&member, &newcomer].map(|device| device.log().owner()),
+        [keys(1).identity(); 2]
+    );
+}
+
+#[test]
+fn a_relay_with_a_wrong_clock_does_not_lengthen_an_invitation() {
+    let mut owner = owner();
+    let terms = owner.default_terms(Role::Writer, NOW);
+    owner.set_relay_clock(HOUR_MS, NOW);
+    assert_eq!(owner.default_terms(Role::Writer, NOW), terms);
+    let ticket = invite(&mut owner, Role::Writer, 1);
+    owner.set_relay_clock(-HOUR_MS, NOW);
+    owner
+        .merge(&[join(&ticket, 1)], Timestamp(terms.expires * 1_000))
+        .unwrap();
+    assert_eq!(owner.log().members().len(), 1);
+}
+
+#[test]
+fn a_new_invitation_works_for_a_member_that_has_not_heard_of_its_removal() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 1);
+    let mut ben = add(&mut owner, &ticket, 1);
+    owner.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
+    ben.use_ticket(&invite(&mut owner, Role::Writer, 1), NOW);
+    // A writer that has not heard of it either.
+    ben.on_log_copied(NOW);
+    ben.merge(owner.log().operations(), NOW).unwrap();
+    assert_eq!(ben.access(), Access::Joining);
+    owner.merge(ben.application(), NOW).unwrap();
+    ben.merge(owner.log().operations(), NOW).unwrap();
+    assert_eq!(ben.access(), Access::Granted(Role::Writer));
+}
+
+#[test]
+fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
+    let (mut owner, reader) = (owner(), keys(1));
+    let invitation = invite(&mut owner, Role::Reader, 1);
+    owner.merge(&[join(&invitation, 1)], NOW).unwrap();
+    owner.connect(Peer(1), reader.credential(), NOW);
+    let changes_log = |counter: &u64| {
+        let before = owner.log().digest(Names::Included);
+        owner.receive(
+            Peer(1),
+            Message::Log(LogFrame::Part(
+                PartKind::Push,
+                name(&owner, &reader, *counter).bytes(),
+                false,
+            )),
+            NOW,
+        );
+        owner.log().digest(Names::Included) != before
+    };
+    assert_eq!((0..100).filter(changes_log).count(), 20);
+
+    // The relay has another name at each answer.
+    let mut known = RelayLog::default();
+    let mut relay = owner.log().merge(&[name(&owner, &reader, 200)]).unwrap().unwrap();
+    exchange(&mut owner, &mut known, &mut relay);
+    assert!(!known.needs_exchange(&owner));
+}

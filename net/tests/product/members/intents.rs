@@ -1,0 +1,370 @@
+//! Judges each change of each honest log by what people have asked for.
+//!
+//! * A sheet states the wishes of its person's calls, no more and no fewer.
+//! * The roles are those that the wishes of the admins give. A merge loses none of them.
+//! * A door stamps only by a usable invitation, and nobody loses a seat to another stamp.
+//! * A newcomer without a seat waits where the admins see it.
+//! * A removal is undone only with a key whose ender has not seen it, and then it is reported.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use gossipstore_core::{
+    id::MemberId,
+    membership::{Body, Identity, Log, Member, Operation, Role, Seat, Value},
+};
+
+use super::{
+    Checked, World, check,
+    forgery::is_made_up,
+    meaning::Meaning,
+    wishes::{Call, Caller, Wish, Wishes, removes, standing, stated_in},
+};
+
+/// The removals and the ends of keys that people have asked for.
+#[derive(Default)]
+pub(super) struct Intents {
+    /// Each with the admin that has asked.
+    removals: Vec<(Seat, Identity)>,
+    endings: Vec<Ending>,
+    /// Whether somebody has chosen not to hear of a former admin, or has trimmed its rows.
+    pub(super) has_muted: bool,
+    has_trimmed: bool,
+}
+
+struct Ending {
+    ended: Identity,
+    heir: Identity,
+    /// The wishes of the ended key and the admins, as the heir saw them.
+    seen: Wishes,
+    admins: BTreeSet<Identity>,
+    is_owner: bool,
+}
+
+impl World {
+    /// Checks one step of a log. A device gives its member, and the call that has caused the step.
+    pub(super) fn check_step(
+        &mut self,
+        before: &Log,
+        after: &Log,
+        me: Option<Identity>,
+        call: Option<&Call>,
+    ) -> Checked {
+        let made = Vec::from_iter(
+            after
+                .operations()
+                .iter()
+                .filter(|one| !one.is_name() && !self.oracle.has(one))
+                .cloned(),
+        );
+        for invitation in after.invitations() {
+            self.oracle.terms.entry(invitation.id).or_insert(invitation.terms);
+        }
+        let [old, new] = [before, after].map(|log| self.oracle.positions(log));
+        for operation in &made {
+            if operation.is_sheet() {
+                check(Some(operation.draft.member) == me, "a sheet comes from nowhere")?;
+                self.check_sheet(operation, before, after, call)?;
+            } else if operation.door().is_some() {
+                let stamped = made
+                    .iter()
+                    .filter(|join| join.join().is_some())
+                    .map(|join| self.oracle.add(join));
+                let earlier = &new - &stamped.collect();
+                let is_usable = self
+                    .meaning(&earlier)
+                    .is_usable(&operation.seat().invitation, self.seconds());
+                check(is_usable, "a door stamps by an invitation that has ended")?;
+            } else {
+                check(
+                    call.is_some() || operation.join().is_some(),
+                    "a device decides by itself",
+                )?;
+            }
+        }
+        check_roles(&self.meaning(&new), before, after)?;
+        check_roles(&self.meaning(&(&old | &new)), before, after)
+            .map_err(|fault| format!("a merge has lost an operation: {fault}"))?;
+        check_complete(before, after)
+    }
+
+    /// Checks at rest that each removal holds, or that a stated limit applies and is reported.
+    pub(super) fn check_removals(&mut self, owner: usize) -> Checked {
+        let log = self.devices[owner].log();
+        let list = self.devices[owner].store().members().list();
+        for (seat, admin) in self.intents.removals.clone() {
+            let is_back = |member: &Member| {
+                member.role.is_some_and(|role| role < Role::Admin) && member.seats().any(|own| own == seat)
+            };
+            if log.member(&seat.member).is_some_and(is_back) && !self.intents.has_trimmed {
+                check(
+                    self.intents.is_missed(seat, admin, 3),
+                    &format!("the removal of {seat:?} is undone"),
+                )?;
+                let id = MemberId::of(&seat.member).to_string();
+                let is_reported = list.members.iter().any(|member| member.id == id && member.returned);
+                check(
+                    is_reported || self.intents.has_muted,
+                    &format!("nobody is told that {seat:?} is back"),
+                )?;
+                self.count("undone removals");
+            }
+        }
+        Ok(())
+    }
+
+    fn check_sheet(&mut self, sheet: &Arc<Operation>, before: &Log, after: &Log, call: Option<&Call>) -> Checked {
+        let me = sheet.draft.member;
+        let known = self.oracle.positions(before);
+        let meaning = self.meaning(&known);
+        let earlier = meaning.wishes_of(me);
+        let stated = stated_in(sheet);
+        let mut caller = Caller {
+            me,
+            log: before,
+            meaning: &meaning,
+            now: self.seconds(),
+            wishes: earlier.clone(),
+        };
+        if let Some(call) = call {
+            caller.make(call);
+            self.intents.record(call, &caller);
+        }
+        match call {
+            Some(Call::Invite) => caller
+                .wishes
+                .extend(stated.difference(&earlier).find(|wish| matches!(wish, Wish::Invite(_)))),
+            Some(Call::Purge(members)) if members.iter().any(|member| meaning.admins.contains(member)) => {
+                return self.check_purge(members, before, after);
+            }
+            _ => {}
+        }
+        let asked = standing(&caller.wishes);
+        check(
+            stated == asked,
+            &format!("a sheet adds {:?} and lacks {:?}", &stated - &asked, &asked - &stated),
+        )
+    }
+
+    /// A purge lets nobody in, takes only the admin's own newcomers, and keeps no made-up ids.
+    fn check_purge(&mut self, purged: &[Identity], before: &Log, after: &Log) -> Checked {
+        self.count("purges");
+        self.intents.has_muted = true;
+        let all = self.oracle.all();
+        let [old, new] = [before, after].map(|log| self.oracle.positions(log));
+        let joins = (0..all.len()).filter(|at| all[*at].join().is_some()).collect();
+        let is_purged = |at: &usize| all[*at].is_sheet() && purged.contains(&all[*at].draft.member);
+        let handed = |at: &usize| {
+            before
+                .handovers()
+                .iter()
+                .any(|last| matches!(last.draft.body, Body::Handover(last) if last.sheet == all[*at].id))
+        };
+        let others = self.meaning(&old.iter().copied().filter(|at| !is_purged(at) || handed(at)).collect());
+        // The joins of admins that a log lacks would bring their sheets to life.
+        let [was, is] = [&old, &new].map(|set| self.meaning(&(set | &joins)));
+        check(
+            is.roles
+                .iter()
+                .all(|(member, role)| was.roles.get(member) >= Some(role)),
+            "a purge lets somebody in",
+        )?;
+        for member in before
+            .members()
+            .iter()
+            .filter(|member| member.granted < Role::Admin && !purged.contains(&member.identity))
+        {
+            let is_others = |join: &Arc<Operation>| {
+                !(purged.contains(&join.join().unwrap().inviter)
+                    && before
+                        .member(&join.join().unwrap().inviter)
+                        .is_some_and(|inviter| inviter.granted == Role::Admin))
+                    && (others.given.contains_key(&join.seat()) || others.stamped.contains_key(&join.seat()))
+            };
+            check(
+                member.joins.iter().any(is_others) == after.member(&member.identity).is_some(),
+                "a purge takes the wrong members",
+            )?;
+        }
+        let made_up = |wishes: &Wishes| {
+            wishes
+                .iter()
+                .filter(|wish| matches!(wish, Wish::Remove(seat) if is_made_up(seat)))
+                .count()
+        };
+        self.intents.has_trimmed |= made_up(&was.wishes) > 0;
+        check(
+            made_up(&is.wishes) <= made_up(&others.wishes),
+            "a purge carries made-up ids",
+        )
+    }
+}
+
+impl Intents {
+    fn record(&mut self, call: &Call, caller: &Caller<'_>) {
+        let Caller { me, log, meaning, .. } = *caller;
+        let (removed, ended) = match call {
+            Call::Remove(members) | Call::Purge(members) => (
+                members.iter().flat_map(|member| log.seats_of(member)).collect(),
+                members.clone(),
+            ),
+            Call::Ban(id) => (
+                log.joins_by(*id)
+                    .map(|join| join.seat())
+                    .filter(|seat| !meaning.admins.contains(&seat.member))
+                    .collect(),
+                vec![],
+            ),
+            Call::SetRole(member, role) if *role < Role::Admin => (vec![], vec![*member]),
+            Call::Rekey | Call::HandOver(_) => (vec![], vec![me]),
+            _ => (Vec::new(), vec![]),
+        };
+        self.has_muted |= matches!(call, Call::KeepReturned);
+        self.removals.extend(removed.into_iter().map(|seat| (seat, me)));
+        ended
+            .into_iter()
+            .filter(|ended| *ended == me || me == meaning.owner.member)
+            .for_each(|ended| self.end(ended, me, meaning));
+    }
+
+    pub(super) fn end(&mut self, ended: Identity, heir: Identity, meaning: &Meaning) {
+        self.endings.push(Ending {
+            ended,
+            heir,
+            seen: if meaning.admins.contains(&ended) {
+                meaning.wishes_of(ended)
+            } else {
+                Wishes::new()
+            },
+            admins: meaning.admins.clone(),
+            is_owner: ended == meaning.owner.member,
+        });
+    }
+
+    /// Returns whether somebody has ended the admin's key without seeing the removal, or the
+    /// owner's without seeing the admin.
+    fn is_missed(&self, seat: Seat, admin: Identity, depth: usize) -> bool {
+        self.endings.iter().any(|ending| match ending.ended == admin {
+            true => !removes(&ending.seen, seat) || depth > 0 && self.is_missed(seat, ending.heir, depth - 1),
+            false => ending.is_owner && !ending.admins.contains(&admin),
+        })
+    }
+}
+
+fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
+    let seats_of = |log: &Log| BTreeSet::from_iter(log.members().iter().flat_map(Member::seats));
+    let [had, seats] = [before, log].map(seats_of);
+    check(log.owner() == meaning.owner.member, "the owner is not the last heir")?;
+    check(
+        meaning.given.keys().all(|seat| seats.contains(seat)),
+        "an accepted member has no seat",
+    )?;
+    check(
+        log.invitations().iter().map(|open| &open.id).eq(meaning.open.keys()),
+        "the wrong invitations are open",
+    )?;
+    for open in log.invitations() {
+        let has_rekey = seats
+            .iter()
+            .any(|seat| seat.invitation == open.id && meaning.generations.contains_key(&seat.member));
+        check(
+            open.has_lapsed == has_rekey,
+            "an invitation that a thief may hold is usable",
+        )?;
+    }
+    for member in log.members() {
+        let roles = Option::<Vec<_>>::from_iter(
+            member
+                .seats()
+                .map(|seat| meaning.given.get(&seat).or(meaning.stamped.get(&seat)).copied()),
+        );
+        let role = roles.ok_or("a member has a seat that nobody gave")?.into_iter().max();
+        check(role == Some(member.granted), "a member has a role that nobody gave")?;
+        check(
+            meaning.keys[&member.identity] == member.keys.signing,
+            "an old key counts",
+        )?;
+        check(
+            member.role.is_none() == member.seats().any(|seat| meaning.left.contains(&seat)),
+            "a member has left without asking, or stays",
+        )?;
+    }
+    for (id, terms) in &meaning.open {
+        let taken = Vec::from_iter(seats.iter().filter(|seat| seat.invitation == *id));
+        let by_stamp = taken.iter().filter(|seat| meaning.stamped.contains_key(seat)).count();
+        check(
+            by_stamp <= terms.uses as usize,
+            "an invitation has more members than uses",
+        )?;
+        for seat in meaning
+            .stamped
+            .keys()
+            .filter(|seat| seat.invitation == *id && !seats.contains(seat))
+        {
+            check(
+                taken.len() >= terms.uses as usize,
+                "a newcomer waits although a seat is free",
+            )?;
+            let was_given = before
+                .table()
+                .rows()
+                .iter()
+                .any(|row| row.seat == *seat && row.value.role().is_some())
+                || before.owner() == seat.member;
+            check(
+                !had.contains(seat) || was_given,
+                "a member loses its seat to another newcomer",
+            )?;
+        }
+    }
+    for join in before
+        .members()
+        .iter()
+        .flat_map(|member| &member.joins)
+        .filter(|join| join.door().is_some())
+    {
+        let is_shown = log.member(&join.draft.member).is_some() || log.waiting().any(|waiting| waiting.id == join.id);
+        check(
+            is_shown || removes(&meaning.wishes, join.seat()),
+            "a member disappears, and nobody asked",
+        )?;
+    }
+    let is_of_removed = |one: &Arc<Operation>| {
+        one.join().is_some() && removes(&meaning.wishes, one.seat()) && !meaning.given.contains_key(&one.seat())
+    };
+    check(
+        !log.operations().iter().any(is_of_removed),
+        "a removed member is stored",
+    )
+}
+
+/// A relay cannot void rows by passing on a rekey or a handover without its sheet.
+pub(super) fn check_complete(before: &Log, log: &Log) -> Checked {
+    if let Some(Body::Handover(last)) = log.handovers().last().map(|last| &last.draft.body) {
+        check(log.contains(&last.sheet), "a handover counts without its sheet")?;
+    }
+    for admin in log.members().iter().filter(|member| member.granted == Role::Admin) {
+        let has_rows = |log: &Log| {
+            let key = log
+                .member(&admin.identity)
+                .filter(|admin| admin.granted == Role::Admin)
+                .map(Member::credential);
+            log.operations()
+                .iter()
+                .any(|sheet| sheet.is_sheet() && Some(sheet.credential()) == key)
+        };
+        let names_sheet = admin
+            .rekey
+            .iter()
+            .any(|rekey| matches!(&rekey.draft.body, Body::Rekey(rekey) if rekey.has_sheet));
+        let is_carried = log
+            .table()
+            .rows()
+            .iter()
+            .any(|row| row.value >= Value::Key && row.seat.member == admin.credential().id());
+        check(
+            !(names_sheet && has_rows(before)) || has_rows(log) || is_carried,
+            "a rekey counts without its sheet",
+        )?;
+    }
+    Ok(())
+}

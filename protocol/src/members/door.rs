@@ -1,0 +1,93 @@
+//! Doors: the relays and members that let newcomers in. Only a door looks at its clock. Its *stamp*
+//! then proves to everybody, and for ever, that a join came in time.
+
+use alloc::{sync::Arc, vec::Vec};
+
+use super::{
+    Column, Log, LogBug, LogError, MEMBERS_MAX, Operation, OperationId, PublicKey, Seat, SigningKey, groups::Groups,
+};
+
+/// Why an invitation lets nobody in.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Refusal {
+    /// Its time is over, or it has lapsed.
+    Expired,
+    /// As many have joined as it allows.
+    UsedUp,
+    /// An admin has ended it, or its admin was removed.
+    Revoked,
+    /// The store has [`MEMBERS_MAX`] members.
+    TooManyMembers,
+}
+
+impl Log {
+    /// Returns why an invitation cannot be used at a time, in seconds since 1970. `None` also if it
+    /// is unknown.
+    pub fn refusal(&self, id: &OperationId, now: u64) -> Option<Refusal> {
+        match self.invitation(id) {
+            None => self.table.state(*id).map(|_| Refusal::Revoked),
+            Some(invitation) if invitation.is_used_up() => Some(Refusal::UsedUp),
+            Some(invitation) if !invitation.is_usable(now) => Some(Refusal::Expired),
+            Some(invitation) => (!invitation.terms.is_public() && self.is_full(0)).then_some(Refusal::TooManyMembers),
+        }
+    }
+
+    /// Returns whether the stamps of a key count for an invitation.
+    pub fn is_door(&self, invitation: OperationId, key: PublicKey) -> bool {
+        self.table.get(Seat::new(invitation, key.id()), Column::Door).is_some()
+    }
+
+    /// Like [`Self::merge`], and stamps the offered joins whose invitations are usable at a time, in
+    /// seconds since 1970. That needs a key that is one of their doors.
+    ///
+    /// # Errors
+    /// As [`Self::merge`].
+    pub fn merge_at_door(
+        &self,
+        offered: &[Arc<Operation>],
+        key: &SigningKey,
+        now: u64,
+    ) -> Result<Option<Self>, LogError> {
+        let merged = self.merge(offered)?;
+        let log = merged.as_ref().unwrap_or(self);
+        let now = if self.bugs.has(LogBug::DoorIgnoresExpiry) {
+            0
+        } else {
+            now
+        };
+        let mut stamped = Vec::new();
+        let mut by_invitation = Groups::default();
+        for join in offered
+            .iter()
+            .filter(|join| join.join().is_some() && !log.contains(&join.id))
+        {
+            let seat = join.seat();
+            let Some(invitation) = log.invitation(&seat.invitation) else {
+                continue;
+            };
+            if log.is_door(invitation.id, key.public())
+                && invitation.is_usable(now)
+                && invitation.used + by_invitation.get(&invitation.id).len() < invitation.terms.uses as usize
+                && log.role(&seat.member) < Some(invitation.terms.role)
+                && !log.table.removes(seat)
+                && !log.is_full(stamped.len())
+            {
+                if !join.verify(self.store()) {
+                    return Err(LogError::Signature);
+                }
+                by_invitation.add(invitation.id, stamped.len());
+                stamped.push(join.cosign(key, self.store()));
+            }
+        }
+        if stamped.is_empty() {
+            return Ok(merged);
+        }
+        // A newcomer's name counts only now.
+        stamped.extend_from_slice(offered);
+        Ok(log.merge(&stamped)?.or(merged))
+    }
+
+    fn is_full(&self, newcomers: usize) -> bool {
+        self.members.len() + newcomers >= MEMBERS_MAX
+    }
+}

@@ -1,0 +1,311 @@
+//! The rows that each call of an admin writes (`core/PROTOCOL.md`, "Calls").
+
+use alloc::{sync::Arc, vec::Vec};
+
+use super::{
+    Body, Column, Credential, Draft, Identity, Invitation, Log, LogBug, Member, Operation, OperationId, PackHash,
+    PublicKey, Role, Row, SHEET_BYTES_MAX, Seat, Table, Value,
+    limits::{GRANT_BYTES_MAX, NOTES_BYTES_MAX, SHEET_PACKS_MAX},
+    row::{DATA_BYTES_MAX, note_id},
+};
+
+/// The next sheet of an admin. The caller checks that the admin has the right for each change.
+#[derive(Debug)]
+pub struct Edit<'a> {
+    pub(super) log: &'a Log,
+    pub(super) admin: Identity,
+    /// In seconds since 1970.
+    pub(super) now: u64,
+    /// The rows and the packs that the admin has signed before, and the new rows.
+    pub(super) signed: Table,
+    pub(super) packs: Vec<PackHash>,
+    pub(super) added: Table,
+    bytes_max: usize,
+}
+
+impl Log {
+    /// Begins the next sheet of an admin, at a time in seconds since 1970.
+    pub fn edit(&self, admin: Identity, now: u64) -> Edit<'_> {
+        let mut signed = self.rows_of(admin);
+        if self.bugs.has(LogBug::SignsOthersRows) {
+            signed.merge(&self.table.filter(&|row| row.value != Value::Open));
+        }
+        Edit {
+            log: self,
+            admin,
+            now,
+            signed,
+            packs: self.sheets_of(admin).flat_map(|sheet| sheet.packs()).copied().collect(),
+            added: Table::default(),
+            bytes_max: SHEET_BYTES_MAX,
+        }
+    }
+
+    /// Iterates over the seats that were removed one by one, and that no trimming has forgotten.
+    pub fn removed_seats(&self) -> impl Iterator<Item = Seat> {
+        self.table
+            .rows()
+            .iter()
+            .filter(|row| row.value == Value::Removed)
+            .map(|row| row.seat)
+    }
+
+    /// Iterates over the stored joins by an invitation, seated or waiting.
+    pub fn joins_by(&self, invitation: OperationId) -> impl Iterator<Item = &Arc<Operation>> {
+        let is_by = move |join: &&Arc<Operation>| join.join().is_some_and(|join| join.invitation == invitation);
+        self.operations().iter().filter(is_by)
+    }
+}
+
+impl Edit<'_> {
+    /// Opens an invitation.
+    pub fn invite(&mut self, invitation: &Invitation) {
+        self.grant(Row::open(invitation));
+    }
+
+    /// Lets a key stamp the joins by an invitation.
+    pub fn add_door(&mut self, invitation: OperationId, key: PublicKey) {
+        self.grant(Row::new(Seat::new(invitation, key.id()), Value::Door));
+    }
+
+    /// Closes an open invitation. Its known members stay, and the others will wait.
+    pub fn close(&mut self, invitation: OperationId) {
+        // Also if another admin has closed it, whose sheet may become void.
+        let is_open = self
+            .log
+            .sheets
+            .iter()
+            .any(|sheet| sheet.table().state(invitation) == Some(Value::Open));
+        if is_open && self.added.state(invitation).is_none() {
+            self.set(Seat::of_invitation(invitation), Value::Closed);
+            if !self.log.bugs.has(LogBug::ClosingKeepsNobody) {
+                self.confirm_seats(invitation);
+            }
+        }
+    }
+
+    /// Ends an invitation, and removes all its seats except those of admins.
+    pub fn ban(&mut self, invitation: OperationId) {
+        let log = self.log;
+        let seats = || log.joins_by(invitation).map(|join| join.seat());
+        let stays = |seat: &Seat| is_admin(log.member(&seat.member)) && !self.added.removes(*seat);
+        let admins: Vec<Seat> = seats().filter(stays).collect();
+        if admins.is_empty() {
+            return self.set(Seat::of_invitation(invitation), Value::Banned);
+        }
+        // A ban would remove these admins as soon as they become writers again.
+        self.close(invitation);
+        seats()
+            .filter(|seat| !admins.contains(seat))
+            .for_each(|seat| self.set(seat, Value::Removed));
+    }
+
+    /// Removes members, or newcomers that wait. With `purges`, admins among them go with all whom
+    /// they have let in.
+    pub fn remove(&mut self, members: &[Identity], purges: bool) {
+        for member in members {
+            let mut seats = self.log.seats_of(member);
+            if seats.is_empty() {
+                // Another admin was faster, but its sheet may become void.
+                seats.extend(self.log.removed_seats().filter(|seat| seat.member == *member));
+                seats.iter().for_each(|seat| self.close(seat.invitation));
+            }
+            seats.into_iter().for_each(|seat| self.remove_seat(seat));
+            self.close_known_to(member);
+        }
+        let admins = members.iter().filter_map(|member| self.log.member(member));
+        let admins: Vec<_> = admins.filter(|member| member.granted == Role::Admin).collect();
+        if !admins.is_empty() {
+            self.carry(&admins, purges);
+        }
+    }
+
+    /// Gives a member or a waiting newcomer a role.
+    pub fn set_role(&mut self, identity: &Identity, role: Role) {
+        let log = self.log;
+        let member = log.member(identity);
+        let before = member.map(|member| member.granted);
+        if Some(role) < before {
+            self.close_known_to(identity);
+        } else {
+            self.bytes_max = GRANT_BYTES_MAX;
+        }
+        let mut seats = log.seats_of(identity);
+        for left in member.iter().flat_map(|member| &member.left) {
+            seats.retain(|seat| seat != left);
+            self.remove_seat(*left);
+        }
+        for &seat in &seats {
+            let has_seat = member.is_some_and(|member| member.seats().any(|own| own == seat));
+            if !has_seat && !log.bugs.has(LogBug::AcceptKeepsNobody) {
+                // Another log may have given this newcomer the last seat, in place of one of these.
+                self.confirm_seats(seat.invitation);
+            }
+            self.set_dated(seat, role.min(Role::Writer).into());
+            if is_admin(member) && role < Role::Admin {
+                self.set_dated(seat, Value::NoAdmin);
+            }
+        }
+        match (member, seats.first()) {
+            (Some(member), Some(seat)) if role == Role::Admin => self.appoint(*seat, member.credential()),
+            (Some(member), _) if member.granted == Role::Admin => self.carry(&[member], false),
+            _ => {}
+        }
+    }
+
+    /// Makes this the sheet of a handover: it has all rows of the owner, who becomes an admin.
+    pub fn hand_over(&mut self, owner: Credential, heir: Credential) {
+        self.signed.merge(&self.log.handed_rows());
+        // A thief may have written this row, which had no effect on an owner.
+        self.signed = self
+            .signed
+            .filter(&|row| *row != Row::new(self.log.owner, Value::NeverAdmin));
+        self.appoint(self.log.owner, owner);
+        self.set(Seat::uninvited(heir.id()), Value::Key);
+    }
+
+    /// Moves the store to relays, of which each has one line.
+    pub fn set_relays(&mut self, lines: &str) {
+        self.add_data(self.dated(Seat::default(), Value::Relays), lines.as_bytes());
+    }
+
+    /// Adds a note.
+    pub fn add_note(&mut self, note: &[u8]) {
+        self.add_data(Row::new(Seat::uninvited(note_id(note)), Value::Note), note);
+        if self.log.notes().chain([note]).map(note_bytes).sum::<usize>() > NOTES_BYTES_MAX {
+            self.bytes_max = 0;
+        }
+    }
+
+    /// Ends the reports about the void sheets of a key.
+    pub fn mute(&mut self, key: Credential) {
+        self.set(Seat::uninvited(key.id()), Value::MutedKey);
+    }
+
+    /// Writes a role for each seat that a door has given. Its time is 0, so that it loses against
+    /// any decision.
+    pub fn confirm_seats(&mut self, invitation: OperationId) {
+        let log = self.log;
+        for join in log.joins_by(invitation).filter(|join| log.contains(&join.id)) {
+            match log.sheets.iter().find_map(|sheet| sheet.table().stamped_role(join)) {
+                Some(role) if log.bugs.has(LogBug::KeepingIsDated) => self.set_dated(join.seat(), role.into()),
+                Some(role) => self.set(join.seat(), role.into()),
+                None => {}
+            }
+        }
+    }
+
+    /// Returns whether it has a row that the admin has not signed before.
+    pub fn has_effect(&self) -> bool {
+        !self.signed.covers(&self.added)
+    }
+
+    /// Returns the sheet, or `None` if it is too long. `packs` are to stay valid. So do those of
+    /// the earlier sheets, while there is room: a mailbox may not have answered this time.
+    pub fn finish(mut self, packs: &[PackHash]) -> Option<Draft> {
+        if !packs.is_empty() {
+            self.set_dated(Seat::default(), Value::Revision);
+        }
+        let mut listed = Vec::new();
+        for pack in packs.iter().chain(&self.packs) {
+            if listed.len() < SHEET_PACKS_MAX && !listed.contains(pack) {
+                listed.push(*pack);
+            }
+        }
+        self.signed.merge(&self.added);
+        (self.signed.encode().len() <= self.bytes_max).then(|| Draft::new(self.admin, Body::Sheet(self.signed, listed)))
+    }
+
+    pub(super) fn set(&mut self, seat: Seat, value: Value) {
+        self.added.insert(Row::new(seat, value));
+    }
+
+    fn appoint(&mut self, seat: Seat, admin: Credential) {
+        self.set_dated(seat, Value::Admin);
+        self.set(Seat::uninvited(admin.id()), Value::Key);
+    }
+
+    fn remove_seat(&mut self, seat: Seat) {
+        self.set(seat, Value::Removed);
+        // Another device of the owner may have appointed it.
+        let is_spared = self.log.bugs.has(LogBug::StaleRemovalSparesAdmin) && !is_admin(self.log.member(&seat.member));
+        if self.admin == self.log.owner() && !is_spared {
+            self.set(seat, Value::NeverAdmin);
+        }
+    }
+
+    /// Closes the invitations by which a member could come back: its own, and those that it stamps.
+    fn close_known_to(&mut self, identity: &Identity) {
+        let log = self.log;
+        if log.bugs.has(LogBug::InvitationStaysOpen) {
+            return;
+        }
+        log.seats_of(identity)
+            .iter()
+            .for_each(|seat| self.close(seat.invitation));
+        for keys in log
+            .member(identity)
+            .iter()
+            .flat_map(|member| [member.root.first, member.keys])
+        {
+            let door = keys.signing.id();
+            let has_door = |id: &OperationId| log.table.get(Seat::new(*id, door), Column::Door).is_some();
+            // The end of an admin's key decides on the invitations that it has made.
+            let others = log
+                .invitations
+                .iter()
+                .filter(|invitation| invitation.inviter != *identity);
+            others
+                .map(|invitation| invitation.id)
+                .filter(has_door)
+                .for_each(|id| self.close(id));
+        }
+    }
+
+    fn grant(&mut self, row: Row) {
+        self.bytes_max = self.bytes_max.min(GRANT_BYTES_MAX);
+        self.added.insert(row);
+    }
+
+    fn add_data(&mut self, row: Row, data: &[u8]) {
+        self.grant(Row {
+            data: data.into(),
+            ..row
+        });
+        if data.len() > DATA_BYTES_MAX {
+            self.bytes_max = 0;
+        }
+    }
+
+    fn set_dated(&mut self, seat: Seat, value: Value) {
+        self.added.insert(self.dated(seat, value));
+    }
+
+    /// Returns a row with the present time, or with one above that of the row that it replaces.
+    fn dated(&self, seat: Seat, value: Value) -> Row {
+        let base = if value == Value::Revision {
+            &self.signed
+        } else {
+            &self.log.table
+        };
+        let replaced = base.get(seat, value.column()).map_or(0, |row| row.time);
+        let now = if self.log.bugs.has(LogBug::CounterAsTime) {
+            0
+        } else {
+            self.now
+        };
+        Row {
+            time: now.max(replaced.saturating_add(1)),
+            ..Row::new(seat, value)
+        }
+    }
+}
+
+/// Returns the length of a note's row.
+pub(super) fn note_bytes(note: &[u8]) -> usize {
+    note.len() + 20
+}
+
+fn is_admin(member: Option<&Member>) -> bool {
+    member.is_some_and(|member| member.granted == Role::Admin)
+}

@@ -1,0 +1,386 @@
+//! Decides which operations count (`core/PROTOCOL.md`, "The rules"). It is a pure function of a log
+//! and the offered operations: it needs no clock, and ignores who offers them.
+//!
+//! Each step depends only on the earlier ones: the owner, the admins, the table, the seats.
+
+use alloc::{sync::Arc, vec::Vec};
+
+use super::{
+    Body, Column, Credential, HANDOVERS_MAX, Identity, Log, LogBug, LogError, Member, Operation, OperationId, Role,
+    RootKeys, Row, Seat, Value, WAITING_MAX,
+    groups::Groups,
+    limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ROOM_BYTES, ROOM_SHEETS, SEATS_MAX},
+};
+
+/// Returns the log of the stored and the offered operations, if all signatures are right.
+pub(super) fn evaluate(before: &Log, offered: &[Arc<Operation>]) -> Result<Log, LogError> {
+    // The stored operations come first, so that they keep their places.
+    let pool = before.bugs.reorder([before.operations(), offered].concat());
+    let mut by_member = Groups::default();
+    let mut by_id = Groups::default();
+    for (at, operation) in pool.iter().enumerate() {
+        by_id.add(operation.id, at);
+        if by_id.first(&operation.id) == Some(at) {
+            by_member.add(operation.draft.member, at);
+        }
+    }
+    let mut evaluation = Evaluation {
+        before,
+        pool: &pool,
+        by_member: &by_member,
+        by_id: &by_id,
+        admins: Vec::new(),
+        admin_seats: Vec::new(),
+        log: Log::new(before.store()),
+    };
+    evaluation.log.bugs = before.bugs;
+    evaluation.find_owner()?;
+    if evaluation.find_admins() {
+        let seated = evaluation.find_seats();
+        evaluation.find_members(&seated);
+        evaluation.find_waiting();
+        evaluation.log.keep_void_sheets(&pool);
+    }
+    Ok(evaluation.log.with_digests())
+}
+
+struct Evaluation<'a> {
+    before: &'a Log,
+    pool: &'a [Arc<Operation>],
+    /// Positions in the pool. An id has several if a join has different stamps.
+    by_member: &'a Groups,
+    by_id: &'a Groups,
+    /// The owner and the admins, with their keys.
+    admins: Vec<Member>,
+    admin_seats: Vec<Seat>,
+    log: Log,
+}
+
+impl<'a> Evaluation<'a> {
+    /// Follows the handovers up to the last that has come with its sheet and its member.
+    fn find_owner(&mut self) -> Result<(), LogError> {
+        let bugs = self.log.bugs;
+        let mut chain: Vec<Arc<Operation>> = Vec::new();
+        let mut owner = self.log.store();
+        while chain.len() < HANDOVERS_MAX {
+            let previous = chain.last().map(|last| last.id).unwrap_or_default();
+            let mut next = self.by(&owner).filter_map(|operation| match operation.draft.body {
+                Body::Handover(handover) if handover.previous == previous => Some((operation, handover)),
+                _ => None,
+            });
+            let Some((operation, handover)) = next.next() else {
+                break;
+            };
+            if let Some((rival, _)) = next.next().filter(|_| !bugs.has(LogBug::LaterHandoverWins)) {
+                let is_signed = [operation, rival].iter().all(|one| one.verify(self.log.store()));
+                return Err(if is_signed {
+                    LogError::OwnerConflict
+                } else {
+                    LogError::Signature
+                });
+            }
+            chain.push(Arc::clone(operation));
+            owner = handover.to.member;
+            let sheet = self.by_id.first(&handover.sheet).map(|at| &self.pool[at]);
+            let sheet = sheet.filter(|sheet| sheet.is_sheet());
+            if (sheet.is_some() || bugs.has(LogBug::HandoverWithoutSheet)) && self.root_at(handover.to).is_some() {
+                self.log.handovers.clone_from(&chain);
+                self.log.handed_sheet = sheet.cloned();
+                self.log.owner = handover.to;
+            }
+        }
+        for operation in chain
+            .iter()
+            .take(self.log.handovers.len())
+            .chain(&self.log.handed_sheet.clone())
+        {
+            self.log.keep(operation);
+        }
+        Ok(())
+    }
+
+    /// Finds the admins, and the table of their sheets. Returns `false` if the owner is unknown.
+    fn find_admins(&mut self) -> bool {
+        self.log.table = self.log.handed_rows();
+        self.appoint(self.log.owner);
+        if self.admins.is_empty() {
+            return false;
+        }
+        self.log.bugs.distort_appointments(&mut self.log, self.pool);
+        // Oldest first, so that a surplus appointment displaces nobody.
+        let mut appointments: Vec<(u64, Seat)> = Vec::new();
+        for join in self.joins() {
+            let row = self.log.table.get(join.seat(), Column::Admin);
+            if let Some(row) = row.filter(|row| row.value == Value::Admin) {
+                insert_sorted(&mut appointments, (row.time, row.seat), APPOINTMENTS_MAX);
+            }
+        }
+        appointments.into_iter().for_each(|(_, seat)| self.appoint(seat));
+        self.log.bugs.distort_table(&mut self.log, self.pool);
+        self.log.invitations = self.log.table.rows().iter().filter_map(Row::invitation).collect();
+        true
+    }
+
+    /// Makes the member of a seat an admin, and adds its sheets to the table.
+    fn appoint(&mut self, seat: Seat) {
+        let Some(root) = self.root_at(seat) else { return };
+        self.admin_seats.push(seat);
+        if self.admins.iter().any(|admin| admin.identity == seat.member) {
+            return;
+        }
+        let admin = self.new_member(root, Role::Admin);
+        let bugs = self.log.bugs;
+        let counts = |sheet: &&Arc<Operation>| {
+            sheet.is_sheet() && (sheet.signer == admin.keys.signing || bugs.has(LogBug::OldKeyCounts))
+        };
+        let mut room = Vec::new();
+        for sheet in self.by(&seat.member).filter(counts).take(CANDIDATES_MAX) {
+            if bugs.has(LogBug::NewestSheetWins) {
+                room.clear();
+            }
+            add_to_room(&mut room, sheet);
+        }
+        admin.rekey.iter().for_each(|rekey| self.log.keep(rekey));
+        let is_owner = self.admins.is_empty();
+        let counts = |row: &Row| is_owner || !matches!(row.value.column(), Column::Admin | Column::Note);
+        for sheet in room {
+            self.log.table.merge(&sheet.table().filter(&counts));
+            self.log.keep(&sheet);
+            self.log.sheets.push(sheet);
+        }
+        self.admins.push(admin);
+    }
+
+    /// Returns the joins that get a seat, with its role.
+    fn find_seats(&mut self) -> Vec<(&'a Arc<Operation>, Role)> {
+        let bugs = self.log.bugs;
+        let mut seated: Vec<(&Arc<Operation>, Role)> = Vec::new();
+        // The API names a member by half its identity. So that half is unique, and admins own theirs.
+        let mut holders: Vec<Identity> = self.admins.iter().map(|admin| admin.identity).collect();
+        let mut by_half = Groups::default();
+        holders
+            .iter()
+            .enumerate()
+            .for_each(|(at, admin)| by_half.add(half(admin), at));
+        for first in self.joins() {
+            let seat = first.seat();
+            let is_removed = self.log.table.removes(seat);
+            let is_admin = self.admin_seats.contains(&seat) && !(is_removed && bugs.has(LogBug::AdminRemovesAdmin));
+            let has_twin = by_half
+                .first(&half(&seat.member))
+                .is_some_and(|at| holders[at] != seat.member);
+            if !is_admin && (has_twin || is_removed && !bugs.has(LogBug::RemovedStayStored)) {
+                continue;
+            }
+            let join = self.best_stamped(first);
+            let role = match is_admin {
+                true => Some(Role::Admin),
+                false => self.role_of(join).filter(|_| seated.len() < SEATS_MAX),
+            };
+            if let Some(role) = role {
+                self.log
+                    .invitation_mut(&seat.invitation)
+                    .into_iter()
+                    .for_each(|invitation| invitation.used += 1);
+                by_half.add(half(&seat.member), holders.len());
+                holders.push(seat.member);
+                self.log.keep(join);
+                seated.push((join, role));
+            }
+        }
+        seated
+    }
+
+    /// Stores the joins without a seat that have a stamp, or whose invitation is still open.
+    fn find_waiting(&mut self) {
+        let log = &self.log;
+        let mut waiting: Vec<(u64, Seat)> = Vec::new();
+        for join in self
+            .joins()
+            .filter(|join| !log.contains(&join.id) && !log.table.removes(join.seat()))
+        {
+            let seat = join.seat();
+            let is_stamped = self.best_stamped(join).door().is_some();
+            let invitation = log.invitation(&seat.invitation);
+            let waits = match log.role(&seat.member) {
+                None => invitation.map_or(is_stamped, |invitation| !invitation.terms.is_public()),
+                Some(role) => is_stamped && role < invitation.map_or(Role::Writer, |invitation| invitation.terms.role),
+            };
+            if waits && !log.bugs.has(LogBug::NobodyWaits) {
+                // Made-up invitations cost nothing, so they must not displace the others.
+                let doubt = if log.table.state(seat.invitation).is_none() {
+                    2
+                } else {
+                    u64::from(!is_stamped)
+                };
+                insert_sorted(&mut waiting, (doubt, seat), WAITING_MAX);
+            }
+        }
+        for join in Vec::from_iter(waiting.iter().filter_map(|(_, seat)| self.join_at(*seat))) {
+            self.log.keep_waiting(self.best_stamped(join));
+        }
+    }
+
+    /// Returns the role of a join by its row, or else by its stamp while a use is left.
+    fn role_of(&self, join: &Operation) -> Option<Role> {
+        let Log { table, bugs, .. } = &self.log;
+        table.role(join.seat()).or_else(|| {
+            let invitation = self.log.invitation(&join.seat().invitation)?;
+            let unchecked = (bugs.has(LogBug::AnyDoor) && join.door().is_some()).then_some(invitation.terms.role);
+            let has_use = !invitation.is_used_up() || bugs.has(LogBug::UsesUnchecked);
+            table.stamped_role(join).or(unchecked).filter(|_| has_use)
+        })
+    }
+
+    fn find_members(&mut self, seated: &[(&Arc<Operation>, Role)]) {
+        let mut seats = Groups::default();
+        seated
+            .iter()
+            .enumerate()
+            .for_each(|(at, (join, _))| seats.add(join.draft.member, at));
+        for (identity, positions) in seats.iter() {
+            let Some(first) = seated[positions[0]].0.join() else {
+                continue;
+            };
+            let admin = self.admins.iter().find(|admin| admin.identity == *identity).cloned();
+            let mut member = admin.unwrap_or_else(|| self.new_member(first.root, Role::Reader));
+            for (join, role) in positions.iter().map(|at| seated[*at]) {
+                member.granted = member.granted.max(role);
+                member.joins.push(Arc::clone(join));
+                let has_lapsed = member.rekey.is_some() && !self.log.bugs.has(LogBug::NoLapse);
+                if let Some(invitation) = self.log.invitation_mut(&join.seat().invitation) {
+                    invitation.has_lapsed |= has_lapsed;
+                }
+            }
+            member.rekey.iter().for_each(|rekey| self.log.keep(rekey));
+            self.find_leaves_and_name(&mut member);
+            member.role = member.left.is_empty().then_some(member.granted);
+            self.log.members.push(member);
+        }
+    }
+
+    fn find_leaves_and_name(&mut self, member: &mut Member) {
+        let mut greatest = None;
+        for operation in self.by(&member.identity) {
+            let is_present_key = operation.signer == member.keys.signing;
+            match operation.draft.body {
+                Body::Leave(_)
+                    if (is_present_key || self.log.bugs.has(LogBug::OldKeyLeaves))
+                        && member.identity != self.log.owner()
+                        && member.seats().any(|seat| seat == operation.seat()) =>
+                {
+                    member.left.push(operation.seat());
+                    self.log.keep(operation);
+                }
+                Body::Name(counter, _) if is_present_key && greatest < Some((counter, operation.id)) => {
+                    greatest = Some((counter, operation.id));
+                    member.name = Some(Arc::clone(operation));
+                }
+                _ => {}
+            }
+        }
+        member.name.iter().for_each(|name| self.log.keep(name));
+    }
+
+    /// Returns a member with its present keys, and without seats.
+    fn new_member(&self, root: RootKeys, granted: Role) -> Member {
+        let identity = root.id();
+        let bugs = self.log.bugs;
+        let mut member = Member {
+            identity,
+            root,
+            keys: root.first,
+            granted,
+            role: None,
+            joins: Vec::new(),
+            left: Vec::new(),
+            rekey: None,
+            name: None,
+        };
+        // A relay must not be able to void an admin's rows by withholding their new sheet.
+        let has_rows = granted == Role::Admin && self.before.sheets_of(identity).next().is_some();
+        let mut signers = Groups::default();
+        self.by(&identity)
+            .filter(|sheet| has_rows && sheet.is_sheet())
+            .for_each(|sheet| signers.add(sheet.credential().id(), 0));
+        let mut greatest = (1, OperationId::default());
+        for operation in self.by(&identity).filter(|operation| operation.signer == root.identity) {
+            let Body::Rekey(rekey) = &operation.draft.body else {
+                continue;
+            };
+            let key = Credential {
+                identity,
+                key: rekey.keys.signing,
+            }
+            .id();
+            let is_complete = !(has_rows && rekey.has_sheet)
+                || signers.contains(&key)
+                || self.log.table.get(Seat::uninvited(key), Column::Key).is_some()
+                || bugs.has(LogBug::RekeyWithoutSheet);
+            if is_complete && (greatest < (rekey.generation, operation.id) || bugs.has(LogBug::LastRekeyWins)) {
+                greatest = (rekey.generation, operation.id);
+                member.keys = rekey.keys;
+                member.rekey = Some(Arc::clone(operation));
+            }
+        }
+        member
+    }
+
+    /// Returns the first copy of a join with the stamp of a door, or else with any stamp.
+    fn best_stamped(&self, join: &'a Arc<Operation>) -> &'a Arc<Operation> {
+        let mut copies = self.by_id.get(&join.id).iter().map(|at| &self.pool[*at]);
+        let by_door = copies.clone().find(|copy| self.log.table.stamped_role(copy).is_some());
+        by_door
+            .or_else(|| copies.find(|copy| copy.door().is_some()))
+            .unwrap_or(join)
+    }
+
+    fn by(&self, member: &Identity) -> impl Iterator<Item = &'a Arc<Operation>> + use<'a> {
+        let pool = self.pool;
+        self.by_member.get(member).iter().map(move |at| &pool[*at])
+    }
+
+    /// Iterates over the joins in the order of their arrival, each once.
+    fn joins(&self) -> impl Iterator<Item = &'a Arc<Operation>> + use<'a> {
+        let by_id = self.by_id;
+        let all = self.pool.iter().enumerate();
+        all.filter_map(move |(at, join)| (join.join().is_some() && by_id.first(&join.id) == Some(at)).then_some(join))
+    }
+
+    fn join_at(&self, seat: Seat) -> Option<&'a Arc<Operation>> {
+        self.by(&seat.member)
+            .find(|join| join.join().is_some() && join.seat() == seat)
+    }
+
+    fn root_at(&self, seat: Seat) -> Option<RootKeys> {
+        Some(self.join_at(seat)?.join()?.root)
+    }
+}
+
+/// Adds a sheet in place of those of its signer that it covers, unless it is covered or too long.
+pub(super) fn add_to_room(room: &mut Vec<Arc<Operation>>, sheet: &Arc<Operation>) {
+    let replaces = |one: &Operation, other: &Operation| {
+        one.signer == other.signer
+            && one.table().covers(other.table())
+            && (one.id <= other.id || !other.table().covers(one.table()))
+    };
+    if room.iter().any(|other| replaces(other, sheet)) {
+        return;
+    }
+    let mut next = room.clone();
+    next.retain(|other| !replaces(sheet, other));
+    next.push(Arc::clone(sheet));
+    if next.len() <= ROOM_SHEETS && next.iter().map(|sheet| sheet.bytes().len()).sum::<usize>() <= ROOM_BYTES {
+        *room = next;
+    }
+}
+
+/// Adds an item to a sorted list that keeps the least `max`.
+pub(super) fn insert_sorted<T: Ord>(list: &mut Vec<T>, item: T, max: usize) {
+    list.insert(list.partition_point(|other| *other < item), item);
+    list.truncate(max);
+}
+
+fn half(identity: &Identity) -> OperationId {
+    OperationId(core::array::from_fn(|at| identity.0[at % 8]))
+}

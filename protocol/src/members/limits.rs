@@ -1,0 +1,58 @@
+//! The bounds of a log. Each signer has its own room, so nobody can fill that of another.
+
+const KIB: usize = 1024;
+
+/// The longest name of a member, in bytes of UTF-8.
+pub const NAME_BYTES_MAX: usize = 128;
+
+/// The number of members at which doors let nobody in.
+pub const MEMBERS_MAX: usize = 1_000;
+
+/// The most joins of others than admins. Two doors may each have filled the last places.
+pub(super) const SEATS_MAX: usize = 2 * MEMBERS_MAX;
+
+/// The most waiting joins that are stored. Anybody who once had an invitation can make some.
+pub const WAITING_MAX: usize = 64;
+
+/// How many admins the owner can appoint.
+pub const ADMINS_MAX: usize = 16;
+
+/// The most appointments that count. Two devices of the owner may each have made the last ones.
+pub(super) const APPOINTMENTS_MAX: usize = ADMINS_MAX + 4;
+
+/// The most handovers. All stay, because each proves the next.
+pub const HANDOVERS_MAX: usize = 256;
+
+/// The longest table of a sheet, in bytes. It fits one request to a mailbox.
+pub const SHEET_BYTES_MAX: usize = 768 * KIB;
+
+/// Calls that give a right fail above this length, so that the removal of all members still fits.
+pub(super) const GRANT_BYTES_MAX: usize = 640 * KIB;
+
+/// Above this length, a sheet forgets former members when it takes the rows of an ended key.
+pub const UNTRIMMED_BYTES_MAX: usize = 384 * KIB;
+
+/// The most bytes of notes in a sheet, so that a trimmed sheet has room for all.
+pub(super) const NOTES_BYTES_MAX: usize = 256 * KIB;
+
+/// The room for the concurrent sheets of one admin's devices, and that for all void sheets.
+pub(super) const ROOM_BYTES: usize = 1600 * KIB;
+pub(super) const ROOM_SHEETS: usize = 16;
+
+/// The most sheets that compete for one room in a merge. That bounds the comparisons.
+pub(super) const CANDIDATES_MAX: usize = 4 * ROOM_SHEETS;
+
+/// The most packs that a sheet lists: those of four full mailboxes.
+pub(super) const SHEET_PACKS_MAX: usize = 1_024;
+
+/// The most packs that a rekey lists. Every member may store one, so it has to be short.
+pub const REKEY_PACKS_MAX: usize = 64;
+
+/// The most bytes of operations in one request to a mailbox.
+pub const OFFER_BYTES_MAX: usize = 900 * KIB;
+
+/// No log is longer. It takes 21 hostile admins to come near this.
+pub const LOG_BYTES_MAX: usize = (APPOINTMENTS_MAX + 3) * ROOM_BYTES + SEATS_MAX * 3 * KIB;
+
+/// No log has more operations: four for each seat, and those of admins.
+pub const OPERATIONS_MAX: usize = 5 * SEATS_MAX;

@@ -1,0 +1,243 @@
+//! The rows of a table.
+//!
+//! ```text
+//! row   = value + flags (1), [invitation (16)], [subject (16)], [time], [length, data]
+//! flags   16, 32, 64 and 128: these four fields follow
+//! ```
+//!
+//! A missing id is that of the previous row, but a new invitation begins with a subject of zeros.
+
+use alloc::vec::Vec;
+
+use super::{Identity, Invitation, OperationId, Role, Seat};
+use crate::bytes::{DecodeError, Reader, Writer as _};
+
+/// The most bytes of a note, or of a list of relays.
+pub(super) const DATA_BYTES_MAX: usize = 12 * 1024;
+
+/// The kind of fact that a row states. A table has one row for each address and column.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Column {
+    /// The state of an invitation.
+    Invitation,
+    /// A key that may stamp the joins by an invitation.
+    Door,
+    /// The role of a seat.
+    Role,
+    /// Whether a seat is an admin's. It counts only from the owner.
+    Admin,
+    /// A key that an admin has or had.
+    Key,
+    /// The relays of the store.
+    Relays,
+    /// Bytes for an account. They count only from the owner.
+    Note,
+    /// Orders the lists of packs of one signer.
+    Revision,
+}
+
+/// The value of a row. At equal times, the later variant of a column is the greater value.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Value {
+    /// The invitation gives seats. The data are its terms.
+    Open,
+    /// Only its seats that have a role stay.
+    Closed,
+    /// All its seats are removed.
+    Banned,
+    /// The subject is the id of a door's key.
+    Door,
+    /// The seat is a writer's.
+    Writer,
+    /// The seat is a reader's.
+    Reader,
+    /// The seat is removed, whatever the times of other rows.
+    Removed,
+    /// The seat is an admin's.
+    Admin,
+    /// The seat is no admin's.
+    NoAdmin,
+    /// The same, whatever the times of other rows.
+    NeverAdmin,
+    /// The subject is the id of a credential, whose void sheets are reported.
+    Key,
+    /// They are not reported any more.
+    MutedKey,
+    /// The data are addresses, one in each line.
+    Relays,
+    /// The data are a note, and the subject is their hash.
+    Note,
+    /// The time is that of the last list of packs.
+    Revision,
+}
+
+/// Each value at the position of its number, with its column.
+const VALUES: [(Value, Column); 15] = [
+    (Value::Open, Column::Invitation),
+    (Value::Closed, Column::Invitation),
+    (Value::Banned, Column::Invitation),
+    (Value::Door, Column::Door),
+    (Value::Writer, Column::Role),
+    (Value::Reader, Column::Role),
+    (Value::Removed, Column::Role),
+    (Value::Admin, Column::Admin),
+    (Value::NoAdmin, Column::Admin),
+    (Value::NeverAdmin, Column::Admin),
+    (Value::Key, Column::Key),
+    (Value::MutedKey, Column::Key),
+    (Value::Relays, Column::Relays),
+    (Value::Note, Column::Note),
+    (Value::Revision, Column::Revision),
+];
+
+/// One statement of an admin.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Row {
+    /// Its address. In place of a member, the subject may be a key, a note or zeros.
+    pub seat: Seat,
+    /// Its value.
+    pub value: Value,
+    /// In seconds since 1970, for the values that can be taken back. Otherwise 0.
+    pub time: u64,
+    /// Empty for most values.
+    pub data: Vec<u8>,
+}
+
+impl Value {
+    /// Returns its column.
+    pub fn column(self) -> Column {
+        VALUES[self as usize].1
+    }
+
+    /// Returns the role that it gives.
+    pub fn role(self) -> Option<Role> {
+        match self {
+            Self::Reader => Some(Role::Reader),
+            Self::Writer => Some(Role::Writer),
+            Self::Admin => Some(Role::Admin),
+            _ => None,
+        }
+    }
+
+    fn has_time(self) -> bool {
+        self.role().is_some() || matches!(self, Self::NoAdmin | Self::Relays | Self::Revision)
+    }
+}
+
+impl From<Role> for Value {
+    fn from(role: Role) -> Self {
+        match role {
+            Role::Reader => Self::Reader,
+            Role::Writer => Self::Writer,
+            Role::Admin => Self::Admin,
+        }
+    }
+}
+
+impl Row {
+    /// Returns a row without time and data.
+    pub fn new(seat: Seat, value: Value) -> Self {
+        Self {
+            seat,
+            value,
+            time: 0,
+            data: Vec::new(),
+        }
+    }
+
+    /// Returns the row that opens an invitation.
+    pub fn open(invitation: &Invitation) -> Self {
+        Self {
+            data: invitation.encode(),
+            ..Self::new(Seat::of_invitation(invitation.id), Value::Open)
+        }
+    }
+
+    pub(super) fn key(&self) -> (Seat, Column) {
+        (self.seat, self.value.column())
+    }
+
+    /// Orders the rows with one key.
+    pub(super) fn rank(&self) -> (bool, u64, Value, &[u8]) {
+        (!self.value.has_time(), self.time, self.value, &self.data)
+    }
+
+    /// Returns the invitation that it opens.
+    pub(super) fn invitation(&self) -> Option<Invitation> {
+        (self.value == Value::Open).then(|| Invitation::decode(&self.data).ok())?
+    }
+
+    pub(super) fn write(&self, previous: Seat, out: &mut Vec<u8>) {
+        let has_invitation = self.seat.invitation != previous.invitation;
+        let implied = if has_invitation {
+            Identity::default()
+        } else {
+            previous.member
+        };
+        let flags_at = out.len();
+        out.byte(self.value as u8);
+        if has_invitation {
+            out[flags_at] |= 16;
+            out.put(&self.seat.invitation.0);
+        }
+        if self.seat.member != implied {
+            out[flags_at] |= 32;
+            out.put(&self.seat.member.0);
+        }
+        if self.time > 0 {
+            out[flags_at] |= 64;
+            out.varint(self.time);
+        }
+        if !self.data.is_empty() {
+            out[flags_at] |= 128;
+            out.varint(self.data.len() as u64);
+            out.put(&self.data);
+        }
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>, previous: Seat, signer: Identity) -> Result<Self, DecodeError> {
+        let flags = reader.byte()?;
+        let (value, _) = VALUES
+            .get(usize::from(flags & 15))
+            .ok_or(DecodeError::OutOfRange("value"))?;
+        let mut row = Self::new(previous, *value);
+        if flags & 16 != 0 {
+            row.seat = Seat::of_invitation(OperationId(reader.array()?));
+        }
+        if flags & 32 != 0 {
+            row.seat.member = OperationId(reader.array()?);
+        }
+        if flags & 64 != 0 {
+            row.time = reader.varint()?;
+        }
+        if flags & 128 != 0 {
+            let length = reader.length("data of a row", DATA_BYTES_MAX)?;
+            row.data = reader.take(length)?.into();
+        }
+        row.is_valid(signer)
+            .then_some(row)
+            .ok_or(DecodeError::OutOfRange("row"))
+    }
+
+    fn is_valid(&self, signer: Identity) -> bool {
+        let address = match self.value.column() {
+            Column::Invitation => Seat::of_invitation(self.seat.invitation),
+            Column::Key | Column::Note => Seat::uninvited(self.seat.member),
+            Column::Relays | Column::Revision => Seat::default(),
+            Column::Door | Column::Role | Column::Admin => self.seat,
+        };
+        let has_valid_data = match self.value {
+            Value::Open => self
+                .invitation()
+                .is_some_and(|invitation| invitation.inviter == signer && invitation.id == self.seat.invitation),
+            Value::Note => self.seat.member == note_id(&self.data),
+            Value::Relays => str::from_utf8(&self.data).is_ok(),
+            _ => self.data.is_empty(),
+        };
+        self.seat == address && has_valid_data && (self.time == 0 || self.value.has_time())
+    }
+}
+
+pub(super) fn note_id(note: &[u8]) -> OperationId {
+    OperationId::hash("gossipstore 1 note", &[note])
+}

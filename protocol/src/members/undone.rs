@@ -1,0 +1,103 @@
+//! Reports the decisions that were lost with an admin's key (`core/PROTOCOL.md`, "Void sheets").
+//!
+//! A sheet that arrives after the end of its key may have been signed before that end, or after it.
+//! Nobody can tell, so it never counts. But it is passed on, so that the admins can decide.
+
+use alloc::{sync::Arc, vec::Vec};
+
+use super::{
+    Column, Log, LogBug, Member, Operation, Role, Row, Seat, Table, Value,
+    evaluation::{add_to_room, insert_sorted},
+    limits::CANDIDATES_MAX,
+};
+
+impl Log {
+    /// Iterates over the sheets that would lower the role of a member, if they counted in full.
+    pub fn undone_sheets<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Arc<Operation>> {
+        // A former owner's sheet counts, but its dismissals of admins do not.
+        let partly_void = self.sheets.iter().filter(|_| member.granted == Role::Admin);
+        self.void_sheets.iter().chain(partly_void).filter(move |sheet| {
+            self.would_lower(sheet.table(), member) && key_state(&self.table, sheet) != Some(Value::MutedKey)
+        })
+    }
+
+    /// Stores the void sheets that may have a lost decision.
+    pub(super) fn keep_void_sheets(&mut self, pool: &[Arc<Operation>]) {
+        let mut room: Vec<Arc<Operation>> = Vec::new();
+        // The second round finds the admins whose appointments are in the void sheets of the first.
+        for is_second in [false, true] {
+            let is_void = |sheet: &Operation| {
+                let signer = self.member(&sheet.draft.member);
+                let counts =
+                    signer.is_some_and(|signer| signer.granted == Role::Admin && signer.keys.signing == sheet.signer);
+                let is_named = || match key_state(&self.table, sheet) {
+                    Some(state) => !is_second && state == Value::Key,
+                    None => room.iter().any(|other| key_state(other.table(), sheet).is_some()),
+                };
+                sheet.is_sheet() && !counts && !self.contains(&sheet.id) && is_named()
+            };
+            let mut candidates = Vec::new();
+            for (at, sheet) in pool
+                .iter()
+                .enumerate()
+                .filter(|(_, sheet)| is_void(sheet))
+                .take(CANDIDATES_MAX)
+            {
+                if sheet.table().rows().iter().any(|row| self.is_lost(row)) && !self.bugs.has(LogBug::VoidSheetDropped)
+                {
+                    // Admins can mute only the keys that they are told of, so those come first.
+                    let is_silent = !self
+                        .members
+                        .iter()
+                        .any(|member| self.would_lower(sheet.table(), member));
+                    insert_sorted(
+                        &mut candidates,
+                        (is_silent, sheet.bytes().len(), sheet.id, at),
+                        CANDIDATES_MAX,
+                    );
+                }
+            }
+            candidates
+                .iter()
+                .for_each(|(.., at)| add_to_room(&mut room, &pool[*at]));
+        }
+        room.iter().for_each(|sheet| self.keep(sheet));
+        self.void_sheets = room;
+    }
+
+    /// Returns whether a void row may matter. It does not look at the members: a log that had
+    /// applied a removal has yet to get the join again.
+    fn is_lost(&self, row: &Row) -> bool {
+        let table = &self.table;
+        let is_open = || table.state(row.seat.invitation) == Some(Value::Open);
+        !table.implies(row)
+            && match row.value {
+                Value::Removed | Value::Reader => is_open() || table.role(row.seat) > row.value.role(),
+                Value::Banned => {
+                    is_open()
+                        || table
+                            .under(row.seat.invitation)
+                            .iter()
+                            .any(|row| row.value.role().is_some())
+                }
+                Value::NoAdmin | Value::NeverAdmin => table.value(row.seat, Column::Admin) == Some(Value::Admin),
+                value => value == Value::Key,
+            }
+    }
+
+    fn would_lower(&self, rows: &Table, member: &Member) -> bool {
+        let column = if member.granted == Role::Admin {
+            Column::Admin
+        } else {
+            Column::Role
+        };
+        let lowers = |row: &Row| row.value.role() < member.role && !self.table.implies(row);
+        let is_lowered =
+            |seat| rows.get(seat, column).is_some_and(lowers) || column == Column::Role && rows.removes(seat);
+        member.role.is_some() && member.identity != self.owner() && member.seats().any(is_lowered)
+    }
+}
+
+fn key_state(table: &Table, sheet: &Operation) -> Option<Value> {
+    table.value(Seat::uninvited(sheet.credential().id()), Column::Key)
+}

@@ -1,0 +1,210 @@
+// Members over the years: the package in Node and real relays, which lose data and are replaced.
+// Nobody is online together.
+import { execFileSync } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { join as path } from 'node:path';
+import { GossipStore, type JoinOptions } from '@gossipstore/core';
+import { freePort } from '../../../scripts/relay.mjs';
+import { joinCrowd } from '../crowd.ts';
+import { newSecret } from '../invitation.mjs';
+import { test as base, expect, Relay } from '../world.ts';
+
+type Visit = <T>(
+  device: string,
+  act: (store: GossipStore) => T,
+  options?: JoinOptions & { by?: string },
+) => Promise<Awaited<T>>;
+
+const realNow = Date.now;
+
+const test = base.extend<{ visit: Visit; other: Relay }>({
+  /** Opens the store of a device, or joins it `by` an invitation. Syncs, acts, syncs and closes. */
+  visit: async ({ relay }, use) => {
+    await use(async (device, act, { by, ...given } = {}) => {
+      const options = { storage: { directory: path(relay.folder, device) }, memberName: device, ...given };
+      const store = await (by ? GossipStore.join(by, { ...options, name: 'list' }) : GossipStore.open('list', options));
+      try {
+        await settled(store);
+        const result = await act(store);
+        await settled(store);
+        return result;
+      } finally {
+        await store.close();
+      }
+    });
+    Date.now = realNow;
+  },
+  other: async ({ relay }, use) => {
+    mkdirSync(path(relay.folder, 'other'));
+    const other = new Relay(await freePort(), path(relay.folder, 'other', 'relay.key'), []);
+    await other.start();
+    await use(other);
+    await other.stop();
+  },
+});
+
+async function settled(store: GossipStore): Promise<void> {
+  const isSettled = () => store.status.mailboxes.every(({ state }) => state === 'saved' || state === 'waiting');
+  await store.synced().catch(() => {});
+  // The status of a store may be a moment old.
+  await store.reconnect();
+  await expect.poll(isSettled, { intervals: [20], timeout: 60_000 }).toBe(true);
+}
+
+const urlOf = (relay: Relay) => `ws://127.0.0.1:${relay.port}`;
+const mailboxesOf = (relay: Relay) => path(relay.folder, 'mailboxes');
+const namesOf = ({ members }: GossipStore) => members.current.map(({ name, role }) => `${name} ${role}`);
+const stateOf = (store: GossipStore) => [store.status.access, store.size];
+const idOf = (store: GossipStore) => store.me;
+
+/** Starts a stopped relay with a clock that is so many days ahead, like that of the devices. */
+async function startLater(relay: Relay, days: number): Promise<void> {
+  Date.now = () => realNow() + days * 86_400_000;
+  const library = execFileSync('faketime', ['-m', '-f', '+0', 'printenv', 'LD_PRELOAD'], { encoding: 'utf8' });
+  await relay.start({ LD_PRELOAD: library.trim(), FAKETIME: `+${days}d`, FAKETIME_DONT_FAKE_MONOTONIC: '1' });
+}
+
+for (const fault of ['a lost mailbox', 'a lost key of the relay', '91 days without a visit']) {
+  for (const first of ['ada', 'ben']) {
+    test(`after ${fault}, ${first} comes first, and all are still members`, async ({ visit, relay }) => {
+      const by = await visit('ada', (ada) => ada.invite(), { relays: [urlOf(relay)] });
+      for (const name of ['ben', 'cat']) await visit(name, (store) => store.set(name, 1), { by });
+      await relay.stop();
+      if (fault.includes('lost')) rmSync(mailboxesOf(relay), { recursive: true });
+      if (fault.includes('key')) rmSync(path(relay.folder, 'relay.key'));
+      await startLater(relay, fault.includes('91') ? 91 : 8);
+      await expect.poll(() => readdirSync(mailboxesOf(relay), { recursive: true }).join()).not.toMatch(/[\da-f]{16}/);
+
+      expect(await visit(first, ({ status }) => status.mailboxes)).toMatchObject([{ state: 'saved' }]);
+      for (const name of ['ben', 'ada', 'cat', 'ben', 'cat']) await visit(name, idOf);
+      expect(await visit('ada', (ada) => [namesOf(ada), ada.size])).toEqual([
+        ['ada admin', 'ben writer', 'cat writer'],
+        2,
+      ]);
+    });
+  }
+}
+
+test("a restored relay and the owner's new phone undo no removal, and expel nobody", async ({ visit, relay }) => {
+  const owner = { secret: newSecret(), relays: [urlOf(relay)] };
+  const by = await visit('ada', (ada) => ada.invite(), owner);
+  const mallory = await visit('mallory', idOf, { by });
+  cpSync(mailboxesOf(relay), path(relay.folder, 'backup'), { recursive: true });
+  const bob = await visit('bob', idOf, { by });
+  await visit('ada', ({ members }) => members.setRole(bob, 'admin'));
+  const forCarol = await visit('bob', (bob) => bob.members.remove(mallory).then(() => bob.invite()));
+  await visit('carol', (carol) => carol.set('secret', 1), { by: forCarol });
+  await relay.stop();
+  rmSync(mailboxesOf(relay), { recursive: true });
+  cpSync(path(relay.folder, 'backup'), mailboxesOf(relay), { recursive: true });
+  await startLater(relay, 8);
+
+  await visit('phone', idOf, owner);
+  await visit('carol', idOf);
+  expect(await visit('phone', (ada) => [namesOf(ada), ada.size])).toEqual([
+    ['ada admin', 'bob admin', 'carol writer'],
+    1,
+  ]);
+  expect(await visit('mallory', stateOf)).toEqual(['removed', 0]);
+});
+
+test('the end of an admin needs all mailboxes, and a removal that it misses is reported', async ({
+  visit,
+  relay,
+  other,
+}) => {
+  const by = await visit('ada', (ada) => ada.invite(), { relays: [relay, other].map(urlOf) });
+  const [bob, mallory] = [await visit('bob', idOf, { by }), await visit('mallory', idOf, { by })];
+  await visit('ada', ({ members }) => members.setRole(bob, 'admin'));
+  await visit('bob', ({ members }) => members.remove(mallory), { relays: [urlOf(other)] });
+  await other.stop();
+  await visit('ada', async ({ members }) => {
+    await expect(members.remove(bob)).rejects.toMatchObject({ code: 'MailboxUnreachable' });
+    await members.remove(bob, { force: true });
+  });
+  await other.start();
+  await visit('ada', async (ada) => {
+    expect(ada.members.returned.map(({ id }) => id)).toEqual([mallory]);
+    await ada.members.remove([mallory]);
+    expect([namesOf(ada), ada.members.returned]).toEqual([['ada admin'], []]);
+  });
+});
+
+test('a newcomer waits with its writes, is accepted, becomes the owner, and the first one leaves', async ({
+  visit,
+  relay,
+}) => {
+  const by = await visit('ada', (ada) => ada.set('ada', 1).then(() => ada.invite()), { relays: [urlOf(relay)] });
+  await relay.stop();
+  await startLater(relay, 8);
+  expect(await visit('ben', (ben) => ben.set('ben', 1).then(() => stateOf(ben)), { by })).toEqual(['waiting', 1]);
+  await visit('ada', async (ada) => {
+    const ben = ada.members.waiting[0]?.id as string;
+    await ada.members.setRole(ben, 'writer');
+    await ada.members.compact();
+    await ada.members.handOver(ben);
+    await Promise.all([ada.set('last', 1), ada.members.leave()]);
+  });
+  await visit('ben', async (ben) => {
+    expect([...stateOf(ben), namesOf(ben)]).toEqual(['admin', 3, ['ben admin']]);
+    await ben.members.remove(ben.members.left.map(({ id }) => id));
+  });
+  expect(await visit('cat', stateOf, { by: await visit('ben', (ben) => ben.invite()) })).toEqual(['writer', 3]);
+});
+
+test('a store moves to another relay with its files, and members and visitors follow', async ({
+  visit,
+  relay,
+  other,
+}) => {
+  const [by, publicly] = await visit('ada', (ada) => Promise.all([ada.invite(), ada.invite({ public: true })]), {
+    relays: [urlOf(relay)],
+  });
+  await visit('ben', (ben) => ben.set('file', new Blob(['x'.repeat(100_000)])), { by });
+  const isMoved = (store: GossipStore) =>
+    expect.poll(() => store.status.mailboxes.map(({ state }) => state)).toEqual(['saved', 'saved']);
+  await visit('ada', (ada) => ada.setRelays([urlOf(other)]).then(() => isMoved(ada)));
+  await visit('visitor', isMoved, { by: publicly });
+  const read = async (store: GossipStore) => (await ((await store.get('file')) as Blob).text()).length;
+  expect(await visit('cat', read, { by: await visit('ada', (ada) => ada.invite()) })).toBe(100_000);
+  await visit('ben', isMoved);
+  for (const name of ['ada', 'ben', 'cat', 'visitor']) {
+    expect(await visit(name, ({ status }) => status.relays.map(({ address }) => address))).toEqual([urlOf(other)]);
+  }
+});
+
+test('one call removes all who came by a link of 1,000 uses', async ({ visit, relay }) => {
+  const by = await visit('ada', (ada) => ada.invite({ uses: 1_000 }), { relays: [urlOf(relay)] });
+  await visit('troll', (troll) => troll.set('kept', 1), { by });
+  await joinCrowd(by, 1_063, relay.port);
+  const next = await visit('ada', async (ada) => {
+    expect([ada.members.current.length, ada.members.waiting.length]).toEqual([1_000, 64]);
+    await ada.members.revoke(ada.members.current[1]?.invitation as string, { removeMembers: true });
+    expect([namesOf(ada), ada.members.waiting]).toEqual([['ada admin'], []]);
+    return ada.invite();
+  });
+  expect([await visit('troll', stateOf), await visit('ben', stateOf, { by: next })]).toEqual([
+    ['removed', 1],
+    ['writer', 1],
+  ]);
+});
+
+test('a store with 10,000 former members works', { tag: '@long' }, async ({ visit, relay }) => {
+  test.slow();
+  await visit('ada', (ada) => ada.set('kept', 1), { relays: [urlOf(relay)] });
+  for (let round = 0; round < 20; round += 1) {
+    await joinCrowd(await visit('ada', (ada) => ada.invite({ uses: 500 })), 500, relay.port);
+    await visit('ada', async ({ members }) => {
+      expect(members.current).toHaveLength(501);
+      await members.remove(members.current.slice(1).map(({ id }) => id));
+    });
+  }
+  const ben = await visit('ben', (ben) => ben.set('new', 1).then(() => ben.me), {
+    by: await visit('ada', (ada) => ada.invite()),
+  });
+  await visit('ada', ({ members }) => members.remove(ben));
+  expect([await visit('ada', stateOf), await visit('ben', stateOf)]).toEqual([
+    ['admin', 2],
+    ['removed', 2],
+  ]);
+});
