@@ -13,8 +13,8 @@ use crate::{
 const DEFAULT_USES: u32 = 10;
 const DEFAULT_SECONDS: u64 = 7 * 24 * 60 * 60;
 
-/// The most doors of an invitation. A hostile relay could show a new key at each visit.
-const DOORS_MAX: usize = 16;
+/// The inviter, and two rows for each of 16 relays. A hostile one could show a new key at each visit.
+const DOORS_MAX: usize = 33;
 
 /// How many writers become doors in a store without mailboxes.
 const WRITER_DOORS_MAX: usize = 8;
@@ -100,7 +100,7 @@ impl Roster {
         }
     }
 
-    /// Takes the keys of the connected relays that keep mailboxes, or `None` if the store has no
+    /// Takes the keys of the connected relays and their mailboxes, or `None` if the store has no
     /// mailboxes. They become doors of this admin's usable invitations.
     pub fn set_relay_doors(&mut self, keys: Option<Vec<PublicKey>>, now: Timestamp) {
         if core::mem::replace(&mut self.relay_doors, keys) != self.relay_doors {

@@ -302,7 +302,7 @@ impl Roster {
         let operations = self.throttle.allowed(operations, now);
         let merged = self
             .log
-            .merge_at_door(&operations, &self.keys.pair.signing, self.latest_seconds(now));
+            .merge_at_door(&operations, &self.keys.pair.signing, None, self.latest_seconds(now));
         if matches!(merged, Err(LogError::OwnerConflict)) && !core::mem::replace(&mut self.has_owner_conflict, true) {
             self.outputs.push_back(RosterOutput::Changed);
         }

@@ -94,11 +94,6 @@ impl Relay {
         Self::at(&status.address, peer, services.is_in_cluster)
     }
 
-    /// Returns the key with which it stamps joins. The peer id of an Ed25519 key ends with that key.
-    pub(super) fn key(&self) -> Option<PublicKey> {
-        self.peer.to_bytes().last_chunk().copied().map(PublicKey)
-    }
-
     pub(super) fn at(address: &str, peer: PeerId, is_in_cluster: bool) -> Option<Self> {
         let address = address.trim();
         let url = relay_url::from_multiaddress(address).unwrap_or_else(|| address.into());
@@ -132,6 +127,13 @@ impl Client {
     ) -> Result<T, StoreError> {
         let log = &mut self.visits().log;
         self.store.update_roster(|roster, now| change(log, roster, now))
+    }
+
+    /// Returns the keys that let the relay stamp joins in this mailbox. The peer id of an Ed25519
+    /// key ends with that key.
+    pub(super) fn door_keys(&self) -> Option<[PublicKey; 2]> {
+        let peer = self.relay.peer.to_bytes();
+        Some([*peer.last_chunk()?, self.secret.mailbox_access(&peer).0].map(PublicKey))
     }
 
     /// Returns the member or public link that signs the requests.

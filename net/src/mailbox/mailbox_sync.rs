@@ -258,8 +258,13 @@ impl MailboxSync {
                 .for_each(|copy| copy.schedule.request(Step::Locate, now));
         }
         let clients = self.copies.iter().filter_map(|copy| copy.client.clone());
-        let doors =
-            (!self.copies.is_empty()).then(|| clients.clone().filter_map(|client| client.relay.key()).collect());
+        let doors = (!self.copies.is_empty()).then(|| {
+            clients
+                .clone()
+                .filter_map(|client| client.door_keys())
+                .flatten()
+                .collect()
+        });
         // This fails only if the store is closed.
         let _ = self
             .store

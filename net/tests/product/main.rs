@@ -85,7 +85,7 @@ fn the_same_seed_gives_the_same_bytes() {
 
 #[test]
 fn the_simulation_finds_every_deliberate_bug() {
-    for (bug, promise, first) in BUGS {
+    for (bug, promise, first) in BUGS.into_iter().filter(|(bug, ..)| is_chosen(*bug)) {
         let setup = Setup { bug: Some(bug) };
         println!("{bug:?}: seed {}", find(breaks(promise), setup, first));
     }
@@ -101,9 +101,18 @@ fn the_simulation_finds_that_repeating_foreign_packs_strands_writes() {
 
 /// Returns the first seed that shows a fault with a setup, and none without.
 fn find(is_faulty: impl Fn(World) -> bool, setup: Setup, first: u64) -> u64 {
-    (first..first + BUG_SCHEDULES_MAX)
+    // A change of the protocol shifts all delays, so the same steps with others are the best guess.
+    (0..100)
+        .map(|delays| first + (delays << 32))
+        .chain(first + 1..first + BUG_SCHEDULES_MAX)
         .find(|seed| is_faulty(run(*seed, setup)) && !is_faulty(run(*seed, Setup::default())))
         .unwrap_or_else(|| panic!("no schedule shows the fault with {setup:?}"))
+}
+
+/// Returns whether `GOSSIPSTORE_BUG` is unset, or has a part of the bug's name between its commas.
+fn is_chosen(bug: Mutation) -> bool {
+    let names = env::var("GOSSIPSTORE_BUG").unwrap_or_default();
+    names.split(',').any(|name| format!("{bug:?}").contains(name))
 }
 
 fn breaks(promise: Promise) -> impl Fn(World) -> bool {

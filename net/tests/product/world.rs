@@ -116,10 +116,15 @@ pub struct Person {
 }
 
 impl World {
+    /// The upper half of the seed changes only the delays of messages.
     pub fn new(seed: u64) -> Self {
-        let mut random = Random::new(seed);
+        let mut random = Random::new(seed % (1 << 32));
         Self {
-            network: Network::new(random.next_u64(), START, (0..RELAYS).map(Relay::new).collect()),
+            network: Network::new(
+                random.next_u64() ^ (seed >> 32),
+                START,
+                (0..RELAYS).map(Relay::new).collect(),
+            ),
             history: History::default(),
             people: Vec::new(),
             relays: (0..=random.below(2)).collect(),

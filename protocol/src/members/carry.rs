@@ -52,6 +52,8 @@ impl Edit<'_> {
                 self.close(*invitation);
             }
         }
+        let is_demotion =
+            |row: &Row| row.value == Value::Reader && others.iter().any(|other| other.role(row.seat).is_some());
         let is_own = is_ended(self.admin);
         rows = rows.filter_map(&mut |row| match row.value {
             Value::Open if is_own && log.bugs.has(LogBug::InvitationOutlivesKey) => Some(row.clone()),
@@ -60,6 +62,14 @@ impl Edit<'_> {
             Value::Open => Some(Row::new(row.seat, Value::Closed)),
             Value::Door | Value::Revision => None,
             Value::Admin | Value::NoAdmin | Value::NeverAdmin | Value::Note if !is_own => None,
+            // Otherwise an admin could leave a seat behind, and join by it after its removal.
+            value
+                if value.role().is_some()
+                    && !is_demotion(row)
+                    && !log.seats_of(&row.seat.member).contains(&row.seat) =>
+            {
+                None
+            }
             _ if row.time > PLAUSIBLE_TIME_MAX => Some(Row {
                 time: self.now,
                 ..row.clone()

@@ -40,12 +40,16 @@ impl Log {
     /// Like [`Self::merge`], and stamps the offered joins whose invitations are usable at a time, in
     /// seconds since 1970. That needs a key that is one of their doors.
     ///
+    /// A relay also passes the access key of the mailbox, which the invitation has to name like a
+    /// door. Anybody can make another mailbox for a store, in which no admin would see the join.
+    ///
     /// # Errors
     /// As [`Self::merge`].
     pub fn merge_at_door(
         &self,
         offered: &[Arc<Operation>],
         key: &SigningKey,
+        mailbox: Option<PublicKey>,
         now: u64,
     ) -> Result<Option<Self>, LogError> {
         let merged = self.merge(offered)?;
@@ -66,6 +70,7 @@ impl Log {
                 continue;
             };
             if log.is_door(invitation.id, key.public())
+                && mailbox.is_none_or(|mailbox| log.is_door(invitation.id, mailbox))
                 && invitation.is_usable(now)
                 && invitation.used + by_invitation.get(&invitation.id).len() < invitation.terms.uses as usize
                 && log.role(&seat.member) < Some(invitation.terms.role)

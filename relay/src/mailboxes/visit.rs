@@ -5,7 +5,7 @@ use std::{ops::Range, sync::Arc, time::Instant};
 use gossipstore_relay_protocol::{
     list::{ListHead, LogOffer},
     mailbox::{Action, FileId, ListDigest, PART_BYTES_MAX, Request, RequestSignature},
-    members::{Log, LogError, Names, Operation, Role, read_operations},
+    members::{Log, LogError, Names, Operation, PublicKey, Role, read_operations},
 };
 
 use super::{
@@ -240,7 +240,12 @@ impl Visit<'_> {
         if !merge_time.try_take(source, 1, start) {
             return Err(Refusal::Busy);
         }
-        let merged = log.merge_at_door(offered, &self.shared.door_key, self.now);
+        let merged = log.merge_at_door(
+            offered,
+            &self.shared.door_key,
+            Some(PublicKey(self.request.access.0)),
+            self.now,
+        );
         // A changed log is written as a whole, which takes about a microsecond for 100 bytes.
         let written = merged.iter().flatten().map(|log| log.bytes() as u64 / 100).sum::<u64>();
         merge_time.take(source, start.elapsed().as_micros() as u64 + written, start);

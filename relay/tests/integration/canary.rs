@@ -274,7 +274,7 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
     ben.close().await;
     let capture = observed.end(memory);
 
-    let topics = secret.discovery("list").namespace_key();
+    let topics = secret.discovery(&name).namespace_key();
     // The relay has to know the namespaces. Finding them shows that the search covers the right
     // data. Two days are checked, because midnight may have passed.
     let now = unix_seconds();

@@ -44,10 +44,15 @@ const test = base.extend<{ visit: Visit; other: Relay }>({
 });
 
 async function settled(store: GossipStore): Promise<void> {
-  const isSettled = () => store.status.mailboxes.every(({ state }) => state === 'saved' || state === 'waiting');
-  await store.synced().catch(() => {});
-  // The status of a store may be a moment old.
-  await store.reconnect();
+  let isSynced = false;
+  const end = () => (isSynced = true);
+  store.synced().then(end, end);
+  const isSettled = () => {
+    const { mailboxes, pending } = store.status;
+    // A member that the last writer did not know uploads its data, and reads after the next one.
+    const isLocked = pending === 0 && mailboxes.some(({ error }) => error?.includes('its key was not given'));
+    return isLocked || (isSynced && mailboxes.every(({ state }) => state === 'saved' || state === 'waiting'));
+  };
   await expect.poll(isSettled, { intervals: [20], timeout: 60_000 }).toBe(true);
 }
 

@@ -7,7 +7,8 @@ use gossipstore_core::{
     id::{MemberId, Peer},
     mailbox::{Keyring, ListHead, Packs, Request, read_list},
     membership::{
-        Body, Draft, Keys, Log, LogError, LoggedInvitation, Membership, Names, Operation, Role, Row, Seat, Secret, Table, Terms, Ticket, Value, read_operations,
+        Body, Draft, Keys, Log, LogError, LoggedInvitation, Membership, Names, Operation, Role, Row, Seat, Secret,
+        Table, Terms, Ticket, Value, read_operations,
     },
     mutation::Mutated,
     roster::{Change, Envelope, Roster},
@@ -43,7 +44,10 @@ fn play_operations(tape: &mut Tape<'_>) {
     let mut log = Log::decode(store, made[0].bytes()).expect("a valid join");
     while !tape.is_empty() && made.len() < OPERATIONS_MAX {
         let operation = sign_any(tape, &made, &log);
-        assert_eq!(read_operations(operation.bytes()).as_deref(), Ok(std::slice::from_ref(&operation)));
+        assert_eq!(
+            read_operations(operation.bytes()).as_deref(),
+            Ok(std::slice::from_ref(&operation))
+        );
         made.push(operation);
         match log.merge(&made[tape.below(made.len())..]) {
             Ok(merged) => log = merged.unwrap_or(log),
@@ -51,7 +55,11 @@ fn play_operations(tape: &mut Tape<'_>) {
         }
         assert_eq!(log.role(&log.owner()), Some(Role::Admin), "there is an owner");
         let copy = Log::decode(store, &log.encode(&[], Names::Included)).expect("valid bytes");
-        assert_eq!((copy.rights_digest(), copy.members()), (log.rights_digest(), log.members()), "a copy means the same");
+        assert_eq!(
+            (copy.rights_digest(), copy.members()),
+            (log.rights_digest(), log.members()),
+            "a copy means the same"
+        );
     }
     remove_all(&log);
 }
@@ -59,10 +67,15 @@ fn play_operations(tape: &mut Tape<'_>) {
 /// Whatever the others have signed, the first owner can purge them while it is the owner.
 fn remove_all(log: &Log) {
     let now = Timestamp::default();
-    let mut owner = Roster::open(Membership::of_owner(Secret::new([0; 32]), "list"), &[], None, now).expect("no record");
+    let mut owner =
+        Roster::open(Membership::of_owner(Secret::new([0; 32]), "list"), &[], None, now).expect("no record");
     owner.merge(log.operations(), now).expect("valid signatures");
     if log.owner() == log.store() {
-        let others = owner.log().operations().iter().filter(|join| join.join().is_some() && join.draft.member != log.store());
+        let others = owner
+            .log()
+            .operations()
+            .iter()
+            .filter(|join| join.join().is_some() && join.draft.member != log.store());
         let change = Change::Purge(others.map(|join| MemberId::of(&join.draft.member)).collect());
         owner.apply(&change, &[], now).expect("the owner may do that");
         let copy = Log::decode(log.store(), &owner.log().encode(&[], Names::Included)).expect("valid bytes");
@@ -80,7 +93,11 @@ fn sign_any(tape: &mut Tape<'_>, made: &[Arc<Operation>], log: &Log) -> Arc<Oper
             (0..tape.below(6)).for_each(|_| table.insert(any_row(tape, number)));
             Body::Sheet(table, Vec::new())
         }
-        1 => return signer.join(Some(&TICKETS[tape.below(4)]), store).cosign(&MEMBERS[tape.below(4)].pair.signing, store),
+        1 => {
+            return signer
+                .join(Some(&TICKETS[tape.below(4)]), store)
+                .cosign(&MEMBERS[tape.below(4)].pair.signing, store);
+        }
         2 => return signer.rekey(tape.below(2) == 1, &[], store),
         3 => return signer.handover(any_seat(tape), made[tape.below(made.len())].id, log),
         _ => Body::Leave(any_seat(tape).invitation),
@@ -92,25 +109,40 @@ fn any_row(tape: &mut Tape<'_>, signer: usize) -> Row {
     let seat = any_seat(tape);
     let other = MEMBERS[tape.below(4)].credential();
     match tape.below(12) {
-        0 => Row::open(&LoggedInvitation::new(MEMBERS[signer].identity(), [0; 16], TERMS, TICKETS[signer].keys().public)),
+        0 => Row::open(&LoggedInvitation::new(
+            MEMBERS[signer].identity(),
+            [0; 16],
+            TERMS,
+            TICKETS[signer].keys().public,
+        )),
         1 => Row::new(Seat::new(seat.invitation, other.key.id()), Value::Door),
-        kind @ 2..4 => Row::new(Seat::of_invitation(seat.invitation), [Value::Closed, Value::Banned][kind % 2]),
+        kind @ 2..4 => Row::new(
+            Seat::of_invitation(seat.invitation),
+            [Value::Closed, Value::Banned][kind % 2],
+        ),
         kind @ 4..6 => Row::new(Seat::uninvited(other.id()), [Value::Key, Value::MutedKey][kind % 2]),
         kind @ 6..8 => Row::new(seat, [Value::Removed, Value::NeverAdmin][kind % 2]),
         kind => Row {
             time: [0, 1, 2, u64::MAX][tape.below(4)],
-            ..Row::new(seat, [Value::Admin, Value::NoAdmin, Value::Writer, Value::Reader][kind % 4])
+            ..Row::new(
+                seat,
+                [Value::Admin, Value::NoAdmin, Value::Writer, Value::Reader][kind % 4],
+            )
         },
     }
 }
 
 fn any_seat(tape: &mut Tape<'_>) -> Seat {
-    Seat::new(TICKETS.get(tape.below(5)).map(Ticket::id).unwrap_or_default(), MEMBERS[tape.below(4)].identity())
+    Seat::new(
+        TICKETS.get(tape.below(5)).map(Ticket::id).unwrap_or_default(),
+        MEMBERS[tape.below(4)].identity(),
+    )
 }
 
 fn play_messages(input: &[u8]) {
     let (now, peer) = (Timestamp::default(), Peer(1));
-    let mut roster = Roster::open(Membership::of_owner(Secret::new([0; 32]), "list"), &[], None, now).expect("no record");
+    let mut roster =
+        Roster::open(Membership::of_owner(Secret::new([0; 32]), "list"), &[], None, now).expect("no record");
     let _ = Roster::open(roster.membership().clone(), input, None, now);
     let _ = Request::decode(input);
     roster.connect(peer, MEMBERS[0].credential(), now);

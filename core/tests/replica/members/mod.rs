@@ -277,3 +277,19 @@ fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
     exchange(&mut owner, &mut known, &mut relay);
     assert!(!known.needs_exchange(&owner));
 }
+
+#[test]
+fn a_removed_admin_leaves_no_hidden_seat_behind() {
+    let mut owner = owner();
+    appoint(&mut owner, 1).unwrap();
+    let hidden = join(&Ticket::new(Role::Writer, false, owner.log().owner(), [1; 16]), 1);
+    let mut table = Table::default();
+    table.insert(Row::new(hidden.seat(), Value::Writer));
+    let sheet = Draft::new(keys(1).identity(), Body::Sheet(table, Vec::new()));
+    owner
+        .merge(&[sheet.sign(&keys(1).pair.signing, owner.log().store())], NOW)
+        .unwrap();
+    owner.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
+    owner.merge(&[hidden], NOW).unwrap();
+    assert_eq!(owner.log().members().len(), 1);
+}

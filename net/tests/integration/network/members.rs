@@ -5,7 +5,7 @@ use std::{fs, path::Path, time::Duration};
 use gossipstore_core::{
     id::MemberId,
     mailbox::{Action, FileId, ListHead, LogOffer, PackId, read_list},
-    membership::{DecryptionKeys, Log, Role},
+    membership::{DecryptionKeys, Log, Names, Role},
     replica::CommandError,
     wire::Gossip,
 };
@@ -423,4 +423,24 @@ async fn linked_devices_follow_a_rekey() {
     laptop.put("after", "value").await;
     phone.until("the write", |phone| phone.len() == 1).await;
     assert_eq!(phone.handle.status().refused.unauthenticated, 0);
+}
+
+#[tokio::test]
+async fn a_relay_stamps_no_join_in_a_mailbox_that_no_admin_reads() {
+    let relay = start().await;
+    let invitation = Person::owner(&relay).invite(once(MemberRole::Writer)).await;
+    let member = Membership::by_invitation(Secret::new([2; 32]), invitation.clone());
+    let elsewhere = Membership {
+        discovery: member.secret.discovery("other"),
+        ..member.clone()
+    };
+    let mut offer = exchange(&relay, &member, &[]).await.encode(&[], Names::Omitted);
+    offer.extend(
+        member
+            .keys()
+            .join(Some(&invitation.ticket), member.first_owner())
+            .bytes(),
+    );
+    assert_eq!(exchange(&relay, &elsewhere, &offer).await.members().len(), 1);
+    assert_eq!(exchange(&relay, &member, &offer).await.members().len(), 2);
 }

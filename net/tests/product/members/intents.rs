@@ -124,6 +124,7 @@ impl World {
             meaning: &meaning,
             now: self.seconds(),
             wishes: earlier.clone(),
+            dropped: Wishes::new(),
         };
         if let Some(call) = call {
             caller.make(call);
@@ -138,6 +139,12 @@ impl World {
             }
             _ => {}
         }
+        // A demotion may stay, to outweigh the grant of another admin.
+        caller.wishes.extend(
+            stated
+                .intersection(&caller.dropped)
+                .filter(|wish| matches!(wish, Wish::Role(.., Role::Reader))),
+        );
         let asked = standing(&caller.wishes);
         check(
             stated == asked,

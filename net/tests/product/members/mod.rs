@@ -38,7 +38,7 @@ use self::{
     adversary::Adversary, intents::Intents, links::Wire, member::Member, oracle::Oracle, packs::SentPack,
     relays::Relay, wishes::Call,
 };
-use crate::{report, seeds, sweep};
+use crate::{is_chosen, report, seeds, sweep};
 
 const STEPS: usize = 70;
 const DEVICES_MAX: usize = 6;
@@ -400,11 +400,6 @@ fn no_schedule_violates_a_promise_to_members() {
 
 #[test]
 fn schedules_find_each_deliberate_bug_of_members() {
-    let is_chosen = |(bug, _): &(Mutation, u64)| {
-        std::env::var("GOSSIPSTORE_BUG")
-            .ok()
-            .is_none_or(|names| names.split(',').any(|name| format!("{bug:?}").contains(name)))
-    };
     let is_hidden = |(bug, first): &(Mutation, u64)| {
         let violation = |seed, bug| World::new(seed, bug).run().err();
         let mut seeds = if std::env::var("GOSSIPSTORE_SEED").is_ok() {
@@ -421,5 +416,8 @@ fn schedules_find_each_deliberate_bug_of_members() {
         println!("{bug:?}: {found:?}");
         found.is_none()
     };
-    assert_eq!(Vec::from_iter(BUGS.into_iter().filter(is_chosen).filter(is_hidden)), []);
+    assert_eq!(
+        Vec::from_iter(BUGS.into_iter().filter(|(bug, _)| is_chosen(*bug)).filter(is_hidden)),
+        []
+    );
 }

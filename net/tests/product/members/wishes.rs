@@ -42,6 +42,8 @@ pub(super) struct Caller<'a> {
     pub(super) meaning: &'a Meaning,
     pub(super) now: u64,
     pub(super) wishes: Wishes,
+    /// The grants of an ended key to seats that the person did not see.
+    pub(super) dropped: Wishes,
 }
 
 impl Caller<'_> {
@@ -51,7 +53,10 @@ impl Caller<'_> {
             Call::Remove(members) | Call::Purge(members) => members.iter().for_each(|member| self.remove(*member)),
             Call::Revoke(invitation) => self.revoke(*invitation),
             Call::Ban(invitation) => self.ban(*invitation),
-            Call::Rekey => self.take_over(self.me),
+            Call::Rekey => {
+                self.wishes.clear();
+                self.take_over(self.me);
+            }
             Call::HandOver(_) => {
                 self.wishes.extend(&self.meaning.handed);
                 self.wishes.remove(&Wish::NeverAppoint(self.meaning.owner));
@@ -151,12 +156,17 @@ impl Caller<'_> {
         }
     }
 
+    fn is_unseen_grant(&self, wish: Wish) -> bool {
+        matches!(wish, Wish::Role(seat, ..) | Wish::Appoint(seat, _, true) if !self.log.seats_of(&seat.member).contains(&seat))
+    }
+
     /// The acts of an admin outlive its key, but its invitations do not.
     fn take_over(&mut self, admin: Identity) {
-        for wish in self.meaning.wishes_of(admin) {
+        for wish in standing(&self.meaning.wishes_of(admin)) {
             match wish {
                 Wish::Invite(invitation) => self.revoke(invitation),
                 Wish::Appoint(..) | Wish::NeverAppoint(_) if admin != self.me => {}
+                _ if self.is_unseen_grant(wish) => drop(self.dropped.insert(wish)),
                 _ => drop(self.wishes.insert(wish)),
             }
         }
