@@ -76,6 +76,8 @@ pub struct Setup {
 pub struct World {
     pub random: Random,
     pub network: Network,
+    /// Only in every second schedule, because a latecomer takes no part until the end.
+    invitations_expire: bool,
     pub history: History,
     /// Each has one device at a time, at the same position.
     pub people: Vec<Person>,
@@ -125,6 +127,7 @@ impl World {
                 START,
                 (0..RELAYS).map(Relay::new).collect(),
             ),
+            invitations_expire: seed % 2 == 1,
             history: History::default(),
             people: Vec::new(),
             relays: (0..=random.below(2)).collect(),
@@ -227,6 +230,7 @@ impl World {
             if device != OWNER {
                 let terms = InviteOptions {
                     uses: Some(9),
+                    expires: (!self.invitations_expire).then_some(u64::MAX),
                     ..InviteOptions::default()
                 };
                 let members = self.store(OWNER).members();
@@ -262,7 +266,17 @@ impl World {
             self.open(device);
         }
         self.network.update_connections();
-        self.wait(4 * MINUTE)
+        self.wait(4 * MINUTE);
+        for waiting in self.store(OWNER).members().list().waiting {
+            self.note(format!("the owner accepts {}", waiting.id));
+            let id = MemberId::parse(&waiting.id).unwrap();
+            self.call(
+                OWNER,
+                set_or_remove(self.store(OWNER).members(), id, Some(MemberRole::Writer), false),
+            )
+            .unwrap();
+            self.wait(4 * MINUTE);
+        }
     }
 
     fn open(&mut self, device: usize) {

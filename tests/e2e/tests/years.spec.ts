@@ -91,7 +91,7 @@ for (const fault of ['a lost mailbox', 'a lost key of the relay', '91 days witho
 }
 
 test("a restored relay and the owner's new phone undo no removal, and expel nobody", async ({ visit, relay }) => {
-  const owner = { secret: newSecret(), relays: [urlOf(relay)] };
+  const owner = { secret: newSecret(), memberName: 'ada', relays: [urlOf(relay)] };
   const by = await visit('ada', (ada) => ada.invite(), owner);
   const mallory = await visit('mallory', idOf, { by });
   cpSync(mailboxesOf(relay), path(relay.folder, 'backup'), { recursive: true });

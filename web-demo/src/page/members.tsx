@@ -128,10 +128,10 @@ function Move({ run }: { run: Change }) {
   const { relays, mailboxes } = useStatus(store);
   if (relays.length === 0) return null;
   return (
-    <details>
+    <details className="move">
       <summary>Move to another relay</summary>
       {mailboxes.map(({ relay, state }) => (
-        <p key={relay} className="hint" style={{ overflowWrap: 'anywhere' }}>
+        <p key={relay} className="hint">
           {relay} {state === 'saved' ? 'has the board.' : 'is not up to date yet.'}
         </p>
       ))}

@@ -53,17 +53,16 @@ test('a public link shows the board to anybody, until it is ended', { tag: '@lon
 
 test('a late guest waits until it is let in, gets the board, and its first owner leaves', async ({ visit }) => {
   const ada = await visit();
-  await expect(ada.card('Pack')).toBeVisible();
+  await expect(ada.whereabouts).toContainText('in the encrypted mailbox');
   const path = new URL(await ada.page.evaluate(() => window.gossipstore?.store.link({ uses: 1 }) ?? '')).hash;
   await expect((await visit({ path })).likes('Pack')).toBeEnabled();
   const late = await visit({ path });
+  await expect(late.root).toContainText('An admin has to let you in.');
   const code = await late.page.evaluate(() => window.gossipstore?.store.me);
   await expect(late.root).toContainText(`Tell them your code: ${code}`);
   await ada.button('People and boards').click();
   await expect(ada.page.getByText(`${code} asks to join`)).toBeVisible();
   await expectAccessible(ada.page);
-  await late.page.screenshot({ path: '/tmp/s1.png' });
-  await ada.page.screenshot({ path: '/tmp/s2.png' }); //SHOT
   await ada.button('Let in').click();
   await ada.page.keyboard.press('Escape');
   await expect(late.card('Pack')).toBeVisible();
@@ -71,13 +70,9 @@ test('a late guest waits until it is let in, gets the board, and its first owner
   await late.button('People and boards').click();
   await late.page.getByLabel('Your name').fill('Lea');
   await choose(ada, 'Lea', 'Make owner…');
-  await ada.page.setViewportSize({ width: 390, height: 800 });
-  await ada.page.getByText('Move to another').click();
-  await ada.page.screenshot({ path: '/tmp/s3.png' }); //SHOT
   await ada.button('Hand over').click();
   await ada.button('Leave this board…').click();
   await ada.button('Leave').click();
   await expect(ada.root).toContainText('You have left this board.');
   await expect(late.page.getByText('Remove them to make that final.')).toBeVisible();
-  await late.page.screenshot({ path: '/tmp/s4.png' }); //SHOT
 });
