@@ -95,6 +95,9 @@ impl ValidatedOptions {
 
     /// The status of the relays before any was reached.
     pub(crate) fn initial_relay_status(&self) -> Vec<RelayStatus> {
-        self.relays.iter().map(RelayStatus::connecting).collect()
+        self.relays
+            .iter()
+            .map(|relay| RelayStatus::connecting(&relay.text, relay.peer))
+            .collect()
     }
 }

@@ -45,7 +45,7 @@ beforeEach(() => {
     size: 0,
     revision: 0,
     status: {} as never,
-    members: { members: [], invitations: [] },
+    members: { members: [], waiting: [], invitations: [], hasOwnerConflict: false },
     presences: encodePresences({ ada: { name: 'Ada' } }),
   };
   presence = new Presence(host, opened, 'tab');
@@ -157,7 +157,7 @@ it('shows a value of a newer version as unreadable', () => {
     size: 0,
     revision: 0,
     status: {} as never,
-    members: { members: [], invitations: [] },
+    members: { members: [], waiting: [], invitations: [], hasOwnerConflict: false },
     presences: [['eve', { by: 'eve', bytes: bytes as never }]] as const,
   };
   const [eve] = new Presence(host, opened, 'tab').others;

@@ -254,8 +254,9 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
 
   /**
    * Moves the store to other relays, for all members. Only an admin can. Keep the store open until
-   * all of `status.mailboxes` are `saved`: then the new relays have the data, and the old ones point
-   * to them. A store with `token` uses only the option `relays`, and rejects with `InvalidOptions`.
+   * all of `status.mailboxes` are `saved`: then the new relays have the data, and the old ones
+   * point to them. A store with `token` uses only the option `relays`, and rejects with
+   * `InvalidOptions`.
    */
   async setRelays(relays: readonly string[]): Promise<void> {
     await this.#changeMembers(checkMove(relays));

@@ -41,7 +41,8 @@ pub type KeyId = [u8; 8];
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct PackKey(pub(super) Zeroizing<[u8; 32]>);
 
-/// A member or an invitation. With the generation, a member's secret opens the packs of its old keys.
+/// A member or an invitation. With the generation, a member's secret opens the packs of its old
+/// keys.
 #[derive(Debug)]
 pub(super) struct Recipient {
     pub(super) id: OperationId,

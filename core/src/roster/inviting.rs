@@ -13,7 +13,8 @@ use crate::{
 const DEFAULT_USES: u32 = 10;
 const DEFAULT_SECONDS: u64 = 7 * 24 * 60 * 60;
 
-/// The inviter, and two rows for each of 16 relays. A hostile one could show a new key at each visit.
+/// The inviter, and two rows for each of 16 relays. A hostile one could show a new key at each
+/// visit.
 const DOORS_MAX: usize = 33;
 
 /// How many writers become doors in a store without mailboxes.

@@ -133,7 +133,8 @@ impl Roster {
         })
     }
 
-    /// Returns whether a linked writer has given its log. The link may be between two authorizations.
+    /// Returns whether a linked writer has given its log. The link may be between two
+    /// authorizations.
     pub fn has_heard_writer(&self) -> bool {
         let is_writer = |link: &Link| self.log.role(&link.credential.identity) >= Some(Role::Writer);
         self.links.values().any(|link| link.was_authorized && is_writer(link))

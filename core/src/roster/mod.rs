@@ -163,8 +163,8 @@ impl Roster {
         }
     }
 
-    /// Returns each state of the log since the last call, and whether an own call has caused it. For
-    /// simulations: nothing is recorded before the first call.
+    /// Returns each state of the log since the last call, and whether an own call has caused it.
+    /// For simulations: nothing is recorded before the first call.
     pub fn take_changes(&mut self) -> Vec<(Arc<Log>, bool)> {
         self.changes.replace(Vec::new()).unwrap_or_default()
     }

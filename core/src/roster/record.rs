@@ -21,9 +21,11 @@ pub(super) struct Record {
     pub(super) may_need_reload: bool,
     /// Whether an own decision has no copy elsewhere.
     pub(super) has_unsent_change: bool,
-    /// Whether the member did not need the last ticket, or was removed with it. It is not used again.
+    /// Whether the member did not need the last ticket, or was removed with it. It is not used
+    /// again.
     pub(super) is_ticket_spent: bool,
-    /// Whether the member has had a seat, and whether its last seat was removed. The log may forget both.
+    /// Whether the member has had a seat, and whether its last seat was removed. The log may forget
+    /// both.
     pub(super) had_seat: bool,
     pub(super) is_removed: bool,
     /// The tickets of the own seats, and then the last one that was given.

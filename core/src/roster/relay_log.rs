@@ -115,7 +115,8 @@ impl RelayLog {
                 .offered
                 .is_some_and(|(own, ..)| own == roster.log().digest(Names::Included));
             roster.merge(&read_operations(operations).map_err(|_| LogError::Signature)?, now)?;
-            // Names and waiting joins may change all the time, and the packs must not wait for them.
+            // Names and waiting joins may change all the time, and the packs must not wait for
+            // them.
             let log = Arc::clone(roster.log());
             let has_all_rights = || {
                 log.missing_in(ids).all(|operation| !log.gives_rights(operation))

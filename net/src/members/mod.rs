@@ -23,8 +23,8 @@ use crate::{
 
 /// The members of an open store. Cheap to clone.
 ///
-/// A call that takes a right away first reads the mailboxes, so that the writes and the newcomers in
-/// them stay. One mailbox has to answer, or all if the key of an admin ends. A store without
+/// A call that takes a right away first reads the mailboxes, so that the writes and the newcomers
+/// in them stay. One mailbox has to answer, or all if the key of an admin ends. A store without
 /// mailboxes needs a linked writer instead. With `force`, the call goes on in any case.
 #[derive(Clone, Debug)]
 pub struct Members {
@@ -106,8 +106,8 @@ impl Members {
         .await
     }
 
-    /// Changes the role of a member, or accepts a newcomer that waits. A lower role also revokes the
-    /// invitations that the member has made or come by.
+    /// Changes the role of a member, or accepts a newcomer that waits. A lower role also revokes
+    /// the invitations that the member has made or come by.
     ///
     /// # Errors
     /// Fails if this member is no admin, or if it changes an admin and is not the owner.

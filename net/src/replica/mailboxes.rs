@@ -223,7 +223,7 @@ impl State {
         for relay in &moved {
             let status = &mut self.relays.status;
             if status.len() < 2 * RELAYS_MAX && status.iter().all(|known| known.address != relay.text) {
-                status.push(RelayStatus::connecting(relay));
+                status.push(RelayStatus::connecting(&relay.text, relay.peer));
             }
         }
         self.network.settings.moved = moved;

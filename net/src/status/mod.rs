@@ -251,15 +251,15 @@ pub struct RelayStatus {
 }
 
 impl RelayStatus {
-    pub(crate) fn connecting(address: &crate::transport::address::RelayAddress) -> Self {
+    pub(crate) fn connecting(address: &str, peer: Option<PeerId>) -> Self {
         Self {
-            address: address.text.clone(),
+            address: address.into(),
             state: RelayState::Connecting,
             error: None,
             refused: false,
             unresponsive: false,
             clock_ahead_ms: None,
-            peer: address.peer,
+            peer,
             services: None,
         }
     }

@@ -37,7 +37,7 @@ const BUGS: [(Mutation, Promise, u64); 16] = [
     (Mutation::SiblingFilesIgnored, Promise::MailboxHasFiles, 41),
     (Mutation::GarbageNamedWhileBehind, Promise::MailboxHasFiles, 136),
     (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 13),
-    (Mutation::FilesNotCopied, Promise::Progress, 50),
+    (Mutation::FilesNotCopied, Promise::Progress, 50 + (3 << 32)),
     (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 15),
     (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 115),
     (Mutation::GarbageKept, Promise::GarbageCollected, 0),
@@ -96,7 +96,10 @@ fn the_simulation_finds_that_repeating_foreign_packs_strands_writes() {
     let setup = Setup {
         bug: Some(Mutation::ForeignPacksRepeated),
     };
-    println!("seed {}", find(|world| world.has_stranded.get(), setup, 400));
+    println!(
+        "seed {}",
+        find(|world| world.has_stranded.get(), setup, 400 + (2 << 32))
+    );
 }
 
 /// Returns the first seed that shows a fault with a setup, and none without.

@@ -37,8 +37,8 @@ impl Log {
         self.table.get(Seat::new(invitation, key.id()), Column::Door).is_some()
     }
 
-    /// Like [`Self::merge`], and stamps the offered joins whose invitations are usable at a time, in
-    /// seconds since 1970. That needs a key that is one of their doors.
+    /// Like [`Self::merge`], and stamps the offered joins whose invitations are usable at a time,
+    /// in seconds since 1970. That needs a key that is one of their doors.
     ///
     /// A relay also passes the access key of the mailbox, which the invitation has to name like a
     /// door. Anybody can make another mailbox for a store, in which no admin would see the join.

@@ -155,7 +155,8 @@ impl<'a> Evaluation<'a> {
     fn find_seats(&mut self) -> Vec<(&'a Arc<Operation>, Role)> {
         let bugs = self.log.bugs;
         let mut seated: Vec<(&Arc<Operation>, Role)> = Vec::new();
-        // The API names a member by half its identity. So that half is unique, and admins own theirs.
+        // The API names a member by half its identity. So that half is unique, and admins own
+        // theirs.
         let mut holders: Vec<Identity> = self.admins.iter().map(|admin| admin.identity).collect();
         let mut by_half = Groups::default();
         holders

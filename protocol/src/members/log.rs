@@ -380,7 +380,8 @@ impl Log {
         rows
     }
 
-    /// Returns the rows that the last handover has made the owner's. Invitations stay their maker's.
+    /// Returns the rows that the last handover has made the owner's. Invitations stay their
+    /// maker's.
     pub(super) fn handed_rows(&self) -> Table {
         let rows = |sheet: &Arc<Operation>| {
             sheet

@@ -90,7 +90,8 @@ impl Table {
         self.value(seat, Column::Role)?.role()
     }
 
-    /// Returns the role of a join's invitation, if that is open and one of its doors has stamped it.
+    /// Returns the role of a join's invitation, if that is open and one of its doors has stamped
+    /// it.
     pub(super) fn stamped_role(&self, join: &Operation) -> Option<Role> {
         let invitation = join.seat().invitation;
         self.get(Seat::new(invitation, join.door()?.id()), Column::Door)?;

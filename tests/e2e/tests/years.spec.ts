@@ -11,9 +11,9 @@ import { test as base, expect, Relay } from '../world.ts';
 
 type Visit = <T>(
   device: string,
-  act: (store: GossipStore) => T,
+  act: (store: GossipStore) => T | Promise<T>,
   options?: JoinOptions & { by?: string },
-) => Promise<Awaited<T>>;
+) => Promise<T>;
 
 const realNow = Date.now;
 

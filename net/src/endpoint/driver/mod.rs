@@ -34,7 +34,8 @@ pub(super) struct Driver {
     left: oneshot::Sender<()>,
     /// The settings as they were last applied.
     settings: Settings,
-    /// The relays of the options and of [`Settings::moved`], and then those of [`Settings::referred`].
+    /// The relays of the options and of [`Settings::moved`], and then those of
+    /// [`Settings::referred`].
     relays: Vec<RelayAddress>,
     configured_count: usize,
     /// The relays that discovery knows to be connected.
