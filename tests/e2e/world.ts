@@ -286,8 +286,7 @@ export const test = base.extend<TestFixtures, Settings & WorkerFixtures>({
   ],
 
   origin: [
-    // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its
-    // pattern.
+    // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
     async ({}, use) => {
       const site = await serve(TEST_PAGE_DIST);
       await use(site.origin);
@@ -309,8 +308,7 @@ export const test = base.extend<TestFixtures, Settings & WorkerFixtures>({
     rmSync(folder, { recursive: true, force: true });
   },
 
-  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its
-  // pattern.
+  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
   secret: ({}, use) => use(newSecret()),
 
   invite: async ({ secret }, use) => {
