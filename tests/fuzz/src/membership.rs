@@ -15,7 +15,7 @@ pub fn run(input: &[u8]) {
 /// Returns an invitation with this content and a valid checksum. Without the checksum, decoding
 /// would never get beyond it.
 pub fn with_checksum(content: &[u8]) -> String {
-    let mut bytes = vec![2];
+    let mut bytes = vec![3];
     let mut length = content.len();
     while length >= 0x80 {
         bytes.push(length as u8 | 0x80);
