@@ -71,7 +71,7 @@ use self::{
     merge::Merge,
     pending_txns::PendingTxns,
     random::Random,
-    reload::ReloadState,
+    reload::{ReloadBackoff, ReloadState},
     sessions::{Sessions, next_anti_entropy},
     value_fetcher::ValueFetcher,
 };
@@ -155,6 +155,7 @@ struct Upkeep {
     /// When to write a join event, if the frontier has too many tips.
     join_at: Option<Timestamp>,
     reload: ReloadState,
+    reload_backoff: ReloadBackoff,
 }
 
 impl Replica {
@@ -328,7 +329,7 @@ impl Replica {
         if self.has_work() {
             return Some(Timestamp::default());
         }
-        if self.upkeep.reload.is_due() || self.has_diverged() {
+        if self.upkeep.reload.is_due() {
             return Some(Timestamp::default());
         }
         if self.links.is_empty() {
@@ -358,6 +359,7 @@ impl Replica {
                 self.fetcher.lost.retry_at,
                 self.fetcher.retry_at,
                 self.upkeep.reload.poll_timeout(),
+                self.divergence_timeout(),
                 self.presences.poll_timeout(true),
                 Some(self.sessions.poll_timeout()),
             ])

@@ -16,6 +16,16 @@ use crate::{id::Dot, mutation::Mutation, store::Batch, time::Timestamp};
 /// How long a writer may lack events that a reader has, because they are still on their way.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
+/// The pause between reloads doubles so often, to about an hour.
+const DOUBLINGS_MAX: u32 = 7;
+
+/// Slows down a reader whose writers differ from each other, so that no reload satisfies all.
+#[derive(Debug, Default)]
+pub(super) struct ReloadBackoff {
+    doublings: u32,
+    until: Timestamp,
+}
+
 /// Whether a reader may hold events that no writer has.
 #[derive(Debug, Default)]
 pub(super) enum ReloadState {
@@ -113,25 +123,31 @@ impl Replica {
             self.upkeep.reload = ReloadState::Overdue(Arc::clone(unchecked));
             self.request_session(None, now);
         }
-        if self.commands.rights == Rights::Read && (self.upkeep.reload.is_due() || self.has_diverged()) {
+        if self.commands.rights == Rights::Read
+            && (self.upkeep.reload.is_due() || self.divergence_timeout().is_some_and(|due| due <= now))
+        {
             self.reload(now);
         } else if self.upkeep.reload.is_due() {
             self.upkeep.reload = ReloadState::Idle;
         }
     }
 
-    /// Returns whether this reader lacks entries of a writer with the same vector. An audit removes
-    /// entries, but cannot bring any back.
-    pub(super) fn has_diverged(&self) -> bool {
+    /// Returns when to reload, if this reader lacks entries of a writer with the same vector. An
+    /// audit removes entries, but cannot bring any back.
+    pub(super) fn divergence_timeout(&self) -> Option<Timestamp> {
         let differs = |link: &Link| {
             link.kind == PeerKind::Writer && self.audit_state(link).is_some_and(|state| link.audit.has_failed(state))
         };
-        self.commands.rights == Rights::Read
+        let has_diverged = self.commands.rights == Rights::Read
             && self.links.values().any(differs)
-            && !self.config.mutated.is(Mutation::ReaderKeepsLies)
+            && !self.config.mutated.is(Mutation::ReaderKeepsLies);
+        has_diverged.then_some(self.upkeep.reload_backoff.until)
     }
 
     fn reload(&mut self, now: Timestamp) {
+        let backoff = &mut self.upkeep.reload_backoff;
+        backoff.until = now + GRACE_PERIOD * (1 << backoff.doublings);
+        backoff.doublings = DOUBLINGS_MAX.min(backoff.doublings + 1);
         let dots: Vec<Dot> = self.live_dots().collect();
         let mut edit = self.store.edit();
         dots.iter().for_each(|dot| edit.remove(dot));
