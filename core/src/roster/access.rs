@@ -141,7 +141,7 @@ impl Roster {
         let name = join
             .as_ref()
             .and(self.first_name.as_ref())
-            .map(|name| self.name_operation(&self.keys, 0, name));
+            .map(|name| self.name_operation(&self.keys, self.first_name_counter, name));
         self.application = [join, rekey, name].into_iter().flatten().collect();
         // The end of the invitation that a removed member came by is no news.
         let refusal = refusal.filter(|refusal| access != Access::Removed || *refusal != Refusal::Revoked);

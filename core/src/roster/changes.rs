@@ -2,7 +2,7 @@
 
 use alloc::{string::String, sync::Arc, vec, vec::Vec};
 
-use super::{MemberError, Roster};
+use super::{MemberError, Roster, naming::CHOSEN_COUNTER_MIN};
 use crate::{
     id::MemberId,
     membership::{
@@ -81,6 +81,12 @@ impl Roster {
                 .removed
                 .extend(loses(Role::Reader).then(|| MemberId::of(&member.identity)));
         }
+        // The sheet of a handover may grant seats that only one mailbox has.
+        impact.ends_key |= self.log.table().rows().iter().any(|row| {
+            row.value.role().is_some()
+                && after.table().get(row.seat, row.value.column()).is_none()
+                && !after.table().removes(row.seat)
+        });
         impact.takes_right |= impact.ends_key;
         if is_overruled {
             Err(MemberError::Overruled)
@@ -161,10 +167,7 @@ impl Roster {
             Change::Ban(id) => edit.ban(*id),
             Change::SetRelays(relays) => edit.set_relays(&relays.join("\n")),
             Change::AddNote(note) => self.check_owner().map(|()| edit.add_note(note))?,
-            Change::KeepReturned => {
-                let sheets = log.members().iter().flat_map(|member| log.undone_sheets(member));
-                sheets.for_each(|sheet| edit.mute(sheet.credential()));
-            }
+            Change::KeepReturned => edit.mute_undone(),
             Change::Vouch => {}
         }
         let is_needed = edit.has_effect() || !packs.is_empty();
@@ -224,7 +227,10 @@ impl Roster {
                     .sign(&next.pair.signing, store),
             );
         }
-        operations.extend(self.name_of(me).map(|name| self.name_operation(&next, 1, &name)));
+        operations.extend(
+            self.name_of(me)
+                .map(|name| self.name_operation(&next, CHOSEN_COUNTER_MIN, &name)),
+        );
         Ok(operations)
     }
 
@@ -239,7 +245,7 @@ impl Roster {
             return Err(MemberError::LogFull);
         }
         let mut edit = self.edit(now);
-        edit.hand_over(self.keys.credential(), heir.credential());
+        edit.hand_over(self.log.member(&self.log.owner()).ok_or(MemberError::NotAMember)?, heir);
         let sheet = self.sign_sheet(edit, packs)?;
         Ok(vec![self.keys.handover(seat, sheet.id, &self.log), sheet])
     }

@@ -70,6 +70,7 @@ pub struct Roster {
     record: Record,
     /// The name that this member takes unless it has one.
     first_name: Option<String>,
+    first_name_counter: u64,
     /// The operations by which this device asks to join. They enter its log from others.
     application: Vec<Arc<Operation>>,
     access: Access,
@@ -129,6 +130,7 @@ impl Roster {
             log: Arc::new(log?),
             record,
             first_name,
+            first_name_counter: naming::CHOSEN_COUNTER_MIN.saturating_sub(1 + now.0 / 1_000),
             application: Vec::new(),
             access: Access::Joining,
             refusal: None,

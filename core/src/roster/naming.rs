@@ -8,6 +8,10 @@ use crate::{
     time::Timestamp,
 };
 
+/// The counters of first names are below this, and fall with time. So a later device of a member
+/// never renames it, even before it has the log.
+pub(super) const CHOSEN_COUNTER_MIN: u64 = 1 << 34;
+
 impl Roster {
     /// Sets the own name.
     ///
@@ -28,8 +32,8 @@ impl Roster {
             .as_ref()
             .map(|name| &name.draft.body)
         {
-            Some(Body::Name(counter, _)) => counter.saturating_add(1),
-            _ => 1,
+            Some(Body::Name(counter, _)) => counter.saturating_add(1).max(CHOSEN_COUNTER_MIN),
+            _ => CHOSEN_COUNTER_MIN,
         };
         self.rename(counter, name, now);
         Ok(())
@@ -44,14 +48,13 @@ impl Roster {
         }
     }
 
-    /// Gives this member its first name. It has the counter 0, so it loses against any that another
-    /// device has set.
+    /// Gives this member its first name. It loses against any that another device has set.
     pub(super) fn take_first_name(&mut self, now: Timestamp) {
         let me = self.log.member(&self.keys.identity()).filter(|me| me.role.is_some());
         if let Some(has_name) = me.map(|me| me.name.is_some())
             && let Some(name) = self.first_name.take().filter(|_| !has_name)
         {
-            self.rename(0, &name, now);
+            self.rename(self.first_name_counter, &name, now);
         }
     }
 

@@ -45,6 +45,10 @@ pub enum LogBug {
     RekeyWithoutSheet,
     HandoverWithoutSheet,
     LaterHandoverWins,
+    HandedSheetStays,
+    FormerTermCounts,
+    UnseenGrantCarried,
+    UnseenKeyUnreported,
     // Signatures and packs.
     PacksIgnored,
     SignatureUnchecked,

@@ -10,8 +10,9 @@ use super::{
 /// A purge trims rows above this length, because they are probably made up.
 const PURGED_BYTES_MAX: usize = 4 * 1024;
 
-/// How many former keys a trimmed table names.
-const TRIMMED_KEYS_MAX: usize = 64;
+/// How many former keys a trimmed table names, and how many former admins.
+const TRIMMED_KEYS_MAX: usize = 128;
+const TRIMMED_TERMS_MAX: usize = 1_024;
 
 /// No clock shows a later time. A hostile admin chooses one so that nobody can replace its row.
 const PLAUSIBLE_TIME_MAX: u64 = 1 << 40;
@@ -26,67 +27,71 @@ impl Edit<'_> {
         self.set(Seat::uninvited(next.id()), Value::Key);
     }
 
+    /// Ends the keys of admins. The owner also ends the sheet of its handover, which may hide seats.
     pub(super) fn carry(&mut self, ended: &[&Member], purges: bool) {
         let log = self.log;
         let is_ended = |identity| ended.iter().any(|admin| admin.identity == identity);
+        let mut handed = log.handed_rows();
+        let remaining = log.sheets.iter().filter(|sheet| !is_ended(sheet.draft.member));
+        let mut others: Vec<&Table> = remaining.map(|sheet| sheet.table()).collect();
+        if let Some(handover) = log.handovers.last().filter(|_| self.admin == log.owner()) {
+            handed = self.checked(&handed);
+            self.take(&handed, UNTRIMMED_BYTES_MAX, &others);
+            self.set(Seat::uninvited(handover.id), Value::Term);
+        }
+        others.push(&handed);
         let mut rows = Table::default();
         for admin in ended {
             rows.merge(&log.rows_of(admin.identity));
-            self.set(
-                Seat::uninvited(admin.credential().id()),
-                if purges { Value::MutedKey } else { Value::Key },
-            );
-        }
-        let remaining = log.sheets.iter().filter(|sheet| !is_ended(sheet.draft.member));
-        let handed = log.handed_rows();
-        let others: Vec<&Table> = remaining.map(|sheet| sheet.table()).chain([&handed]).collect();
-        let mut used = Groups::default();
-        let joins = log.operations().iter().filter_map(|join| join.join());
-        joins
-            .filter(|join| is_ended(join.inviter))
-            .for_each(|join| used.add(join.invitation, 0));
-        for (invitation, _) in used.iter() {
-            if purges {
-                self.ban(*invitation);
-            } else if !log.bugs.has(LogBug::InvitationOutlivesKey) {
-                self.close(*invitation);
+            for key in [admin.credential(), admin.root_credential()] {
+                self.set_key(key, if purges { Value::MutedKey } else { Value::Key });
+            }
+            if admin.identity != self.admin {
+                self.set_dated(Seat::uninvited(admin.identity), Value::Term);
             }
         }
-        let is_demotion =
-            |row: &Row| row.value == Value::Reader && others.iter().any(|other| other.role(row.seat).is_some());
+        let used = log.used_invitations(&is_ended);
+        if !log.bugs.has(LogBug::InvitationOutlivesKey) {
+            used.iter().for_each(|(invitation, _)| self.close(*invitation));
+        }
         let is_own = is_ended(self.admin);
-        rows = rows.filter_map(&mut |row| match row.value {
+        rows = self.checked(&rows).filter_map(&mut |row| match row.value {
             Value::Open if is_own && log.bugs.has(LogBug::InvitationOutlivesKey) => Some(row.clone()),
             Value::Removed if log.bugs.has(LogBug::RemovalsNotCarried) => None,
             Value::Open if purges && !used.contains(&row.seat.invitation) => Some(Row::new(row.seat, Value::Banned)),
             Value::Open => Some(Row::new(row.seat, Value::Closed)),
+            value => (is_own || !value.needs_owner()).then(|| row.clone()),
+        });
+        if purges && !log.bugs.has(LogBug::PurgeCarriesAll) {
+            self.take(&self.without_grants(&rows, &others), PURGED_BYTES_MAX, &others);
+        } else {
+            self.take(&rows, UNTRIMMED_BYTES_MAX, &others);
+        }
+    }
+
+    /// Returns the rows that another key may repeat, with plausible times.
+    fn checked(&self, rows: &Table) -> Table {
+        let log = self.log;
+        let is_seen =
+            |seat: Seat| log.seats_of(&seat.member).contains(&seat) || log.bugs.has(LogBug::UnseenGrantCarried);
+        rows.filter_map(&mut |row| match row.value {
             Value::Door | Value::Revision => None,
-            Value::Admin | Value::NoAdmin | Value::NeverAdmin | Value::Note if !is_own => None,
             // Otherwise an admin could leave a seat behind, and join by it after its removal.
-            value
-                if value.role().is_some()
-                    && !is_demotion(row)
-                    && !log.seats_of(&row.seat.member).contains(&row.seat) =>
-            {
-                None
-            }
+            value if value.role().is_some() && !is_seen(row.seat) => None,
             _ if row.time > PLAUSIBLE_TIME_MAX => Some(Row {
                 time: self.now,
                 ..row.clone()
             }),
             _ => Some(row.clone()),
-        });
-        let mut room = UNTRIMMED_BYTES_MAX
-            .saturating_sub(self.signed.encode().len())
-            .max(PURGED_BYTES_MAX);
-        if purges && !log.bugs.has(LogBug::PurgeCarriesAll) {
-            rows = self.without_grants(&rows, &others);
-            room = PURGED_BYTES_MAX;
-        }
-        if rows.encode().len() > room {
-            rows = self.trimmed(&rows, &others);
-        }
-        self.signed.merge(&rows);
+        })
+    }
+
+    /// Adds rows to the sheet. Unless they are few, it trims them if the sheet would be longer.
+    fn take(&mut self, rows: &Table, bytes_max: usize, others: &[&Table]) {
+        let bytes = rows.encode().len();
+        let is_long = bytes > PURGED_BYTES_MAX && bytes + self.signed.encode().len() > bytes_max;
+        let trimmed = is_long.then(|| self.trimmed(rows, others));
+        self.signed.merge(trimmed.as_ref().unwrap_or(rows));
     }
 
     /// Returns the rows without those that give more than the other admins have given.
@@ -131,6 +136,7 @@ impl Edit<'_> {
             }
         }
         let mut key_count = 0;
+        let mut term_count = 0;
         let mut notes_bytes = 0;
         rows.filter_map(&mut |row| {
             let is_needed = match row.value.column() {
@@ -139,6 +145,10 @@ impl Edit<'_> {
                 Column::Key => {
                     key_count += 1;
                     key_count <= TRIMMED_KEYS_MAX
+                }
+                Column::Term => {
+                    term_count += 1;
+                    term_count <= TRIMMED_TERMS_MAX || members.contains(&row.seat.member)
                 }
                 Column::Note => {
                     notes_bytes += note_bytes(&row.data);

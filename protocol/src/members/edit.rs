@@ -5,6 +5,7 @@ use alloc::{sync::Arc, vec::Vec};
 use super::{
     Body, Column, Credential, Draft, Identity, Invitation, Log, LogBug, Member, Operation, OperationId, PackHash,
     PublicKey, Role, Row, SHEET_BYTES_MAX, Seat, Table, Value,
+    groups::Groups,
     limits::{GRANT_BYTES_MAX, NOTES_BYTES_MAX, SHEET_PACKS_MAX},
     row::{DATA_BYTES_MAX, note_id},
 };
@@ -54,6 +55,16 @@ impl Log {
     pub fn joins_by(&self, invitation: OperationId) -> impl Iterator<Item = &Arc<Operation>> {
         let is_by = move |join: &&Arc<Operation>| join.join().is_some_and(|join| join.invitation == invitation);
         self.operations().iter().filter(is_by)
+    }
+
+    /// Returns the invitations of some admins by which the log has joins.
+    pub(super) fn used_invitations(&self, is_inviter: &dyn Fn(Identity) -> bool) -> Groups {
+        let mut used = Groups::default();
+        let joins = self.operations().iter().filter_map(|join| join.join());
+        joins
+            .filter(|join| is_inviter(join.inviter))
+            .for_each(|join| used.add(join.invitation, 0));
+        used
     }
 }
 
@@ -115,9 +126,12 @@ impl Edit<'_> {
         }
         let admins = members.iter().filter_map(|member| self.log.member(member));
         let admins: Vec<_> = admins.filter(|member| member.granted == Role::Admin).collect();
-        if !admins.is_empty() {
-            self.carry(&admins, purges);
+        if purges {
+            // Also those of a former admin, whose other rows have become the owner's.
+            let used = self.log.used_invitations(&|inviter| members.contains(&inviter));
+            used.iter().for_each(|(invitation, _)| self.ban(*invitation));
         }
+        self.carry(&admins, purges);
     }
 
     /// Gives a member or a waiting newcomer a role.
@@ -147,21 +161,22 @@ impl Edit<'_> {
             }
         }
         match (member, seats.first()) {
-            (Some(member), Some(seat)) if role == Role::Admin => self.appoint(*seat, member.credential()),
+            (Some(member), Some(seat)) if role == Role::Admin => self.appoint(*seat, member),
             (Some(member), _) if member.granted == Role::Admin => self.carry(&[member], false),
+            _ if Some(role) < before => self.carry(&[], false),
             _ => {}
         }
     }
 
     /// Makes this the sheet of a handover: it has all rows of the owner, who becomes an admin.
-    pub fn hand_over(&mut self, owner: Credential, heir: Credential) {
-        self.signed.merge(&self.log.handed_rows());
+    pub fn hand_over(&mut self, owner: &Member, heir: &Member) {
+        self.carry(&[], false);
         // A thief may have written this row, which had no effect on an owner.
         self.signed = self
             .signed
             .filter(&|row| *row != Row::new(self.log.owner, Value::NeverAdmin));
         self.appoint(self.log.owner, owner);
-        self.set(Seat::uninvited(heir.id()), Value::Key);
+        self.name_keys(heir);
     }
 
     /// Moves the store to relays, of which each has one line.
@@ -175,11 +190,6 @@ impl Edit<'_> {
         if self.log.notes().chain([note]).map(note_bytes).sum::<usize>() > NOTES_BYTES_MAX {
             self.bytes_max = 0;
         }
-    }
-
-    /// Ends the reports about the void sheets of a key.
-    pub fn mute(&mut self, key: Credential) {
-        self.set(Seat::uninvited(key.id()), Value::MutedKey);
     }
 
     /// Writes a role for each seat that a door has given. Its time is 0, so that it loses against
@@ -212,6 +222,9 @@ impl Edit<'_> {
                 listed.push(*pack);
             }
         }
+        if let Some(term) = self.log.table.get(Seat::uninvited(self.admin), Column::Term) {
+            self.added.insert(term.clone());
+        }
         self.signed.merge(&self.added);
         (self.signed.encode().len() <= self.bytes_max).then(|| Draft::new(self.admin, Body::Sheet(self.signed, listed)))
     }
@@ -220,9 +233,27 @@ impl Edit<'_> {
         self.added.insert(Row::new(seat, value));
     }
 
-    fn appoint(&mut self, seat: Seat, admin: Credential) {
+    pub(super) fn set_key(&mut self, key: Credential, value: Value) {
+        self.set_dated(Seat::uninvited(key.id()), value);
+    }
+
+    fn appoint(&mut self, seat: Seat, admin: &Member) {
         self.set_dated(seat, Value::Admin);
-        self.set(Seat::uninvited(admin.id()), Value::Key);
+        self.name_keys(admin);
+    }
+
+    /// Lets the sheets of a new admin be reported, if its appointment becomes void.
+    fn name_keys(&mut self, admin: &Member) {
+        let key = Seat::uninvited(admin.credential().id());
+        let table = &self.log.table;
+        let is_muted = table.value(key, Column::Key) == Some(Value::MutedKey);
+        if is_muted && admin.granted < Role::Admin && table.term(admin.identity).is_none() {
+            // Its last appointment became void, and a person has decided against its acts.
+            self.set_dated(Seat::uninvited(admin.identity), Value::Term);
+        }
+        // Without a time, so that the sheets of an earlier term stay muted.
+        self.set(key, Value::Key);
+        self.set_key(admin.root_credential(), Value::Key);
     }
 
     fn remove_seat(&mut self, seat: Seat) {
@@ -277,7 +308,7 @@ impl Edit<'_> {
         }
     }
 
-    fn set_dated(&mut self, seat: Seat, value: Value) {
+    pub(super) fn set_dated(&mut self, seat: Seat, value: Value) {
         self.added.insert(self.dated(seat, value));
     }
 

@@ -6,8 +6,8 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Body, Column, Credential, HANDOVERS_MAX, Identity, Log, LogBug, LogError, Member, Operation, OperationId, Role,
-    RootKeys, Row, Seat, Value, WAITING_MAX,
+    Body, Column, HANDOVERS_MAX, Identity, Log, LogBug, LogError, Member, Operation, OperationId, Role, RootKeys, Row,
+    Seat, Value, WAITING_MAX,
     groups::Groups,
     limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ROOM_BYTES, ROOM_SHEETS, SEATS_MAX},
 };
@@ -106,6 +106,9 @@ impl<'a> Evaluation<'a> {
         if self.admins.is_empty() {
             return false;
         }
+        if self.log.has_carried_handover() {
+            self.log.table = self.log.rows_of(self.log.owner());
+        }
         self.log.bugs.distort_appointments(&mut self.log, self.pool);
         // Oldest first, so that a surplus appointment displaces nobody.
         let mut appointments: Vec<(u64, Seat)> = Vec::new();
@@ -131,7 +134,9 @@ impl<'a> Evaluation<'a> {
         let admin = self.new_member(root, Role::Admin);
         let bugs = self.log.bugs;
         let counts = |sheet: &&Arc<Operation>| {
-            sheet.is_sheet() && (sheet.signer == admin.keys.signing || bugs.has(LogBug::OldKeyCounts))
+            sheet.is_sheet()
+                && (sheet.signer == admin.keys.signing || bugs.has(LogBug::OldKeyCounts))
+                && self.log.is_of_present_term(sheet)
         };
         let mut room = Vec::new();
         for sheet in self.by(&seat.member).filter(counts).take(CANDIDATES_MAX) {
@@ -142,7 +147,7 @@ impl<'a> Evaluation<'a> {
         }
         admin.rekey.iter().for_each(|rekey| self.log.keep(rekey));
         let is_owner = self.admins.is_empty();
-        let counts = |row: &Row| is_owner || !matches!(row.value.column(), Column::Admin | Column::Note);
+        let counts = |row: &Row| is_owner || !row.value.needs_owner();
         for sheet in room {
             self.log.table.merge(&sheet.table().filter(&counts));
             self.log.keep(&sheet);
@@ -306,14 +311,10 @@ impl<'a> Evaluation<'a> {
             .for_each(|sheet| signers.add(sheet.credential().id(), 0));
         let mut greatest = (1, OperationId::default());
         for operation in self.by(&identity).filter(|operation| operation.signer == root.identity) {
-            let Body::Rekey(rekey) = &operation.draft.body else {
+            let (Body::Rekey(rekey), Some(next)) = (&operation.draft.body, operation.next_credential()) else {
                 continue;
             };
-            let key = Credential {
-                identity,
-                key: rekey.keys.signing,
-            }
-            .id();
+            let key = next.id();
             let is_complete = !(has_rows && rekey.has_sheet)
                 || signers.contains(&key)
                 || self.log.table.get(Seat::uninvited(key), Column::Key).is_some()

@@ -48,7 +48,8 @@ pub struct Log {
     /// The sheets that count, and their union.
     pub(super) sheets: Vec<Arc<Operation>>,
     pub(super) table: Table,
-    pub(super) void_sheets: Vec<Arc<Operation>>,
+    /// The void sheets, and the rekeys that are stored only to prove their keys.
+    pub(super) void: Vec<Arc<Operation>>,
     /// Both in the order of their ids.
     pub(super) members: Vec<Member>,
     pub(super) invitations: Vec<Invitation>,
@@ -63,7 +64,7 @@ enum Tier {
     Decision,
     /// A join that has a seat.
     Seat,
-    /// A waiting join or a void sheet.
+    /// A waiting join or a void operation.
     Report,
     Name,
 }
@@ -218,7 +219,7 @@ impl Log {
     fn tier(&self, operation: &Operation) -> Tier {
         if operation.is_name() {
             Tier::Name
-        } else if !self.contains(&operation.id) || self.void_sheets.iter().any(|sheet| sheet.id == operation.id) {
+        } else if !self.contains(&operation.id) || self.void.iter().any(|void| void.id == operation.id) {
             Tier::Report
         } else if operation.join().is_some() {
             Tier::Seat
@@ -388,7 +389,24 @@ impl Log {
                 .table()
                 .filter(&|row| !matches!(row.value, Value::Open | Value::Door))
         };
-        self.handed_sheet.as_ref().map(rows).unwrap_or_default()
+        let counting = self.handed_sheet.as_ref().filter(|_| !self.has_carried_handover());
+        counting.map(rows).unwrap_or_default()
+    }
+
+    /// Returns whether the owner has taken the rows of the last handover into its own sheet.
+    pub(super) fn has_carried_handover(&self) -> bool {
+        let mut sheets = self.sheets_of(self.owner());
+        !self.bugs.has(LogBug::HandedSheetStays)
+            && self
+                .handovers
+                .last()
+                .is_some_and(|last| sheets.any(|sheet| sheet.table().term(last.id).is_some()))
+    }
+
+    /// Returns whether the signer of a sheet knew of the last end of its rights as an admin.
+    pub(super) fn is_of_present_term(&self, sheet: &Operation) -> bool {
+        let admin = sheet.draft.member;
+        sheet.table().term(admin) >= self.table.term(admin) || self.bugs.has(LogBug::FormerTermCounts)
     }
 
     fn invitation_position(&self, id: &OperationId) -> Option<usize> {

@@ -92,4 +92,12 @@ impl Member {
             key: self.keys.signing,
         }
     }
+
+    /// Returns its identity with the key that signs its rekeys.
+    pub fn root_credential(&self) -> Credential {
+        Credential {
+            identity: self.identity,
+            key: self.root.identity,
+        }
+    }
 }

@@ -324,6 +324,17 @@ impl Operation {
         }
     }
 
+    /// Returns the member with the key that a rekey gives it.
+    pub(super) fn next_credential(&self) -> Option<Credential> {
+        match &self.draft.body {
+            Body::Rekey(rekey) => Some(Credential {
+                key: rekey.keys.signing,
+                ..self.credential()
+            }),
+            _ => None,
+        }
+    }
+
     /// Returns the packs that it lists.
     pub fn packs(&self) -> &[PackHash] {
         match &self.draft.body {

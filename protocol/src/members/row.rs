@@ -34,6 +34,8 @@ pub enum Column {
     Note,
     /// Orders the lists of packs of one signer.
     Revision,
+    /// The term of office of an admin. It counts only from the owner.
+    Term,
 }
 
 /// The value of a row. At equal times, the later variant of a column is the greater value.
@@ -69,10 +71,13 @@ pub enum Value {
     Note,
     /// The time is that of the last list of packs.
     Revision,
+    /// The subject is a member whose last term ended at this time: only its sheets that repeat the
+    /// row count. Or it is a handover, whose sheet counts no more.
+    Term,
 }
 
 /// Each value at the position of its number, with its column.
-const VALUES: [(Value, Column); 15] = [
+const VALUES: [(Value, Column); 16] = [
     (Value::Open, Column::Invitation),
     (Value::Closed, Column::Invitation),
     (Value::Banned, Column::Invitation),
@@ -88,6 +93,7 @@ const VALUES: [(Value, Column); 15] = [
     (Value::Relays, Column::Relays),
     (Value::Note, Column::Note),
     (Value::Revision, Column::Revision),
+    (Value::Term, Column::Term),
 ];
 
 /// One statement of an admin.
@@ -119,8 +125,12 @@ impl Value {
         }
     }
 
+    pub(super) fn needs_owner(self) -> bool {
+        matches!(self.column(), Column::Admin | Column::Note | Column::Term)
+    }
+
     fn has_time(self) -> bool {
-        self.role().is_some() || matches!(self, Self::NoAdmin | Self::Relays | Self::Revision)
+        self.role().is_some() || self == Self::NoAdmin || self >= Self::Key && self != Self::Note
     }
 }
 
@@ -222,7 +232,7 @@ impl Row {
     fn is_valid(&self, signer: Identity) -> bool {
         let address = match self.value.column() {
             Column::Invitation => Seat::of_invitation(self.seat.invitation),
-            Column::Key | Column::Note => Seat::uninvited(self.seat.member),
+            Column::Key | Column::Note | Column::Term => Seat::uninvited(self.seat.member),
             Column::Relays | Column::Revision => Seat::default(),
             Column::Door | Column::Role | Column::Admin => self.seat,
         };

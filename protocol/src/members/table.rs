@@ -86,6 +86,11 @@ impl Table {
         other.0.iter().all(|row| self.implies(row))
     }
 
+    /// Returns the time at which the last term of an admin has ended.
+    pub(super) fn term(&self, subject: Identity) -> Option<u64> {
+        Some(self.get(Seat::uninvited(subject), Column::Term)?.time)
+    }
+
     pub(super) fn role(&self, seat: Seat) -> Option<Role> {
         self.value(seat, Column::Role)?.role()
     }

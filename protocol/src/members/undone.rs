@@ -6,8 +6,9 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Column, Log, LogBug, Member, Operation, Role, Row, Seat, Table, Value,
+    Column, Edit, Log, LogBug, Member, Operation, Role, Row, Seat, Table, Value,
     evaluation::{add_to_room, insert_sorted},
+    groups::Groups,
     limits::CANDIDATES_MAX,
 };
 
@@ -16,23 +17,43 @@ impl Log {
     pub fn undone_sheets<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Arc<Operation>> {
         // A former owner's sheet counts, but its dismissals of admins do not.
         let partly_void = self.sheets.iter().filter(|_| member.granted == Role::Admin);
-        self.void_sheets.iter().chain(partly_void).filter(move |sheet| {
-            self.would_lower(sheet.table(), member) && key_state(&self.table, sheet) != Some(Value::MutedKey)
-        })
+        self.void
+            .iter()
+            .chain(partly_void)
+            .chain(&self.handed_sheet)
+            .filter(move |sheet| {
+                self.would_lower(sheet.table(), member) && key_state(&self.table, sheet) != Some(Value::MutedKey)
+            })
     }
 
     /// Stores the void sheets that may have a lost decision.
     pub(super) fn keep_void_sheets(&mut self, pool: &[Arc<Operation>]) {
+        let mut rekeys = Groups::default();
+        for (at, rekey) in pool
+            .iter()
+            .enumerate()
+            .filter(|_| !self.bugs.has(LogBug::UnseenKeyUnreported))
+        {
+            rekey
+                .next_credential()
+                .into_iter()
+                .for_each(|key| rekeys.add(key.id(), at));
+        }
+        let rekey_of = |sheet: &Operation| rekeys.first(&sheet.credential().id()).map(|at| &pool[at]);
+        // A table names a key that it has never seen by the identity key that has signed its rekey.
+        let state_in =
+            |table: &Table, sheet: &Operation| key_state(table, sheet).or_else(|| key_state(table, rekey_of(sheet)?));
         let mut room: Vec<Arc<Operation>> = Vec::new();
         // The second round finds the admins whose appointments are in the void sheets of the first.
         for is_second in [false, true] {
             let is_void = |sheet: &Operation| {
                 let signer = self.member(&sheet.draft.member);
-                let counts =
-                    signer.is_some_and(|signer| signer.granted == Role::Admin && signer.keys.signing == sheet.signer);
-                let is_named = || match key_state(&self.table, sheet) {
+                let counts = self.is_of_present_term(sheet)
+                    && signer
+                        .is_some_and(|signer| signer.granted == Role::Admin && signer.keys.signing == sheet.signer);
+                let is_named = || match state_in(&self.table, sheet) {
                     Some(state) => !is_second && state == Value::Key,
-                    None => room.iter().any(|other| key_state(other.table(), sheet).is_some()),
+                    None => room.iter().any(|other| state_in(other.table(), sheet).is_some()),
                 };
                 sheet.is_sheet() && !counts && !self.contains(&sheet.id) && is_named()
             };
@@ -61,8 +82,14 @@ impl Log {
                 .iter()
                 .for_each(|(.., at)| add_to_room(&mut room, &pool[*at]));
         }
-        room.iter().for_each(|sheet| self.keep(sheet));
-        self.void_sheets = room;
+        for sheet in &room {
+            let proof =
+                rekey_of(sheet).filter(|rekey| key_state(&self.table, sheet).is_none() && !self.contains(&rekey.id));
+            for operation in proof.into_iter().chain([sheet]) {
+                self.keep(operation);
+                self.void.push(Arc::clone(operation));
+            }
+        }
     }
 
     /// Returns whether a void row may matter. It does not look at the members: a log that had
@@ -81,7 +108,7 @@ impl Log {
                             .any(|row| row.value.role().is_some())
                 }
                 Value::NoAdmin | Value::NeverAdmin => table.value(row.seat, Column::Admin) == Some(Value::Admin),
-                value => value == Value::Key,
+                value => value == Value::Key && table.get(row.seat, Column::Key).is_none(),
             }
     }
 
@@ -98,6 +125,22 @@ impl Log {
     }
 }
 
-fn key_state(table: &Table, sheet: &Operation) -> Option<Value> {
-    table.value(Seat::uninvited(sheet.credential().id()), Column::Key)
+impl Edit<'_> {
+    /// Ends the present reports, and all further ones from the same keys.
+    pub fn mute_undone(&mut self) {
+        let log = self.log;
+        for sheet in log.members.iter().flat_map(|member| log.undone_sheets(member)) {
+            self.set_key(sheet.credential(), Value::MutedKey);
+            // A former admin could go on with ever new keys.
+            let is_former = log.role(&sheet.draft.member) != Some(Role::Admin);
+            let mut all = log.operations().iter();
+            if is_former && let Some(rekey) = all.find(|rekey| rekey.next_credential() == Some(sheet.credential())) {
+                self.set_key(rekey.credential(), Value::MutedKey);
+            }
+        }
+    }
+}
+
+fn key_state(table: &Table, signed: &Operation) -> Option<Value> {
+    table.value(Seat::uninvited(signed.credential().id()), Column::Key)
 }

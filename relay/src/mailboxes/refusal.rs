@@ -3,6 +3,7 @@
 use std::{fmt, io};
 
 use gossipstore_relay_protocol::{
+    bytes::DecodeError,
     mailbox::{PACKS_MAX, RequestError},
     members::{LogError, Role},
 };
@@ -25,6 +26,8 @@ pub(crate) enum Refusal {
     NotAllowed(Role),
     /// An offered operation of the membership log is malformed or wrongly signed.
     ForgedLog,
+    /// An offered operation cannot be decoded.
+    MalformedLog(DecodeError),
     /// The requested pack is not listed.
     NoSuchPack,
     /// The offset is beyond the end of the pack.
@@ -80,7 +83,9 @@ impl Refusal {
             Self::Denied(Denial::Busy) => StatusCode::TOO_MANY_REQUESTS,
             Self::Denied(_) => StatusCode::UNAUTHORIZED,
             Self::NotAllowed(_) => StatusCode::FORBIDDEN,
-            Self::Invalid(_) | Self::ForgedLog | Self::Incomplete | Self::BeyondEnd { .. } => StatusCode::BAD_REQUEST,
+            Self::Invalid(_) | Self::ForgedLog | Self::MalformedLog(_) | Self::Incomplete | Self::BeyondEnd { .. } => {
+                StatusCode::BAD_REQUEST
+            }
             Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
             Self::NoCluster => StatusCode::NOT_FOUND,
             // See `STATUS_OUTDATED`.
@@ -111,6 +116,7 @@ impl fmt::Display for Refusal {
             Self::NotAllowed(Role::Writer) => write!(f, "the request is not signed by a writer, or its time is wrong"),
             Self::NotAllowed(Role::Admin) => write!(f, "the request is not signed by an admin, or its time is wrong"),
             Self::ForgedLog => LogError::Signature.fmt(f),
+            Self::MalformedLog(error) => write!(f, "an operation of the membership log is malformed: {error}"),
             Self::NoSuchPack => write!(f, "the mailbox does not list this pack"),
             Self::BeyondEnd { length } => write!(f, "the pack has only {length} bytes"),
             Self::Gap { stored } => write!(f, "the next part must begin at byte {stored}"),

@@ -211,7 +211,7 @@ impl Visit<'_> {
     /// Merges and stores offered operations. Returns whether there was room for all. If not, the
     /// request is still answered, so that members can read.
     fn take_offer(&self, mailbox: &mut Mailbox, log: &mut Arc<Log>, offered: &[u8]) -> Result<bool, Refusal> {
-        let mut offered = read_operations(offered).map_err(|_| Refusal::ForgedLog)?;
+        let mut offered = read_operations(offered).map_err(Refusal::MalformedLog)?;
         for is_complete in [true, false] {
             let Some(merged) = self.merge(log, &offered)?.map(Arc::new) else {
                 return Ok(is_complete);

@@ -90,7 +90,7 @@ fn sign_any(tape: &mut Tape<'_>, made: &[Arc<Operation>], log: &Log) -> Arc<Oper
     let body = match tape.below(5) {
         0 => {
             let mut table = Table::default();
-            (0..tape.below(6)).for_each(|_| table.insert(any_row(tape, number)));
+            (0..tape.below(6)).for_each(|_| table.insert(any_row(tape, number, made)));
             Body::Sheet(table, Vec::new())
         }
         1 => {
@@ -105,10 +105,12 @@ fn sign_any(tape: &mut Tape<'_>, made: &[Arc<Operation>], log: &Log) -> Arc<Oper
     Draft::new(signer.identity(), body).sign(&signer.pair.signing, store)
 }
 
-fn any_row(tape: &mut Tape<'_>, signer: usize) -> Row {
+fn any_row(tape: &mut Tape<'_>, signer: usize, made: &[Arc<Operation>]) -> Row {
+    let operation = &made[tape.below(made.len())];
+    let subject = [operation.id, operation.draft.member][tape.below(2)];
     let seat = any_seat(tape);
     let other = MEMBERS[tape.below(4)].credential();
-    match tape.below(12) {
+    match tape.below(14) {
         0 => Row::open(&LoggedInvitation::new(
             MEMBERS[signer].identity(),
             [0; 16],
@@ -122,6 +124,11 @@ fn any_row(tape: &mut Tape<'_>, signer: usize) -> Row {
         ),
         kind @ 4..6 => Row::new(Seat::uninvited(other.id()), [Value::Key, Value::MutedKey][kind % 2]),
         kind @ 6..8 => Row::new(seat, [Value::Removed, Value::NeverAdmin][kind % 2]),
+        12 => Row {
+            time: tape.below(3) as u64,
+            ..Row::new(Seat::uninvited(subject), Value::Term)
+        },
+        13 => Row::new(Seat::uninvited(operation.credential().id()), Value::Key),
         kind => Row {
             time: [0, 1, 2, u64::MAX][tape.below(4)],
             ..Row::new(

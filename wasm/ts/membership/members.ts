@@ -19,7 +19,10 @@ export interface ChangeMemberOptions {
 }
 
 export interface RemoveOptions extends ChangeMemberOptions {
-  /** Whether an admin goes with all members that it has invited or accepted. */
+  /**
+   * Whether an admin goes with all members that it has invited or accepted. A former admin goes
+   * with those that it has invited.
+   */
   purge?: boolean | undefined;
 }
 

@@ -74,13 +74,16 @@ fn appoint(owner: &mut Roster, number: u32) -> Result<(), MemberError> {
 
 /// Returns a sheet of about so many bytes, which removes members that never were.
 fn padding(signer: &Keys, number: u8, bytes: usize) -> Arc<Operation> {
+    let seat = |member: u128| Seat::new(OperationId([number; 16]), OperationId(member.to_be_bytes()));
+    sheet(
+        signer,
+        (1..bytes as u128 / 17).map(|member| Row::new(seat(member), Value::Removed)),
+    )
+}
+
+fn sheet(signer: &Keys, rows: impl IntoIterator<Item = Row>) -> Arc<Operation> {
     let mut table = Table::default();
-    for member in 1..bytes as u128 / 17 {
-        table.insert(Row::new(
-            Seat::new(OperationId([number; 16]), OperationId(member.to_be_bytes())),
-            Value::Removed,
-        ));
-    }
+    rows.into_iter().for_each(|row| table.insert(row));
     Draft::new(signer.identity(), Body::Sheet(table, Vec::new())).sign(&signer.pair.signing, OperationId(STORE.0))
 }
 
@@ -279,17 +282,108 @@ fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
 }
 
 #[test]
-fn a_removed_admin_leaves_no_hidden_seat_behind() {
+fn removed_admins_leave_no_hidden_seat_behind() {
     let mut owner = owner();
-    appoint(&mut owner, 1).unwrap();
     let hidden = join(&Ticket::new(Role::Writer, false, owner.log().owner(), [1; 16]), 1);
-    let mut table = Table::default();
-    table.insert(Row::new(hidden.seat(), Value::Writer));
-    let sheet = Draft::new(keys(1).identity(), Body::Sheet(table, Vec::new()));
-    owner
-        .merge(&[sheet.sign(&keys(1).pair.signing, owner.log().store())], NOW)
-        .unwrap();
-    owner.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
+    // The first row looks like a demotion, as long as the second counts.
+    for (number, value) in [(1, Value::Reader), (2, Value::Writer)] {
+        appoint(&mut owner, number).unwrap();
+        owner
+            .merge(&[sheet(&keys(number), [Row::new(hidden.seat(), value)])], NOW)
+            .unwrap();
+    }
+    for number in [1, 2] {
+        owner.apply(&Change::Remove(vec![id(number)]), &[], NOW).unwrap();
+    }
     owner.merge(&[hidden], NOW).unwrap();
     assert_eq!(owner.log().members().len(), 1);
+}
+
+#[test]
+fn a_removed_owner_neither_returns_nor_pins_the_relays() {
+    let mut former = owner();
+    let ticket = invite(&mut former, Role::Writer, 1);
+    let mut heir = add(&mut former, &ticket, 1);
+    let store = former.log().store();
+    let hidden = former
+        .keys()
+        .join(Some(&Ticket::new(Role::Writer, false, store, [1; 16])), store);
+    let relays = Row {
+        time: u64::MAX,
+        data: b"hostile".into(),
+        ..Row::new(Seat::default(), Value::Relays)
+    };
+    former
+        .merge(
+            &[sheet(former.keys(), [Row::new(hidden.seat(), Value::Admin), relays])],
+            NOW,
+        )
+        .unwrap();
+    former.apply(&Change::HandOver(id(1)), &[], NOW).unwrap();
+    heir.merge(former.log().operations(), NOW).unwrap();
+    for change in [
+        Change::Remove(vec![former.me()]),
+        Change::SetRelays(vec!["a".into()]),
+        Change::Rekey(0),
+    ] {
+        heir.apply(&change, &[], NOW).unwrap();
+        heir.merge(&[former.log().operations(), &[Arc::clone(&hidden)]].concat(), NOW)
+            .unwrap();
+        assert_eq!(heir.log().members().len(), 1);
+    }
+    assert_eq!(heir.relays(), ["a"]);
+}
+
+#[test]
+fn a_late_removal_is_reported_in_each_term_and_counts_in_no_later_one() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 9);
+    let [mut admin, ..] = [1, 2, 3, 4].map(|number| add(&mut owner, &ticket, number));
+    let mut late = Vec::new();
+    for number in [2, 3, 4] {
+        owner.apply(&Change::SetRole(id(1), Role::Admin), &[], NOW).unwrap();
+        owner.merge(&late, NOW).unwrap();
+        assert_eq!(owner.log().members().len(), 5);
+        admin.merge(owner.log().operations(), NOW).unwrap();
+        if number == 4 {
+            admin.apply(&Change::Rekey(0), &[], NOW).unwrap();
+        }
+        admin.apply(&Change::Remove(vec![id(number)]), &[], NOW).unwrap();
+        assert_eq!(admin.log().members().len(), 4);
+        owner.apply(&Change::SetRole(id(1), Role::Writer), &[], NOW).unwrap();
+        late = admin.log().operations().to_vec();
+        owner.merge(&late, NOW).unwrap();
+        let log = owner.log();
+        assert_eq!(log.undone_sheets(log.find_member(&id(number).0).unwrap()).count(), 1);
+        owner.apply(&Change::KeepReturned, &[], NOW).unwrap();
+    }
+}
+
+#[test]
+fn a_purge_takes_the_guests_of_a_former_admin() {
+    for ending in [Change::SetRole(id(1), Role::Reader), Change::Remove(vec![id(1)])] {
+        let mut owner = owner();
+        let ticket = invite(&mut owner, Role::Writer, 1);
+        let mut admin = add(&mut owner, &ticket, 1);
+        owner.apply(&Change::SetRole(id(1), Role::Admin), &[], NOW).unwrap();
+        admin.merge(owner.log().operations(), NOW).unwrap();
+        let ticket = invite(&mut admin, Role::Writer, 1);
+        add(&mut admin, &ticket, 2);
+        owner.merge(admin.log().operations(), NOW).unwrap();
+        owner.apply(&ending, &[], NOW).unwrap();
+        assert_eq!(owner.log().role(&keys(2).identity()), Some(Role::Writer));
+        owner.apply(&Change::Purge(vec![id(1)]), &[], NOW).unwrap();
+        assert_eq!(owner.log().members().len(), 1);
+    }
+}
+
+#[test]
+fn a_later_device_does_not_rename_its_member() {
+    let open = |number: u64| {
+        let now = Timestamp(NOW.0 + 1_000 * number);
+        Roster::open(owner().membership().clone(), &[], Some(number.to_string()), now).unwrap()
+    };
+    let mut first = open(0);
+    (1..10).for_each(|number| first.merge(open(number).log().operations(), NOW).unwrap());
+    assert_eq!(first.name_of(&first.log().members()[0]).unwrap(), "0");
 }

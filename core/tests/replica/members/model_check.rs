@@ -43,6 +43,7 @@ fn all_orders_agree_and_no_removal_is_unasked_or_silently_undone() {
         (PHONE, Change::Remove(vec![id(CAT)])),
         (PHONE, Change::Revoke(ticket.id())),
         (PHONE, Change::Rekey(1)),
+        (PHONE, Change::SetRole(id(BOB), Role::Admin)),
         (ADMIN, Change::Remove(vec![id(CAT)])),
         (ADMIN, Change::SetRole(id(CAT), Role::Reader)),
         (ADMIN, Change::Rekey(2)),

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use gossipstore_core::mailbox::{Action, LogOffer};
 use gossipstore_core::membership::{
-    Body, Draft, Keys, LoggedInvitation, Operation, OperationId, Role, Row, Seat, Table, Terms, Value,
+    Body, Column, Draft, Identity, Keys, LoggedInvitation, Operation, OperationId, Role, Row, Seat, Table, Terms,
+    Ticket, Value,
 };
 
-use super::{Checked, World, wishes::Call};
+use super::{Checked, World, check, wishes::Call};
 
 /// So many made-up rows make a purge trim them.
 const PADDING_ROWS: u128 = 300;
@@ -42,7 +43,7 @@ impl World {
         {
             return Draft::new(me, Body::Leave(own.invitation)).sign(&keys.pair.signing, self.store());
         }
-        let mut table = Table::default();
+        let mut table = self.empty_sheet(me);
         for _ in 0..=self.random.below(2) {
             let seat = self.any(&seats).unwrap();
             table.insert(match self.random.pick(&VALUES) {
@@ -63,6 +64,50 @@ impl World {
         Draft::new(me, Body::Sheet(table, vec![self.pack_id().0])).sign(&keys.pair.signing, self.store())
     }
 
+    /// Lets the owner dismiss an admin and appoint it again. Then its last sheet arrives.
+    pub(super) fn appoint_again(&mut self) -> Checked {
+        let owner = self.owner();
+        let log = self.devices[owner].log();
+        let is_admin = |keys: &Keys| log.role(&keys.identity()) == Some(Role::Admin) && keys.identity() != log.owner();
+        let Some(keys) = self.devices.iter().map(|device| device.keys()).find(is_admin) else {
+            return Ok(());
+        };
+        let below = log.members().iter().filter(|member| member.granted < Role::Admin);
+        let mut edit = log.edit(keys.identity(), self.seconds());
+        edit.remove(&Vec::from_iter(below.map(|member| member.identity)), false);
+        let late = edit.finish(&[]).unwrap().sign(&keys.pair.signing, self.store());
+        self.ask(owner, Call::SetRole(keys.identity(), Role::Writer))?;
+        self.ask(owner, Call::SetRole(keys.identity(), Role::Admin))?;
+        self.check_no_effect(owner, late, "an appointment revives a void sheet")
+    }
+
+    /// Lets the owner hand over with an appointment for a join that it holds back. The heir removes
+    /// it, and then that join arrives.
+    pub(super) fn hide_a_seat(&mut self) -> Checked {
+        let owner = self.owner();
+        let keys = self.devices[owner].keys();
+        let log = self.devices[owner].log();
+        let is_heir = |at: &usize| {
+            self.devices[*at].identity() != log.owner() && log.role(&self.devices[*at].identity()).is_some()
+        };
+        let Some(heir) = (0..self.devices.len()).find(is_heir) else {
+            return Ok(());
+        };
+        let hidden = keys.join(
+            Some(&Ticket::new(Role::Writer, false, log.owner(), [0; 16])),
+            self.store(),
+        );
+        let mut table = self.empty_sheet(log.owner());
+        table.insert(Row::new(
+            hidden.seat(),
+            self.random.pick(&[Value::Reader, Value::Writer, Value::Admin]),
+        ));
+        self.plant(&keys, table);
+        self.ask(owner, Call::HandOver(self.devices[heir].identity()))?;
+        self.ask(heir, Call::Remove(vec![keys.identity()]))?;
+        self.check_no_effect(heir, hidden, "a former owner returns by a hidden seat")
+    }
+
     /// Lets an admin hide the removal of all others among made-up rows. Then the owner purges it.
     pub(super) fn purge_a_flood(&mut self) -> Checked {
         let log = self.relays[0].log();
@@ -73,22 +118,44 @@ impl World {
         let Some(keys) = admin.map(|admin| admin.keys()) else {
             return Ok(());
         };
-        let mut table = Table::default();
+        let mut table = self.empty_sheet(keys.identity());
         let below = log.members().iter().filter(|member| member.granted < Role::Admin);
         below
             .flat_map(|member| member.seats())
             .for_each(|seat| table.insert(Row::new(seat, Value::Removed)));
         pad(&mut table);
-        let sheet = Draft::new(keys.identity(), Body::Sheet(table, Vec::new())).sign(&keys.pair.signing, self.store());
-        self.oracle.add(&sheet);
         self.may_lose_writes = true;
         (0..self.devices.len()).try_for_each(|at| self.cut(at))?;
+        self.plant(&keys, table);
+        self.ask(self.owner(), Call::Purge(vec![keys.identity()]))
+    }
+
+    /// Gives the first relay a sheet.
+    fn plant(&mut self, keys: &Keys, table: Table) {
+        let sheet = Draft::new(keys.identity(), Body::Sheet(table, Vec::new())).sign(&keys.pair.signing, self.store());
+        self.oracle.add(&sheet);
         let offer = LogOffer {
             ids: Vec::new(),
             operations: sheet.bytes(),
         };
-        self.request(0, &keys, Action::List(None, Some(offer)));
-        self.ask(self.owner(), Call::Purge(vec![keys.identity()]))
+        self.request(0, keys, Action::List(None, Some(offer)));
+    }
+
+    fn check_no_effect(&self, at: usize, late: Arc<Operation>, violation: &str) -> Checked {
+        let log = self.devices[at].log();
+        let merged = log.merge(&[late]).unwrap();
+        check(merged.is_none_or(|merged| merged.members() == log.members()), violation)
+    }
+
+    /// Returns the rows that make a sheet count for an admin that was appointed again.
+    fn empty_sheet(&self, admin: Identity) -> Table {
+        let mut table = Table::default();
+        let all = self.oracle.all();
+        let terms = all
+            .iter()
+            .filter_map(|sheet| sheet.table().get(Seat::uninvited(admin), Column::Term));
+        terms.for_each(|term| table.insert(term.clone()));
+        table
     }
 
     fn forge_invitation(&mut self, keys: &Keys, table: &mut Table) {

@@ -124,7 +124,6 @@ impl World {
             meaning: &meaning,
             now: self.seconds(),
             wishes: earlier.clone(),
-            dropped: Wishes::new(),
         };
         if let Some(call) = call {
             caller.make(call);
@@ -139,12 +138,6 @@ impl World {
             }
             _ => {}
         }
-        // A demotion may stay, to outweigh the grant of another admin.
-        caller.wishes.extend(
-            stated
-                .intersection(&caller.dropped)
-                .filter(|wish| matches!(wish, Wish::Role(.., Role::Reader))),
-        );
         let asked = standing(&caller.wishes);
         check(
             stated == asked,
@@ -181,10 +174,7 @@ impl World {
             .filter(|member| member.granted < Role::Admin && !purged.contains(&member.identity))
         {
             let is_others = |join: &Arc<Operation>| {
-                !(purged.contains(&join.join().unwrap().inviter)
-                    && before
-                        .member(&join.join().unwrap().inviter)
-                        .is_some_and(|inviter| inviter.granted == Role::Admin))
+                !purged.contains(&join.join().unwrap().inviter)
                     && (others.given.contains_key(&join.seat()) || others.stamped.contains_key(&join.seat()))
             };
             check(
@@ -225,6 +215,10 @@ impl Intents {
             Call::Rekey | Call::HandOver(_) => (vec![], vec![me]),
             _ => (Vec::new(), vec![]),
         };
+        if me == meaning.owner.member && !meaning.handed.is_empty() && !ended.is_empty() {
+            // This ends the sheet of its handover.
+            self.end(me, me, meaning);
+        }
         self.has_muted |= matches!(call, Call::KeepReturned);
         self.removals.extend(removed.into_iter().map(|seat| (seat, me)));
         ended

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use gossipstore_core::membership::{
-    Body, Credential, Identity, Operation, OperationId, PublicKey, Role, Seat, Terms, Value,
+    Body, Column, Credential, Identity, Operation, OperationId, PublicKey, Role, Seat, Terms, Value,
 };
 
 use super::wishes::{Wish, Wishes, removes, standing, stated_in};
@@ -43,6 +43,7 @@ impl Meaning {
             .keys
             .extend(joins.iter().map(|join| (join.draft.member, join.signer)));
         let mut handed_id = None;
+        let mut handover_id = None;
         for operation in all {
             let member = operation.draft.member;
             match &operation.draft.body {
@@ -54,6 +55,7 @@ impl Meaning {
                 Body::Handover(handover) => {
                     meaning.owner = handover.to;
                     handed_id = Some(handover.sheet);
+                    handover_id = Some(operation.id);
                     let sheet = all.iter().filter(|sheet| sheet.id == handover.sheet);
                     meaning.handed = sheet
                         .flat_map(|sheet| stated_in(sheet))
@@ -63,10 +65,23 @@ impl Meaning {
                 _ => {}
             }
         }
-        let signed = Vec::from_iter(
+        let mut signed = Vec::from_iter(
             all.iter()
                 .filter(|one| meaning.keys.get(&one.draft.member) == Some(&one.signer)),
         );
+        let owner = meaning.owner.member;
+        let mut owners = Vec::from_iter(all.iter().filter(|sheet| Some(sheet.id) == handed_id));
+        signed.retain(|one| one.draft.member != owner || !is_of_former_term(one, &owners));
+        let own = Vec::from_iter(signed.iter().copied().filter(|one| one.draft.member == owner));
+        if own
+            .iter()
+            .any(|sheet| handover_id.and_then(|id| term_in(sheet, id)).is_some())
+        {
+            owners.clear();
+            meaning.handed.clear();
+        }
+        owners.extend(own);
+        signed.retain(|one| one.draft.member == owner || !is_of_former_term(one, &owners));
         for sheet in &signed {
             meaning
                 .by_admin
@@ -187,4 +202,13 @@ impl Meaning {
             _ => {}
         }
     }
+}
+
+fn is_of_former_term(sheet: &Operation, owners: &[&&Operation]) -> bool {
+    let admin = sheet.draft.member;
+    sheet.is_sheet() && owners.iter().any(|other| term_in(other, admin) > term_in(sheet, admin))
+}
+
+fn term_in(sheet: &Operation, subject: Identity) -> Option<u64> {
+    Some(sheet.table().get(Seat::uninvited(subject), Column::Term)?.time)
 }

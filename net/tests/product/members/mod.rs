@@ -53,7 +53,7 @@ type Checked = Result<(), String>;
 type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
 
 /// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
-const BUGS: [(Mutation, u64); 58] = [
+const BUGS: [(Mutation, u64); 62] = [
     (Mutation::OfLog(LogBug::SignsOthersRows), 0),
     (Mutation::OfLog(LogBug::NewestSheetWins), 0),
     (Mutation::OfLog(LogBug::FormerAdminCounts), 0),
@@ -87,6 +87,10 @@ const BUGS: [(Mutation, u64); 58] = [
     (Mutation::OfLog(LogBug::RekeyWithoutSheet), 0),
     (Mutation::OfLog(LogBug::HandoverWithoutSheet), 0),
     (Mutation::OfLog(LogBug::LaterHandoverWins), 0),
+    (Mutation::OfLog(LogBug::HandedSheetStays), 0),
+    (Mutation::OfLog(LogBug::FormerTermCounts), 0),
+    (Mutation::OfLog(LogBug::UnseenGrantCarried), 0),
+    (Mutation::OfLog(LogBug::UnseenKeyUnreported), 1182),
     (Mutation::OfLog(LogBug::PacksIgnored), 34),
     (Mutation::OfLog(LogBug::SignatureUnchecked), 14),
     (Mutation::OfLog(LogBug::RelayTakesReaders), 3),
@@ -307,7 +311,11 @@ impl World {
         }
         self.settle()?;
         self.probe()?;
-        self.purge_a_flood()
+        match self.random.below(4) {
+            0 => self.appoint_again(),
+            1 => self.hide_a_seat(),
+            _ => self.purge_a_flood(),
+        }
     }
 
     /// Lets all devices visit and meet until they agree. Readers take minutes for that.

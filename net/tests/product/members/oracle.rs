@@ -146,8 +146,9 @@ impl World {
                     .iter()
                     .filter(|operation| !before.contains(&operation.id));
                 let listed = new.map(|operation| operation.packs().len()).max();
-                // A surplus newcomer is no member at one of the relays, which gives it no list.
-                self.may_lose_writes = self.relays.iter().any(|relay| relay.log().role(&me).is_none());
+                // A surplus newcomer that rekeys gets no list from a relay at which it waits.
+                self.may_lose_writes = log.role(&me) < Some(Role::Admin)
+                    && self.relays.iter().any(|relay| relay.log().role(&me).is_none());
                 check(
                     listed >= Some(held) || self.may_lose_writes || !self.oracle.waited.is_empty(),
                     "a change leaves out a valid pack",

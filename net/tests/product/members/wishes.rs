@@ -42,23 +42,29 @@ pub(super) struct Caller<'a> {
     pub(super) meaning: &'a Meaning,
     pub(super) now: u64,
     pub(super) wishes: Wishes,
-    /// The grants of an ended key to seats that the person did not see.
-    pub(super) dropped: Wishes,
 }
 
 impl Caller<'_> {
     pub(super) fn make(&mut self, call: &Call) {
         match call {
             Call::SetRole(member, role) => self.set_role(*member, *role),
-            Call::Remove(members) | Call::Purge(members) => members.iter().for_each(|member| self.remove(*member)),
+            Call::Remove(members) => members.iter().for_each(|member| self.remove(*member)),
+            Call::Purge(members) => {
+                members.iter().for_each(|member| self.remove(*member));
+                let joins = self.log.operations().iter().filter_map(|join| join.join());
+                joins
+                    .filter(|join| members.contains(&join.inviter))
+                    .for_each(|join| self.ban(join.invitation));
+            }
             Call::Revoke(invitation) => self.revoke(*invitation),
             Call::Ban(invitation) => self.ban(*invitation),
             Call::Rekey => {
                 self.wishes.clear();
                 self.take_over(self.me);
+                self.inherit();
             }
             Call::HandOver(_) => {
-                self.wishes.extend(&self.meaning.handed);
+                self.inherit();
                 self.wishes.remove(&Wish::NeverAppoint(self.meaning.owner));
                 self.wishes.insert(Wish::Appoint(self.meaning.owner, self.now, true));
             }
@@ -75,6 +81,7 @@ impl Caller<'_> {
             .partition(|seat| before.is_some_and(|before| before.left.contains(seat)));
         if before.is_some_and(|before| role < before.granted) {
             self.revoke_known_to(member);
+            self.inherit();
         }
         left.into_iter().for_each(|seat| self.remove_seat(seat));
         let is_dismissed = role < Role::Admin && self.meaning.admins.contains(&member);
@@ -103,6 +110,7 @@ impl Caller<'_> {
             self.revoke(seat.invitation);
         }
         self.revoke_known_to(member);
+        self.inherit();
         if self.meaning.admins.contains(&member) {
             self.take_over(member);
         }
@@ -160,13 +168,22 @@ impl Caller<'_> {
         matches!(wish, Wish::Role(seat, ..) | Wish::Appoint(seat, _, true) if !self.log.seats_of(&seat.member).contains(&seat))
     }
 
+    /// A new owner stands behind the wishes of the former one, as far as it sees their members.
+    fn inherit(&mut self) {
+        for &wish in &self.meaning.handed {
+            if self.me == self.meaning.owner.member && !self.is_unseen_grant(wish) {
+                self.wishes.insert(wish);
+            }
+        }
+    }
+
     /// The acts of an admin outlive its key, but its invitations do not.
     fn take_over(&mut self, admin: Identity) {
         for wish in standing(&self.meaning.wishes_of(admin)) {
             match wish {
                 Wish::Invite(invitation) => self.revoke(invitation),
                 Wish::Appoint(..) | Wish::NeverAppoint(_) if admin != self.me => {}
-                _ if self.is_unseen_grant(wish) => drop(self.dropped.insert(wish)),
+                _ if self.is_unseen_grant(wish) => {}
                 _ => drop(self.wishes.insert(wish)),
             }
         }
