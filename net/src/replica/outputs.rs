@@ -14,6 +14,8 @@ use crate::error::StoreError;
 impl State {
     pub(super) fn feed_replica(&mut self, input: Input) {
         let pending = self.replica.pending();
+        let last_event = self.replica.last_event();
+        let revision = self.revision;
         let now = self.clock.now();
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
@@ -42,7 +44,9 @@ impl State {
                 }
             }
         }
-        if self.replica.pending() != pending {
+        // A write that changes no value has to be uploaded, too.
+        let is_unreported = self.revision == revision && self.replica.last_event() != last_event;
+        if self.replica.pending() != pending || is_unreported {
             self.subscribers.notify(&NodeEvent::StatusChanged);
         }
         self.waiters.after_input(&self.replica, self.disk.problem().is_some());
