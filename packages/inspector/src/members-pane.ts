@@ -88,8 +88,8 @@ export class MembersPane implements Pane {
     return html`<tr>
       <th scope="row"><code>${id.slice(0, 6)}</code> ${name} <span class="soft">${notes.join(', ')}</span></th>
       <td>${canChange && isPresent ? html`<select aria-label="Role of ${shown}" @change=${setRole}>${roles}</select>` : role}</td>
-      <td>${invitedBy ? this.#session.nameOf(invitedBy) : 'created the store'}</td>
-      <td>${actions.filter(Boolean).map((action) => html`${action} `)}</td>
+      <td>${invitedBy ? this.#session.nameOf(invitedBy) : 'nobody'}</td>
+      <td class="actions">${actions.filter(Boolean).map((action) => html`${action} `)}</td>
     </tr>`;
   }
 

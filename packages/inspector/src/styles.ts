@@ -65,6 +65,7 @@ export const styles = css`
   table { min-width: 100%; border-collapse: collapse; }
   th, td { height: 28px; padding: 1px 10px; border-bottom: 1px solid var(--line); text-align: start; white-space: nowrap; }
   thead th { font-weight: 600; color: var(--soft); }
+  td.actions { white-space: normal; button { margin-block: 1px; white-space: nowrap; } }
   .wrap { min-width: 12em; white-space: normal; overflow-wrap: anywhere; }
   @media (prefers-reduced-motion: no-preference) {
     .flash { animation: flash 1.2s; }

@@ -8,7 +8,6 @@ export function Requests({ run }: { run: Change }) {
   const { members } = useBoard().store;
   const returned = members.returned.filter(({ canChange }) => canChange);
   const left = members.left.filter(({ id, canChange }) => canChange && !members.waiting.some((one) => one.id === id));
-  const roleFor = (link: string) => members.invitations.find(({ id }) => id === link)?.role ?? 'reader';
   const idsOf = (people: readonly { id: string }[]) => people.map(({ id }) => id);
   const button = (label: string, change: () => Promise<unknown>, className = 'button small') => (
     <button type="button" className={className} onClick={() => run(change())}>
@@ -26,10 +25,11 @@ export function Requests({ run }: { run: Change }) {
             {button('Remove', () => members.remove(idsOf(returned)))}
           </Case>
         )}
-        {members.waiting.map(({ id, invitation }) => (
+        {members.waiting.map(({ id }) => (
           <Case key={id} text={`${id} asks to join`} hint="Their screen shows the same code.">
             {button('Decline', () => members.remove(id), 'link')}
-            {button('Let in', () => members.setRole(id, roleFor(invitation)))}
+            {button('Let view', () => members.setRole(id, 'reader'))}
+            {button('Let edit', () => members.setRole(id, 'writer'))}
           </Case>
         ))}
         {left.length > 0 && (

@@ -63,9 +63,9 @@ test('a late guest waits until it is let in, gets the board, and its first owner
   await ada.button('People and boards').click();
   await expect(ada.page.getByText(`${code} asks to join`)).toBeVisible();
   await expectAccessible(ada.page);
-  await ada.button('Let in').click();
+  await ada.button('Let edit').click();
   await ada.page.keyboard.press('Escape');
-  await expect(late.card('Pack')).toBeVisible();
+  await expect(late.likes('Pack')).toBeEnabled();
 
   await late.button('People and boards').click();
   await late.page.getByLabel('Your name').fill('Lea');
