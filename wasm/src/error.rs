@@ -172,6 +172,7 @@ impl From<MembersError> for Failure {
                 | MemberError::NotTheOwner
                 | MemberError::IsTheOwner
                 | MemberError::Overruled
+                | MemberError::RemovalPending
                 | MemberError::NotAMember,
             )
             | MembersError::StrandedWrites => "NotAllowed",

@@ -304,6 +304,7 @@ it('lets a member leave once its writes have a copy, and come back only by an ad
   await ben.members.leave();
   await ben.synced();
   await failure('Removed', () => ben.set('later', 1));
+  await expect(ben.members.compact({ force: true })).rejects.toThrow();
   await expect.poll(() => ada.members.left).toMatchObject([{ id: ben.me, role: 'left' }]);
   expect([await ada.get('last'), ada.members.current.length]).toEqual([1, 1]);
 
@@ -311,6 +312,13 @@ it('lets a member leave once its writes have a copy, and come back only by an ad
   await untilAccess(ben, 'waiting');
   await ada.members.setRole(ben.me, 'reader');
   await untilAccess(ben, 'reader');
+});
+
+it('leaves only after an earlier file write has a copy', async () => {
+  const ada = await owner({ files: 'all' });
+  const ben = await add(ada);
+  await Promise.all([ben.set('file', new Blob([new Uint8Array(3_000_000)])), ben.members.leave()]);
+  expect((await ((await ada.get('file')) as Blob).arrayBuffer()).byteLength).toBe(3_000_000);
 });
 
 it('keeps its links and its name when a member gets new keys', async () => {

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 
 use super::{Roster, RosterOutput};
 use crate::{
-    membership::{Column, DecryptionKeys, Identity, KeyPair, Operation, Refusal, Role, Ticket, Value},
+    membership::{Column, DecryptionKeys, Identity, KeyPair, Log, Operation, Refusal, Role, Seat, Ticket, Value},
     replica::{Input, Rights},
     time::Timestamp,
 };
@@ -164,6 +164,22 @@ impl Roster {
         }
         if has_new_rights && self.record.may_need_reload {
             self.feed(Input::WriterRemoved);
+        }
+    }
+
+    /// Lets this member wait where admins see it, if the sheet that had accepted it is void. A join
+    /// by a closed invitation waits only with a stamp, which may be anybody's.
+    pub(super) fn ask_again(&mut self, before: &Log, now: Timestamp) {
+        let me = self.keys.identity();
+        let had = before
+            .member(&me)
+            .filter(|had| had.role.is_some() && self.log.seats_of(&me).is_empty());
+        let is_lost = |join: &&Arc<Operation>| {
+            join.door().is_none() && join.seat() != Seat::uninvited(me) && !self.log.table().removes(join.seat())
+        };
+        if let Some(join) = had.and_then(|had| had.joins.iter().find(is_lost)) {
+            // The own signature is right, so this does not fail.
+            let _ = self.merge(&[join.cosign(&self.keys.at(0).pair.signing, self.log.store())], now);
         }
     }
 

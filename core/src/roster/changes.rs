@@ -63,6 +63,9 @@ impl Roster {
         let merged = self.log.merge(&self.operations_for(change, &[], now)?).ok().flatten();
         let after = merged.as_ref().unwrap_or(&self.log);
         let is_overruled = match change {
+            Change::SetRole(id, _) if self.log.find_member(&id.0).is_some() && after.find_member(&id.0).is_none() => {
+                return Err(MemberError::RemovalPending);
+            }
             Change::SetRole(id, role) => after.find_member(&id.0).is_none_or(|member| member.granted != *role),
             Change::SetRelays(relays) => !after.relays().eq(relays),
             _ => false,
@@ -212,7 +215,9 @@ impl Roster {
 
     fn rekey(&self, random: u32, packs: &[PackHash], now: Timestamp) -> Result<Vec<Arc<Operation>>, MemberError> {
         let store = self.log.store();
-        let me = self.log.member(&self.keys.identity()).ok_or(MemberError::NotAMember)?;
+        // A new key would take back a leave.
+        let me = self.log.member(&self.keys.identity()).filter(|me| me.role.is_some());
+        let me = me.ok_or(MemberError::NotAMember)?;
         // Two devices must not choose one generation, and the later choice has to win.
         let seconds = self.earliest_seconds(now).max((me.generation() >> 32) + 1);
         let generation = seconds.checked_mul(1 << 32).ok_or(MemberError::Overruled)? | u64::from(random);

@@ -32,6 +32,8 @@ pub enum MemberError {
     LogFull,
     /// Modified software has written a row with a time that no later one can exceed.
     Overruled,
+    /// Another admin has removed this member, which takes effect when it is no admin any more.
+    RemovalPending,
 }
 
 impl fmt::Display for MemberError {
@@ -53,6 +55,7 @@ impl fmt::Display for MemberError {
             Self::TooManyAdmins => "the store has 16 admins beside its owner; make one of them a writer",
             Self::LogFull => "this admin's part of the membership log is full; compact it, and try again",
             Self::Overruled => "an admin with modified software has blocked this change; the owner has to remove that admin",
+            Self::RemovalPending => "another admin has removed this member, so it stays only while it is an admin; remove it, and invite it again",
         })
     }
 }

@@ -357,6 +357,7 @@ impl Roster {
         self.outputs.push_back(RosterOutput::Changed);
         self.take_first_name(now);
         self.update_doors(now);
+        self.ask_again(&before, now);
     }
 
     /// Takes the owner, the own seat and the generation of the own keys from the log.

@@ -97,6 +97,8 @@ pub struct World {
     pub has_missed_removal: [bool; RELAYS],
     /// Whether the oracle has had to accept stranded writes.
     pub has_stranded: Cell<bool>,
+    /// Whether members replace their keys. For a mailbox, that is like a removal without a notice.
+    has_rekeys: bool,
     pub log: Vec<String>,
     pub violations: RefCell<BTreeMap<Promise, String>>,
     relay_backup: Option<(usize, Relay, Contents)>,
@@ -121,6 +123,7 @@ impl World {
     /// The upper half of the seed changes only the delays of messages.
     pub fn new(seed: u64) -> Self {
         let mut random = Random::new(seed % (1 << 32));
+        let has_rekeys = seed % (1 << 32) % 7 == 4;
         Self {
             network: Network::new(
                 random.next_u64() ^ (seed >> 32),
@@ -138,7 +141,8 @@ impl World {
             clock_lead: 0,
             has_restored: false,
             has_dropped_relay: false,
-            has_missed_removal: [false; RELAYS],
+            has_missed_removal: [has_rekeys; RELAYS],
+            has_rekeys,
             has_stranded: Cell::default(),
             log: Vec::new(),
             violations: RefCell::default(),
@@ -166,6 +170,9 @@ impl World {
             self.open(device);
             let (name, _, step) = self.random.pick(&kinds);
             self.note(format!("device {device}: {name}"));
+            if self.has_rekeys && self.random.chance(10) {
+                self.rekey(device);
+            }
             step(self, device);
             self.network.update_connections();
             self.check();
@@ -367,6 +374,16 @@ impl World {
         }
     }
 
+    fn rekey(&mut self, device: usize) {
+        // The owner's rekey revokes its invitations.
+        if self.store(device).members().list().members.len() == self.people.len() || device != OWNER {
+            let members = self.store(device).members();
+            let result = self.call(device, async move { members.compact(false).await });
+            self.note(format!("first a rekey: {result:?}"));
+            self.check();
+        }
+    }
+
     fn switch_network(&mut self, device: usize) {
         self.network.devices[device].is_online ^= true;
         self.note(format!(
@@ -443,7 +460,7 @@ impl World {
         self.network.update_connections();
         self.network.relays[relay] = next;
         self.promised[relay] = promised;
-        self.has_missed_removal[relay] = self.has_removal();
+        self.has_missed_removal[relay] = self.has_rekeys || self.has_removal();
         self.calls_at_loss = self.history.calls.len();
     }
 
@@ -480,7 +497,7 @@ impl World {
             if relay.mailboxes.is_empty() && promised.reported_at + 89 * DAY < self.network.now {
                 *promised = Contents::default();
                 self.has_missed_removal
-                    .fill(self.people.iter().any(|person| person.was_demoted));
+                    .fill(self.has_rekeys || self.people.iter().any(|person| person.was_demoted));
                 self.calls_at_loss = self.history.calls.len();
             }
         }

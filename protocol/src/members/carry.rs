@@ -10,6 +10,9 @@ use super::{
 /// A purge trims rows above this length, because they are probably made up.
 const PURGED_BYTES_MAX: usize = 4 * 1024;
 
+/// Two trimmed tables fit one sheet, so a removal always fits after a rekey.
+const TRIMMED_BYTES_MAX: usize = 360 * 1024;
+
 /// How many former keys a trimmed table names, and how many former admins.
 const TRIMMED_KEYS_MAX: usize = 128;
 const TRIMMED_TERMS_MAX: usize = 1_024;
@@ -60,7 +63,7 @@ impl Edit<'_> {
             Value::Removed if log.bugs.has(LogBug::RemovalsNotCarried) => None,
             Value::Open if purges && !used.contains(&row.seat.invitation) => Some(Row::new(row.seat, Value::Banned)),
             Value::Open => Some(Row::new(row.seat, Value::Closed)),
-            value => (is_own || !value.needs_owner()).then(|| row.clone()),
+            value => (is_ended(log.owner()) || !value.needs_owner()).then(|| row.clone()),
         });
         if purges && !log.bugs.has(LogBug::PurgeCarriesAll) {
             self.take(&self.without_grants(&rows, &others), PURGED_BYTES_MAX, &others);
@@ -90,8 +93,18 @@ impl Edit<'_> {
     fn take(&mut self, rows: &Table, bytes_max: usize, others: &[&Table]) {
         let bytes = rows.encode().len();
         let is_long = bytes > PURGED_BYTES_MAX && bytes + self.signed.encode().len() > bytes_max;
-        let trimmed = is_long.then(|| self.trimmed(rows, others));
-        self.signed.merge(trimmed.as_ref().unwrap_or(rows));
+        if !is_long {
+            return self.signed.merge(rows);
+        }
+        let mut others = others.to_vec();
+        let mut trimmed = self.trimmed(rows, &others);
+        // An accomplice may grant all made-up seats. So the longest sheets are left out.
+        while trimmed.encode().len() > TRIMMED_BYTES_MAX && !others.is_empty() {
+            let longest = others.iter().map(|other| other.rows().len()).max().unwrap_or(0);
+            others.retain(|other| other.rows().len() < longest / 2);
+            trimmed = self.trimmed(rows, &others);
+        }
+        self.signed.merge(&trimmed);
     }
 
     /// Returns the rows without those that give more than the other admins have given.

@@ -170,7 +170,9 @@ impl Edit<'_> {
 
     /// Makes this the sheet of a handover: it has all rows of the owner, who becomes an admin.
     pub fn hand_over(&mut self, owner: &Member, heir: &Member) {
-        self.carry(&[], false);
+        // The sheets of a former owner may have appointments that came too late, and would count.
+        let was_owner = self.log.handovers.iter().any(|past| past.draft.member == heir.identity);
+        self.carry((was_owner && is_admin(Some(heir))).then_some(heir).as_slice(), false);
         // A thief may have written this row, which had no effect on an owner.
         self.signed = self
             .signed

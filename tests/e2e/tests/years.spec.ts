@@ -16,6 +16,7 @@ type Visit = <T>(
 ) => Promise<T>;
 
 const realNow = Date.now;
+const realFetch = fetch;
 
 const test = base.extend<{ visit: Visit; other: Relay }>({
   /** Opens the store of a device, or joins it `by` an invitation. Syncs, acts, syncs and closes. */
@@ -33,6 +34,7 @@ const test = base.extend<{ visit: Visit; other: Relay }>({
       }
     });
     Date.now = realNow;
+    globalThis.fetch = realFetch;
   },
   other: async ({ relay }, use) => {
     mkdirSync(path(relay.folder, 'other'));
@@ -135,6 +137,23 @@ test('the end of an admin needs all mailboxes, and a removal that it misses is r
   });
 });
 
+test('a write with a former key at a restored relay is reported, and can be accepted', async ({ visit, relay }) => {
+  const owner = { secret: newSecret(), relays: [urlOf(relay)] };
+  await visit('ada', (ada) => ada.set('first', 1), owner);
+  cpSync(mailboxesOf(relay), path(relay.folder, 'backup'), { recursive: true });
+  await visit('ada', ({ members }) => members.compact());
+  await relay.stop();
+  rmSync(mailboxesOf(relay), { recursive: true });
+  cpSync(path(relay.folder, 'backup'), mailboxesOf(relay), { recursive: true });
+  await relay.start();
+  await visit('phone', (phone) => phone.set('second', 1), owner);
+  await visit('ada', (ada) => {
+    expect(ada.status.mailboxes).toMatchObject([{ hasStrandedWrites: true }]);
+    return ada.members.acceptStrandedWrites();
+  });
+  expect(await visit('ada', stateOf)).toEqual(['admin', 2]);
+});
+
 test('a newcomer waits with its writes, is accepted, becomes the owner, and the first one leaves', async ({
   visit,
   relay,
@@ -176,6 +195,24 @@ test('a store moves to another relay with its files, and members and visitors fo
   for (const name of ['ada', 'ben', 'cat', 'visitor']) {
     expect(await visit(name, ({ status }) => status.relays.map(({ address }) => address))).toEqual([urlOf(other)]);
   }
+});
+
+test('a newcomer gets its role with the answer to its first request', async ({ visit, relay }) => {
+  const by = await visit('ada', (ada) => ada.invite(), { relays: [urlOf(relay)] });
+  let requests = 0;
+  globalThis.fetch = (...request) => (++requests > 1 ? Promise.reject(new Error('offline')) : realFetch(...request));
+  const ben = await GossipStore.join(by, { name: 'ben' });
+  await expect.poll(() => ben.status.access).toBe('writer');
+  await ben.close();
+});
+
+test('a store in memory uploads writes that change no value', async ({ relay }) => {
+  const store = await GossipStore.open('list', { relays: [urlOf(relay)] });
+  for (const ttl of [undefined, undefined, undefined, 60_000, 120_000]) {
+    await store.set('key', 'same', { ttl });
+    await store.synced({ signal: AbortSignal.timeout(10_000) });
+  }
+  await store.close();
 });
 
 test('one call removes all who came by a link of 1,000 uses', async ({ visit, relay }) => {

@@ -242,7 +242,11 @@ const CALLS = {
   vector: { kind: 'read', scope: everything },
   dots: { kind: 'read', scope: everything },
   collections: { kind: 'read', scope: everything },
-  changeMembers: { kind: 'control' },
+  // A member that leaves first finishes its file writes.
+  changeMembers: {
+    kind: 'control',
+    scope: ({ change }) => (typeof change === 'object' && 'leave' in change ? everything() : []),
+  },
   introduce: { kind: 'control' },
   setDisconnected: { kind: 'control' },
   eraseMailbox: { kind: 'control' },

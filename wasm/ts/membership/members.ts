@@ -166,8 +166,8 @@ export class Members implements View<readonly Member[]> {
 
   /**
    * Recovers the writes behind `hasStrandedWrites` in `status.mailboxes`, for all members. They
-   * exist only in uploads of a removed member, so **all its changes in these are accepted, too**.
-   * It stays removed. For admins; await `synced()` afterwards to read the writes.
+   * exist only in uploads of a removed member or a former key, so **all other changes in these are
+   * accepted, too**. No role changes. For admins; await `synced()` afterwards to read the writes.
    */
   async acceptStrandedWrites(): Promise<void> {
     await this.#change('acceptStrandedWrites');

@@ -69,7 +69,7 @@ function* problemsOf(status: Status): Generator<[place: string, text: string]> {
     }
     if (mailbox?.hasStrandedWrites) {
       const remedy = 'Wait for a member that has them, or let an admin call `members.acceptStrandedWrites()`.';
-      yield [`stranded ${address}`, `${address} has some writes only from a member that was removed. ${remedy}`];
+      yield [`stranded ${address}`, `${address} has some writes only from a removed member or a former key. ${remedy}`];
     }
     if (clockAheadMs) {
       const minutes = Math.round(Math.abs(clockAheadMs) / 60_000);

@@ -12,7 +12,7 @@ use crate::{
     causality::VersionVector,
     id::{AuthorId, MemberId},
     mailbox::{KeyId, Listed, header::Header},
-    membership::{Log, PackHash},
+    membership::{Log, PackHash, Role},
     mutation::Mutation,
     wire::WireError,
 };
@@ -24,7 +24,8 @@ pub(super) struct LatePack {
     pub(super) parent: Option<PackId>,
     pub(super) key: KeyId,
     hash: PackHash,
-    /// The last events of other present members that it adds. `None` if it cannot be read here.
+    /// The last events of present members that it adds, except those of a former writer that has
+    /// signed it. `None` if it cannot be read here.
     counts: Option<Summary>,
 }
 
@@ -66,9 +67,10 @@ impl Packs {
         let summary = self.open_summary(listed, header);
         let is_unread = self.is_locked(&header.key) || matches!(summary, Some(Err(WireError::Version(_))));
         let mut counts = summary.and_then(Result::ok).unwrap_or_default();
+        // A signer that may still write has used a former key, perhaps without knowing of the next.
         counts.retain(|(author, _)| {
             log.find_member(&author.member().0)
-                .is_some_and(|member| member.identity != header.signer)
+                .is_some_and(|member| member.identity != header.signer || member.granted >= Role::Writer)
         });
         self.late.push(LatePack {
             id: listed.id,

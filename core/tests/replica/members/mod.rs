@@ -387,3 +387,36 @@ fn a_later_device_does_not_rename_its_member() {
     (1..10).for_each(|number| first.merge(open(number).log().operations(), NOW).unwrap());
     assert_eq!(first.name_of(&first.log().members()[0]).unwrap(), "0");
 }
+
+#[test]
+fn handing_back_revives_no_late_appointment() {
+    let [mut laptop, mut phone] = [owner(), owner()];
+    let ticket = invite(&mut laptop, Role::Writer, 2);
+    let [mut heir, _] = [1, 2].map(|number| add(&mut laptop, &ticket, number));
+    phone.merge(laptop.log().operations(), NOW).unwrap();
+    phone.apply(&Change::SetRole(id(2), Role::Admin), &[], NOW).unwrap();
+    laptop.apply(&Change::HandOver(id(1)), &[], NOW).unwrap();
+    heir.merge(laptop.log().operations(), NOW).unwrap();
+    heir.apply(&Change::HandOver(laptop.me()), &[], NOW).unwrap();
+    phone.merge(heir.log().operations(), NOW).unwrap();
+    phone.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
+    assert_eq!(
+        [1, 2].map(|number| phone.log().role(&keys(number).identity())),
+        [None, Some(Role::Writer)]
+    );
+}
+
+#[test]
+fn an_accomplice_cannot_block_the_removal_of_an_admin() {
+    let mut owner = owner();
+    for (admin, value) in [(1, Value::Removed), (2, Value::Writer)] {
+        appoint(&mut owner, admin).unwrap();
+        for number in [1, 2] {
+            let padding = padding(&keys(admin), number, SHEET_BYTES_MAX);
+            let rows = padding.table().rows().iter().map(|row| Row::new(row.seat, value));
+            owner.merge(&[sheet(&keys(admin), rows)], NOW).unwrap();
+        }
+    }
+    owner.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
+    appoint(&mut owner, 3).unwrap();
+}

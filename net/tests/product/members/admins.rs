@@ -171,8 +171,13 @@ impl World {
                 "one call does not remove the returned",
             )?;
         }
-        for join in self.devices[owner].log().waiting() {
-            self.ask(owner, Call::SetRole(join.draft.member, Role::Reader))?;
+        self.accept_waiting(owner)
+    }
+
+    pub(super) fn accept_waiting(&mut self, at: usize) -> Checked {
+        let is_admin = self.devices[at].role() == Some(Role::Admin);
+        for join in self.devices[at].log().waiting().filter(|_| is_admin) {
+            self.ask(at, Call::SetRole(join.draft.member, Role::Reader))?;
         }
         Ok(())
     }

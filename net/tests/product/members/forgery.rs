@@ -76,6 +76,14 @@ impl World {
         let mut edit = log.edit(keys.identity(), self.seconds());
         edit.remove(&Vec::from_iter(below.map(|member| member.identity)), false);
         let late = edit.finish(&[]).unwrap().sign(&keys.pair.signing, self.store());
+        if log
+            .seats_of(&keys.identity())
+            .iter()
+            .all(|seat| log.table().removes(*seat))
+        {
+            // A dismissal would remove it, and is refused.
+            return Ok(());
+        }
         self.ask(owner, Call::SetRole(keys.identity(), Role::Writer))?;
         self.ask(owner, Call::SetRole(keys.identity(), Role::Admin))?;
         self.check_no_effect(owner, late, "an appointment revives a void sheet")

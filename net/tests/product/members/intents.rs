@@ -26,6 +26,8 @@ pub(super) struct Intents {
     /// Each with the admin that has asked.
     removals: Vec<(Seat, Identity)>,
     endings: Vec<Ending>,
+    /// The removed seats that had to wait, and that a person has then let in again.
+    accepted: Vec<Seat>,
     /// Whether somebody has chosen not to hear of a former admin, or has trimmed its rows.
     pub(super) has_muted: bool,
     has_trimmed: bool,
@@ -64,7 +66,10 @@ impl World {
             if operation.is_sheet() {
                 check(Some(operation.draft.member) == me, "a sheet comes from nowhere")?;
                 self.check_sheet(operation, before, after, call)?;
-            } else if operation.door().is_some() {
+            } else if operation
+                .door()
+                .is_some_and(|door| door != operation.signer || after.contains(&operation.id))
+            {
                 let stamped = made
                     .iter()
                     .filter(|join| join.join().is_some())
@@ -103,7 +108,7 @@ impl World {
                 let id = MemberId::of(&seat.member).to_string();
                 let is_reported = list.members.iter().any(|member| member.id == id && member.returned);
                 check(
-                    is_reported || self.intents.has_muted,
+                    is_reported || self.intents.has_muted || self.intents.accepted.contains(&seat),
                     &format!("nobody is told that {seat:?} is back"),
                 )?;
                 self.count("undone removals");
@@ -212,12 +217,21 @@ impl Intents {
                 vec![],
             ),
             Call::SetRole(member, role) if *role < Role::Admin => (vec![], vec![*member]),
+            Call::HandOver(heir) if caller.is_former_owner(*heir) => (vec![], vec![me, *heir]),
             Call::Rekey | Call::HandOver(_) => (vec![], vec![me]),
             _ => (Vec::new(), vec![]),
         };
         if me == meaning.owner.member && !meaning.handed.is_empty() && !ended.is_empty() {
             // This ends the sheet of its handover.
             self.end(me, me, meaning);
+        }
+        if let Call::SetRole(member, _) = call {
+            let waiting = log
+                .waiting()
+                .map(|join| join.seat())
+                .filter(|seat| seat.member == *member);
+            self.accepted
+                .extend(waiting.filter(|seat| self.removals.iter().any(|(removed, _)| removed == seat)));
         }
         self.has_muted |= matches!(call, Call::KeepReturned);
         self.removals.extend(removed.into_iter().map(|seat| (seat, me)));
@@ -322,6 +336,13 @@ fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
         .iter()
         .flat_map(|member| &member.joins)
         .filter(|join| join.door().is_some())
+        // Only a forged row seats the holder of a public link, and it has nothing to wait for.
+        .filter(|join| {
+            meaning
+                .open
+                .get(&join.seat().invitation)
+                .is_none_or(|terms| terms.uses > 0)
+        })
     {
         let is_shown = log.member(&join.draft.member).is_some() || log.waiting().any(|waiting| waiting.id == join.id);
         check(

@@ -54,7 +54,7 @@ type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
 
 /// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
 const BUGS: [(Mutation, u64); 62] = [
-    (Mutation::OfLog(LogBug::SignsOthersRows), 0),
+    (Mutation::OfLog(LogBug::SignsOthersRows), 1),
     (Mutation::OfLog(LogBug::NewestSheetWins), 0),
     (Mutation::OfLog(LogBug::FormerAdminCounts), 0),
     (Mutation::OfLog(LogBug::AdminAppoints), 18),
@@ -82,14 +82,14 @@ const BUGS: [(Mutation, u64); 62] = [
     (Mutation::OfLog(LogBug::TrimmingForgetsNamed), 33),
     (Mutation::OfLog(LogBug::TrimmingForgetsInvitations), 29),
     (Mutation::OfLog(LogBug::OldKeyCounts), 5),
-    (Mutation::OfLog(LogBug::OldKeyLeaves), 1),
+    (Mutation::OfLog(LogBug::OldKeyLeaves), 987),
     (Mutation::OfLog(LogBug::LastRekeyWins), 8),
     (Mutation::OfLog(LogBug::RekeyWithoutSheet), 0),
     (Mutation::OfLog(LogBug::HandoverWithoutSheet), 0),
     (Mutation::OfLog(LogBug::LaterHandoverWins), 0),
-    (Mutation::OfLog(LogBug::HandedSheetStays), 0),
-    (Mutation::OfLog(LogBug::FormerTermCounts), 0),
-    (Mutation::OfLog(LogBug::UnseenGrantCarried), 0),
+    (Mutation::OfLog(LogBug::HandedSheetStays), 7),
+    (Mutation::OfLog(LogBug::FormerTermCounts), 44),
+    (Mutation::OfLog(LogBug::UnseenGrantCarried), 4),
     (Mutation::OfLog(LogBug::UnseenKeyUnreported), 1182),
     (Mutation::OfLog(LogBug::PacksIgnored), 34),
     (Mutation::OfLog(LogBug::SignatureUnchecked), 14),
@@ -326,6 +326,8 @@ impl World {
             if self.check_agreement().is_ok() {
                 return Ok(());
             }
+            // Logs may differ on a last seat, so that only some admins see a newcomer wait.
+            (0..self.devices.len()).try_for_each(|at| self.accept_waiting(at))?;
             for seconds in [1, 2, 2, 15] {
                 self.wait(Duration::from_secs(seconds))?;
                 self.deliver_all()?;

@@ -63,13 +63,20 @@ impl Caller<'_> {
                 self.take_over(self.me);
                 self.inherit();
             }
-            Call::HandOver(_) => {
+            Call::HandOver(heir) => {
+                if self.is_former_owner(*heir) {
+                    self.take_over(*heir);
+                }
                 self.inherit();
                 self.wishes.remove(&Wish::NeverAppoint(self.meaning.owner));
                 self.wishes.insert(Wish::Appoint(self.meaning.owner, self.now, true));
             }
             Call::Invite | Call::Leave | Call::KeepReturned => {}
         }
+    }
+
+    pub(super) fn is_former_owner(&self, admin: Identity) -> bool {
+        self.meaning.admins.contains(&admin) && self.log.handovers().iter().any(|past| past.draft.member == admin)
     }
 
     fn set_role(&mut self, member: Identity, role: Role) {
@@ -182,7 +189,7 @@ impl Caller<'_> {
         for wish in standing(&self.meaning.wishes_of(admin)) {
             match wish {
                 Wish::Invite(invitation) => self.revoke(invitation),
-                Wish::Appoint(..) | Wish::NeverAppoint(_) if admin != self.me => {}
+                Wish::Appoint(..) | Wish::NeverAppoint(_) if admin != self.meaning.owner.member => {}
                 _ if self.is_unseen_grant(wish) => {}
                 _ => drop(self.wishes.insert(wish)),
             }
