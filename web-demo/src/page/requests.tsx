@@ -44,7 +44,7 @@ export function Requests({ run }: { run: Change }) {
 
 function Case({ text, hint, children }: { text: string; hint: string; children: ReactNode }) {
   return (
-    <li className="row">
+    <li className="row request">
       <span className="grow">
         {text}
         <br />
