@@ -30,7 +30,7 @@ impl Edit<'_> {
         self.set(Seat::uninvited(next.id()), Value::Key);
     }
 
-    /// Ends the keys of admins. The owner also ends the sheet of its handover, which may hide seats.
+    /// Ends the keys of admins. The owner also ends the handed sheet, which may hide seats.
     pub(super) fn carry(&mut self, ended: &[&Member], purges: bool) {
         let log = self.log;
         let is_ended = |identity| ended.iter().any(|admin| admin.identity == identity);
