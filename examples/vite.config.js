@@ -8,6 +8,11 @@ const names = readdirSync(HERE).filter((name) => existsSync(join(HERE, name, 'pa
 
 const excalidrawFonts = {
   name: 'excalidraw-fonts',
+  // Each font also names a CDN, for which the Content Security Policy would log an error.
+  transform: {
+    filter: { id: /@excalidraw\/excalidraw\//, code: 'ASSETS_FALLBACK_URL' },
+    handler: (code) => code.replace('`https://esm.sh/', 'location.origin + `/'),
+  },
   writeBundle({ dir }) {
     const fonts = join(HERE, '../node_modules/@excalidraw/excalidraw/dist/prod/fonts');
     cpSync(fonts, join(dir, 'whiteboard/fonts'), { recursive: true });

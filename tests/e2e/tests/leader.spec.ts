@@ -25,7 +25,7 @@ test('reports a blocked database, and only one tab opens it when it is released'
   const ada = await join('Ada', { expectedErrors: [RELAY_NOT_REACHED] });
   const tabs = [await ada.newTab(), await ada.newTab()];
   const holder = await ada.page.context().newPage();
-  await holder.goto(new URL('/manifest.webmanifest', ada.page.url()).href);
+  await holder.goto(new URL('/worker.js', ada.page.url()).href);
   const dialogOpened = holder.waitForEvent('dialog');
   // Hold a transaction open, like a tab that a debugger stops in a task that writes to the
   // database. Chromium does not end such a transaction by itself.

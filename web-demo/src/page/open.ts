@@ -66,13 +66,13 @@ export async function openBoard(settings: Settings, onError: (error: unknown) =>
 
 /** Opens a second replica of a board. It has no relay: its only link is to the first. */
 export async function openSecondReplica({ store }: Board): Promise<Board> {
-  const options = { name: `phone of ${store.id}`, relays: [] };
-  const isStored = (await GossipStore.list()).some(({ name }) => name === options.name);
+  const name = `phone of ${store.id}`;
+  const isStored = (await GossipStore.list()).some((stored) => stored.name === name);
   const isMember = isStored && store.members.current.some(({ id }) => id === load('phone', ''));
   const board = new Board(
     await (isMember
-      ? GossipStore.open(options.name, options)
-      : GossipStore.join(await store.invite({ uses: 1, withoutRelays: true }), options)),
+      ? GossipStore.open(name, { relays: [] })
+      : GossipStore.join(await store.invite({ uses: 1, withoutRelays: true }), { name, relays: [] })),
   );
   save('phone', board.store.me);
   if (!isMember) await board.introduce({ colour: 1 });

@@ -40,9 +40,7 @@ test('a visitor without a relay sees sync, offline work and a conflict @smoke', 
   await expect(step(ada)).toContainText('Use your own phone');
 });
 
-test('the phone keeps its offline changes over a reload, and moves to the tab that leads', { tag: '@long' }, async ({
-  visit,
-}) => {
+test('the phone keeps its offline changes over a reload, and moves to the tab that leads', async ({ visit }) => {
   const ada = await visit({ relays: [] });
   await ada.phone.root.getByRole('switch').click();
   await ada.phone.rename('Pack', 'Pack light');
