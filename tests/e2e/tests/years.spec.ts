@@ -64,6 +64,16 @@ const namesOf = ({ members }: GossipStore) => members.current.map(({ name, role 
 const stateOf = (store: GossipStore) => [store.status.access, store.size];
 const idOf = (store: GossipStore) => store.me;
 
+/** Copies the mailboxes. Returns a function that restores them while the relay is stopped. */
+function backUp(relay: Relay): () => void {
+  const backup = path(relay.folder, 'backup');
+  cpSync(mailboxesOf(relay), backup, { recursive: true });
+  return () => {
+    rmSync(mailboxesOf(relay), { recursive: true });
+    cpSync(backup, mailboxesOf(relay), { recursive: true });
+  };
+}
+
 /** Starts a stopped relay with a clock that is so many days ahead, like that of the devices. */
 async function startLater(relay: Relay, days: number): Promise<void> {
   Date.now = () => realNow() + days * 86_400_000;
@@ -96,14 +106,13 @@ test("a restored relay and the owner's new phone undo no removal, and expel nobo
   const owner = { secret: newSecret(), memberName: 'ada', relays: [urlOf(relay)] };
   const by = await visit('ada', (ada) => ada.invite(), owner);
   const mallory = await visit('mallory', idOf, { by });
-  cpSync(mailboxesOf(relay), path(relay.folder, 'backup'), { recursive: true });
+  const restore = backUp(relay);
   const bob = await visit('bob', idOf, { by });
   await visit('ada', ({ members }) => members.setRole(bob, 'admin'));
   const forCarol = await visit('bob', (bob) => bob.members.remove(mallory).then(() => bob.invite()));
   await visit('carol', (carol) => carol.set('secret', 1), { by: forCarol });
   await relay.stop();
-  rmSync(mailboxesOf(relay), { recursive: true });
-  cpSync(path(relay.folder, 'backup'), mailboxesOf(relay), { recursive: true });
+  restore();
   await startLater(relay, 8);
 
   await visit('phone', idOf, owner);
@@ -140,11 +149,10 @@ test('the end of an admin needs all mailboxes, and a removal that it misses is r
 test('a write with a former key at a restored relay is reported, and can be accepted', async ({ visit, relay }) => {
   const owner = { secret: newSecret(), relays: [urlOf(relay)] };
   await visit('ada', (ada) => ada.set('first', 1), owner);
-  cpSync(mailboxesOf(relay), path(relay.folder, 'backup'), { recursive: true });
+  const restore = backUp(relay);
   await visit('ada', ({ members }) => members.compact());
   await relay.stop();
-  rmSync(mailboxesOf(relay), { recursive: true });
-  cpSync(path(relay.folder, 'backup'), mailboxesOf(relay), { recursive: true });
+  restore();
   await relay.start();
   await visit('phone', (phone) => phone.set('second', 1), owner);
   await visit('ada', (ada) => {

@@ -9,7 +9,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{InviteOptions, Options};
 
-use super::{Checked, DEVICES_MAX, World, check, wishes::Call};
+use super::{Checked, DEVICES_MAX, World, calls::Call, check};
 
 impl World {
     pub(super) fn invite(&mut self, at: usize) -> Checked {

@@ -23,12 +23,13 @@ use gossipstore_core::{
 };
 
 use super::{
-    Checked, World, check,
+    Checked, World,
+    calls::stated_in,
+    check,
     links::Wire,
     meaning::Meaning,
     oracle,
     packs::{Contents, SentPack},
-    wishes::stated_in,
 };
 
 const INTRUDERS_MAX: usize = 3;
@@ -273,7 +274,7 @@ impl World {
                 .iter()
                 .filter(|row| matches!(row.value, Value::NoAdmin | Value::NeverAdmin));
             dismissals.for_each(|row| {
-                self.intents
+                self.history
                     .end(row.seat.member, operation.draft.member, &Meaning::default())
             });
         }

@@ -8,7 +8,7 @@ use gossipstore_core::membership::{
     Ticket, Value,
 };
 
-use super::{Checked, World, check, wishes::Call};
+use super::{Checked, World, calls::Call, check};
 
 /// So many made-up rows make a purge trim them.
 const PADDING_ROWS: u128 = 300;

@@ -1,7 +1,7 @@
 //! Judges each change of each honest log by what people have asked for.
 //!
-//! * A sheet states the wishes of its person's calls, no more and no fewer.
-//! * The roles are those that the wishes of the admins give. A merge loses none of them.
+//! * A sheet states the intents of its person's calls, no more and no fewer.
+//! * The roles are those that the intents of the admins give. A merge loses none of them.
 //! * A door stamps only by a usable invitation, and nobody loses a seat to another stamp.
 //! * A newcomer without a seat waits where the admins see it.
 //! * A removal is undone only with a key whose ender has not seen it, and then it is reported.
@@ -14,15 +14,16 @@ use gossipstore_core::{
 };
 
 use super::{
-    Checked, World, check,
+    Checked, World,
+    calls::{Call, Caller, Intent, Intents, removes, standing, stated_in},
+    check,
     forgery::is_made_up,
     meaning::Meaning,
-    wishes::{Call, Caller, Wish, Wishes, removes, standing, stated_in},
 };
 
 /// The removals and the ends of keys that people have asked for.
 #[derive(Default)]
-pub(super) struct Intents {
+pub(super) struct RemovalHistory {
     /// Each with the admin that has asked.
     removals: Vec<(Seat, Identity)>,
     endings: Vec<Ending>,
@@ -36,8 +37,8 @@ pub(super) struct Intents {
 struct Ending {
     ended: Identity,
     heir: Identity,
-    /// The wishes of the ended key and the admins, as the heir saw them.
-    seen: Wishes,
+    /// The intents of the ended key and the admins, as the heir saw them.
+    seen: Intents,
     admins: BTreeSet<Identity>,
     is_owner: bool,
 }
@@ -96,19 +97,19 @@ impl World {
     pub(super) fn check_removals(&mut self, owner: usize) -> Checked {
         let log = self.devices[owner].log();
         let list = self.devices[owner].store().members().list();
-        for (seat, admin) in self.intents.removals.clone() {
+        for (seat, admin) in self.history.removals.clone() {
             let is_back = |member: &Member| {
                 member.role.is_some_and(|role| role < Role::Admin) && member.seats().any(|own| own == seat)
             };
-            if log.member(&seat.member).is_some_and(is_back) && !self.intents.has_trimmed {
+            if log.member(&seat.member).is_some_and(is_back) && !self.history.has_trimmed {
                 check(
-                    self.intents.is_missed(seat, admin, 3),
+                    self.history.is_missed(seat, admin, 3),
                     &format!("the removal of {seat:?} is undone"),
                 )?;
                 let id = MemberId::of(&seat.member).to_string();
                 let is_reported = list.members.iter().any(|member| member.id == id && member.returned);
                 check(
-                    is_reported || self.intents.has_muted || self.intents.accepted.contains(&seat),
+                    is_reported || self.history.has_muted || self.history.accepted.contains(&seat),
                     &format!("nobody is told that {seat:?} is back"),
                 )?;
                 self.count("undone removals");
@@ -121,29 +122,31 @@ impl World {
         let me = sheet.draft.member;
         let known = self.oracle.positions(before);
         let meaning = self.meaning(&known);
-        let earlier = meaning.wishes_of(me);
+        let earlier = meaning.intents_of(me);
         let stated = stated_in(sheet);
         let mut caller = Caller {
             me,
             log: before,
             meaning: &meaning,
             now: self.seconds(),
-            wishes: earlier.clone(),
+            intents: earlier.clone(),
         };
         if let Some(call) = call {
             caller.make(call);
-            self.intents.record(call, &caller);
+            self.history.record(call, &caller);
         }
         match call {
-            Some(Call::Invite) => caller
-                .wishes
-                .extend(stated.difference(&earlier).find(|wish| matches!(wish, Wish::Invite(_)))),
+            Some(Call::Invite) => caller.intents.extend(
+                stated
+                    .difference(&earlier)
+                    .find(|intent| matches!(intent, Intent::Invite(_))),
+            ),
             Some(Call::Purge(members)) if members.iter().any(|member| meaning.admins.contains(member)) => {
                 return self.check_purge(members, before, after);
             }
             _ => {}
         }
-        let asked = standing(&caller.wishes);
+        let asked = standing(&caller.intents);
         check(
             stated == asked,
             &format!("a sheet adds {:?} and lacks {:?}", &stated - &asked, &asked - &stated),
@@ -153,7 +156,7 @@ impl World {
     /// A purge lets nobody in, takes only the admin's own newcomers, and keeps no made-up ids.
     fn check_purge(&mut self, purged: &[Identity], before: &Log, after: &Log) -> Checked {
         self.count("purges");
-        self.intents.has_muted = true;
+        self.history.has_muted = true;
         let all = self.oracle.all();
         let [old, new] = [before, after].map(|log| self.oracle.positions(log));
         let joins = (0..all.len()).filter(|at| all[*at].join().is_some()).collect();
@@ -187,21 +190,21 @@ impl World {
                 "a purge takes the wrong members",
             )?;
         }
-        let made_up = |wishes: &Wishes| {
-            wishes
+        let made_up = |intents: &Intents| {
+            intents
                 .iter()
-                .filter(|wish| matches!(wish, Wish::Remove(seat) if is_made_up(seat)))
+                .filter(|intent| matches!(intent, Intent::Remove(seat) if is_made_up(seat)))
                 .count()
         };
-        self.intents.has_trimmed |= made_up(&was.wishes) > 0;
+        self.history.has_trimmed |= made_up(&was.intents) > 0;
         check(
-            made_up(&is.wishes) <= made_up(&others.wishes),
+            made_up(&is.intents) <= made_up(&others.intents),
             "a purge carries made-up ids",
         )
     }
 }
 
-impl Intents {
+impl RemovalHistory {
     fn record(&mut self, call: &Call, caller: &Caller<'_>) {
         let Caller { me, log, meaning, .. } = *caller;
         let (removed, ended) = match call {
@@ -246,9 +249,9 @@ impl Intents {
             ended,
             heir,
             seen: if meaning.admins.contains(&ended) {
-                meaning.wishes_of(ended)
+                meaning.intents_of(ended)
             } else {
-                Wishes::new()
+                Intents::new()
             },
             admins: meaning.admins.clone(),
             is_owner: ended == meaning.owner.member,
@@ -346,12 +349,12 @@ fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
     {
         let is_shown = log.member(&join.draft.member).is_some() || log.waiting().any(|waiting| waiting.id == join.id);
         check(
-            is_shown || removes(&meaning.wishes, join.seat()),
+            is_shown || removes(&meaning.intents, join.seat()),
             "a member disappears, and nobody asked",
         )?;
     }
     let is_of_removed = |one: &Arc<Operation>| {
-        one.join().is_some() && removes(&meaning.wishes, one.seat()) && !meaning.given.contains_key(&one.seat())
+        one.join().is_some() && removes(&meaning.intents, one.seat()) && !meaning.given.contains_key(&one.seat())
     };
     check(
         !log.operations().iter().any(is_of_removed),

@@ -1,4 +1,4 @@
-//! A model of the log: who is a member, by the wishes of those in office. It shares no code with
+//! A model of the log: who is a member, by the intents of those in office. It shares no code with
 //! `Log`, and takes a set of operations in any order. So it leaves open who gets a last seat.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,7 +7,7 @@ use gossipstore_core::membership::{
     Body, Column, Credential, Identity, Operation, OperationId, PublicKey, Role, Seat, Terms, Value,
 };
 
-use super::wishes::{Wish, Wishes, removes, standing, stated_in};
+use super::calls::{Intent, Intents, removes, standing, stated_in};
 
 #[derive(Default, Debug)]
 pub(super) struct Meaning {
@@ -15,9 +15,9 @@ pub(super) struct Meaning {
     /// With the owner.
     pub(super) admins: BTreeSet<Identity>,
     pub(super) keys: BTreeMap<Identity, PublicKey>,
-    /// The wishes of the last handover, and all that stand.
-    pub(super) handed: Wishes,
-    pub(super) wishes: Wishes,
+    /// The intents of the last handover, and all that stand.
+    pub(super) handed: Intents,
+    pub(super) intents: Intents,
     /// The invitations of the admins, and those that nobody has ended.
     pub(super) terms: BTreeMap<OperationId, Terms>,
     pub(super) open: BTreeMap<OperationId, Terms>,
@@ -28,7 +28,7 @@ pub(super) struct Meaning {
     pub(super) left: BTreeSet<Seat>,
     /// The roles if no stamp is beyond the uses, and nobody has left.
     pub(super) roles: BTreeMap<Identity, Role>,
-    by_admin: BTreeMap<Identity, Wishes>,
+    by_admin: BTreeMap<Identity, Intents>,
     pub(super) generations: BTreeMap<Identity, u64>,
 }
 
@@ -59,7 +59,7 @@ impl Meaning {
                     let sheet = all.iter().filter(|sheet| sheet.id == handover.sheet);
                     meaning.handed = sheet
                         .flat_map(|sheet| stated_in(sheet))
-                        .filter(|wish| !matches!(wish, Wish::Invite(_)))
+                        .filter(|intent| !matches!(intent, Intent::Invite(_)))
                         .collect();
                 }
                 _ => {}
@@ -89,12 +89,12 @@ impl Meaning {
                 .or_default()
                 .extend(stated_in(sheet));
         }
-        let mut wishes = standing(&(&meaning.wishes_of(meaning.owner.member) | &meaning.handed));
+        let mut intents = standing(&(&meaning.intents_of(meaning.owner.member) | &meaning.handed));
         for seat in joins.iter().map(|join| join.seat()) {
             if seat == meaning.owner
-                || wishes
+                || intents
                     .iter()
-                    .any(|wish| matches!(*wish, Wish::Appoint(at, _, true) if at == seat))
+                    .any(|intent| matches!(*intent, Intent::Appoint(at, _, true) if at == seat))
             {
                 meaning.admins.insert(seat.member);
                 meaning.given.insert(seat, Role::Admin);
@@ -114,10 +114,10 @@ impl Meaning {
             {
                 continue;
             }
-            wishes.extend(
+            intents.extend(
                 stated_in(sheet)
                     .into_iter()
-                    .filter(|wish| !matches!(wish, Wish::Appoint(..) | Wish::NeverAppoint(_))),
+                    .filter(|intent| !matches!(intent, Intent::Appoint(..) | Intent::NeverAppoint(_))),
             );
             meaning.doors.extend(
                 sheet
@@ -128,16 +128,16 @@ impl Meaning {
                     .map(|row| row.seat),
             );
         }
-        let invited = |wishes: &Wishes| {
+        let invited = |intents: &Intents| {
             terms
                 .iter()
-                .filter(|(id, _)| wishes.contains(&Wish::Invite(**id)))
+                .filter(|(id, _)| intents.contains(&Intent::Invite(**id)))
                 .map(|(id, terms)| (*id, *terms))
                 .collect()
         };
-        meaning.terms = invited(&wishes);
-        meaning.wishes = standing(&wishes);
-        meaning.open = invited(&meaning.wishes);
+        meaning.terms = invited(&intents);
+        meaning.intents = standing(&intents);
+        meaning.open = invited(&meaning.intents);
         joins.iter().for_each(|join| meaning.seat(join));
         let leaves = signed.iter().filter(|leave| matches!(leave.draft.body, Body::Leave(_)));
         meaning.left = leaves
@@ -154,7 +154,7 @@ impl Meaning {
         meaning
     }
 
-    pub(super) fn wishes_of(&self, admin: Identity) -> Wishes {
+    pub(super) fn intents_of(&self, admin: Identity) -> Intents {
         self.by_admin.get(&admin).cloned().unwrap_or_default()
     }
 
@@ -190,12 +190,12 @@ impl Meaning {
     fn seat(&mut self, join: &Operation) {
         let seat = join.seat();
         let role = self
-            .wishes
-            .range(Wish::Role(seat, 0, Role::Reader)..=Wish::Role(seat, u64::MAX, Role::Admin))
+            .intents
+            .range(Intent::Role(seat, 0, Role::Reader)..=Intent::Role(seat, u64::MAX, Role::Admin))
             .next();
         match role {
-            _ if self.given.contains_key(&seat) || removes(&self.wishes, seat) => {}
-            Some(Wish::Role(_, _, role)) => drop(self.given.insert(seat, *role)),
+            _ if self.given.contains_key(&seat) || removes(&self.intents, seat) => {}
+            Some(Intent::Role(_, _, role)) => drop(self.given.insert(seat, *role)),
             _ if self.open.contains_key(&seat.invitation) => {
                 self.stamped.extend(self.role_by_stamp(join).map(|role| (seat, role)))
             }

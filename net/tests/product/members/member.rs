@@ -14,7 +14,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{Handle, Options, SimulatedNode};
 
-use super::{Checked, DEVICES_MAX, World, check, oracle::Operations, wishes::Call};
+use super::{Checked, DEVICES_MAX, World, calls::Call, check, oracle::Operations};
 use crate::device::{App, Device, Request};
 
 /// The length of a value that makes a pack longer than one encrypted chunk.

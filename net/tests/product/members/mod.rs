@@ -5,7 +5,7 @@
 //! * `member` and `admins` make the calls of honest people.
 //! * `links` and `relays` carry the messages, one at a time, and `packs` reads the uploads.
 //! * `adversary` and `forgery` have the attacks.
-//! * `wishes` records what people ask for, and `meaning` gives the members that follow from it.
+//! * `calls` turns each call into intents, and `meaning` derives the members from them.
 //! * `intents` and `oracle` have the invariants.
 //!
 //! `GOSSIPSTORE_SEED=42 cargo test --test product members::no` prints the steps of one schedule.
@@ -13,6 +13,7 @@
 
 mod admins;
 mod adversary;
+mod calls;
 mod forgery;
 mod intents;
 mod links;
@@ -21,7 +22,6 @@ mod member;
 mod oracle;
 mod packs;
 mod relays;
-mod wishes;
 
 use std::{collections::BTreeMap, rc::Rc, time::Duration};
 
@@ -35,8 +35,8 @@ use gossipstore_core::{
 use gossipstore_net::Options;
 
 use self::{
-    adversary::Adversary, intents::Intents, links::Wire, member::Member, oracle::Oracle, packs::SentPack,
-    relays::Relay, wishes::Call,
+    adversary::Adversary, calls::Call, intents::RemovalHistory, links::Wire, member::Member, oracle::Oracle,
+    packs::SentPack, relays::Relay,
 };
 use crate::{is_chosen, report, seeds, sweep};
 
@@ -186,7 +186,7 @@ struct World {
     relays: Vec<Relay>,
     invitations: Vec<Invitation>,
     handovers: usize,
-    intents: Intents,
+    history: RemovalHistory,
     /// All packs that were ever made. The adversary is given each of them.
     packs: Vec<Rc<SentPack>>,
     /// The bytes of each pack, as far as they were sent.
@@ -215,7 +215,7 @@ impl World {
             parts: BTreeMap::new(),
             invitations: Vec::new(),
             handovers: 0,
-            intents: Intents::default(),
+            history: RemovalHistory::default(),
             packs: Vec::new(),
             adversary: Adversary::default(),
             oracle: Oracle::default(),

@@ -25,12 +25,13 @@ use gossipstore_core::{
 use gossipstore_net::Access;
 
 use super::{
-    Checked, World, check,
+    Checked, World,
+    calls::Call,
+    check,
     intents::check_complete,
     meaning::Meaning,
     member::Member,
     packs::{Contents, SentPack},
-    wishes::Call,
 };
 
 /// A set of operations, by their positions in [`Oracle::all`].
@@ -129,7 +130,7 @@ impl World {
             }
             if matches!(call, Some(Call::Rekey)) {
                 let meaning = self.meaning(&self.devices[at].known.clone());
-                self.intents.end(me, me, &meaning);
+                self.history.end(me, me, &meaning);
             }
             self.check_step(&before, &log, Some(me), call.as_ref())
                 .map_err(|fault| format!("device {at}: {fault}"))?;

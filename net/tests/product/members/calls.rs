@@ -1,4 +1,4 @@
-//! What people have asked for. A call becomes *wishes*, by the members that its person saw.
+//! The calls of people. A call becomes *intents*, by the members that its person saw.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +6,10 @@ use gossipstore_core::membership::{Identity, Log, Operation, OperationId, Role, 
 
 use super::meaning::Meaning;
 
-pub(super) type Wishes = BTreeSet<Wish>;
+pub(super) type Intents = BTreeSet<Intent>;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Wish {
+pub(super) enum Intent {
     Invite(OperationId),
     Revoke(OperationId),
     Ban(OperationId),
@@ -35,13 +35,13 @@ pub(super) enum Call {
     KeepReturned,
 }
 
-/// Turns one call into the wishes that its admin stands behind afterwards.
+/// Turns one call into the intents that its admin stands behind afterwards.
 pub(super) struct Caller<'a> {
     pub(super) me: Identity,
     pub(super) log: &'a Log,
     pub(super) meaning: &'a Meaning,
     pub(super) now: u64,
-    pub(super) wishes: Wishes,
+    pub(super) intents: Intents,
 }
 
 impl Caller<'_> {
@@ -59,7 +59,7 @@ impl Caller<'_> {
             Call::Revoke(invitation) => self.revoke(*invitation),
             Call::Ban(invitation) => self.ban(*invitation),
             Call::Rekey => {
-                self.wishes.clear();
+                self.intents.clear();
                 self.take_over(self.me);
                 self.inherit();
             }
@@ -68,8 +68,8 @@ impl Caller<'_> {
                     self.take_over(*heir);
                 }
                 self.inherit();
-                self.wishes.remove(&Wish::NeverAppoint(self.meaning.owner));
-                self.wishes.insert(Wish::Appoint(self.meaning.owner, self.now, true));
+                self.intents.remove(&Intent::NeverAppoint(self.meaning.owner));
+                self.intents.insert(Intent::Appoint(self.meaning.owner, self.now, true));
             }
             Call::Invite | Call::Leave | Call::KeepReturned => {}
         }
@@ -96,12 +96,13 @@ impl Caller<'_> {
             if before.is_none_or(|before| before.seats().all(|own| own != seat)) {
                 self.let_stay(seat.invitation);
             }
-            self.wishes.insert(Wish::Role(seat, self.now, role.min(Role::Writer)));
-            self.wishes
-                .extend(is_dismissed.then_some(Wish::Appoint(seat, self.now, false)));
+            self.intents
+                .insert(Intent::Role(seat, self.now, role.min(Role::Writer)));
+            self.intents
+                .extend(is_dismissed.then_some(Intent::Appoint(seat, self.now, false)));
         }
         if role == Role::Admin {
-            self.wishes.insert(Wish::Appoint(seats[0], self.now, true));
+            self.intents.insert(Intent::Appoint(seats[0], self.now, true));
         } else if is_dismissed {
             self.take_over(member);
         }
@@ -124,19 +125,19 @@ impl Caller<'_> {
     }
 
     fn remove_seat(&mut self, seat: Seat) {
-        self.wishes.insert(Wish::Remove(seat));
-        self.wishes
-            .extend((self.me == self.meaning.owner.member).then_some(Wish::NeverAppoint(seat)));
+        self.intents.insert(Intent::Remove(seat));
+        self.intents
+            .extend((self.me == self.meaning.owner.member).then_some(Intent::NeverAppoint(seat)));
     }
 
     fn ban(&mut self, invitation: OperationId) {
         let seats = self.log.joins_by(invitation).map(|join| join.seat());
         let (admins, others): (Vec<_>, Vec<_>) = seats.partition(|seat| self.meaning.admins.contains(&seat.member));
         if admins.is_empty() {
-            self.wishes.insert(Wish::Ban(invitation));
+            self.intents.insert(Intent::Ban(invitation));
         } else {
             self.revoke(invitation);
-            self.wishes.extend(others.into_iter().map(Wish::Remove));
+            self.intents.extend(others.into_iter().map(Intent::Remove));
         }
     }
 
@@ -158,7 +159,7 @@ impl Caller<'_> {
 
     fn revoke(&mut self, invitation: OperationId) {
         if self.meaning.terms.contains_key(&invitation) {
-            self.wishes.insert(Wish::Revoke(invitation));
+            self.intents.insert(Intent::Revoke(invitation));
             self.let_stay(invitation);
         }
     }
@@ -167,75 +168,77 @@ impl Caller<'_> {
     fn let_stay(&mut self, invitation: OperationId) {
         for join in self.log.joins_by(invitation).filter(|join| self.log.contains(&join.id)) {
             let role = self.meaning.role_by_stamp(join);
-            self.wishes.extend(role.map(|role| Wish::Role(join.seat(), 0, role)));
+            self.intents.extend(role.map(|role| Intent::Role(join.seat(), 0, role)));
         }
     }
 
-    fn is_unseen_grant(&self, wish: Wish) -> bool {
-        matches!(wish, Wish::Role(seat, ..) | Wish::Appoint(seat, _, true) if !self.log.seats_of(&seat.member).contains(&seat))
+    fn is_unseen_grant(&self, intent: Intent) -> bool {
+        matches!(intent, Intent::Role(seat, ..) | Intent::Appoint(seat, _, true) if !self.log.seats_of(&seat.member).contains(&seat))
     }
 
-    /// A new owner stands behind the wishes of the former one, as far as it sees their members.
+    /// A new owner stands behind the intents of the former one, as far as it sees their members.
     fn inherit(&mut self) {
-        for &wish in &self.meaning.handed {
-            if self.me == self.meaning.owner.member && !self.is_unseen_grant(wish) {
-                self.wishes.insert(wish);
+        for &intent in &self.meaning.handed {
+            if self.me == self.meaning.owner.member && !self.is_unseen_grant(intent) {
+                self.intents.insert(intent);
             }
         }
     }
 
     /// The acts of an admin outlive its key, but its invitations do not.
     fn take_over(&mut self, admin: Identity) {
-        for wish in standing(&self.meaning.wishes_of(admin)) {
-            match wish {
-                Wish::Invite(invitation) => self.revoke(invitation),
-                Wish::Appoint(..) | Wish::NeverAppoint(_) if admin != self.meaning.owner.member => {}
-                _ if self.is_unseen_grant(wish) => {}
-                _ => drop(self.wishes.insert(wish)),
+        for intent in standing(&self.meaning.intents_of(admin)) {
+            match intent {
+                Intent::Invite(invitation) => self.revoke(invitation),
+                Intent::Appoint(..) | Intent::NeverAppoint(_) if admin != self.meaning.owner.member => {}
+                _ if self.is_unseen_grant(intent) => {}
+                _ => drop(self.intents.insert(intent)),
             }
         }
     }
 }
 
-/// Returns the wishes that a sheet states.
-pub(super) fn stated_in(sheet: &Operation) -> Wishes {
-    let wishes = sheet.table().rows().iter().filter_map(|row| {
+/// Returns the intents that a sheet states.
+pub(super) fn stated_in(sheet: &Operation) -> Intents {
+    let intents = sheet.table().rows().iter().filter_map(|row| {
         Some(match row.value {
-            Value::Open => Wish::Invite(row.seat.invitation),
-            Value::Closed => Wish::Revoke(row.seat.invitation),
-            Value::Banned => Wish::Ban(row.seat.invitation),
-            Value::Writer => Wish::Role(row.seat, row.time, Role::Writer),
-            Value::Reader => Wish::Role(row.seat, row.time, Role::Reader),
-            Value::Removed => Wish::Remove(row.seat),
-            Value::Admin | Value::NoAdmin => Wish::Appoint(row.seat, row.time, row.value == Value::Admin),
-            Value::NeverAdmin => Wish::NeverAppoint(row.seat),
+            Value::Open => Intent::Invite(row.seat.invitation),
+            Value::Closed => Intent::Revoke(row.seat.invitation),
+            Value::Banned => Intent::Ban(row.seat.invitation),
+            Value::Writer => Intent::Role(row.seat, row.time, Role::Writer),
+            Value::Reader => Intent::Role(row.seat, row.time, Role::Reader),
+            Value::Removed => Intent::Remove(row.seat),
+            Value::Admin | Value::NoAdmin => Intent::Appoint(row.seat, row.time, row.value == Value::Admin),
+            Value::NeverAdmin => Intent::NeverAppoint(row.seat),
             _ => return None,
         })
     });
-    wishes.collect()
+    intents.collect()
 }
 
-/// Returns the wishes that no other overrides. The later one wins, and at one time the lower role.
-pub(super) fn standing(all: &Wishes) -> Wishes {
-    let is_overridden = |wish: &&Wish| match **wish {
-        Wish::Invite(id) => all.contains(&Wish::Revoke(id)) || all.contains(&Wish::Ban(id)),
-        Wish::Revoke(id) => all.contains(&Wish::Ban(id)),
-        Wish::Remove(seat) => all.contains(&Wish::Ban(seat.invitation)),
-        Wish::Role(seat, time, role) => {
-            let mut rivals = all.range(Wish::Role(seat, time, Role::Reader)..=Wish::Role(seat, u64::MAX, Role::Admin));
+/// Returns the intents that no other overrides. The later one wins, and at one time the lower role.
+pub(super) fn standing(all: &Intents) -> Intents {
+    let is_overridden = |intent: &&Intent| match **intent {
+        Intent::Invite(id) => all.contains(&Intent::Revoke(id)) || all.contains(&Intent::Ban(id)),
+        Intent::Revoke(id) => all.contains(&Intent::Ban(id)),
+        Intent::Remove(seat) => all.contains(&Intent::Ban(seat.invitation)),
+        Intent::Role(seat, time, role) => {
+            let mut rivals =
+                all.range(Intent::Role(seat, time, Role::Reader)..=Intent::Role(seat, u64::MAX, Role::Admin));
             removes(all, seat)
-                || rivals.any(|rival| matches!(*rival, Wish::Role(_, at, other) if at > time || other < role))
+                || rivals.any(|rival| matches!(*rival, Intent::Role(_, at, other) if at > time || other < role))
         }
-        Wish::Appoint(seat, time, is_admin) => {
-            let mut rivals = all.range(Wish::Appoint(seat, time, false)..=Wish::Appoint(seat, u64::MAX, true));
-            all.contains(&Wish::NeverAppoint(seat))
-                || rivals.any(|rival| matches!(*rival, Wish::Appoint(_, at, other) if at > time || is_admin && !other))
+        Intent::Appoint(seat, time, is_admin) => {
+            let mut rivals = all.range(Intent::Appoint(seat, time, false)..=Intent::Appoint(seat, u64::MAX, true));
+            all.contains(&Intent::NeverAppoint(seat))
+                || rivals
+                    .any(|rival| matches!(*rival, Intent::Appoint(_, at, other) if at > time || is_admin && !other))
         }
-        Wish::Ban(_) | Wish::NeverAppoint(_) => false,
+        Intent::Ban(_) | Intent::NeverAppoint(_) => false,
     };
-    all.iter().filter(|wish| !is_overridden(wish)).copied().collect()
+    all.iter().filter(|intent| !is_overridden(intent)).copied().collect()
 }
 
-pub(super) fn removes(wishes: &Wishes, seat: Seat) -> bool {
-    wishes.contains(&Wish::Remove(seat)) || wishes.contains(&Wish::Ban(seat.invitation))
+pub(super) fn removes(intents: &Intents, seat: Seat) -> bool {
+    intents.contains(&Intent::Remove(seat)) || intents.contains(&Intent::Ban(seat.invitation))
 }
