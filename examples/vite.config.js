@@ -1,5 +1,6 @@
 import { cpSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { preloadEngine } from '@gossipstore/core/vite';
 import { defineConfig } from 'vite';
 import { securityPolicy } from '../scripts/security-policy.mjs';
 
@@ -21,7 +22,7 @@ const excalidrawFonts = {
 
 export default defineConfig({
   base: './',
-  plugins: [excalidrawFonts, securityPolicy],
+  plugins: [excalidrawFonts, preloadEngine(), securityPolicy],
   build: {
     target: 'es2022',
     chunkSizeWarningLimit: 5_000,

@@ -23,7 +23,15 @@ const MANIFEST = join(FUZZ, 'Cargo.toml');
 export const FUZZ_TARGET = join(TARGET, 'fuzz');
 
 /** The number of runs in the short form, by target. Each takes a few seconds. */
-const SHORT_RUNS = { batch: 2_000, cache: 50_000, frame: 200_000, membership: 4_000, rows: 10_000, session: 1_000 };
+const SHORT_RUNS = {
+  batch: 2_000,
+  cache: 50_000,
+  frame: 200_000,
+  membership: 4_000,
+  pack: 10_000,
+  rows: 10_000,
+  session: 1_000,
+};
 
 /**
  * Arguments that make runs reproducible. libFuzzer would otherwise use the operands of comparisons,

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { preloadEngine } from '@gossipstore/core/vite';
 import { renderToStaticMarkup } from 'react-dom/server';
 import { defineConfig, runnerImport } from 'vite';
 import { VitePWA } from 'vite-plugin-pwa';
@@ -32,6 +33,7 @@ export default defineConfig({
   },
   plugins: [
     placeholder,
+    preloadEngine(),
     securityPolicy,
     VitePWA({
       includeManifestIcons: false,

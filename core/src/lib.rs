@@ -18,6 +18,7 @@
 //! * [`presence`]: what open tabs publish about themselves. It is never stored.
 //! * [`replica`]: joins the modules above into one state machine.
 //! * [`disk`]: the storage format, and what each storage transaction writes.
+//! * [`pack`]: recorded events, for mailboxes and backups.
 //! * [`membership`]: secrets, keys, invitations and the handshake.
 //! * [`roster`]: keeps the membership log, and decides which peers and messages reach the replica.
 //! * [`mailbox`]: encrypted copies of a store at relays, for members who are never online together.
@@ -44,6 +45,7 @@ pub mod mailbox;
 pub mod membership;
 pub mod mutation;
 pub mod ordered;
+pub mod pack;
 pub mod presence;
 pub mod replica;
 pub mod roster;

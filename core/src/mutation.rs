@@ -131,8 +131,22 @@ pub enum Mutation {
     FormerWritersPackRead,
     /// The hash of a pack is not checked.
     PackHashUnchecked,
-    /// The stage of a pack is kept although its hash is unknown.
-    UnverifiedStageKept,
+    /// A recorded session is merged although events of its bundles are not staged.
+    BundlesNotRequired,
+    /// A recorded session makes staged events of other sources visible.
+    UnbundledEventsResumed,
+    /// A reader downloads the bundles whose events it has.
+    KnownBundlesRead,
+    /// The stage of a long transfer is in memory only.
+    StageNotStored,
+    /// A long upload begins anew after its parent was merged.
+    UploadNeedsItsParent,
+    /// The list of a mailbox is in memory only.
+    ListNotStored,
+    /// A cut stays after one of its entries was removed.
+    CutOutlivesEntry,
+    /// A session ends at a cut that has lost an entry since the session began.
+    LostCutSent,
     /// The pack key stays after a removal.
     NoRotation,
     /// The pack key stays after an invitation has expired.
@@ -181,7 +195,7 @@ pub enum Mutation {
 
 impl Mutation {
     /// The deliberate bugs of replication.
-    pub const OF_REPLICATION: [Self; 19] = [
+    pub const OF_REPLICATION: [Self; 21] = [
         Self::ContextAtHello,
         Self::VisibleBeforeEnd,
         Self::VectorOverGaps,
@@ -201,6 +215,8 @@ impl Mutation {
         Self::WinnersReadLate,
         Self::AuthorsUnlimited,
         Self::TipsUnlimited,
+        Self::CutOutlivesEntry,
+        Self::LostCutSent,
     ];
 
     /// The deliberate bugs of rows, undo and indexes.

@@ -3,8 +3,8 @@
 use std::{error::Error, fmt};
 
 use gossipstore_core::{
-    disk::SnapshotError,
-    replica::{CommandError, Key, OpeningError},
+    pack::BackupError,
+    replica::{CommandError, Key},
     roster::MemberError,
     wire::PRESENCE_BYTES_MAX,
 };
@@ -186,9 +186,7 @@ impl Error for StoreError {
 #[non_exhaustive]
 pub enum ImportError {
     /// The file is damaged or is not an export. Nothing was changed.
-    File(SnapshotError),
-    /// The file does not contain a valid replica. Nothing was changed.
-    Replica(OpeningError),
+    File(BackupError),
     /// The system did not provide random bytes. Nothing was changed.
     System {
         /// The system's error message.
@@ -212,7 +210,6 @@ impl fmt::Display for ImportError {
             Self::File(error) => error.fmt(f),
 Self::OtherStore => f.write_str(
 "this is the backup of another store, and nothing was changed; to replace the data for all members nevertheless, pass `fromOtherStore: true` (command line: --from-other-store)"),
-            Self::Replica(error) => write!(f, "the file does not contain a valid replica: {error}"),
             Self::System { reason } => write!(f, "the system did not provide random bytes: {reason}"),
             Self::Store(error) => error.fmt(f),
         }
@@ -223,7 +220,6 @@ impl Error for ImportError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         match self {
             Self::File(error) => Some(error),
-            Self::Replica(error) => Some(error),
             Self::Store(error) => Some(error),
             Self::System { .. } | Self::OtherStore => None,
         }

@@ -87,7 +87,7 @@ pub use rescue::rescue;
 pub use runtime::{environment::Environment, simulated_system::SimulatedSystem, yield_now::YieldNow};
 pub use status::{
     Access, FilesStatus, InvitationRefusal, MailboxState, MailboxStatus, Network, PeerPath, PeerStatus, Refusals,
-    RelayState, RelayStatus, Status, StorageKind, StorageStatus, SyncState, TabRole,
+    RelayState, RelayStatus, Status, StorageKind, StorageStatus, SyncProgress, SyncState, TabRole,
 };
 pub use storage::{
     partial_store::PartialStore,

@@ -55,6 +55,9 @@ pub struct Options {
     pub environment: Environment,
     /// A deliberate bug that a simulation has to find. Published builds have none.
     pub mutated: Mutated,
+    /// A lower [`Config::bundle_bytes`](gossipstore_core::replica::Config::bundle_bytes), with which
+    /// a simulation gets long transfers from few writes.
+    pub bundle_bytes: Option<usize>,
 }
 
 /// A token by which relays admit a user of an application. It is shown to all relays of a store, so

@@ -25,6 +25,7 @@ pub(crate) struct ValidatedOptions {
     pub(crate) is_disconnected: bool,
     pub(crate) needs_token: bool,
     mutated: Mutated,
+    bundle_bytes: Option<usize>,
     seed: [u8; 32],
 }
 
@@ -32,8 +33,8 @@ pub(crate) struct ValidatedOptions {
 /// a lower limit a catch-up would take very many sessions.
 const SESSION_VALUE_BYTES_MIN: usize = 1024 * 1024;
 
-/// The most bytes of values that a pack brings at once. The others follow in a second pass.
-const REPLAY_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The most bytes of values that are staged from a pack. The others wait on the disk.
+const BUNDLED_VALUE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 impl ValidatedOptions {
     pub(crate) fn new(options: Options, stored: StoredMembership, now: Timestamp) -> Result<Self, OpenError> {
@@ -59,6 +60,7 @@ impl ValidatedOptions {
             is_disconnected: options.is_disconnected,
             needs_token: options.needs_token,
             mutated: options.mutated,
+            bundle_bytes: options.bundle_bytes,
             seed: options
                 .environment
                 .random_bytes()
@@ -79,6 +81,7 @@ impl ValidatedOptions {
             member: self.roster.me(),
             values: self.cache,
             mutated: self.mutated,
+            bundle_bytes: self.bundle_bytes.unwrap_or(usize::MAX).clamp(1, config.bundle_bytes),
             value_bytes_max: cache_bytes.clamp(SESSION_VALUE_BYTES_MIN, config.value_bytes_max),
             ..config
         }
@@ -88,7 +91,8 @@ impl ValidatedOptions {
     pub(crate) fn stored_config(&self) -> Config {
         let config = self.config();
         Config {
-            replay_bytes_max: config.value_bytes_max.min(REPLAY_BYTES_MAX),
+            bundled_value_bytes_max: config.value_bytes_max.min(BUNDLED_VALUE_BYTES_MAX),
+            spills: true,
             ..config
         }
     }

@@ -5,7 +5,7 @@
 //! offer = count, count x id, length, operations
 //! head  = flags (1), time, digest of the log (16), [length, the relay's peer id], [offer],
 //!         [count, count x writer (16)]
-//! flags   1 the list is unchanged   2 the mailbox has files   4 the request is denied, and the
+//! flags   1 the relay has a cluster  2 the mailbox has files   4 the request is denied, and the
 //!         peer id follows   8 an offer follows   16 writers under notice follow
 //!         32 the relay has no room for the offered operations
 //! ```
@@ -28,8 +28,8 @@ const PEER_BYTES_MAX: usize = 64;
 /// The beginning of the answer to [`Action::List`](crate::mailbox::Action::List).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ListHead<'a> {
-    /// Whether the list is the one that the request named. No packs follow then.
-    pub is_unchanged: bool,
+    /// Whether the relay is part of a cluster.
+    pub is_in_cluster: bool,
     /// Whether the mailbox has files.
     pub has_files: bool,
     /// Whether a quota has kept offered operations out of the relay's log.
@@ -51,7 +51,7 @@ impl<'a> ListHead<'a> {
     /// Encodes the head.
     pub fn encode(&self) -> Vec<u8> {
         let flags = [
-            self.is_unchanged,
+            self.is_in_cluster,
             self.has_files,
             self.denied_by.is_some(),
             self.offer.is_some(),
@@ -82,7 +82,7 @@ impl<'a> ListHead<'a> {
         let mut reader = Reader::new(answer);
         let flags = reader.byte()?;
         let head = Self {
-            is_unchanged: flags & 1 != 0,
+            is_in_cluster: flags & 1 != 0,
             has_files: flags & 2 != 0,
             lacks_room: flags & 32 != 0,
             time: reader.varint()?,

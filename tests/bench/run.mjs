@@ -19,6 +19,7 @@ const PAGE = join(ROOT, 'docs', 'performance.md');
  */
 const NAMES = [
   'visit',
+  'sync',
   'api',
   'rows',
   'durable',

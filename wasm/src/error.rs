@@ -98,6 +98,7 @@ impl From<EraseError> for Failure {
         match error {
             EraseError::Unreachable(error) => error.into(),
             EraseError::NotAnAdmin => MembersError::Refused(MemberError::NotAnAdmin).into(),
+EraseError::ValuesMissing => Self { code: "StorePartial", message: "some values have not arrived on this device, so nothing was erased; wait for them, or pass `discard: true`".into() },
             EraseError::FilesMissing { files } => Self {
                 code: "FileUnavailable",
                 message: format!(
@@ -152,7 +153,7 @@ impl From<StoreError> for Failure {
 impl From<ImportError> for Failure {
     fn from(error: ImportError) -> Self {
         let code = match error {
-            ImportError::File(_) | ImportError::Replica(_) | ImportError::OtherStore => "InvalidFile",
+            ImportError::File(_) | ImportError::OtherStore => "InvalidFile",
             ImportError::System { .. } => "RandomUnavailable",
             ImportError::Store(error) => return error.into(),
             _ => return Self::internal(error),

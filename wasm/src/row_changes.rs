@@ -18,7 +18,7 @@ use crate::query::EncodedRow;
 
 /// The most rows and about the most bytes in one event. A tab reads more of them faster by queries,
 /// which come in pages.
-const ROWS_MAX: usize = 4_096;
+const ROWS_MAX: usize = 1_024;
 const BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// How often values are loaded for one event. Further changes may arrive during each load.

@@ -210,36 +210,3 @@ describe('a view', () => {
     expect([[...view.current.values()], view.hasMore]).toEqual([[49, 48], true]);
   });
 });
-
-describe('the first page of a known query', () => {
-  const query = { orderBy: 'likes', reverse: true, limit: 5 } as const;
-
-  /** Fills a store, shows the query, and opens the store again. */
-  async function reopened(beforeClosing?: (store: Awaited<ReturnType<typeof member>>) => Promise<unknown>) {
-    const options = { storage: { directory: temporaryFolder() } };
-    const store = await member(options, 'large');
-    await store
-      .collection('cards')
-      .insertMany(Array.from({ length: 30_000 }, (_, likes) => ({ likes, notes: 'x'.repeat(50) })));
-    await store.collection<Card>('cards').view(query).ready;
-    await store.close();
-    if (beforeClosing) {
-      await using again = await member(options, 'large');
-      await beforeClosing(again);
-    }
-    return (await member(options, 'large')).collection<Card>('cards');
-  }
-
-  it('is shown before the store is loaded', async () => {
-    const cards = await reopened();
-    const view = cards.view(query);
-    expect(await Promise.race([cards.count(), view.ready.then(([first]) => first?.likes)])).toBe(29_999);
-    await cards.upsert('top', { likes: 1e6 });
-    expect(view.current.slice(0, 2)).toMatchObject([{ id: 'top' }, { likes: 29_999 }]);
-  });
-
-  it('is not used after a later write', async () => {
-    const cards = await reopened((store) => store.collection('cards').upsert('top', { likes: 1e6 }));
-    expect((await cards.view(query).ready)[0]?.id).toBe('top');
-  });
-});

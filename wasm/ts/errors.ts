@@ -47,6 +47,7 @@ export type ErrorCode =
   | 'SiblingsDropped'
   | 'StorageLost'
   | 'StorageUnreadable'
+  | 'StorePartial'
   | 'Superseded'
   | 'RandomUnavailable'
   | 'TooManyAuthors'

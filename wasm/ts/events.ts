@@ -31,9 +31,9 @@ export class ConflictEvent extends Event {
   }
 }
 
-/** `progress`: the progress of receiving entries from a peer, as in a first sync. */
+/** `progress`: changes are arriving. For a first sync, `status.partial` has the same numbers. */
 export class SyncProgressEvent extends Event {
-  /** The id of the peer, as in `status.peers`. */
+  /** The id of the peer, as in `status.peers`, or that of the relay with the mailbox. */
   readonly peer: string;
   /** The number of changes received so far. */
   readonly done: number;

@@ -32,6 +32,7 @@ export type {
   Restored,
   Status,
   StorageStatus,
+  SyncProgress,
   SyncState,
 } from './gossipstore.js';
 export type { Invitation, InviteOptions, JoinOptions } from './membership/invitation.js';

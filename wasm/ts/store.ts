@@ -15,6 +15,7 @@ import { whenIdle } from './engine/tasks.js';
 import { GossipStoreError } from './errors.js';
 import {
   applyBackup,
+  checkComplete,
   checkExport,
   checkRestore,
   type ExportOptions,
@@ -325,7 +326,10 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
     const checked = checkExport(options);
     checked.signal?.throwIfAborted();
     pending.flush();
-    const exported = await scheduler.exclusive(() => scheduler.callNow({ call: 'export' }));
+    const exported = await scheduler.exclusive(async () => {
+      if (!checked.allowPartial) checkComplete('export', await scheduler.callNow({ call: 'status' }));
+      return scheduler.callNow({ call: 'export' });
+    });
     return writeBackup(exported, files, checked);
   }
 
@@ -340,8 +344,9 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
   async restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
     const { scheduler, files, pending, views, writer } = this.internals;
     const blob = checkFile('restore', backup);
-    const { keepNewKeys: keepsNew = false, fromOtherStore = false, ...rest } = checkRestore(options);
+    const { keepNewKeys: keepsNew = false, fromOtherStore = false, allowPartial, ...rest } = checkRestore(options);
     const apply = async (snapshot: Uint8Array) => {
+      if (!allowPartial) checkComplete('restore', await scheduler.callNow({ call: 'status' }));
       const began = await scheduler.callNow({ call: 'beginRestore' });
       const request = { call: 'restore', snapshot, keepsNew, fromOtherStore, began } as const;
       const { revision, ...restored } = await scheduler.callNow(request);

@@ -154,7 +154,7 @@ fn name(input: &Input) -> &'static str {
         | Input::ValuesPersisted { .. }
         | Input::Loaded { .. } => "storage",
         Input::SetPresence { .. } | Input::RestorePresences { .. } => "presence",
-        Input::GuestUp { .. } | Input::Replay { .. } | Input::ReplayValues { .. } => "guest",
+        Input::Replay { .. } | Input::Backlog { .. } | Input::DeclineBacklogs { .. } => "replay",
         Input::Mailbox { .. } | Input::Uploaded { .. } | Input::CopiesLost => "mailbox",
         Input::AwaitValues { .. } => "await",
         Input::SetRights(_) | Input::WriterRemoved | Input::MailboxRead { .. } | Input::StoreRoster(_) => "roster",

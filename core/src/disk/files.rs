@@ -1,11 +1,11 @@
-//! The records of files: the buckets of the catalog, and the parts.
+//! The records of files: the buckets of the catalog, and the parts. Also the lists of mailboxes.
 //!
 //! They are written in transactions of their own, so a disk that has no room for a file still takes
 //! small writes. A part has no checksum, because each reader checks its hash.
 
 use alloc::vec::Vec;
 
-use super::record::{Key, Transaction};
+use super::record::{Key, Transaction, unseal};
 use crate::{
     files::{Catalog, FileId, Update},
     time::Timestamp,
@@ -20,12 +20,28 @@ pub struct FileRecords {
     updates: Vec<Update>,
     /// The bytes of the parts, or nothing for an update that has none.
     parts: Vec<Vec<u8>>,
+    lists: Transaction,
 }
 
 impl FileRecords {
     /// Returns the key of a part's record, which contains only its bytes.
     pub fn part_key(id: FileId, part: u32) -> Vec<u8> {
         Key::Part(id, part).bytes()
+    }
+
+    /// Returns the key of a list's record.
+    pub fn list_key(name: &str) -> Vec<u8> {
+        Key::List(name).bytes()
+    }
+
+    /// Returns the bytes in a record, if it is the undamaged list of this name.
+    pub fn read_list<'a>(name: &str, record: &'a [u8]) -> Option<&'a [u8]> {
+        unseal(&Self::list_key(name), record, Key::List(name).name()).ok()
+    }
+
+    /// Replaces the list of this name.
+    pub fn set_list(&mut self, name: &str, bytes: Vec<u8>) {
+        self.lists.put(Key::List(name), bytes);
     }
 
     /// Adds the deletion of all parts of a file to a transaction.
@@ -48,7 +64,7 @@ impl FileRecords {
     /// Returns the transaction, without a guard, and the updates to apply to the catalog when it
     /// has succeeded.
     pub fn plan(self, catalog: &mut Catalog, now: Timestamp) -> (Transaction, Vec<Update>) {
-        let mut transaction = Transaction::default();
+        let mut transaction = self.lists;
         for (update, bytes) in self.updates.iter().zip(self.parts) {
             match update {
                 Update::Add(file, part) | Update::Cache(file, part) => {

@@ -11,11 +11,16 @@
 //! 0, 1                   preview     results of reads, for the next opening to show at once
 //! 0, 2                   clock       by how much the clock of a relay is ahead
 //! 0, 3, number (1 byte)  catalog     the files that have parts here
+//! 0, 4                   roster      the membership log
+//! 0, 5                   cuts        past states by which a long transfer can proceed
+//! 0, 6                   backlog     how much an unfinished first sync has yet to bring
+//! 0, 7                   patch       the changes of the preview, and the state that it is valid for
 //! 1, number (8 bytes)    commit      one or more batches, or a part of a long one
 //! 2, number (8 bytes)    ring        records of removals: what recently dead events had removed
 //! 3, text                page        the live entries of the keys from this text to the next page
 //! 4, author, n (8 bytes) body        a value that is too large for a commit or page
 //! 5, id, n (4 bytes)     part        a part of a file
+//! 6, text                list        the packs that a mailbox has listed
 //! ```
 //!
 //! # Journal and checkpoints
@@ -46,7 +51,7 @@
 //!
 //! [`StoragePlanner`] decides which records to write, and when. [`DiskReader`] reads all records
 //! when a store is opened, and a [`PointReader`] reads single keys before that is done. None of
-//! them does I/O. [`Export`] writes the same records into one file.
+//! them does I/O.
 //!
 //! Events are encoded as in a session (`wire::events`), but with another limit for inline values:
 //! [`INLINE_BYTES_MAX`]. Numbers in keys are big-endian, so that the keys sort by number.
@@ -65,7 +70,6 @@ mod preview;
 mod reader;
 mod record;
 mod ring;
-mod snapshot;
 mod state;
 mod value_ref;
 
@@ -77,7 +81,6 @@ pub use point_reader::{PointRead, PointReader};
 pub use preview::{Preview, PreviewStamp};
 pub use reader::{DiskContents, DiskEntry, DiskReader};
 pub use record::{Outcome, Transaction};
-pub use snapshot::{Export, Import, Record, SnapshotError};
 pub use value_ref::values;
 
 use crate::{cache::Limits, causality::StoredValue};
@@ -143,7 +146,7 @@ impl Default for Sizes {
 
 /// The version of the format. Any other one is rejected with its number, before anything else is
 /// read.
-pub const FORMAT: u8 = 11;
+pub const FORMAT: u8 = 12;
 
 /// The longest value in bytes that is stored in a commit or page. A longer one gets a record of its
 /// own. It is then written once, and not again with every change of its page.

@@ -7,6 +7,7 @@ use core::mem;
 use super::{
     INLINE_BYTES_MAX, Preview, Sizes,
     journal::Journal,
+    page,
     pages::Pages,
     pending_batches::{BatchItem, PendingBatches},
     record::{FIRST_COMMIT, Key as RecordKey, Transaction},
@@ -44,7 +45,7 @@ pub struct StoragePlanner {
     /// The preview that is not written yet.
     preview: Option<Preview>,
     relay_ahead_ms: Option<i64>,
-    /// Changes that the next transaction begins with: a reset, and the record of the roster.
+    /// Changes that the next transaction begins with: a reset, and the records beside the data.
     first: Transaction,
 }
 
@@ -129,12 +130,16 @@ impl StoragePlanner {
 
     /// Adds a batch that the replica wants stored. [`Self::next_transaction`] puts it into a
     /// transaction, together with the other batches that have arrived by then.
-    pub fn push(&mut self, id: BatchId, batch: Batch) {
+    pub fn push(&mut self, id: BatchId, mut batch: Batch) {
         self.relay_ahead_ms = batch.relay_ahead_ms.or(self.relay_ahead_ms);
-        match batch.roster {
-            Some(record) => self.first.put(RecordKey::Roster, record),
-            None if batch.is_reset => self.reset(&batch),
-            None => return self.pending.push(id, batch),
+        if let Some(record) = batch.cuts.take() {
+            self.first.put(RecordKey::Cuts, record);
+        }
+        match (batch.roster.take(), batch.backlog.take()) {
+            (Some(record), _) => self.first.put(RecordKey::Roster, record),
+            (_, Some(record)) => self.first.put(RecordKey::Backlog, record),
+            _ if batch.is_reset => self.reset(&batch),
+            _ => return self.pending.push(id, batch),
         }
         self.pending.push_empty(id);
     }
@@ -166,8 +171,10 @@ impl StoragePlanner {
                 transaction.delete(RecordKey::Body(dot));
             }
         }
-        if let Some(Preview(payload)) = self.preview.take().filter(|_| self.has_state) {
-            transaction.put(RecordKey::Preview, payload);
+        if let Some(Preview { base, patch }) = self.preview.take().filter(|_| self.has_state) {
+            base.into_iter()
+                .for_each(|base| transaction.put(RecordKey::Preview, base));
+            transaction.put(RecordKey::PreviewPatch, patch);
         }
         if let Some(ms) = self.relay_ahead_ms.take() {
             transaction.put(RecordKey::Clock, ms.to_le_bytes().into());
@@ -190,9 +197,10 @@ impl StoragePlanner {
         (!transaction.is_empty()).then_some((last, transaction))
     }
 
-    /// Replaces the preview record with the next transaction.
+    /// Replaces the preview with the next transaction.
     pub fn set_preview(&mut self, preview: Preview) {
-        self.preview = Some(preview);
+        let base = preview.base.or_else(|| self.preview.take()?.base);
+        self.preview = Some(Preview { base, ..preview });
     }
 
     /// Notes that the transaction is done. Returns the entries whose values are on the disk with
@@ -275,13 +283,22 @@ impl StoragePlanner {
             .for_each(|key| first.delete(RecordKey::Page(key)));
         self.segments.delete_all(&mut first);
         self.journal.cut(next, &mut first);
-        first.delete(RecordKey::Preview);
+        for key in [
+            RecordKey::Preview,
+            RecordKey::PreviewPatch,
+            RecordKey::Cuts,
+            RecordKey::Backlog,
+        ] {
+            first.delete(key);
+        }
         let state = State {
             first_commit: next,
             next_commit: next,
             ..State::empty(self.store)
         };
         first.put(RecordKey::State, state.encode());
+        // A reader expects the first page once the journal has been cut.
+        first.put(RecordKey::Page(""), page::encode(None, core::iter::empty()));
         let mut pages = Pages::new(Vec::new(), self.sizes);
         pages.mark_dirty(&Key::new(), next);
         *self = Self {

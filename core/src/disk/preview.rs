@@ -1,11 +1,13 @@
-//! The preview record: results of reads that an opening can show before it has loaded the store.
+//! The preview: results of reads that an opening can show before it has loaded the store.
 //!
 //! ```text
-//! preview = digest of the version vector (16), totals, the caller's bytes
+//! base  = the caller's bytes
+//! patch = digest of the version vector (16), totals, the caller's bytes
 //! ```
 //!
-//! It is a cache. It counts only while the disk holds exactly the state that it was made of, so it
-//! may be written at any time, lost or damaged.
+//! The patch is short, and goes along with each commit. Both records are a cache. They count only
+//! while the disk holds exactly the state that the patch names, so they may be written at any time,
+//! lost or damaged.
 
 use alloc::vec::Vec;
 
@@ -13,41 +15,47 @@ use super::{
     record::{Key, unseal},
     state::write_totals,
 };
-use crate::{causality::VersionVector, store::Totals};
+use crate::{id::Digest, store::Totals};
 
 /// Identifies the state of a store that a preview was made of.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PreviewStamp(Vec<u8>);
 
 impl PreviewStamp {
-    /// Returns the stamp of a store with this vector and these totals. The totals tell when an
-    /// entry was removed without an event.
-    pub fn new(vector: &VersionVector, totals: Totals) -> Self {
-        let mut bytes = vector.digest().0.to_vec();
+    /// Returns the stamp of a store with this digest of its vector, and these totals. The totals
+    /// tell when an entry was removed without an event.
+    pub fn new(digest: Digest, totals: Totals) -> Self {
+        let mut bytes = digest.0.to_vec();
         write_totals(totals, &mut bytes);
         Self(bytes)
     }
 }
 
-/// The payload of a preview record.
+/// The payloads of the records to be written.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Preview(pub(super) Vec<u8>);
+pub struct Preview {
+    pub(super) base: Option<Vec<u8>>,
+    pub(super) patch: Vec<u8>,
+}
 
 impl Preview {
-    /// Makes a preview of opaque bytes.
-    pub fn new(PreviewStamp(mut payload): PreviewStamp, bytes: &[u8]) -> Self {
-        payload.extend_from_slice(bytes);
-        Self(payload)
+    /// Makes a preview of opaque bytes. Without a base, the stored one stays.
+    pub fn new(stamp: &PreviewStamp, base: Option<Vec<u8>>, patch: &[u8]) -> Self {
+        let patch = [&stamp.0, patch].concat();
+        Self { base, patch }
     }
 
-    /// Returns the key of the record.
-    pub fn record_key() -> Vec<u8> {
-        Key::Preview.bytes()
+    /// Returns the keys of the base and of the patch.
+    pub fn record_keys() -> [Vec<u8>; 2] {
+        [Key::Preview, Key::PreviewPatch].map(Key::bytes)
     }
 
-    /// Returns the bytes of a record, if it is an undamaged preview with this stamp.
-    pub fn read<'a>(record: &'a [u8], stamp: &PreviewStamp) -> Option<&'a [u8]> {
-        let payload = unseal(&Self::record_key(), record, Key::Preview.name()).ok()?;
-        payload.strip_prefix(&stamp.0[..])
+    /// Returns the bytes in both records, if they are undamaged and have this stamp.
+    pub fn read<'a>([base, patch]: [&'a [u8]; 2], stamp: &PreviewStamp) -> Option<[&'a [u8]; 2]> {
+        let open = |key: Key<'_>, record| unseal(&key.bytes(), record, key.name()).ok();
+        Some([
+            open(Key::Preview, base)?,
+            open(Key::PreviewPatch, patch)?.strip_prefix(&stamp.0[..])?,
+        ])
     }
 }

@@ -49,6 +49,8 @@ pub struct DiskReader {
     bodies: Vec<(Dot, Value)>,
     catalog: Catalog,
     relay_ahead_ms: i64,
+    cuts: Vec<u8>,
+    backlog: Vec<u8>,
     /// The last page, with its first key. Its entries wait here until the first key of the next
     /// page is known.
     page: Option<(Key, Vec<Entry>)>,
@@ -89,6 +91,8 @@ pub struct DiskContents {
     pub idempotency_log: IdempotencyLog,
     /// By how many milliseconds the clock of a relay was last ahead.
     pub relay_ahead_ms: i64,
+    /// The last [`Batch::cuts`](crate::store::Batch::cuts).
+    pub cuts: Vec<u8>,
     /// The entries that were not taken before.
     pub entries: Vec<DiskEntry>,
     /// Records of removals: the dots that recently dead events had removed, the oldest first.
@@ -120,6 +124,8 @@ impl DiskReader {
             bodies: Vec::new(),
             catalog: Catalog::default(),
             relay_ahead_ms: 0,
+            cuts: Vec::new(),
+            backlog: Vec::new(),
             page: None,
             next_page: None,
             past_commits: false,
@@ -160,8 +166,11 @@ impl DiskReader {
     /// If the record is damaged or one before it is missing. The disk then holds no valid replica.
     pub fn push(&mut self, key: &[u8], record: &[u8]) -> Result<(), DiskError> {
         let parsed = match RecordKey::parse(key) {
-            // It is only a cache, so the disk is readable even if it is damaged.
-            Ok(RecordKey::Preview) => return Ok(()),
+            // No data depends on these, so the disk is readable even if they are damaged.
+            Ok(RecordKey::Preview | RecordKey::PreviewPatch | RecordKey::List(_)) => return Ok(()),
+            Ok(parsed @ (RecordKey::Cuts | RecordKey::Backlog)) => {
+                return self.push_payload(parsed, unseal(key, record, parsed.name()).unwrap_or_default());
+            }
             Ok(RecordKey::Part(..)) if self.state.is_some() => return self.end_pages(),
             Ok(RecordKey::Part(..)) => return Ok(()),
             // Files may be added before the first commit.
@@ -198,7 +207,14 @@ impl DiskReader {
         match parsed {
             RecordKey::State => self.read_state(payload)?,
             // These are read separately.
-            RecordKey::Membership | RecordKey::Roster | RecordKey::Preview | RecordKey::Part(..) => {}
+            RecordKey::Membership
+            | RecordKey::Roster
+            | RecordKey::Preview
+            | RecordKey::PreviewPatch
+            | RecordKey::Part(..)
+            | RecordKey::List(_) => {}
+            RecordKey::Cuts => self.cuts = payload.into(),
+            RecordKey::Backlog => self.backlog = payload.into(),
             RecordKey::Clock => self.relay_ahead_ms = payload.try_into().map_or(0, i64::from_le_bytes),
             RecordKey::Catalog(_) => self.catalog.load(payload).map_err(|error| damaged(error.into()))?,
             RecordKey::Commit(number) => self.read_commit(number, payload)?,
@@ -226,6 +242,11 @@ impl DiskReader {
     /// Takes the catalog of files, once all commits are read.
     pub fn take_catalog(&mut self) -> Catalog {
         core::mem::take(&mut self.catalog)
+    }
+
+    /// Returns the last [`Batch::backlog`](crate::store::Batch::backlog), once all commits are read.
+    pub fn backlog(&self) -> &[u8] {
+        &self.backlog
     }
 
     /// Returns the version vector, once all commits are read.
@@ -337,6 +358,7 @@ impl DiskReader {
             own_authors: self.own_authors,
             idempotency_log: self.idempotency_log,
             relay_ahead_ms: self.relay_ahead_ms,
+            cuts: self.cuts,
             entries: self.entries.into(),
             records: self.records.into(),
             skipped: self.skipped.unwrap_or_default(),

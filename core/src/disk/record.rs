@@ -115,11 +115,15 @@ pub(super) enum Key<'a> {
     Clock,
     Catalog(u8),
     Roster,
+    Cuts,
+    Backlog,
+    PreviewPatch,
     Commit(u64),
     Ring(u64),
     Page(&'a str),
     Body(Dot),
     Part(FileId, u32),
+    List(&'a str),
 }
 
 impl<'a> Key<'a> {
@@ -132,12 +136,15 @@ impl<'a> Key<'a> {
             Key::Clock => bytes.push(2),
             Key::Catalog(number) => bytes.extend([3, number]),
             Key::Roster => bytes.push(4),
+            Key::Cuts => bytes.push(5),
+            Key::Backlog => bytes.push(6),
+            Key::PreviewPatch => bytes.push(7),
             Key::Part(id, part) => {
                 bytes.extend(id.0);
                 bytes.extend(part.to_be_bytes());
             }
             Key::Commit(number) | Key::Ring(number) => bytes.extend(number.to_be_bytes()),
-            Key::Page(first) => bytes.extend(first.as_bytes()),
+            Key::Page(text) | Key::List(text) => bytes.extend(text.as_bytes()),
             Key::Body(dot) => {
                 bytes.extend(dot.author.0);
                 bytes.extend(dot.n.to_be_bytes());
@@ -156,6 +163,9 @@ impl<'a> Key<'a> {
             0 if *rest == [2] => Some(Key::Clock),
             0 if rest.len() == 2 && rest[0] == 3 => Some(Key::Catalog(rest[1])),
             0 if *rest == [4] => Some(Key::Roster),
+            0 if *rest == [5] => Some(Key::Cuts),
+            0 if *rest == [6] => Some(Key::Backlog),
+            0 if *rest == [7] => Some(Key::PreviewPatch),
             1 => number().ok().map(Key::Commit),
             2 => number().ok().map(Key::Ring),
             3 => core::str::from_utf8(rest).ok().map(Key::Page),
@@ -166,6 +176,7 @@ impl<'a> Key<'a> {
             5 => rest
                 .split_first_chunk()
                 .and_then(|(id, part)| Some(Key::Part(FileId(*id), u32::from_be_bytes(part.try_into().ok()?)))),
+            6 => core::str::from_utf8(rest).ok().map(Key::List),
             _ => None,
         };
         key.ok_or(DiskError::Key)
@@ -178,12 +189,21 @@ impl<'a> Key<'a> {
 
     fn kind(self) -> u8 {
         match self {
-            Key::State | Key::Membership | Key::Preview | Key::Clock | Key::Catalog(_) | Key::Roster => 0,
+            Key::State
+            | Key::Membership
+            | Key::Preview
+            | Key::Clock
+            | Key::Catalog(_)
+            | Key::Roster
+            | Key::Cuts
+            | Key::Backlog
+            | Key::PreviewPatch => 0,
             Key::Commit(_) => 1,
             Key::Ring(_) => 2,
             Key::Page(_) => 3,
             Key::Body(_) => 4,
             Key::Part(..) => 5,
+            Key::List(_) => 6,
         }
     }
 
@@ -191,8 +211,11 @@ impl<'a> Key<'a> {
         match self {
             Key::State => "state",
             Key::Membership => "membership",
-            Key::Preview => "preview",
+            Key::Preview | Key::PreviewPatch => "preview",
             Key::Roster => "roster",
+            Key::Cuts => "cuts",
+            Key::Backlog => "backlog",
+            Key::List(_) => "list",
             Key::Commit(_) => "commit",
             Key::Ring(_) => "ring",
             Key::Page(_) => "page",

@@ -34,6 +34,9 @@ const GARBAGE_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 /// undo may follow, or the file may be about to get its first reference.
 const GARBAGE_RETENTION_MIN: Duration = Duration::from_secs(10 * 60);
 
+/// How long a file with a note stays after its last use. It lets the next visit resume a transfer.
+const NOTED_RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+
 /// A use is stored only if the one before is older than this.
 const USE_RESOLUTION: Duration = Duration::from_secs(60);
 
@@ -287,7 +290,10 @@ impl Catalog {
                     used_at + GARBAGE_RETENTION_MIN <= now
                 }
                 false => {
-                    let retention = if bytes > bytes_max {
+                    // A limit of 0 stands for a full disk.
+                    let retention = if !record.note.is_empty() && bytes_max > 0 {
+                        NOTED_RETENTION
+                    } else if bytes > bytes_max {
                         GARBAGE_RETENTION_MIN
                     } else {
                         GARBAGE_RETENTION

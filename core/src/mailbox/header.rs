@@ -1,9 +1,9 @@
 //! The signed header of a pack. The relay keeps it as the pack's summary.
 //!
 //! ```text
-//! header = signer (16), key id (8), hash of the parent's header (16; zeros: none), length,
-//!          BLAKE3 of the pack (32), contents, signature (64)
-//! contents = 0, sealed summary
+//! header = signature (64), signer (16), key id (8), hash of the parent's header (16; zeros: none),
+//!          length, BLAKE3 of the pack's last chunk (32), contents
+//! contents = 0, summary
 //!          | 1, digest of the log (16), expiry, to the end: key id (8)          a key pack
 //! ```
 //!
@@ -28,11 +28,11 @@ pub(super) struct Header<'a> {
     pub(super) contents: Contents<'a>,
 }
 
-/// The length and the hash of a pack.
+/// The length of a pack, and the hash of its last chunk. A key pack is one chunk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct PackBytes {
+pub(super) struct PackBytes {
     /// In bytes.
-    pub length: u64,
+    pub(super) length: u64,
     pub(super) hash: [u8; 32],
 }
 
@@ -51,17 +51,17 @@ pub(super) enum Contents<'a> {
 }
 
 impl PackBytes {
-    pub(super) fn of(hasher: &blake3::Hasher) -> Self {
+    pub(super) fn of(bytes: &[u8]) -> Self {
         Self {
-            length: hasher.count(),
-            hash: *hasher.finalize().as_bytes(),
+            length: bytes.len() as u64,
+            hash: blake3::hash(bytes).into(),
         }
     }
 }
 
 impl<'a> Header<'a> {
     pub(super) fn parse(bytes: &'a [u8]) -> Result<Self, DecodeError> {
-        let (signed, _) = bytes.split_last_chunk::<64>().ok_or(DecodeError::Truncated)?;
+        let (_, signed) = bytes.split_first_chunk::<64>().ok_or(DecodeError::Truncated)?;
         let mut reader = Reader::new(signed);
         Ok(Self {
             signer: OperationId(reader.array()?),
@@ -96,14 +96,8 @@ impl<'a> Header<'a> {
                 out.put(keys.as_flattened());
             }
         }
-        out.put(
-            &keys
-                .pair
-                .signing
-                .sign(Purpose::Pack, store, &message(id, parent, &out))
-                .0,
-        );
-        out
+        let signature = keys.pair.signing.sign(Purpose::Pack, store, &message(id, parent, &out));
+        [&signature.0[..], &out].concat()
     }
 
     /// Returns whether a member with at least this role has signed the header, whose encoding is
@@ -118,8 +112,8 @@ impl<'a> Header<'a> {
     ) -> bool {
         let signer = log.member(&self.signer).filter(|signer| Some(signer.granted) >= role);
         signer
-            .zip(bytes.split_last_chunk())
-            .is_some_and(|(signer, (signed, signature))| {
+            .zip(bytes.split_first_chunk())
+            .is_some_and(|(signer, (signature, signed))| {
                 signer.keys.signing.verify(
                     Purpose::Pack,
                     log.store(),

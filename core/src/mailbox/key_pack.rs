@@ -14,11 +14,12 @@ use core::fmt;
 
 use zeroize::Zeroizing;
 
-use super::{PACKS_MAX, PackId, cipher::PackCipher};
+use super::{PACKS_MAX, PackId};
 use crate::{
     membership::{
         DecryptionKeys, EncryptionKey, KeyPair, Log, Names, Operation, OperationId, read_operations, secret::derive,
     },
+    pack::PackCipher,
     wire::bytes::{DecodeError, Reader, Writer as _},
 };
 
@@ -95,7 +96,7 @@ impl KeyPackWriter {
         older.iter().for_each(|key| contents.put(&*key.0));
         contents.put(&log.encode(&[], Names::Omitted));
         Self {
-            contents: PackCipher::new(&key.0, id, None).seal_summary(&contents),
+            contents: PackCipher::new(&key.0, &id.0).seal(0, contents.to_vec()),
             id,
             ephemeral,
             key,
@@ -116,7 +117,7 @@ impl KeyPackWriter {
             match self.ephemeral.agree(&recipient.key) {
                 Some(shared) => self
                     .bytes
-                    .put(&cipher(&shared, &recipient.key, self.id).seal_summary(&*self.key.0)),
+                    .put(&cipher(&shared, &recipient.key, self.id).seal(0, self.key.0.to_vec())),
                 // With a weak key, everybody could read it.
                 None => self.bytes.put(&[0; RECIPIENT_BYTES - HINT_BYTES]),
             }
@@ -140,7 +141,7 @@ impl KeyPack {
         });
         let unseal = |(pair, sealed): (KeyPair, &[u8])| {
             cipher(&*pair.agree(&ephemeral)?, &pair.public.encryption, id)
-                .open_summary(sealed)?
+                .open(0, sealed)?
                 .try_into()
                 .ok()
         };
@@ -151,7 +152,7 @@ impl KeyPack {
         else {
             return Ok(None);
         };
-        let contents = PackCipher::new(&key.0, id, None).open_summary(reader.rest());
+        let contents = PackCipher::new(&key.0, &id.0).open(0, reader.rest());
         let contents = Zeroizing::new(contents.ok_or(DecodeError::OutOfRange("sealed keys"))?);
         let (mut reader, mut keys) = (Reader::new(&contents), Vec::from([key]));
         for _ in 0..reader.length("keys", KEYS_MAX)? {
@@ -164,5 +165,5 @@ impl KeyPack {
 
 fn cipher(shared: &[u8; 32], recipient: &EncryptionKey, id: PackId) -> PackCipher {
     let key = Zeroizing::new(derive(shared, &[b"gossipstore 1 recipient", &recipient.0[..]].concat()));
-    PackCipher::new(&key, id, None)
+    PackCipher::new(&key, &id.0)
 }

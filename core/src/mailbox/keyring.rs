@@ -1,5 +1,5 @@
 //! The keys that a device has taken from the key packs of one mailbox. They are not stored: the
-//! mailbox has them for as long as a pack needs them.
+//! list has them for as long as a pack needs them.
 
 use alloc::{sync::Arc, vec::Vec};
 
@@ -46,7 +46,7 @@ impl Keyring {
     /// Reads a key pack. Returns the log inside, which the caller must merge before it uses the
     /// keys.
     pub fn read(&mut self, listed: &Listed<'_>, bytes: &[u8], own: &DecryptionKeys) -> Vec<Arc<Operation>> {
-        let found = PackBytes::of(blake3::Hasher::new().update(bytes));
+        let found = PackBytes::of(bytes);
         let is_intact = Header::parse(listed.summary).is_ok_and(|header| header.bytes == found);
         let (opened, operations) = match KeyPack::open(listed.id, bytes, own) {
             Ok(Some(KeyPack { keys, operations })) => (Opened::Keys(keys, is_intact), operations),
@@ -78,17 +78,24 @@ impl Keyring {
 
     /// Returns all keys with their ids: the new key of each key pack, and then the older ones.
     pub(super) fn keys(&self) -> Vec<(KeyId, PackKey)> {
-        let rings = self.packs.iter().filter_map(|(_, opened)| match opened {
-            Opened::Keys(keys, _) => Some(keys),
-            Opened::Locked | Opened::Damaged => None,
-        });
         let mut keys: Vec<(KeyId, PackKey)> = Vec::new();
-        for key in rings.clone().flat_map(|ring| ring.first()).chain(rings.flatten()) {
+        for key in self.rings().flat_map(|ring| ring.first()).chain(self.rings().flatten()) {
             let id = key.id();
             if keys.iter().all(|(other, _)| *other != id) {
                 keys.push((id, key.clone()));
             }
         }
         keys
+    }
+
+    pub(super) fn key(&self, id: &KeyId) -> Option<&PackKey> {
+        self.rings().flatten().find(|key| key.id() == *id)
+    }
+
+    fn rings(&self) -> impl Iterator<Item = &Vec<PackKey>> {
+        self.packs.iter().filter_map(|(_, opened)| match opened {
+            Opened::Keys(keys, _) => Some(keys),
+            Opened::Locked | Opened::Damaged => None,
+        })
     }
 }

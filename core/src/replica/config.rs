@@ -8,7 +8,7 @@ use crate::{
     limits::{AUTHORS_MAX, FRONTIER_MAX},
     mutation::Mutated,
     store::BLOCK_DOTS_MAX,
-    wire::Frame,
+    wire::{BUNDLE_BYTES, Frame},
 };
 
 /// The settings of one replica. [`Config::new`] returns defaults that suit a browser tab. The
@@ -70,8 +70,13 @@ pub struct Config {
     /// this limit at a time. The values of a session are held in memory in addition to the visible
     /// ones.
     pub value_bytes_max: usize,
-    /// Like [`Self::value_bytes_max`], for a recorded session.
-    pub replay_bytes_max: usize,
+    /// Like [`Self::value_bytes_max`], for the bundles of packs.
+    pub bundled_value_bytes_max: usize,
+    /// The length of a bundle in a pack, up to the default of 128 KiB. The steps of long transfers
+    /// are multiples of it. Only simulations use less, to get long transfers from few events.
+    pub bundle_bytes: usize,
+    /// Whether the driver keeps the stage on a disk: see [`Event::Spilled`](super::Event::Spilled).
+    pub spills: bool,
     /// How many siblings of a key are kept. If there are more for some seconds, a merge event
     /// removes those of the lowest rank.
     pub siblings_max: usize,
@@ -115,7 +120,9 @@ impl Config {
             slice_events: 1_000,
             immediate_writes_max: 1_000,
             value_bytes_max: 64 * 1024 * 1024,
-            replay_bytes_max: usize::MAX,
+            bundled_value_bytes_max: usize::MAX,
+            bundle_bytes: BUNDLE_BYTES,
+            spills: false,
             siblings_max: 16,
             authors_max: AUTHORS_MAX,
             tips_max: FRONTIER_MAX,
@@ -123,5 +130,10 @@ impl Config {
             mutated: Mutated::default(),
             session_timeout: Duration::from_secs(30),
         }
+    }
+
+    /// Returns the bytes from one cut to the next, and from which on a transfer is long: 512 KiB.
+    pub fn step_bytes(&self) -> usize {
+        4 * self.bundle_bytes
     }
 }

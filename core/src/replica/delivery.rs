@@ -78,7 +78,7 @@ impl Replica {
     }
 
     fn has_members(&self) -> bool {
-        self.inbox.connected().values().any(|kind| *kind != PeerKind::Guest)
+        !self.inbox.connected().is_empty()
     }
 
     /// Applies a change to the delivery of each own author.

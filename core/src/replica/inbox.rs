@@ -29,7 +29,6 @@ impl Inbox {
             Input::PeerUp { peer, is_writer, .. } => {
                 self.connected.insert(*peer, PeerKind::of_member(*is_writer));
             }
-            Input::GuestUp { peer } => drop(self.connected.insert(*peer, PeerKind::Guest)),
             Input::PeerDown { peer } | Input::PeerLeft { peer } => drop(self.connected.remove(peer)),
             _ => {}
         }
@@ -42,6 +41,10 @@ impl Inbox {
         let bytes = bytes_of(&input);
         self.bytes -= bytes;
         Some((input, bytes))
+    }
+
+    pub(super) fn has_removal(&self) -> bool {
+        self.inputs.iter().any(|input| matches!(input, Input::WriterRemoved))
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -2,14 +2,14 @@
 
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 
-use super::{CommandError, Operation, Outcome, StorageFailure, Write, WriteBatch};
+use super::{CommandError, Operation, Outcome, Replay, StorageFailure, Write, WriteBatch};
 use crate::{
     causality::{Context, Equivocation, Key, StoredValue, Value, ValueRef, VersionVector},
     id::{Dot, MemberId, Peer, PresenceHost, PresenceId},
     store::{Batch, BatchId, Change, RequestId},
     sync::SessionError,
-    time::Hlc,
-    wire::Gossip,
+    time::{Hlc, Timestamp},
+    wire::{BundleContents, Gossip},
 };
 
 /// Identifies a command in its [`Output::Reply`]. Chosen by the driver.
@@ -93,12 +93,6 @@ pub enum Input {
     },
     /// Hands the record of the roster to storage, before all later changes.
     StoreRoster(Vec<u8>),
-    /// Like [`Self::PeerUp`], for a replica in this process that is to be merged. Sessions with it
-    /// take all values at once, because it may not stay.
-    GuestUp {
-        /// A number that no other peer has.
-        peer: Peer,
-    },
     /// The connection to a peer is lost. The session in progress has no effect on the visible
     /// state.
     PeerDown {
@@ -119,22 +113,22 @@ pub enum Input {
         /// The peer that left.
         peer: Peer,
     },
-    /// A guest replays a session that was recorded for a replica with the vector `since`. Its
-    /// frames follow as [`Self::Received`]. Has no effect if events of `since` are missing here.
-    /// Values beyond [`super::Config::replay_bytes_max`] are deferred.
+    /// A part of a pack, a backup, or a stored stage. [`Event::Replayed`] answers it.
     Replay {
-        /// The number given in [`Self::GuestUp`].
+        /// Stands for the source: a number that no peer and no other unanswered replay has.
         peer: Peer,
-        /// The vector that the recorded HELLO announced.
-        since: Arc<VersionVector>,
+        /// The events.
+        replay: Box<Replay>,
     },
-    /// Like [`Self::Replay`], for a session whose events are applied already. Only the values that
-    /// were deferred are taken from it, each as soon as it has arrived.
-    ReplayValues {
-        /// The number given in [`Self::GuestUp`].
-        peer: Peer,
-        /// The vector that the recorded HELLO announced.
-        since: Arc<VersionVector>,
+    /// Announces a long transfer from a mailbox: see [`super::Replica::backlog`].
+    Backlog {
+        /// The version vector of the mailbox.
+        vector: Arc<VersionVector>,
+    },
+    /// Declines the long answers of members for a while, because their events are being replayed.
+    DeclineBacklogs {
+        /// The end of that time. It replaces that of an earlier input.
+        until: Timestamp,
     },
     /// Reports the time of a relay. A replica deletes expired entries only after this input. The
     /// driver of a store without relays reports 0.
@@ -334,7 +328,7 @@ pub enum Event {
         /// What it has done.
         outcome: Outcome,
     },
-    /// A session made progress.
+    /// A session or a replay made progress. The numbers are those of the backlog, if there is one.
     Progress {
         /// The peer of the session.
         peer: Peer,
@@ -344,7 +338,21 @@ pub enum Event {
         /// deferred values: the number of events that earlier sessions brought.
         expected: u64,
     },
-    /// A session ended: all events of the peer are applied here.
+    /// The [backlog](super::Replica::backlog) has begun, grown or ended.
+    BacklogChanged,
+    /// An [`Input::Replay`] has ended.
+    Replayed {
+        /// The number of the input.
+        peer: Peer,
+        /// Whether it has made events visible. After an error, it has not.
+        result: Result<bool, SessionError>,
+    },
+    /// A session has staged the events of an encoded [`Bundle`](crate::wire::Bundle). If the next
+    /// opening replays it, they need not be sent again.
+    Spilled(Vec<u8>, BundleContents),
+    /// The events that were staged so far must not be replayed, unless they are visible.
+    StageDiscarded,
+    /// A session ended: all events of the peer, or of one of its cuts, are applied here.
     Received {
         /// The peer of the session.
         peer: Peer,

@@ -7,6 +7,7 @@ use crate::{
     causality::VersionVector,
     id::{Digest, MemberId, PresenceHost},
     limits::AUTHORS_MAX,
+    store::Cut,
     sync::{Incoming, Outgoing, SessionError, VectorDescent},
     time::Timestamp,
     wire::{AuthorTable, Base, Hello, HelloFlags, INCOMPLETE, LiveDots, Tag, WireError, read_leaves},
@@ -23,8 +24,6 @@ pub(super) enum PeerKind {
     Writer,
     /// A device that may only read. It is no source of events.
     Reader,
-    /// A file or a pack that is being merged.
-    Guest,
 }
 
 impl PeerKind {
@@ -53,6 +52,8 @@ pub(super) struct Link {
     pub(super) last_end: Option<(Tag, Digest, u64)>,
     /// Our answer to the peer's HELLO, while it is being sent.
     pub(super) outgoing: Option<Outgoing>,
+    /// The past state at which that answer ends.
+    pub(super) cut: Option<Cut>,
     /// Whether the driver's queue for the peer is empty.
     pub(super) is_drained: bool,
     /// The number of HELLOs that were sent since that queue was last empty.
@@ -61,8 +62,6 @@ pub(super) struct Link {
     pub(super) ended_session: Option<EndedSession>,
     /// The session in which we receive events from the peer.
     pub(super) incoming: Option<Incoming>,
-    /// How many bytes of values a session with the peer may bring.
-    pub(super) value_bytes_max: usize,
     /// How many deferred values the current session requested, and how many it has brought.
     pub(super) values_requested: usize,
     pub(super) values_fetched: usize,
@@ -70,8 +69,10 @@ pub(super) struct Link {
     pub(super) is_incomplete: bool,
     /// When a session was opened or last brought something.
     pub(super) active_at: Timestamp,
-    /// Set if the peer is a guest that replays a recorded session.
-    pub(super) replay: Option<Replay>,
+    /// Whether the last HELLO has declined a long answer.
+    pub(super) declines_backlog: bool,
+    /// When to ask for the peer's backlog, while the disk or another source is at work.
+    pub(super) backlog_due_at: Option<Timestamp>,
     /// Whether to open a session as soon as fewer than `SESSIONS_MAX` are receiving.
     pub(super) wants_session: bool,
     /// Whether the next session requests full keys, and whether the current one does.
@@ -117,11 +118,10 @@ pub(super) struct SessionRequest {
 }
 
 impl Link {
-    pub(super) fn new(kind: PeerKind, member: MemberId, value_bytes_max: usize, now: Timestamp) -> Self {
+    pub(super) fn new(kind: PeerKind, member: MemberId, now: Timestamp) -> Self {
         Self {
             kind,
             member,
-            value_bytes_max,
             request: None,
             vector_query: None,
             their_hello: None,
@@ -129,6 +129,7 @@ impl Link {
             announced: None,
             last_end: None,
             outgoing: None,
+            cut: None,
             is_drained: true,
             queued_hellos: 0,
             ended_session: None,
@@ -137,7 +138,8 @@ impl Link {
             values_fetched: 0,
             is_incomplete: false,
             active_at: now,
-            replay: None,
+            declines_backlog: false,
+            backlog_due_at: None,
             wants_session: true,
             wants_full_keys: false,
             has_full_keys: false,
@@ -237,11 +239,4 @@ impl Link {
         }
         Ok(Some(request))
     }
-}
-
-/// What is taken from a recorded session.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Replay {
-    Events,
-    Values,
 }

@@ -7,30 +7,41 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Event, Origin, Output, Replica, link::EndedSession};
+use super::{Event, Origin, Output, Replica, link::EndedSession, sessions::FREED_PER_UNIT};
 use crate::{
     budget::Budget,
     causality::{Dots, Entry, Op, Tip, Txn, Value},
     id::{AuthorId, Dot, Peer, TxnHash},
     mutation::Mutation,
-    ordered::OrderedSet,
     store::{Edit, Store},
-    sync::{Deletions, Delta, EventCounts, masked},
+    sync::{Deletions, Delta, EventCounts},
     time::{Hlc, Timestamp},
-    wire::{EventRecord, Tag},
+    wire::{DotSet, EventRecord, Tag, masked},
 };
 
 /// A merge in progress.
 #[derive(Debug)]
 pub(super) struct Merge {
-    /// The session that brought the events. `None` for a gossiped transaction.
-    session: Option<(Peer, Tag)>,
+    kind: MergeKind,
     started_at: Timestamp,
     delta: Delta,
-    /// Dots that the sender described as live, and that were also applied here since the session
-    /// began.
-    known: OrderedSet<Dot>,
+    /// The dots that the sender has omitted as staged, and those that it described as live and that
+    /// were also applied here since the session began.
+    live_at_sender: DotSet,
     phase: Phase,
+}
+
+/// The way by which the events have come.
+#[derive(Clone, Copy, Debug)]
+enum MergeKind {
+    Gossip,
+    Session(Peer, Tag),
+    /// A session that has ended at a cut.
+    Cut(Peer),
+    Replay {
+        peer: Peer,
+        has_new_events: bool,
+    },
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,7 +63,18 @@ enum Phase {
 impl Merge {
     /// Starts to merge the events of a session.
     pub(super) fn of_session(peer: Peer, tag: Tag, delta: Delta, now: Timestamp) -> Self {
-        Self::new(Some((peer, tag)), delta, now)
+        Self::new(MergeKind::Session(peer, tag), delta, now)
+    }
+
+    /// Starts to merge a past state of a peer.
+    pub(super) fn of_cut(peer: Peer, delta: Delta, now: Timestamp) -> Self {
+        Self::new(MergeKind::Cut(peer), delta, now)
+    }
+
+    /// Starts to merge a recorded session.
+    pub(super) fn of_replay(peer: Peer, delta: Delta, store: &Store, now: Timestamp) -> Self {
+        let has_new_events = !store.vector().dominates(&delta.vector);
+        Self::new(MergeKind::Replay { peer, has_new_events }, delta, now)
     }
 
     /// Starts to merge a transaction that continues its author's events and whose dependencies are
@@ -95,15 +117,15 @@ impl Merge {
             counts,
             ..Delta::default()
         };
-        Self::new(None, delta, now)
+        Self::new(MergeKind::Gossip, delta, now)
     }
 
-    fn new(session: Option<(Peer, Tag)>, delta: Delta, now: Timestamp) -> Self {
+    fn new(kind: MergeKind, mut delta: Delta, now: Timestamp) -> Self {
         Self {
-            session,
+            kind,
             started_at: now,
+            live_at_sender: core::mem::take(&mut delta.resumed_dots),
             delta,
-            known: OrderedSet::new(),
             phase: Phase::Put(0, 0),
         }
     }
@@ -171,21 +193,28 @@ impl Replica {
                 }
                 Phase::Clean => {
                     if edit.clean(budget) {
-                        let (session, started_at) = (merge.session, merge.started_at);
+                        let Merge { kind, started_at, .. } = *merge;
                         let is_audited = merge.delta.is_audited;
                         self.merge = None;
                         // The content digest may have been computed during the cleanup, when it is
                         // not yet valid.
                         self.digests.invalidate_contents();
-                        match session {
-                            Some((peer, tag)) => {
+                        match kind {
+                            MergeKind::Session(peer, tag) => {
                                 if let Some(link) = self.links.get_mut(&peer).filter(|_| is_audited) {
                                     link.audit.on_compared();
                                 }
                                 self.finish_session(peer, Some(tag), started_at, now);
                             }
-                            None => self.pending_txns.schedule_recheck(None),
+                            MergeKind::Cut(peer) => self.finish_cut(peer, started_at, now),
+                            MergeKind::Replay { peer, has_new_events } => {
+                                self.after_merge(started_at, now);
+                                self.update_sync_state(now);
+                                self.finish_replay(peer, Ok(has_new_events), now);
+                            }
+                            MergeKind::Gossip => self.pending_txns.schedule_recheck(None),
                         }
+                        self.end_complete_backlog();
                     }
                 }
             }
@@ -196,20 +225,13 @@ impl Replica {
     /// Completes a session after all events of the peer are visible. `tag` is the tag of its END,
     /// if there was one. `started_at` is when the merge began.
     pub(super) fn finish_session(&mut self, peer: Peer, tag: Option<Tag>, started_at: Timestamp, now: Timestamp) {
-        self.pending_txns.schedule_recheck(None);
-        self.apply_pending_txns(&mut self.turn_budget(), now);
+        self.report_progress(peer, 0, None);
+        self.after_merge(started_at, now);
+        self.end_stale_backlog(now);
         let (digest, content_digest) = (self.digest(), self.content_digest());
-        self.sessions.stages.discard_covered(self.store.vector());
-        for (other, link) in &mut self.links {
-            if *other == peer {
-                link.agreement.on_session_ended(digest);
-                link.audit.on_session_ended();
-            }
-            // No frames were processed during the merge, so extend the timeouts by its duration. Do
-            // not restart them: otherwise a silent peer would never time out while other peers
-            // bring events now and then.
-            let paused = Duration::from_millis(now.0.saturating_sub(started_at.0));
-            link.active_at = now.min(link.active_at + paused);
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.agreement.on_session_ended(digest);
+            link.audit.on_session_ended();
         }
         self.update_sync_state(now);
         self.outputs.push_back(Output::Emit(Event::Received { peer }));
@@ -224,6 +246,25 @@ impl Replica {
         }
         self.fetch(now);
         self.open_sessions(now);
+    }
+
+    fn finish_cut(&mut self, peer: Peer, started_at: Timestamp, now: Timestamp) {
+        self.after_merge(started_at, now);
+        self.outputs.push_back(Output::Emit(Event::Received { peer }));
+        self.request_next_cut(peer, now);
+    }
+
+    fn after_merge(&mut self, started_at: Timestamp, now: Timestamp) {
+        self.pending_txns.schedule_recheck(None);
+        self.apply_pending_txns(&mut self.turn_budget(), now);
+        self.discard_applied_stage();
+        for link in self.links.values_mut() {
+            // No frames were processed during the merge, so extend the timeouts by its duration. Do
+            // not restart them: otherwise a silent peer would never time out while other peers
+            // bring events now and then.
+            let paused = Duration::from_millis(now.0.saturating_sub(started_at.0));
+            link.active_at = now.min(link.active_at + paused);
+        }
     }
 }
 
@@ -254,11 +295,12 @@ impl Merge {
             };
             // The interrupted session may have lacked some large values.
             let is_complete = entry.deferred || entry.value.loaded().is_some();
-            if frame < resumed && (!self.delta.vector.covers(&entry.dot) || !is_complete) {
+            let is_omitted = |dot| self.delta.vector.covers(dot) && self.live_at_sender.contains(dot);
+            if frame < resumed && !(is_complete && is_omitted(&entry.dot)) {
                 continue;
             }
             if edit.store().vector().covers(&entry.dot) {
-                self.known.insert(entry.dot);
+                self.live_at_sender.insert(entry.dot);
                 if let Some(value) = entry.value.loaded().filter(|_| edit.store().is_deferred(&entry.dot)) {
                     // Another session has brought the event in the meantime, but not its value.
                     edit.restore_value(&entry.dot, Value::clone(value));
@@ -283,8 +325,12 @@ impl Merge {
                         // Another sender brought these events. Only the live ones are facts that
                         // hold regardless of the sender.
                         Some(frame) => {
-                            let live = frame.iter().filter(|event| matches!(event, EventRecord::Live(_)));
-                            self.delta.events.push(live.cloned().collect());
+                            let removes =
+                                |event: &&_| matches!(event, EventRecord::Live(entry) if !entry.removes.is_empty());
+                            self.delta.events.push(frame.iter().filter(removes).cloned().collect());
+                            // This may free the frame.
+                            budget.spend(frame.len() / FREED_PER_UNIT);
+                            return false;
                         }
                         None => return true,
                     },
@@ -297,7 +343,7 @@ impl Merge {
             }
             if !matches!(event, EventRecord::Live(_)) {
                 // An interrupted session may have described it as live.
-                self.known.remove(&dot);
+                self.live_at_sender.remove(&dot);
             }
             if edit.store().vector().covers(&dot) {
                 // The event was applied in the meantime, and its removals with it. Descriptions of
@@ -365,7 +411,7 @@ impl Merge {
                     let n = block * dots + first + u64::from(suspects.trailing_zeros());
                     suspects &= suspects - 1;
                     let dot = Dot::new(*author, n);
-                    let known = self.known.contains(&dot) || !edit.store().vector().covers(&dot);
+                    let known = self.live_at_sender.contains(&dot) || !edit.store().vector().covers(&dot);
                     // Up to `limit`, the sender has named its live dots. Beyond the vector that
                     // HELLO announced, every dot that the sender did not describe as live is
                     // removed.

@@ -7,6 +7,7 @@
 //!                     session fetches the missing events
 //! Input::PeerUp, Received, Drained
 //!                     sessions, each of which ends in one commit
+//! Input::Replay       a bundle or a recorded session of a pack or a backup
 //! Input::SetPresence  sent to peers and reported to callers, never stored
 //! Input::Tick         timeouts, repair of differences, digests
 //! ```
@@ -19,6 +20,7 @@ mod acceptance;
 mod agreement;
 mod audit;
 mod author;
+mod backlog;
 #[cfg(feature = "sim")]
 mod bounds;
 mod commands;
@@ -47,6 +49,7 @@ mod random;
 mod reads;
 mod recent_hashes;
 mod reload;
+mod replay;
 mod rescue;
 mod restore;
 mod sessions;
@@ -59,8 +62,10 @@ mod write_job;
 use alloc::collections::VecDeque;
 use core::cell::RefCell;
 
+pub(crate) use self::source::StoreAt;
 use self::{
     acceptance::Acceptance,
+    backlog::Backlog,
     commands::Commands,
     crowded_keys::CrowdedKeys,
     digests::Digests,
@@ -81,6 +86,7 @@ pub use self::{
     io::*,
     opener::{Opened, Opener, OpeningError},
     reads::Item,
+    replay::Replay,
     rescue::{Rescue, Rescued, SkippedPart},
     restore::{Restore, Restored},
     write_batch::{
@@ -89,7 +95,7 @@ pub use self::{
 };
 use crate::{
     budget::Budget,
-    id::{MemberId, Peer, PresenceHost},
+    id::{Peer, PresenceHost},
     ordered::OrderedMap,
     presence::Presences,
     rows::Indexes,
@@ -150,6 +156,7 @@ pub struct Replica {
 /// The schedules of the changes that a replica makes on its own.
 #[derive(Debug, Default)]
 struct Upkeep {
+    backlog: Option<Backlog>,
     crowded: CrowdedKeys,
     expiry: Expiry,
     /// When to write a join event, if the frontier has too many tips.
@@ -207,6 +214,7 @@ impl Replica {
             Input::ClockSetBack { by_ms } => self.on_clock_set_back(by_ms, now),
             Input::SetRights(rights) => self.commands.rights = rights,
             Input::StoreRoster(record) => self.store_roster(record),
+            Input::DeclineBacklogs { until } => self.sessions.replaying_until = until,
             Input::StorageRecovered => self.durability.on_recovered(),
             Input::Mailbox { is_reachable } => self.inbox.has_mailbox = is_reachable,
             Input::ValuesPersisted { dots } => self.on_values_persisted(&dots, now),
@@ -228,6 +236,10 @@ impl Replica {
                 }
                 self.run_turn(now);
             }
+        }
+        // A write may have removed the last missing value. A merge reports its progress first.
+        if self.merge.is_none() {
+            self.end_complete_backlog();
         }
     }
 
@@ -261,17 +273,22 @@ impl Replica {
                     member,
                     is_writer,
                 } => self.on_peer_up(peer, PeerKind::of_member(is_writer), member, now),
-                Input::GuestUp { peer } => self.on_peer_up(peer, PeerKind::Guest, MemberId::default(), now),
                 Input::WriterRemoved => self.on_writer_removed(now),
                 Input::MailboxRead { vector } => self.on_mailbox_read(&vector, now),
                 Input::PeerDown { peer } => self.on_peer_down(peer, false, now),
                 Input::PeerLeft { peer } => self.on_peer_down(peer, true, now),
                 Input::Received { peer, frame } => self.on_frame(peer, &frame, now),
-                Input::Replay { peer, since } => self.on_replay(peer, since, now),
-                Input::ReplayValues { peer, since } => self.on_replay_values(peer, since, now),
+                Input::Replay { peer, replay } => self.on_replay(peer, *replay, now),
+                Input::Backlog { vector } => self.expect(&vector, vector.events_beyond(self.store.vector()), now),
                 Input::RelayClock { ahead_ms } => self.on_relay_clock(ahead_ms, now),
-                Input::Uploaded { vector } => self.mark_confirmed(&vector),
-                Input::CopiesLost => self.on_copies_lost(),
+                Input::Uploaded { vector } => {
+                    self.mark_confirmed(&vector);
+                    self.end_stale_backlog(now);
+                }
+                Input::CopiesLost => {
+                    self.on_copies_lost();
+                    self.mark_backlog_stale();
+                }
                 Input::Drained { peer } => self.on_drained(peer, now),
                 Input::Compare { peer } => self.compare_with(peer, now),
                 Input::Gossiped { peer, message } => self.on_gossip(peer, message, now),
@@ -285,6 +302,7 @@ impl Replica {
                 | Input::ClockSetBack { .. }
                 | Input::SetRights(_)
                 | Input::StoreRoster(_)
+                | Input::DeclineBacklogs { .. }
                 | Input::StorageRecovered
                 | Input::Mailbox { .. }
                 | Input::ValuesPersisted { .. }
@@ -335,7 +353,7 @@ impl Replica {
         if self.links.is_empty() {
             // Without peers there are no sessions and digests to schedule.
             return [
-                self.sessions.stages.expires_at(),
+                self.stage_expires_at(),
                 self.upkeep.crowded.next_due(),
                 self.upkeep.join_at,
                 self.expiry_timeout(),
@@ -352,7 +370,7 @@ impl Replica {
         links
             .chain([
                 self.pending_txns.gap_at,
-                self.sessions.stages.expires_at(),
+                self.stage_expires_at(),
                 self.upkeep.crowded.next_due(),
                 self.upkeep.join_at,
                 self.expiry_timeout(),
@@ -377,4 +395,5 @@ fn empty_store(config: &Config, random: &mut Random) -> Store {
         config.values,
         config.mutated,
     )
+    .with_cuts(config.step_bytes())
 }

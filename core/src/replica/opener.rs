@@ -3,13 +3,14 @@
 
 use core::fmt;
 
-use super::{Config, Replica, VersionVector};
+use super::{Config, Replica, VersionVector, backlog::Backlog};
 use crate::{
     budget::Budget,
     disk::{DiskContents, DiskEntry, DiskError, DiskReader, PointReader, StoragePlanner},
     files::Catalog,
     mutation::Mutation,
     store::{LoadError, Loader, Totals},
+    sync::Progress,
     time::{Clock, Timestamp},
 };
 
@@ -112,6 +113,11 @@ impl Opener {
         self.reader.unconfirmed()
     }
 
+    /// Returns [`Replica::backlog`] in the same way.
+    pub fn backlog(&self) -> Option<Progress> {
+        Backlog::decode(self.reader.backlog(), self.vector()).map(|backlog| backlog.progress())
+    }
+
     /// Loads up to about `budget` of the entries that are not in pages. Call it after the last
     /// record. Returns whether everything is loaded.
     ///
@@ -138,7 +144,9 @@ impl Opener {
     /// # Errors
     /// If the records do not form a valid replica.
     pub fn finish(self) -> Result<Option<Opened>, OpeningError> {
+        let backlog = Backlog::decode(self.reader.backlog(), self.vector());
         let Some(DiskContents {
+            cuts,
             vector,
             frontier,
             forks,
@@ -153,6 +161,9 @@ impl Opener {
         };
         let mut replica = Replica::new(self.config, self.now);
         replica.store = self.loader.finish(vector, frontier, forks, own_authors)?;
+        replica.store.restore_cuts(&cuts);
+        replica.upkeep.backlog = backlog.map(|backlog| backlog.resume(&replica.store));
+        replica.end_complete_backlog();
         replica.clock = self.clock;
         if !replica.config.mutated.is(Mutation::RequestForgotten) {
             replica.store.idempotency_log = idempotency_log;

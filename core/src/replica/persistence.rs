@@ -57,6 +57,7 @@ impl Replica {
         if self.links.is_empty() || !self.is_stored() {
             return;
         }
+        self.advance_next_cuts(now);
         if self.merge.is_some() || self.commands.job.is_some() {
             // The digests are not valid before the end of this work.
             self.sessions
@@ -75,6 +76,7 @@ impl Replica {
         }
         self.store.evict(&mut Budget::unlimited());
         self.resume_fetch(now);
+        self.advance_next_cuts(now);
     }
 
     /// Takes values that were read from the disk. `None` marks a value that the disk has lost.

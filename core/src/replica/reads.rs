@@ -148,6 +148,12 @@ impl Replica {
         incoming.map_or(0, |incoming| incoming.staged_bytes())
     }
 
+    /// Whether a member is sending a long answer.
+    pub fn is_receiving(&self) -> bool {
+        let mut sessions = self.links.values().filter_map(|link| link.incoming.as_ref());
+        sessions.any(|incoming| incoming.goal().is_some())
+    }
+
     /// The number of pending transactions (those that arrived before their dependencies) that were
     /// dropped because the buffer was full. Sessions bring them again.
     pub fn dropped_txns(&self) -> u64 {

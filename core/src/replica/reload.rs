@@ -62,6 +62,7 @@ impl Replica {
         if self.commands.rights != Rights::Write && !self.config.mutated.is(Mutation::ReaderNeverReloads) {
             self.upkeep.reload = ReloadState::Unchecked;
         }
+        self.mark_backlog_stale();
         if !self.config.mutated.is(Mutation::StageSurvivesRemoval) {
             self.restart_sessions(now);
         }
@@ -158,6 +159,7 @@ impl Replica {
         self.fetcher = Default::default();
         self.acceptance = Default::default();
         self.commands.author = None;
+        self.upkeep.backlog = None;
         self.upkeep.reload = ReloadState::Idle;
         for link in self.links.values_mut() {
             link.audit = Default::default();
@@ -176,9 +178,8 @@ impl Replica {
     /// Drops all events that are not applied, and asks for them again.
     fn restart_sessions(&mut self, now: Timestamp) {
         self.pending_txns.clear();
-        self.sessions.stages.discard_kept();
-        // A pack has no stage of another session, and its reader decides whether it stays valid.
-        for link in self.links.values_mut().filter(|link| link.replay.is_none()) {
+        self.discard_stage();
+        for link in self.links.values_mut() {
             link.wants_session |= link.incoming.is_some() || self.commands.rights != Rights::Write;
             self.sessions.stages.discard(link.incoming.take());
         }

@@ -12,9 +12,10 @@ use crate::{
     budget::Budget,
     cache::Limits,
     causality::{Dots, Entry, Frontier, Key, Kind, StoredValue, Value, VersionVector, counter},
-    disk::{DiskEntry, DiskError, DiskReader, Export},
+    disk::{DiskEntry, DiskError, DiskReader},
     id::{AuthorId, Dot, StoreId},
     ordered::{OrderedMap, OrderedSet},
+    pack::Export,
     store::{LoadError, Loader, OwnAuthors, Scan, Store},
     time::Timestamp,
 };

@@ -1,12 +1,12 @@
-//! Implements [`Source`], the part of a store that sessions read, for [`Store`].
+//! Implements [`Source`], the part of a store that sessions read, for [`Store`] and its cuts.
 
 use crate::{
     causality::{Dots, EntryRef, Equivocation, Frontier, Key, VersionVector},
     id::{AuthorId, Dot},
     mutation::Mutation,
-    store::Store,
+    store::{Cut, Store},
     sync::Source,
-    wire::LiveBlock,
+    wire::{Bits, LiveBlock, masked},
 };
 
 impl Source for Store {
@@ -58,5 +58,63 @@ impl Source for Store {
 
     fn key_of(&self, dot: &Dot) -> Option<Key> {
         Self::key_of(self, dot).cloned()
+    }
+}
+
+/// A store at one of its cuts, or else at present.
+pub(crate) struct StoreAt<'a> {
+    store: &'a Store,
+    cut: Option<&'a Cut>,
+}
+
+impl<'a> StoreAt<'a> {
+    /// Drops the cut if it has lost an entry. A session then sees all later events arrive at once.
+    pub(crate) fn new(store: &'a Store, cut: &'a mut Option<Cut>) -> Self {
+        cut.take_if(|cut| !store.has_cut(cut));
+        let cut = cut.as_ref();
+        Self { store, cut }
+    }
+}
+
+impl Source for StoreAt<'_> {
+    fn vector(&self) -> &VersionVector {
+        self.cut.map_or(self.store.vector(), |cut| &cut.vector)
+    }
+
+    fn frontier(&self) -> &Frontier {
+        self.cut.map_or(self.store.frontier(), |cut| &cut.frontier)
+    }
+
+    /// Nobody compares the contents of a cut.
+    fn content_digest(&self) -> u64 {
+        self.cut.map_or_else(|| self.store.content_digest(), |_| 0)
+    }
+
+    fn forks(&self) -> impl Iterator<Item = &Equivocation> {
+        self.store.equivocations()
+    }
+
+    fn live(&self, author: AuthorId, after: u64, upto: u64) -> impl Iterator<Item = EntryRef<'_>> {
+        self.store.live(author, after, upto)
+    }
+
+    fn record(&self, dot: &Dot) -> Option<Dots> {
+        self.store.record(dot)
+    }
+
+    fn block_dots(&self) -> u64 {
+        self.store.block_dots()
+    }
+
+    fn leaves(&self) -> impl Iterator<Item = LiveBlock> {
+        self.store.leaves().filter_map(|leaf| {
+            let upto = self.cut.map_or(u64::MAX, |cut| cut.vector.get(&leaf.author));
+            let live = masked(&leaf.live, leaf.block, self.block_dots(), upto);
+            (live != Bits::default()).then_some(LiveBlock { live, ..leaf })
+        })
+    }
+
+    fn key_of(&self, dot: &Dot) -> Option<Key> {
+        Source::key_of(self.store, dot)
     }
 }

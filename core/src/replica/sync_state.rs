@@ -82,6 +82,9 @@ impl Replica {
         if link.incoming.is_some() || link.wants_session || !link.is_source() {
             return None;
         }
+        if link.backlog_due_at.is_some() {
+            return link.backlog_due_at;
+        }
         // Both have applied the same events. Only an audit can find a difference in the entries.
         if let Some(state) = self.audit_state(link) {
             let failures = link.failures.max(link.audit.inconclusive());

@@ -22,7 +22,7 @@ use crate::{
     id::{Dot, Peer},
     ordered::OrderedSet,
     store::{Batch, Origin},
-    sync::Incoming,
+    sync::{Incoming, Progress},
     time::Timestamp,
 };
 
@@ -41,7 +41,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 const JOURNAL_BYTES: u64 = 8 * 1024 * 1024;
 
 /// How long to wait for a disk that does not confirm any write.
-const DISK_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The values that are being fetched, and the peers to fetch them from.
 #[derive(Clone, Debug, Default)]
@@ -198,7 +198,7 @@ impl Replica {
             if interrupted.is_some() {
                 link.audit.on_interrupted();
             }
-            self.sessions.stages.keep(interrupted, now);
+            self.keep_stage(interrupted, now);
         }
         self.request_session(Some(peer), now);
     }
@@ -228,7 +228,7 @@ impl Replica {
         let untried = self
             .links
             .iter()
-            .filter(|(peer, link)| !tried.contains(peer) && link.replay.is_none() && link.is_source());
+            .filter(|(peer, link)| !tried.contains(peer) && link.is_source());
         let best = untried.min_by_key(|(peer, link)| {
             (
                 *last_source != Some(**peer),
@@ -240,7 +240,7 @@ impl Replica {
     }
 
     /// Whether the disk is still writing and too many values wait for it.
-    fn is_disk_behind(&self, now: Timestamp) -> bool {
+    pub(super) fn is_disk_behind(&self, now: Timestamp) -> bool {
         let is_writing = self.fetcher.persisted_at.is_some_and(|at| at + DISK_TIMEOUT > now);
         let window = (self.config.value_bytes_max / WINDOWS) as u64;
         is_writing && self.store.pinned_bytes() > JOURNAL_BYTES + window
@@ -281,6 +281,9 @@ impl Replica {
 
     /// Stores the values that a session has fetched.
     pub(super) fn store_fetched(&mut self, peer: Peer, values: Vec<(Dot, Value)>, now: Timestamp) {
+        if values.is_empty() {
+            return;
+        }
         let mut edit = self.store.edit();
         for (dot, value) in values {
             edit.restore_value(&dot, value);
@@ -308,8 +311,8 @@ impl Replica {
         };
         let expected = expected.max(remaining);
         let done = expected - remaining;
-        self.outputs
-            .push_back(Output::Emit(Event::Progress { peer, done, expected }));
+        self.report_progress(peer, 0, Some(Progress { done, expected }));
+        self.end_complete_backlog();
     }
 
     /// Adds the events of a session to the total that the progress refers to.

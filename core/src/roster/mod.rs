@@ -210,6 +210,11 @@ impl Roster {
         self.revocations
     }
 
+    /// Returns how often a writer has lost its right, over all openings.
+    pub fn writer_removals(&self) -> u64 {
+        self.record.writer_removals
+    }
+
     /// Returns whether an own change of a role or an invitation has no copy elsewhere.
     pub fn has_unsent_change(&self) -> bool {
         self.record.has_unsent_change
@@ -331,6 +336,7 @@ impl Roster {
             .for_each(|changes| changes.push((Arc::clone(&self.log), is_own)));
         self.record.has_unsent_change |= is_own;
         let is_writer_removed = self.log.has_taken(Role::Writer, &before);
+        self.record.writer_removals = self.record.writer_removals.wrapping_add(is_writer_removed.into());
         self.revocations += u64::from(self.log.has_revoked(&before));
         self.version = self.version.wrapping_add(1);
         let me = self.keys.identity();

@@ -1,8 +1,8 @@
 //! The facts that a device stores with its log.
 //!
 //! ```text
-//! record = flags (1), tickets, 0, count, count x (length, relay), length, the own rekey,
-//!          operations to the end
+//! record = flags (1), removed writers, tickets, 0, count, count x (length, relay), length,
+//!          the own rekey, operations to the end
 //! ```
 
 use alloc::{string::String, sync::Arc, vec::Vec};
@@ -28,6 +28,8 @@ pub(super) struct Record {
     /// both.
     pub(super) had_seat: bool,
     pub(super) is_removed: bool,
+    /// How often a writer has lost its right.
+    pub(super) writer_removals: u64,
     /// The tickets of the own seats, and then the last one that was given.
     pub(super) tickets: Vec<Ticket>,
     /// The relays of the last move that this device has seen complete.
@@ -46,6 +48,7 @@ impl Record {
             self.is_removed,
         ];
         let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
+        out.varint(self.writer_removals);
         self.tickets
             .iter()
             .map(Some)
@@ -67,6 +70,7 @@ impl Record {
             is_ticket_spent: flags & 4 != 0,
             had_seat: flags & 8 != 0,
             is_removed: flags & 16 != 0,
+            writer_removals: reader.varint()?,
             ..Self::default()
         };
         while let Some(ticket) = Ticket::read(reader)? {

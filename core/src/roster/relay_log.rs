@@ -39,6 +39,16 @@ impl RelayLog {
         self.digest == Some(roster.log().digest(Names::Included))
     }
 
+    /// Returns the digest of the relay's log at its last answer.
+    pub fn digest(&self) -> Option<LogDigest> {
+        self.digest
+    }
+
+    /// Takes the digest of an earlier opening. If the own log has it, no offer is needed at first.
+    pub fn assume(&mut self, digest: LogDigest) {
+        self.digest.get_or_insert(digest);
+    }
+
     /// Returns whether a quota has kept the last offer out.
     pub fn lacks_room(&self) -> bool {
         self.lacks_room

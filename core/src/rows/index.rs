@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// About how many bytes of rows are indexed in one step. That takes some milliseconds.
-const STEP_BYTES: usize = 512 * 1024;
+const STEP_BYTES: usize = 256 * 1024;
 
 /// With more dirty rows than this, an index is built anew. It bounds their memory, and the time in
 /// which one commit marks them.

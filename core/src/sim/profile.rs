@@ -10,6 +10,7 @@ use crate::{
     limits::{AUTHORS_MAX, FRONTIER_MAX},
     mutation::{Mutated, Mutation},
     replica::Config,
+    wire::BUNDLE_BYTES,
 };
 
 /// The behaviour of a hostile member. The module `hostile` describes each kind.
@@ -115,6 +116,8 @@ pub struct Profile {
     pub values: Limits,
     /// How many bytes of values a session takes. Further values are deferred.
     pub value_bytes_max: usize,
+    /// A quarter of the bytes from one cut to the next.
+    pub bundle_bytes: usize,
     /// How many events of a session are applied in one turn.
     pub slice_events: usize,
     /// The sizes of pages, transactions and checkpoints on the disks.
@@ -194,6 +197,7 @@ impl Profile {
             rows_percent: random.pick(&[0, 30, 60]),
             expiry_percent: random.pick(&[0, 30]),
             immediate_writes_max: random.pick(&[1, 1_000, 1_000]),
+            bundle_bytes: random.pick(&[8, 32, BUNDLE_BYTES]),
             mutation: None,
         }
     }
@@ -245,6 +249,7 @@ impl Profile {
             tips_max,
             values: self.values,
             value_bytes_max: self.value_bytes_max,
+            bundle_bytes: self.bundle_bytes,
             slice_events: self.slice_events,
             immediate_writes_max: self.immediate_writes_max,
             mutated: Mutated::new(self.mutation),

@@ -39,6 +39,11 @@ pub struct Batch {
     pub relay_ahead_ms: Option<i64>,
     /// The new record of the [`Roster`](crate::roster::Roster). Such a batch has nothing else.
     pub roster: Option<Vec<u8>>,
+    /// The new record of the [backlog](crate::replica::Replica::backlog). Such a batch has nothing
+    /// else.
+    pub backlog: Option<Vec<u8>>,
+    /// The new record of the [cuts](super::Cut), if the step has made one.
+    pub cuts: Option<Vec<u8>>,
     /// Whether the store begins anew, without events. Such a batch only names the `removed`
     /// entries.
     pub is_reset: bool,

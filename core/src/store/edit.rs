@@ -281,7 +281,8 @@ impl<'a> Edit<'a> {
         store.totals.row_keys = store.totals.row_keys + added.row_keys - removed.row_keys;
         store.totals.bytes = store.totals.bytes + added.bytes - removed.bytes;
         step.batch.totals = store.totals;
-        (mem::take(&mut step.batch), mem::take(&mut step.changes))
+        store.step.batch.cuts = store.make_cut();
+        (mem::take(&mut store.step.batch), mem::take(&mut store.step.changes))
     }
 
     /// Removes the dead entries of the published step from the indexes and marks the new ones as
@@ -330,9 +331,11 @@ impl<'a> Edit<'a> {
         }
         store.set_state(slot, state);
         store.step.removed.push(slot);
+        let dot = store.authors.dot(store.slots[slot].dot());
+        store.drop_cuts_with(&dot);
         let entry = &store.slots[slot];
         store.step.batch.removed.push(Removed {
-            dot: store.authors.dot(entry.dot()),
+            dot,
             key: store.keys.get(key).text.clone(),
             bytes: entry.value.len(),
         });

@@ -16,6 +16,7 @@
 mod authors;
 mod batch;
 mod change;
+mod cuts;
 mod edit;
 mod entry_slot;
 mod expiries;
@@ -43,6 +44,7 @@ use alloc::{sync::Arc, vec::Vec};
 
 pub use batch::{Batch, BatchId, Removed, Totals};
 pub use change::{Change, Origin};
+pub use cuts::Cut;
 pub use edit::Edit;
 pub use file_index::FileEntry;
 pub(crate) use idempotency_log::ClientWindow;
@@ -56,6 +58,7 @@ pub use winner::Winner;
 
 use self::{
     authors::Authors,
+    cuts::Cuts,
     entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
     expiries::Expiries,
     file_index::FileIndex,
@@ -135,6 +138,7 @@ pub struct Store {
     /// The bytes of the keys and values of all live entries, also of hidden ones and siblings.
     live_bytes: u64,
     totals: Totals,
+    cuts: Cuts,
     ring: Ring,
     /// The dots that the events of the live entries removed.
     removals: Removals,
@@ -184,6 +188,7 @@ impl Store {
             file_index: FileIndex::default(),
             live_bytes: 0,
             totals: Totals::default(),
+            cuts: Cuts::default(),
             ring: Ring::new(ring_records),
             removals: Removals::default(),
             value_cache: ValueCache::new(values),
@@ -258,8 +263,12 @@ impl Store {
 
     /// Returns about how many bytes a session with an empty replica takes. It is rather too high.
     pub fn snapshot_bytes(&self) -> u64 {
-        let (entries, authors) = (self.slots.len() as u64, self.vector.len() as u64);
-        self.live_bytes + ENTRY_BYTES * entries + RECORD_BYTES * self.ring.len() as u64 + AUTHOR_BYTES * authors
+        self.size() + RECORD_BYTES * self.ring.len() as u64 + AUTHOR_BYTES * self.vector.len() as u64
+    }
+
+    /// Returns about how many bytes the live entries take in a session.
+    pub fn size(&self) -> u64 {
+        self.live_bytes + ENTRY_BYTES * self.slots.len() as u64
     }
 
     /// Returns whether no key has a value.

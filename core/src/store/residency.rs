@@ -67,8 +67,8 @@ impl Store {
 
     /// Returns whether an entry is live and its value has yet to arrive from a peer.
     pub fn is_deferred(&self, dot: &Dot) -> bool {
-        let slot = self.slot(dot).filter(|slot| self.is_visible(*slot));
-        slot.is_some_and(|slot| self.slots[slot].is_deferred())
+        let is_deferred = |slot| self.is_visible(slot) && self.slots[slot].is_deferred();
+        self.deferred_count > 0 && self.slot(dot).is_some_and(is_deferred)
     }
 
     /// Iterates over the live entries between two vectors whose values have yet to arrive.

@@ -6,7 +6,7 @@ use crate::{
     causality::{Equivocation, Frontier, VersionVector},
     id::{AuthorId, Dot},
     ordered::OrderedMap,
-    wire::{EventRecord, LiveDots},
+    wire::{DotSet, EventRecord, LiveDots},
 };
 
 /// The complete and checked result of one session. The replica makes it visible in one step.
@@ -23,6 +23,8 @@ pub struct Delta {
     pub events: Vec<Vec<EventRecord>>,
     /// Events from interrupted sessions. The sender may not have all of them.
     pub resumed: Vec<Arc<Vec<EventRecord>>>,
+    /// The live events that the sender has omitted, unless they were dead or unknown there.
+    pub resumed_dots: DotSet,
     /// The numbers of events of each kind in `events`.
     pub counts: EventCounts,
     /// The dots that were found deleted at the sender. Present if some dead events could not be

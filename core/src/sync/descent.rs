@@ -253,7 +253,8 @@ impl<I: TrieItem> Requester<I> {
 mod tests {
     use alloc::collections::BTreeMap;
 
-    use super::{super::trie::masked, *};
+    use super::*;
+    use crate::wire::masked;
     use crate::{
         causality::VersionVector,
         id::AuthorId,

@@ -35,6 +35,8 @@ pub enum SessionError {
         /// The number of missing events.
         events: u64,
     },
+    /// A recorded session builds on events that are neither applied nor staged.
+    NotStaged,
     /// A frame that is not valid at this point of the session. The text names the violation.
     Protocol(&'static str),
     /// The staged events would exceed the limit of [`STAGE_BYTES_MAX`](super::STAGE_BYTES_MAX) (1
@@ -76,6 +78,7 @@ impl fmt::Display for SessionError {
             Self::UnexpectedBody => write!(f, "a large value is unexpected or incomplete"),
             Self::WrongHash => write!(f, "a large value does not match its hash"),
             Self::NotDescribed { events } => write!(f, "the peer did not describe {events} events that it has"),
+            Self::NotStaged => write!(f, "a recorded session builds on events that are missing here"),
             Self::Protocol(violation) => write!(f, "the peer violated the protocol: {violation}"),
             Self::StageFull { bytes } => write!(f, "the session brought {bytes} bytes, more than the stage can hold"),
             Self::TooManyAuthors => write!(f, "the peer brings more new authors than one peer may in an hour"),

@@ -6,7 +6,7 @@ use super::{
     Deletions, Delta, SessionError, Source, Staged,
     comparison::Comparison,
     descent::Responder,
-    stage::{STAGED_EVENT_BYTES, Stage},
+    stage::{STAGED_EVENT_BYTES, Spill, Stage},
     trie::Trie,
 };
 use crate::{
@@ -15,8 +15,8 @@ use crate::{
     limits::{AUTHORS_MAX, FORKS_MAX, FRONTIER_MAX},
     ordered::{OrderedMap, OrderedSet},
     wire::{
-        AuthorTable, End, EventReader, Frame, LiveDots, STAMP_ORIGIN, SampleRate, Tag, WireError, read_leaves,
-        with_more_flag,
+        AuthorTable, BundleContents, End, EventReader, Frame, LiveDots, STAMP_ORIGIN, SampleRate, Tag, WireError,
+        bytes::Reader, read_leaves, with_more_flag,
     },
 };
 
@@ -33,7 +33,8 @@ pub struct Progress {
 #[derive(Clone, Debug)]
 pub struct Incoming {
     tag: Tag,
-    is_recorded: bool,
+    /// Some last events of the sender, if it has announced a long transfer.
+    goal: Option<VersionVector>,
     announced: Arc<VersionVector>,
     content_digest: u64,
     /// Sends the vector, if the sender cannot derive it from HELLO.
@@ -65,7 +66,7 @@ impl Incoming {
     ) -> Self {
         Self {
             tag,
-            is_recorded: false,
+            goal: None,
             responder: None,
             reader: EventReader::new(AuthorTable::new(&announced), STAMP_ORIGIN),
             sequence: 0,
@@ -79,12 +80,25 @@ impl Incoming {
         }
     }
 
-    /// Marks the session as recorded: its sender has not heard any reply.
-    pub fn recorded(self) -> Self {
-        Self {
-            is_recorded: true,
-            ..self
+    /// Copies the staged events into bundles of this length, for [`Self::take_spilled`].
+    pub fn spill(&mut self, bundle_bytes: usize) {
+        self.stage.spill = Some(Spill::new(bundle_bytes).into());
+    }
+
+    /// Returns the bundles that were completed since the last call, or with `is_last` all.
+    pub fn take_spilled(&mut self, is_last: bool) -> Vec<(Vec<u8>, BundleContents)> {
+        let Some(spill) = &mut self.stage.spill else {
+            return Vec::new();
+        };
+        if is_last {
+            spill.flush();
         }
+        core::mem::take(&mut spill.bundles)
+    }
+
+    /// Returns the events that BACKLOG has named. An END without them is that of a cut.
+    pub fn goal(&self) -> Option<&VersionVector> {
+        self.goal.as_ref()
     }
 
     /// Returns the tag of the HELLO that this session answers.
@@ -137,8 +151,8 @@ impl Incoming {
         source: &impl Source,
         replies: &mut Vec<Vec<u8>>,
     ) -> Result<Option<Delta>, SessionError> {
-        // All frames of the answer are numbered, except those of a descent through this replica's
-        // vector, which comes before the answer.
+        // All frames of the answer are numbered, except BACKLOG and those of a descent through this
+        // replica's vector, which come before the answer.
         let (Frame::Events { sequence, .. }
         | Frame::Body { sequence, .. }
         | Frame::Leaves { sequence, .. }
@@ -147,6 +161,10 @@ impl Incoming {
         | Frame::End { sequence, .. }) = frame
         else {
             match frame {
+                Frame::Backlog { .. } if self.goal.is_some() => return Err(SessionError::Protocol("second BACKLOG")),
+                Frame::Backlog { goal, .. } => {
+                    self.goal = Some(AuthorTable::default().read_counts(&mut Reader::new(goal))?);
+                }
                 Frame::Ask { salt, .. } => {
                     self.responder = Some(Responder::new(Trie::of_vector(salt, &self.announced)))
                 }
@@ -177,8 +195,6 @@ impl Incoming {
                 self.reader
                     .read(events, key_of, |event| stage.push(event, tag, replies))?;
             }
-            // A recording contains the declined values, too.
-            Frame::Body { index, .. } if self.is_recorded && !self.stage.awaits(index) => {}
             Frame::Body { index, bytes, .. } => self.stage.on_body(index, bytes)?,
             Frame::Leaves { leaves: bytes, .. } => {
                 let leaves = self.leaves.get_or_insert_default();
@@ -360,7 +376,8 @@ impl Incoming {
             frontier,
             content_digest: self.end.content_digest,
             events,
-            resumed,
+            resumed: resumed.events,
+            resumed_dots: resumed.live,
             counts,
             deletions,
             forks,

@@ -1,8 +1,11 @@
 //! The part of a store that sessions read.
 
+use alloc::vec::Vec;
+
 use crate::{
     causality::{Dots, EntryRef, Equivocation, Frontier, Key, VersionVector},
     id::{AuthorId, Dot},
+    ordered,
     wire::LiveBlock,
 };
 
@@ -30,4 +33,20 @@ pub trait Source {
     fn leaves(&self) -> impl Iterator<Item = LiveBlock>;
     /// Returns the key of a live dot.
     fn key_of(&self, dot: &Dot) -> Option<Key>;
+
+    /// Sorts authors by the time of their first live event. In this order, the events that a
+    /// receiver has already are mostly adjacent, so it can skip whole bundles.
+    fn sort_by_age(&self, authors: &mut [AuthorId]) {
+        let age = |author: &AuthorId| {
+            self.live(*author, 0, self.vector().get(author))
+                .next()
+                .map(|first| first.hlc)
+        };
+        let mut aged: Vec<_> = authors.iter().map(|author| (age(author), *author)).collect();
+        ordered::sort(&mut aged);
+        authors
+            .iter_mut()
+            .zip(aged)
+            .for_each(|(into, (_, author))| *into = author);
+    }
 }

@@ -2,17 +2,12 @@
 
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 
-use super::{
-    EventCounts, SessionError,
-    staged::{Blocks, Staged, insert_dot},
-    trie::masked,
-    vector_overlay::VectorOverlay,
-};
+use super::{EventCounts, SessionError, Staged, partial_value::PartialValue, vector_overlay::VectorOverlay};
 use crate::{
-    causality::{ContentId, Entry, StoredValue, Value, VersionVector},
-    id::{ContentHash, Dot},
+    causality::{Entry, StoredValue, Value, VersionVector},
+    id::Dot,
     ordered::{OrderedMap, OrderedSet},
-    wire::{Bits, EventRecord, Frame, Tag},
+    wire::{BundleContents, BundleWriter, DotSet, EventRecord, Frame, Tag},
 };
 
 /// The most bytes that one session stages. [`crate::replica::Config::value_bytes_max`] bounds the
@@ -47,7 +42,7 @@ pub(super) struct Stage {
     /// The events, grouped by frame, so that a large stage grows without being copied.
     events: Vec<Vec<EventRecord>>,
     /// The live events whose values are complete.
-    live: Blocks,
+    live: DotSet,
     /// The numbers of events in `events`.
     counts: EventCounts,
     bytes: usize,
@@ -58,23 +53,50 @@ pub(super) struct Stage {
     /// The number of events received, including dead ones that the sender skipped.
     received: u64,
     /// The large values that are awaited, by their index in the session.
-    awaited: OrderedMap<u64, PartialValue>,
+    awaited: OrderedMap<u64, AwaitedValue>,
     offered_count: u64,
+    /// Set if the events are copied for the disk.
+    pub(super) spill: Option<Box<Spill>>,
 }
 
 #[derive(Clone, Debug)]
-struct PartialValue {
-    dot: Dot,
+struct AwaitedValue {
+    entry: Entry,
     /// The position of the staged event: frame, and index within it. `None` for a missing value of
     /// a visible entry.
     position: Option<(usize, usize)>,
-    hash: ContentHash,
-    length: usize,
-    bytes: Vec<u8>,
-    /// Hashes the bytes as they arrive: hashing a long value at its end would block the thread.
-    /// `None` if an earlier session has left a part of the value; then the value is hashed as a
-    /// whole.
-    hasher: Option<Box<blake3::Hasher>>,
+    value: PartialValue,
+}
+
+/// The staged events as bundles.
+#[derive(Clone, Debug)]
+pub(super) struct Spill {
+    bundle_bytes: usize,
+    writer: BundleWriter,
+    /// The full bundles that were not taken yet.
+    pub(super) bundles: Vec<(Vec<u8>, BundleContents)>,
+}
+
+impl Spill {
+    pub(super) fn new(bundle_bytes: usize) -> Self {
+        Self {
+            bundle_bytes,
+            writer: BundleWriter::new(bundle_bytes),
+            bundles: Vec::new(),
+        }
+    }
+
+    /// Ends the bundle, although it is not full.
+    pub(super) fn flush(&mut self) {
+        self.bundles.extend(self.writer.take());
+    }
+
+    fn write(&mut self, write: impl FnOnce(&mut BundleWriter)) {
+        write(&mut self.writer);
+        if self.writer.room() == 0 {
+            self.flush();
+        }
+    }
 }
 
 impl Stage {
@@ -84,11 +106,10 @@ impl Stage {
         missing: OrderedSet<Dot>,
         value_bytes_max: usize,
     ) -> Self {
-        let live = resumed.live.values().flatten().map(|word| u64::from(word.count_ones()));
         Self {
+            received: resumed.live.count_between(&announced, None),
             vector: VectorOverlay::new(announced),
             mentioned: VersionVector::new(),
-            received: live.sum(),
             bytes: resumed.bytes,
             described: 0,
             redescribed: 0,
@@ -100,10 +121,11 @@ impl Stage {
             deferred: 0,
             has_sent_enough: false,
             events: Vec::new(),
-            live: Blocks::new(),
+            live: DotSet::default(),
             counts: EventCounts::default(),
             awaited: OrderedMap::new(),
             offered_count: 0,
+            spill: None,
         }
     }
 
@@ -128,20 +150,18 @@ impl Stage {
             match &entry.value {
                 StoredValue::Loaded(value) => self.fetched.push((dot, Value::clone(value))),
                 StoredValue::Evicted(_) if entry.deferred => {}
-                StoredValue::Evicted(content_id) => replies.push(self.request_value(dot, None, **content_id, tag)),
+                StoredValue::Evicted(_) => replies.push(self.request_value(entry, None, tag)),
             }
             return Ok(());
         }
         self.track(&event)?;
-        let mut bytes = STAGED_EVENT_BYTES;
-        if let EventRecord::Live(Entry { removes, .. }) | EventRecord::Dead { removes, .. } = &event {
-            bytes += size_of_val(&**removes);
-        }
-        if let EventRecord::Live(Entry {
-            key, value, deferred, ..
-        }) = &mut event
-        {
-            bytes += key.len();
+        if let EventRecord::Live(entry) = &mut event {
+            if let Some(spill) = &mut self.spill
+                && (entry.deferred || entry.value.loaded().is_some())
+            {
+                spill.write(|writer| writer.push(&entry.as_ref()));
+            }
+            let Entry { value, deferred, .. } = entry;
             let has_room = !value.is_evictable() || self.value_bytes + value.len() <= self.value_bytes_max;
             if !*deferred && !has_room {
                 if let StoredValue::Evicted(content_id) = value {
@@ -157,23 +177,18 @@ impl Stage {
                 }
             }
             self.deferred += u64::from(*deferred);
-            if !*deferred && value.is_evictable() {
-                self.value_bytes += value.len();
-            }
-            match value {
-                StoredValue::Evicted(content_id) if !*deferred => {
-                    let frame = self.events.len().saturating_sub(1);
-                    let position = (frame, self.events.last().map_or(0, Vec::len));
-                    let content_id = **content_id;
-                    replies.push(self.request_value(dot, Some(position), content_id, tag));
-                }
-                StoredValue::Evicted(_) => insert_dot(&mut self.live, dot),
-                StoredValue::Loaded(value) => {
-                    bytes += value.len();
-                    insert_dot(&mut self.live, dot);
-                }
+            if *deferred || value.loaded().is_some() {
+                self.live.insert(dot);
+            } else {
+                let position = (
+                    self.events.len().saturating_sub(1),
+                    self.events.last().map_or(0, Vec::len),
+                );
+                replies.push(self.request_value(entry, Some(position), tag));
             }
         }
+        let bytes = memory_bytes(&event);
+        self.value_bytes += deferrable_bytes(&event);
         self.counts.add(&event);
         if let Some(frame) = self.events.last_mut() {
             frame.push(event);
@@ -197,7 +212,7 @@ impl Stage {
         self.vector.advance(dot.author, dot.n);
         self.mentioned.advance(dot.author, dot.n);
         self.described += 1;
-        self.redescribed += u64::from(self.resumed.contains(&dot));
+        self.redescribed += u64::from(self.resumed.live.contains(&dot));
         if let EventRecord::Live(Entry { removes, .. }) | EventRecord::Dead { removes, .. } = event {
             for removed in removes {
                 self.mentioned.advance(removed.author, removed.n);
@@ -208,32 +223,20 @@ impl Stage {
 
     /// Registers a large value that an event has named, and returns the WANT frame that requests
     /// its missing bytes.
-    fn request_value(
-        &mut self,
-        dot: Dot,
-        position: Option<(usize, usize)>,
-        content_id: ContentId,
-        tag: Tag,
-    ) -> Vec<u8> {
-        let ContentId { hash, length } = content_id;
-        let length = length as usize;
+    fn request_value(&mut self, entry: &Entry, position: Option<(usize, usize)>, tag: Tag) -> Vec<u8> {
+        let id = entry.value.content_id();
         let index = self.next_value_index();
-        let mut bytes = self
+        let resumed = self
             .resumed
-            .bodies
-            .get(&hash)
-            .map_or_else(Vec::new, |part| part.to_vec());
-        // Request at least one byte, so that the whole value is checked when it arrives.
-        bytes.truncate(length - 1);
-        let offset = bytes.len() as u64;
-        let awaited = PartialValue {
-            dot,
+            .partial_values
+            .get(&entry.dot)
+            .filter(|value| value.id == id);
+        let awaited = AwaitedValue {
+            entry: entry.clone(),
             position,
-            hash,
-            length,
-            hasher: bytes.is_empty().then(Box::default),
-            bytes,
+            value: resumed.map_or_else(|| PartialValue::new(id), |value| PartialValue::clone(value)),
         };
+        let offset = awaited.value.len() as u64;
         self.awaited.insert(index, awaited);
         Frame::Want { tag, index, offset }.encode()
     }
@@ -248,25 +251,17 @@ impl Stage {
     pub(super) fn on_body(&mut self, index: u64, bytes: &[u8]) -> Result<(), SessionError> {
         self.charge(bytes.len())?;
         let awaited = self.awaited.get_mut(&index).ok_or(SessionError::UnexpectedBody)?;
-        if bytes.is_empty() || awaited.bytes.len() + bytes.len() > awaited.length {
-            return Err(SessionError::UnexpectedBody);
+        let offset = awaited.value.len();
+        let value = awaited.value.push(bytes)?;
+        // A missing value is stored as soon as it is complete.
+        if let Some(spill) = &mut self.spill
+            && (awaited.position.is_some() || awaited.entry.value.len() > spill.bundle_bytes)
+        {
+            spill.write(|writer| writer.push_piece(&awaited.entry, offset, bytes));
         }
-        awaited.bytes.extend_from_slice(bytes);
-        if let Some(hasher) = &mut awaited.hasher {
-            hasher.update(bytes);
-        }
-        if awaited.bytes.len() < awaited.length {
-            return Ok(());
-        }
-        let hash = match &awaited.hasher {
-            Some(hasher) => ContentHash(*hasher.finalize().as_bytes()),
-            None => ContentHash::of(&awaited.bytes),
-        };
-        if hash != awaited.hash {
-            return Err(SessionError::WrongHash);
-        }
-        let value = Value::from(core::mem::take(&mut awaited.bytes));
-        let (dot, position) = (awaited.dot, awaited.position);
+        let Some(value) = value else { return Ok(()) };
+        let dot = awaited.entry.dot;
+        let position = awaited.position;
         self.awaited.remove(&index);
         let Some((frame, at)) = position else {
             self.fetched.push((dot, value));
@@ -275,14 +270,9 @@ impl Stage {
         let event = self.events.get_mut(frame).and_then(|frame| frame.get_mut(at));
         if let Some(EventRecord::Live(entry)) = event {
             entry.value = StoredValue::Loaded(value);
-            insert_dot(&mut self.live, dot);
+            self.live.insert(dot);
         }
         Ok(())
-    }
-
-    /// Whether the large value with this index is awaited.
-    pub(super) fn awaits(&self, index: u64) -> bool {
-        self.awaited.contains_key(&index)
     }
 
     /// Whether large values are still awaited.
@@ -313,12 +303,7 @@ impl Stage {
     /// Returns how many events between two vectors were described, in this session or in
     /// interrupted ones.
     pub(super) fn described_between(&self, from: &VersionVector, to: &VersionVector) -> u64 {
-        let ones = |bits: Bits| bits.iter().map(|word| u64::from(word.count_ones())).sum::<u64>();
-        let resumed = self.resumed.live.iter().map(|((author, block), bits)| {
-            let upto = |vector: &VersionVector| ones(masked(bits, *block, 256, vector.get(author)));
-            upto(to).saturating_sub(upto(from))
-        });
-        self.described + resumed.sum::<u64>() - self.redescribed
+        self.described + self.resumed.live.count_between(from, Some(to)) - self.redescribed
     }
 
     /// Finds a dot that a resumed event removes, although `vector` covers the event and not the
@@ -360,33 +345,22 @@ impl Stage {
         self.counts
     }
 
-    /// Returns the events of interrupted sessions and those of this session, both grouped by frame.
-    pub(super) fn take(&mut self) -> (Vec<Arc<Vec<EventRecord>>>, Vec<Vec<EventRecord>>) {
-        (
-            core::mem::take(&mut self.resumed.events),
-            core::mem::take(&mut self.events),
-        )
+    /// Returns the stage that the session has resumed from, and its own events by frame.
+    pub(super) fn take(&mut self) -> (Staged, Vec<Vec<EventRecord>>) {
+        (core::mem::take(&mut self.resumed), core::mem::take(&mut self.events))
     }
 
-    /// Ends an interrupted session and returns the staged data that the next session can use.
+    /// Ends an interrupted session and returns the data that it has added.
     pub(super) fn into_staged(self) -> Staged {
-        let mut staged = self.resumed;
-        staged.events.extend(self.events.into_iter().map(Arc::new));
-        if staged.live.is_empty() {
-            staged.live = self.live;
-        } else {
-            for (block, bits) in self.live {
-                let into = staged.live.entry(block).or_default();
-                into.iter_mut().zip(bits).for_each(|(into, bits)| *into |= bits);
-            }
+        let begun = self.awaited.into_values().filter(|awaited| awaited.value.len() > 0);
+        Staged {
+            events: self.events.into_iter().map(Arc::new).collect(),
+            live: self.live,
+            mentioned: self.mentioned,
+            partial_values: begun.map(|awaited| (awaited.entry.dot, awaited.value.into())).collect(),
+            bytes: self.bytes - self.resumed.bytes,
+            value_bytes: self.value_bytes - self.resumed.value_bytes,
         }
-        for awaited in self.awaited.into_values().filter(|awaited| !awaited.bytes.is_empty()) {
-            staged.bodies.insert(awaited.hash, awaited.bytes.into());
-        }
-        staged.mentioned.merge(&self.mentioned);
-        staged.bytes = self.bytes;
-        staged.value_bytes = self.value_bytes;
-        staged
     }
 
     pub(super) fn charge(&mut self, bytes: usize) -> Result<(), SessionError> {
@@ -396,5 +370,25 @@ impl Stage {
         } else {
             Ok(())
         }
+    }
+}
+
+/// Returns the estimated memory of a staged event in bytes.
+pub(super) fn memory_bytes(event: &EventRecord) -> usize {
+    STAGED_EVENT_BYTES
+        + match event {
+            EventRecord::Live(Entry {
+                key, value, removes, ..
+            }) => key.len() + value.loaded().map_or(0, |value| value.len()) + size_of_val(&**removes),
+            EventRecord::Dead { removes, .. } => size_of_val(&**removes),
+            EventRecord::Forgotten { .. } => 0,
+        }
+}
+
+/// Returns the length of a value that was taken although it could have been deferred, or else 0.
+pub(super) fn deferrable_bytes(event: &EventRecord) -> usize {
+    match event {
+        EventRecord::Live(entry) if !entry.deferred && entry.value.is_evictable() => entry.value.len(),
+        _ => 0,
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     id::AuthorId,
     ordered,
     ordered::{OrderedMap, OrderedSet},
-    wire::{AuthorTable, Bits, Item, LiveItem, Prefix, RADIX, SampleRate, write_inner, write_leaf},
+    wire::{AuthorTable, Bits, Item, LiveItem, Prefix, RADIX, SampleRate, masked, write_inner, write_leaf},
 };
 
 /// An item that a trie can hold, with the bounds of its encoding.
@@ -154,19 +154,6 @@ pub(super) fn is_sampled(sample_rate: SampleRate, salt: u64, half_key: u128) -> 
             random.trailing_zeros() >= u32::from(sample_rate - 1)
         }
     }
-}
-
-/// Clears the bits of a block that belong to dots above number `upto`.
-pub(crate) fn masked(bits: &Bits, block: u64, block_dots: u64, upto: u64) -> Bits {
-    let count = upto.saturating_sub(block * block_dots);
-    let mut masked = *bits;
-    for (word, first) in masked.iter_mut().zip((0..).step_by(64)) {
-        let count = count.saturating_sub(first);
-        if count < 64 {
-            *word &= (1 << count) - 1;
-        }
-    }
-    masked
 }
 
 impl<I: TrieItem> Trie<I> {

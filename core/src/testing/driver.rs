@@ -10,11 +10,13 @@ use core::{mem, time::Duration};
 use super::{Subscriber, reopen};
 use crate::{
     id::{Peer, StoreId},
+    pack::{BackupError, Import},
     replica::{
-        BatchId, Change, Command, CommandError, CommandId, Config, Event, Input, Key, OpeningError, Output, Replica,
-        StoredValue, Value, ValueRef, Write,
+        BatchId, Change, Command, CommandError, CommandId, Config, Event, Input, Key, OpeningError, Output, Replay,
+        Replica, StoredValue, Value, ValueRef, Write,
     },
     store::Batch,
+    sync::SessionError,
     time::Timestamp,
     wire::{FRAME_BYTES_MAX, Frame, Gossip},
 };
@@ -218,6 +220,31 @@ impl Driver {
         let key = Key::from(key);
         self.transact([Write::Delete { key, context: None }])
             .expect("a valid delete");
+    }
+
+    /// Replays a part of a pack. Returns whether events have become visible.
+    ///
+    /// # Errors
+    /// If the replica refuses it.
+    pub fn replay(&mut self, replay: Replay) -> Result<bool, SessionError> {
+        self.feed(Input::Replay {
+            peer: Peer(u64::MAX),
+            replay: replay.into(),
+        });
+        let result = self.events.iter().rev().find_map(|event| match event {
+            Event::Replayed { result, .. } => Some(result.clone()),
+            _ => None,
+        });
+        result.expect("a replay is answered")
+    }
+
+    /// Merges a backup.
+    ///
+    /// # Errors
+    /// If the file is invalid.
+    pub fn import(&mut self, file: &[u8]) -> Result<(), BackupError> {
+        let backup = Import::new(file.into())?.finish()?;
+        self.replay(backup.replay).map(drop).map_err(|_| BackupError::Damaged)
     }
 
     /// Returns the value of a key, if it is in memory.

@@ -117,24 +117,42 @@ impl AuthorTable {
     }
 
     /// Appends a dot as author reference and number, for frames other than EVENTS.
-    pub(super) fn write_dot(&mut self, dot: Dot, out: &mut Vec<u8>) {
+    pub(crate) fn write_dot(&mut self, dot: Dot, out: &mut Vec<u8>) {
         self.write(dot.author, out);
         out.varint(dot.n);
     }
 
     /// Reads a dot that [`Self::write_dot`] wrote.
-    pub(super) fn read_dot(&mut self, reader: &mut Reader<'_>) -> Result<Dot, WireError> {
+    pub(crate) fn read_dot(&mut self, reader: &mut Reader<'_>) -> Result<Dot, WireError> {
         checked_dot(self.read(reader)?, reader.varint()?)
     }
 
+    /// Appends the number of a vector's authors, and the last dot of each.
+    pub(crate) fn write_counts(&mut self, counts: &VersionVector, out: &mut Vec<u8>) {
+        out.varint(counts.len() as u64);
+        counts
+            .iter()
+            .for_each(|(author, n)| self.write_dot(Dot::new(author, n), out));
+    }
+
+    /// Reads a vector that [`Self::write_counts`] wrote.
+    pub(crate) fn read_counts(&mut self, reader: &mut Reader<'_>) -> Result<VersionVector, WireError> {
+        let mut counts = VersionVector::new();
+        for _ in 0..reader.length("authors", AUTHORS_MAX)? {
+            let Dot { author, n } = self.read_dot(reader)?;
+            counts.advance(author, n);
+        }
+        Ok(counts)
+    }
+
     /// Appends a tip: its dot and the hash of its transaction.
-    pub(super) fn write_tip(&mut self, tip: Tip, out: &mut Vec<u8>) {
+    pub(crate) fn write_tip(&mut self, tip: Tip, out: &mut Vec<u8>) {
         self.write_dot(tip.dot, out);
         out.put(&tip.hash.0);
     }
 
     /// Reads a tip that [`Self::write_tip`] wrote.
-    pub(super) fn read_tip(&mut self, reader: &mut Reader<'_>) -> Result<Tip, WireError> {
+    pub(crate) fn read_tip(&mut self, reader: &mut Reader<'_>) -> Result<Tip, WireError> {
         Ok(Tip {
             dot: self.read_dot(reader)?,
             hash: TxnHash(reader.array()?),

@@ -1,7 +1,7 @@
 //! HELLO: the first frame of a session, in which the receiver announces its version vector.
 //!
 //! ```text
-//! HELLO = 1, version, tag (2), flags, [varint epoch], [store (16)], [base], contents (8), counts
+//! HELLO = 1, version, tag (2), varint flags, [epoch], [store (16)], [base], contents (8), counts
 //!   flags  1 = more HELLO frames of this tag follow   2 = spell out every key
 //!          4 = HAVE frames follow
 //!          8 = the base is a vector known by its digest: base = digest (16)
@@ -11,7 +11,8 @@
 //!         32 = this replica holds nothing that the HELLO replied to lacks: this reply also ends
 //!              the session of that HELLO
 //!         64 = audit: if no events are missing, compare the live dots anyway
-//!        128 = the epoch follows; without this flag it is 0
+//!        128 = of a long answer, send only its BACKLOG
+//!        256 = the epoch follows; without this flag it is 0
 //!   contents = digest of all visible state: see `Store::content_digest`
 //!   counts   = to the end: author reference, varint number, for each author whose count differs
 //!              from the base; 0 = unknown here. The table of references begins with the authors
@@ -63,6 +64,8 @@ pub struct HelloFlags {
     pub nothing: bool,
     /// If no events are missing, the live dots are compared anyway (an audit).
     pub audit: bool,
+    /// A long answer ends with its BACKLOG, because another source may be bringing the same events.
+    pub declines_backlog: bool,
 }
 
 /// One HELLO frame. A vector that does not fit one frame is split over several.
@@ -91,11 +94,12 @@ const BY_DIGEST: u8 = 8;
 const REPLY: u8 = 16;
 const NOTHING: u8 = 32;
 const AUDIT: u8 = 64;
-const EPOCH_FOLLOWS: u8 = 128;
+const DECLINES_BACKLOG: u8 = 128;
+const EPOCH_FOLLOWS: usize = 256;
 
 /// The most bytes before the counts: kind, version, tag, flags, store, base and contents. The epoch
 /// is never written.
-const HEAD_BYTES_MAX: usize = 2 + size_of::<Tag>() + 1 + size_of::<StoreId>() + size_of::<Digest>() + size_of::<u64>();
+const HEAD_BYTES_MAX: usize = 2 + size_of::<Tag>() + 2 + size_of::<StoreId>() + size_of::<Digest>() + size_of::<u64>();
 
 impl<'a> Hello<'a> {
     /// Encodes the frames that announce a vector by its differences from `base`. `authors` begins
@@ -137,15 +141,16 @@ impl<'a> Hello<'a> {
         let mut out = Vec::with_capacity(HEAD_BYTES_MAX + self.counts.len());
         out.put(&[HELLO, VERSION]);
         self.tag.write(&mut out);
-        out.byte(
+        out.varint(u64::from(
             flag(self.more, MORE)
                 | flag(self.flags.full_keys, FULL_KEYS)
                 | flag(self.flags.have, HAVE)
                 | flag(matches!(self.base, Base::Digest(_)), BY_DIGEST)
                 | flag(matches!(self.base, Base::Hello(_)), REPLY)
                 | flag(self.flags.nothing, NOTHING)
-                | flag(self.flags.audit, AUDIT),
-        );
+                | flag(self.flags.audit, AUDIT)
+                | flag(self.flags.declines_backlog, DECLINES_BACKLOG),
+        ));
         if let Some(store) = self.store {
             out.put(&store.0);
         }
@@ -165,9 +170,9 @@ impl<'a> Hello<'a> {
             other => return Err(WireError::Version(other)),
         }
         let tag = Tag::read(&mut reader)?;
-        let flags = reader.byte()?;
-        let has = |flag| flags & flag != 0;
-        if has(EPOCH_FOLLOWS) {
+        let flags = reader.length("flags of HELLO", 2 * EPOCH_FOLLOWS - 1)?;
+        let has = |flag: u8| flags & usize::from(flag) != 0;
+        if flags & EPOCH_FOLLOWS != 0 {
             return Err(WireError::Epoch(reader.varint()?));
         }
         let (by_digest, reply) = (has(BY_DIGEST), has(REPLY));
@@ -194,6 +199,7 @@ impl<'a> Hello<'a> {
                 have: has(HAVE),
                 nothing: has(NOTHING),
                 audit: has(AUDIT),
+                declines_backlog: has(DECLINES_BACKLOG),
             },
             store,
             base,

@@ -39,6 +39,7 @@ kinds! {
     PRESENCE = 20: "Changed presences.",
     PRESENT = 21: "Presences, for one peer.",
     ENOUGH = 22: "The receiver takes no more values.",
+    BACKLOG = 23: "Announces a long transfer.",
     MEMBERS = 24: "Peers that can be reached through the sender.",
     RECEIVED = 25: "Acknowledges frames.",
     RESUME = 26: "The number of the next frame.",

@@ -131,6 +131,19 @@ pub fn bit_of(n: u64) -> Option<(u64, usize, u64)> {
     Some((at / 256, (at % 256 / 64) as usize, 1 << (at % 64)))
 }
 
+/// Clears the bits of a block that belong to dots above number `upto`.
+pub(crate) fn masked(bits: &Bits, block: u64, block_dots: u64, upto: u64) -> Bits {
+    let count = upto.saturating_sub(block * block_dots);
+    let mut masked = *bits;
+    for (word, first) in masked.iter_mut().zip((0..).step_by(64)) {
+        let count = count.saturating_sub(first);
+        if count < 64 {
+            *word &= (1 << count) - 1;
+        }
+    }
+    masked
+}
+
 /// The highest index of a block.
 const BLOCK_MAX: u64 = DOT_NUMBER_MAX / 256;
 
@@ -248,7 +261,7 @@ pub fn read_leaves<E: From<WireError>>(
     Ok(())
 }
 
-fn checked_block(block: u64, more: u64) -> Result<u64, WireError> {
+pub(super) fn checked_block(block: u64, more: u64) -> Result<u64, WireError> {
     let block = block.saturating_add(more);
     if block > BLOCK_MAX {
         Err(WireError::OutOfRange("block"))

@@ -7,6 +7,8 @@
 //! `PROTOCOL.md` specifies each frame byte by byte.
 
 mod authors;
+mod bundle;
+mod dot_set;
 mod end;
 mod error;
 mod events;
@@ -22,6 +24,9 @@ mod presence;
 mod trie;
 
 pub use authors::AuthorTable;
+pub(crate) use bundle::Piece;
+pub use bundle::{BUNDLE_BYTES, BUNDLE_BYTES_MAX, Bundle, BundleContents, BundleWriter};
+pub use dot_set::DotSet;
 pub use end::End;
 pub(crate) use end::{read_evidence, write_evidence};
 pub use error::WireError;
@@ -31,6 +36,7 @@ pub use frame::{Frame, SampleRate, Tag, choices, with_more_flag, write_choice};
 pub use gossip::{Gossip, TxnWriter};
 pub use gossipstore_relay_protocol::bytes;
 pub use hello::{Base, EPOCH, Hello, HelloFlags, INCOMPLETE};
+pub(crate) use leaves::masked;
 pub use leaves::{Bits, LeafWriter, LiveBlock, LiveDots, bit_of, read_leaves};
 pub use log_frame::{LogFrame, LogState, PartKind};
 pub use message::Message;

@@ -5,7 +5,7 @@
 //! -p gossipstore-core --test formats membership`.
 
 use gossipstore_core::{
-    mailbox::{Action, Keyring, PackId, Packs, Request},
+    mailbox::{Action, Keyring, ListQuery, PackId, Packs, Request},
     membership::{Log, Membership, Names, Role, Secret},
     mutation::Mutated,
     roster::{Change, Roster},
@@ -72,7 +72,7 @@ fn derived_values() -> Vectors {
         store: log.store(),
         signer: ann.keys().identity(),
         time: TODAY,
-        action: Action::List(None, None),
+        action: Action::List(ListQuery::default(), None),
     };
     let proof = discovery.prover().prove(b"ann", b"ben");
     let namespace = |time| discovery.namespace_key().namespace_at(time);

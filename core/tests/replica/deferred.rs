@@ -25,6 +25,8 @@ fn small_config(seed: u8) -> Config {
     Config {
         value_bytes_max: SESSION_VALUE_BYTES,
         event_bytes_max: 2_000,
+        // So large that the store has no cuts.
+        bundle_bytes: 1 << 28,
         frames_per_turn: 1,
         ..config(seed)
     }
@@ -327,6 +329,8 @@ fn fetching_pauses_until_a_slow_disk_has_caught_up() {
     const LARGE: usize = 100_000;
     let config = |seed| Config {
         value_bytes_max: 2_000_000,
+        // So large that the store has no cuts.
+        bundle_bytes: 1 << 28,
         ..config(seed)
     };
     let mut a = Driver::with(config(1));
@@ -353,4 +357,16 @@ fn fetching_pauses_until_a_slow_disk_has_caught_up() {
             "fetching continues after the disk has caught up"
         );
     }
+}
+
+#[test]
+fn the_backlog_ends_when_the_keys_of_its_missing_values_are_deleted() {
+    let mut a = Driver::new(1);
+    let mut b = Driver::with(small_config(2));
+    a.set("large", &"x".repeat(1_000_000));
+    connect(&mut a, &mut b);
+    until_keys(&mut a, &mut b);
+    assert!(b.replica.backlog().is_some());
+    b.delete("large");
+    assert_eq!(b.replica.backlog(), None);
 }

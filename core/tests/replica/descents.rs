@@ -41,6 +41,7 @@ fn kind(frame: &[u8]) -> &'static str {
         Frame::Ack(_) => "ACK",
         Frame::Digest(..) => "DIGEST",
         Frame::Present { .. } => "PRESENT",
+        Frame::Backlog { .. } => "BACKLOG",
         Frame::Enough(_) => "ENOUGH",
     }
 }

@@ -152,6 +152,8 @@ fn state(replica: &Replica) -> Batch {
     Batch {
         relay_ahead_ms: None,
         roster: None,
+        backlog: None,
+        cuts: None,
         is_reset: false,
         restored: Vec::new(),
         entries: entries.collect(),

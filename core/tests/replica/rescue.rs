@@ -5,18 +5,14 @@
 use std::collections::BTreeMap;
 
 use gossipstore_core::{
-    disk::{DiskReader, Import, Sizes},
     id::StoreId,
-    replica::{Key, Opener, Replica, Rescue, Rescued, Scan, Write},
-    time::Timestamp,
+    replica::{Key, Replica, Rescue, Rescued, Scan, Write},
 };
 
 use crate::support::{
-    config,
+    Driver,
     stored::{Records, SMALL, StoredReplica, delete, put, store},
 };
-
-const NOW: Timestamp = Timestamp(1_000_000);
 
 fn rescue(records: &Records) -> Rescued {
     let mut rescue = Rescue::new(store());
@@ -28,14 +24,9 @@ fn rescue(records: &Records) -> Rescued {
 
 /// Opens the replica in a file as an import does.
 fn imported(file: &[u8]) -> Replica {
-    let mut import = Import::new(file.to_vec()).expect("a valid file");
-    let (id, records) = import.records().expect("the file is complete");
-    let opener = Opener::new(config(7), NOW, DiskReader::new(id, Sizes::default()));
-    opener
-        .open_all(records)
-        .expect("the file holds a replica")
-        .expect("the replica is not empty")
-        .replica
+    let mut driver = Driver::new(7);
+    driver.import(file).expect("a valid file");
+    driver.replica
 }
 
 fn values(replica: &Replica) -> BTreeMap<String, Vec<u8>> {

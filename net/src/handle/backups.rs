@@ -5,8 +5,8 @@ use std::sync::Arc;
 use futures::TryFutureExt as _;
 use gossipstore_core::{
     causality::VersionVector,
-    disk::Export,
     mutation::Mutation,
+    pack::Export,
     replica::{Replica, Restore, Restored, Value},
     rows::unexpired_files,
 };
@@ -18,9 +18,6 @@ use crate::{
     runtime::yield_now::YieldNow,
     storage::reads::Read,
 };
-
-/// How many bytes of an exported file are written before yielding: about a millisecond of work.
-const EXPORT_SLICE_BYTES: usize = 256 * 1024;
 
 /// The result of [`Handle::export_with_files`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -73,7 +70,7 @@ impl Handle {
             let (mut export, files) = snapshot.resolve().await??;
             let mut yield_now = YieldNow::default();
             loop {
-                if let Some(snapshot) = export.step(EXPORT_SLICE_BYTES) {
+                if let Some(snapshot) = export.step() {
                     return Ok(Exported { snapshot, files });
                 }
                 yield_now.wait().await;
@@ -109,7 +106,7 @@ impl Handle {
         let replica = Arc::clone(&self.replica);
         async move {
             replica.check_rights()?;
-            Ok(import::merge(&replica, import::read(file, &replica).await?.0).await?)
+            import::merge(import::read(file).await?, &replica).await
         }
     }
 
@@ -128,7 +125,9 @@ impl Handle {
         let handle = self.clone();
         async move {
             handle.replica.check_rights()?;
-            let (backup, origin) = import::read(file.clone(), &handle.replica).await?;
+            let file = import::read(file).await?;
+            let origin = file.store;
+            let mut backup = import::load(file.clone(), &handle.replica).await?;
             if let Some(executed) = handle.executed() {
                 executed.await;
             }
@@ -144,19 +143,19 @@ impl Handle {
                 |backup| handle.read(|replica| Restore::new(replica, backup, options.keeps_new).since(began.clone()));
             let is_behind =
                 handle.read(|replica| origin == replica.id() && !replica.vector().dominates(backup.vector()));
-            let mut restore = begin(backup);
             let mut yield_now = YieldNow::default();
             let mut restored = None;
             // The backup has events that are still on their way. Copies of them would count twice.
             if is_behind && !handle.replica.mutated().is(Mutation::RestoreBeforeMerge) {
-                let (backup, _) = import::read(file, &handle.replica).await?;
                 let mut dry_run = begin(backup);
                 while handle.read(|replica| dry_run.next_batches(replica)).is_some() {
                     yield_now.wait().await;
                 }
                 restored = Some(dry_run.restored());
-                import::merge(&handle.replica, dry_run.into_backup()).await?;
+                backup = dry_run.into_backup();
+                import::merge(file, &handle.replica).await?;
             }
+            let mut restore = begin(backup);
             while let Some(batches) = handle.read(|replica| restore.next_batches(replica)) {
                 // A rewrite compares hashes, so it needs no value from the storage.
                 let writes = Vec::from_iter(batches.into_iter().map(|batch| handle.submit(batch, None).1));

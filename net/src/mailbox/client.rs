@@ -17,7 +17,7 @@ use gossipstore_core::{
 use gossipstore_relay_protocol::admission;
 use libp2p::PeerId;
 
-use super::{HttpClient, HttpError, line::Line, sync_error::SyncError};
+use super::{HttpClient, HttpError, line::Line, stored_list::StoredList, sync_error::SyncError};
 use crate::{
     error::StoreError,
     options::Token,
@@ -58,6 +58,8 @@ pub(super) struct Visits {
     pub(super) log: RelayLog,
     /// Whether the two logs were merged once.
     pub(super) has_merged_logs: bool,
+    /// `None` until it is read from the disk.
+    pub(super) list: Option<StoredList>,
     pub(super) keyring: Keyring,
     /// By how much the relay's clock is ahead.
     pub(super) ahead_seconds: Option<i64>,
@@ -67,6 +69,8 @@ pub(super) struct Visits {
     pub(super) has_files: bool,
     /// The files of which it has sent damaged bytes since it was last asked about them.
     pub(super) damaged_files: OrderedSet<FileId>,
+    /// The packs that it was asked to verify.
+    pub(super) suspects: Vec<PackId>,
     /// The packs that were searched for deferred values.
     pub(super) searched: Vec<PackId>,
 }

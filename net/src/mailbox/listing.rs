@@ -1,7 +1,7 @@
 //! The first step of each visit: merges the logs, reads the key packs, and evaluates the list.
 
 use gossipstore_core::{
-    mailbox::{Action, ListHead, Listed, LogOffer, PART_BYTES_MAX, Packs, read_list},
+    mailbox::{Action, FileId, KnownList, ListDigest, ListHead, ListQuery, Listed, LogOffer, PART_BYTES_MAX, Packs},
     membership::LogError,
     mutation::Mutation,
     wire::WireError,
@@ -10,12 +10,20 @@ use gossipstore_core::{
 use super::{client::Client, sync_error::SyncError};
 
 /// How many requests one list may take. A newcomer needs one, and a long log one for each part.
-const ROUNDS_MAX: usize = 6;
+const ROUNDS_MAX: usize = 7;
+
+/// The longest pack that comes with the list. A newcomer needs all. Others may have the events
+/// already, and then it would only repeat them.
+const FIRST_INCLUDED_BYTES_MAX: u64 = 64 * 1024;
+const INCLUDED_BYTES_MAX: u64 = 1024;
 
 impl Client {
     /// Returns the list. Packs that were damaged in the previous one stay marked.
     pub(super) async fn list(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
         let is_current = |packs: &&Packs| self.store.read_roster(|roster, _| packs.is_of(roster.log()));
+        let mut known = self.known_list().await;
+        let is_first = known.names().is_empty();
+        let mut abridges = !is_first;
         self.visits().log.begin_visit();
         for _ in 0..ROUNDS_MAX {
             let offer = self.with_relay_log(|log, roster, _| log.offer(roster))?;
@@ -23,9 +31,17 @@ impl Client {
                 ids: ids.clone(),
                 operations,
             });
-            let known = previous.as_ref().filter(is_current).map(Packs::digest);
+            let query = ListQuery {
+                known: known.names(),
+                abridges,
+                included_bytes_max: match self.store.has_writers() {
+                    _ if is_first => FIRST_INCLUDED_BYTES_MAX,
+                    true => 0,
+                    false => INCLUDED_BYTES_MAX,
+                },
+            };
             let signer = self.signer();
-            let response = self.request(Action::List(known, offer), 0).await?;
+            let response = self.request(Action::List(query, offer), 0).await?;
             let (head, list) = ListHead::split(&response).map_err(WireError::from)?;
             let has_time_changed = self.set_time(head.time);
             let needs_exchange = self.with_relay_log(|log, roster, now| {
@@ -34,7 +50,11 @@ impl Client {
             })??;
             self.visits().has_files = head.has_files;
             let is_denied = head.denied_by.is_some();
+            let mut list = known.decode_next(list)?;
             if needs_exchange || is_denied && (has_time_changed || signer != self.signer()) {
+                if !abridges && !is_denied {
+                    known = list;
+                }
                 continue;
             }
             self.visits().has_merged_logs = true;
@@ -43,14 +63,19 @@ impl Client {
             } else if is_denied {
                 return Err(SyncError::Denied(self.store.read_roster(|roster, _| roster.access())));
             }
+            self.read_key_packs(&mut list).await?;
+            if !self.complete(&mut list, &known) {
+                known = list;
+                abridges = false;
+                continue;
+            }
+            let digest: ListDigest = list.listed().iter().map(|listed| listed.id).collect();
             let mut packs = match previous.as_ref().filter(is_current) {
-                _ if !head.is_unchanged => {
-                    self.evaluate(&read_list(list).map_err(WireError::from)?, previous.as_ref())
-                        .await?
-                }
-                Some(previous) => previous.clone(),
-                None => continue,
+                Some(previous) if previous.digest() == digest => previous.clone(),
+                _ => self.evaluate(&list.listed(), previous.as_ref())?,
             };
+            self.update_known_list(|known| *known = list.filter(&|listed| !packs.is_suspect(listed.id)));
+            self.report_suspects(&packs, &list).await?;
             if self.is_writer() {
                 packs.set_notices(head.under_notice, signer);
             }
@@ -59,12 +84,38 @@ impl Client {
         Err(SyncError::LogUnsettled)
     }
 
-    async fn evaluate(&self, list: &[Listed<'_>], previous: Option<&Packs>) -> Result<Packs, SyncError> {
+    /// Lets the relay check the items that may have rotted, once for each connection.
+    async fn report_suspects(&self, packs: &Packs, list: &KnownList) -> Result<(), SyncError> {
+        let suspects = Vec::from_iter(
+            list.listed()
+                .iter()
+                .map(|listed| listed.id)
+                .filter(|id| packs.is_suspect(*id)),
+        );
+        let reported = self.visits().suspects.clone();
+        for id in suspects.iter().filter(|id| !reported.contains(id)) {
+            self.request(
+                Action::Verify {
+                    id: FileId(id.0),
+                    offset: 0,
+                    length: PART_BYTES_MAX,
+                },
+                0,
+            )
+            .await?;
+        }
+        self.visits().suspects = suspects;
+        Ok(())
+    }
+
+    async fn read_key_packs(&self, list: &mut KnownList) -> Result<(), SyncError> {
+        let before = list.clone();
+        let items = before.listed();
         loop {
-            let Some(listed) = self.visits().keyring.next_to_read(list) else {
-                break;
+            let Some(listed) = self.visits().keyring.next_to_read(&items) else {
+                return Ok(());
             };
-            let bytes = self.download_whole(listed).await?;
+            let bytes = self.download(listed.id, listed.pack, 0..listed.length).await?;
             let own = self.store.read_roster(|roster, _| roster.decryption_keys());
             // The lock keeps other visits from using the keys before the log is merged.
             let keyring = &mut self.visits().keyring;
@@ -77,7 +128,17 @@ impl Client {
             {
                 keyring.reject(listed.id);
             }
+            list.set_bytes(listed.id, bytes);
         }
+    }
+
+    fn complete(&self, list: &mut KnownList, previous: &KnownList) -> bool {
+        let keyring = &self.visits().keyring;
+        self.store
+            .read_with_roster(|replica, roster, _| list.complete(previous, replica.vector(), keyring, roster.log()))
+    }
+
+    fn evaluate(&self, list: &[Listed<'_>], previous: Option<&Packs>) -> Result<Packs, SyncError> {
         if let Some(access) = self
             .store
             .read_roster(|roster, _| (!roster.may_read()).then(|| roster.access()))
@@ -95,22 +156,5 @@ impl Client {
             .for_each(|id| packs.mark_damaged(id));
         packs.choose_key(&log, seconds);
         Ok(packs)
-    }
-
-    async fn download_whole(&self, listed: &Listed<'_>) -> Result<Vec<u8>, SyncError> {
-        let mut bytes = listed.pack.unwrap_or_default().to_vec();
-        while let Some(missing @ 1..) = listed.length.checked_sub(bytes.len() as u64) {
-            let (id, offset, length) = (
-                listed.id,
-                bytes.len() as u64,
-                missing.min(PART_BYTES_MAX as u64) as usize,
-            );
-            let part = self.request(Action::Get { id, offset }, length).await?;
-            if part.len() != length {
-                return Err(SyncError::WrongLength);
-            }
-            bytes.extend(part);
-        }
-        Ok(bytes)
     }
 }

@@ -154,6 +154,7 @@ impl MailboxSync {
                 self.moved = moved;
                 self.choose_relays(now);
             }
+            self.poll_head_starts(cx, now);
             let progress = || Progress::of(&self.store);
             let is_over = |erasure: &mut Erasure| erasure.has_ended && erasure.began_at != progress();
             if self.erasure.take_if(is_over).is_some() {
@@ -215,6 +216,24 @@ impl MailboxSync {
         self.waker.wake_by_ref();
     }
 
+    fn poll_head_starts(&mut self, cx: &mut Context<'_>, now: Timestamp) {
+        let mut has_answer = false;
+        // Only the handshake of libp2p shows that an address from a cluster is that of a relay.
+        for status in self
+            .relays
+            .iter()
+            .take(self.configured_count)
+            .filter(|_| self.visitor.is_none())
+        {
+            if let Some(copy) = self.copies.iter_mut().find(|copy| copy.relay == status.address) {
+                has_answer |= copy.head_start.poll(cx, status, &self.store, &self.http);
+            }
+        }
+        if has_answer {
+            self.choose_relays(now);
+        }
+    }
+
     /// Updates the list of copies after the relays have changed.
     fn choose_relays(&mut self, now: Timestamp) {
         let may_have_mailbox = |relay: &&RelayStatus| relay.services.is_none_or(|services| services.has_mailboxes);
@@ -243,7 +262,7 @@ impl MailboxSync {
                 || RelayCopy::new(address.clone(), self.visitor.is_some()),
                 |index| before.swap_remove(index),
             );
-            let relay = status.and_then(|status| Relay::new(status, &self.relays));
+            let relay = status.and_then(|status| Relay::new(status, &self.relays).or(copy.head_start.relay(status)));
             if relay.as_ref() != copy.client.as_ref().map(|client| &client.relay) {
                 has_lost_relay |= relay.is_none();
                 let client = relay.map(|relay| Client::new(Arc::clone(&self.store), Arc::clone(&self.http), relay));

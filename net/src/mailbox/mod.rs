@@ -10,6 +10,7 @@
 mod client;
 mod connected;
 mod files;
+mod head_start;
 mod http_client;
 mod line;
 mod listing;
@@ -21,6 +22,7 @@ mod referrals;
 mod relay_copy;
 mod schedule;
 mod spool;
+mod stored_list;
 mod sync_error;
 mod uploading;
 mod visitor;
@@ -60,6 +62,8 @@ pub enum EraseError {
     NotAnAdmin,
     /// A relay has not answered. The other copies may be deleted.
     Unreachable(HttpError),
+    /// This device lacks values, so it could not fill the mailboxes again. Nothing was deleted.
+    ValuesMissing,
     /// The mailboxes may have the only copies of files. Nothing was deleted.
     FilesMissing {
         /// The number of files that this device lacks.
@@ -126,14 +130,14 @@ impl Mailboxes {
     ///
     /// # Errors
     /// Fails if this member is no admin, or if a relay cannot be reached. The other copies are
-    /// deleted; call it again later. Unless `discards_files`, it deletes nothing while this device
-    /// lacks a file.
-    pub async fn erase(&self, discards_files: bool) -> Result<(), EraseError> {
+    /// deleted; call it again later. Unless `discards`, it deletes nothing while this device
+    /// lacks a file or a value.
+    pub async fn erase(&self, discards: bool) -> Result<(), EraseError> {
         if self.store.read_roster(|roster, _| roster.role()) != Some(Role::Admin) {
             return Err(EraseError::NotAnAdmin);
         }
         // Another device may have left a file since the last poll.
-        for mailbox in self.store.connected_mailboxes().1.iter().filter(|_| !discards_files) {
+        for mailbox in self.store.connected_mailboxes().1.iter().filter(|_| !discards) {
             mailbox
                 .read_packs()
                 .await
@@ -145,8 +149,11 @@ impl Mailboxes {
             let missing = unexpired_files(store).filter(|entry| !files.catalog.has_all(&entry.file));
             OrderedSet::from_iter(missing.map(|entry| entry.id)).len()
         });
-        if files > 0 && !discards_files {
+        if files > 0 && !discards {
             return Err(EraseError::FilesMissing { files });
+        }
+        if !discards && self.store.read(|replica| replica.store().deferred_count() > 0) {
+            return Err(EraseError::ValuesMissing);
         }
         let clients = self.lock().begin_erasure();
         let mut outcome = Ok(());

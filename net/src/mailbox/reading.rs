@@ -1,53 +1,56 @@
-//! Reads packs: each is replayed to the replica as a session with a guest.
+//! Reads packs: downloads the chunks that the replica lacks, and replays them.
 //!
-//! A session becomes visible at its end, so all that it brings is in memory until then. Therefore a
-//! long pack is read twice: for its events, and for the values that did not fit.
+//! An interruption loses the span that is being downloaded, the one that is being stored, and the
+//! beginning of a short segment. These are at most 7 times the length of a bundle: 896 KiB.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
+use futures::future::{OptionFuture, join};
 use gossipstore_core::{
-    causality::VersionVector,
-    files::{CHUNK_BYTES, Reference},
-    id::Peer,
-    mailbox::{Action, PART_BYTES_MAX, Pack, Packs},
-    replica::{Input, Replica},
-    wire::WireError,
+    mailbox::{Action, PART_BYTES_MAX, Pack, PackId, Packs},
+    pack::{Chunk, PackReader, Span},
+    replica::{Input, Replay, Replica},
+    sync::SessionError,
 };
 
 use super::{client::Client, sync_error::SyncError};
-use crate::{error::StoreError, files::FileWriter, replica::SharedReplica, runtime::yield_now::YieldNow};
+use crate::{replica::replays::Lease, runtime::yield_now::YieldNow};
 
-/// How many bytes of values may wait for the disk before more are read.
-const UNSAVED_BYTES_MAX: u64 = 8 * 1024 * 1024;
+/// How often a pack is read whose stage is discarded before its end, as after a failed session.
+const ATTEMPTS_MAX: usize = 3;
 
-/// What a pass over a pack takes.
-enum Pass<'a> {
-    /// Its events. The bytes are copied into a spool, if there is one.
-    Events(&'a mut Option<FileWriter>),
-    /// The values that were deferred, from the spool or else from the relay.
-    Values(Option<Reference>),
+/// The reading of one list. Readers wait for its values until this is dropped.
+struct Reading<'a> {
+    client: &'a Client,
+    /// `None` if there are so few bytes that another source may bring them, too.
+    lease: Option<Lease<'a>>,
+    /// The `Roster::revocations` with which the packs are valid.
+    revocations: u64,
+    /// The length of one request, and that of a segment whose bundles are not stored.
+    span_bytes: u64,
+    short_bytes: u64,
 }
 
 impl Client {
     /// Asks for the list, and reads all packs with events or values that are missing here.
     pub(super) async fn read_missing(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
         let mut packs = self.list(previous).await?;
-        let _reading = Reading::begin(&self.store);
+        let reading = Reading::begin(self, &packs)?;
+        self.store.stored_stage_settled().await;
         while let Some(pack) = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned()) {
-            match self.read(&packs, &pack).await {
+            match reading.read(&packs, &pack).await {
                 // The checksum of the answers has shown that the relay stores these very bytes.
-                Err(SyncError::Invalid(_) | SyncError::Refused) => packs.mark_damaged(pack.id),
-                Err(SyncError::Incomplete) => packs.mark_void(pack.id),
+                Err(SyncError::Invalid(_) | SyncError::Refused(_)) => packs.mark_damaged(pack.id),
+                Ok(()) if !self.store.read(|replica| replica.vector().dominates(&pack.vector)) => {
+                    packs.mark_void(pack.id)
+                }
                 read => read?,
             }
         }
-        // An earlier read was interrupted, or the member that deferred them has left.
-        while let Some(pack) = self
-            .next_with_values(&packs)
-            .filter(|_| !self.is_fetching_from_member())
-        {
-            match self.pass(&packs, &pack, Pass::Values(None)).await {
-                Err(SyncError::Invalid(_)) => packs.mark_damaged(pack.id),
+        // The disk had no room for their bundles, or the member that deferred them has left.
+        while let Some(pack) = self.next_with_values(&packs) {
+            match reading.read(&packs, &pack).await {
+                Err(SyncError::Invalid(_) | SyncError::Refused(_)) => packs.mark_damaged(pack.id),
                 read => read?,
             }
             self.visits().searched.push(pack.id);
@@ -63,151 +66,142 @@ impl Client {
         Ok(packs)
     }
 
-    async fn read(&self, packs: &Packs, pack: &Pack) -> Result<(), SyncError> {
-        let bytes_max = self.store.read(|replica| replica.config().replay_bytes_max);
-        let mut spool = self.new_spool().filter(|_| pack.length > bytes_max as u64);
-        self.pass(packs, pack, Pass::Events(&mut spool)).await?;
-        let has_deferred = |replica: &Replica| {
-            replica
-                .store()
-                .deferred_between(&pack.since, &pack.vector)
-                .next()
-                .is_some()
-        };
-        if let Some(spool) = &mut spool
-            && self.store.read(has_deferred)
-            && let Ok(file) = spool.finish().await
-        {
-            self.pass(packs, pack, Pass::Values(Some(file))).await?;
-            self.visits().searched.push(pack.id);
+    /// Returns bytes of a pack. `included` is the pack, if it came with the list.
+    pub(super) async fn download(
+        &self,
+        id: PackId,
+        included: Option<&[u8]>,
+        range: Range<u64>,
+    ) -> Result<Vec<u8>, SyncError> {
+        if let Some(bytes) = included.and_then(|pack| pack.get(range.start as usize..range.end as usize)) {
+            return Ok(bytes.into());
         }
-        Ok(())
+        let mut bytes = Vec::new();
+        for offset in range.clone().step_by(PART_BYTES_MAX) {
+            let length = (range.end - offset).min(PART_BYTES_MAX as u64) as usize;
+            let part = self.request(Action::Get { id, offset, length }, length).await?;
+            if part.len() != length {
+                return Err(SyncError::WrongLength);
+            }
+            bytes.extend(part);
+        }
+        Ok(bytes)
     }
 
     fn next_with_values(&self, packs: &Packs) -> Option<Pack> {
         let searched = self.visits().searched.clone();
-        let next = |replica: &Replica| {
-            packs
+        self.store.read(|replica| {
+            let mut unsearched = packs
                 .with_deferred_values(replica.store())
-                .find(|pack| !searched.contains(&pack.id))
-                .cloned()
-        };
-        self.store.read(next)
-    }
-
-    fn is_fetching_from_member(&self) -> bool {
-        self.store.has_writers() && self.store.read(Replica::is_fetching)
-    }
-
-    async fn pass(&self, packs: &Packs, pack: &Pack, mut pass: Pass<'_>) -> Result<(), SyncError> {
-        let name = (pack.length > PART_BYTES_MAX as u64).then(|| self.relay.peer.to_string());
-        let replay = Replay::begin(&self.store, name)?;
-        let (peer, since) = (replay.peer, Arc::clone(&pack.since));
-        self.wait_for_disk().await;
-        self.store.feed_import(match pass {
-            Pass::Events(_) => Input::Replay { peer, since },
-            Pass::Values(_) => Input::ReplayValues { peer, since },
-        });
-        let mut reader = packs.reader(pack);
-        let mut yield_now = YieldNow::default();
-        let mut offset = 0;
-        while !reader.is_complete() {
-            // A session with a member can be resumed.
-            let is_applied = || self.store.read(|replica| replica.vector().dominates(&pack.vector));
-            if matches!(pass, Pass::Events(_)) && offset > 0 && (self.store.is_receiving() || is_applied()) {
-                return Err(SyncError::Postponed);
-            }
-            let bytes = match &pass {
-                _ if offset == pack.length => return Err(WireError::Truncated.into()),
-                Pass::Values(Some(file)) => self.read_spool(file, (offset / CHUNK_BYTES as u64) as u32).await?,
-                _ => self.download(pack, offset).await?,
-            };
-            offset += bytes.len() as u64;
-            let mut frames = Vec::new();
-            reader.push(&bytes, &mut frames)?;
-            for frame in frames {
-                self.store.feed_import(Input::Received { peer, frame });
-                // Answers to the guest, which does not need them.
-                self.store.import_frames(peer)?;
-                yield_now.wait().await;
-            }
-            match &mut pass {
-                Pass::Values(_) => self.wait_for_disk().await,
-                // Without a spool, the second pass downloads the pack again.
-                Pass::Events(spool) => {
-                    if let Some(writer) = spool
-                        && writer.write(&bytes).await.is_err()
-                    {
-                        **spool = None;
-                    }
-                }
-            }
-        }
-        replay.finish(&pack.vector).await
-    }
-
-    async fn download(&self, pack: &Pack, offset: u64) -> Result<Vec<u8>, SyncError> {
-        let length = (pack.length - offset).min(PART_BYTES_MAX as u64) as usize;
-        let bytes = match &pack.bytes {
-            Some(bytes) => bytes.clone(),
-            None => self.request(Action::Get { id: pack.id, offset }, length).await?,
-        };
-        (bytes.len() == length).then_some(bytes).ok_or(SyncError::WrongLength)
-    }
-
-    /// Waits while the disk is behind, because values stay in memory until it has them.
-    async fn wait_for_disk(&self) {
-        let has_room = |replica: &Replica| replica.is_durable() || replica.store().pinned_bytes() <= UNSAVED_BYTES_MAX;
-        // A device whose disk fails can still read.
-        let _ = self.store.until_stored(has_room).await;
+                .filter(|pack| !searched.contains(&pack.id));
+            (!replica.is_fetching()).then(|| unsearched.next().cloned())?
+        })
     }
 }
 
-/// Lets readers wait for the values of a mailbox, until this is dropped.
-struct Reading<'a>(&'a SharedReplica);
-
 impl<'a> Reading<'a> {
-    fn begin(store: &'a SharedReplica) -> Self {
-        store.set_reading_mailbox(true);
-        Self(store)
+    fn begin(client: &'a Client, packs: &Packs) -> Result<Self, SyncError> {
+        let store = &*client.store;
+        let bundle_bytes = store.read(|replica| replica.config().bundle_bytes) as u64;
+        let lengths = store.read(|replica| packs.unread_lengths(replica.vector()));
+        let is_long = lengths.iter().fold(0, |sum, length| length.saturating_add(sum)) > 2 * bundle_bytes;
+        if is_long || lengths.len() > 1 && store.read(is_newcomer) {
+            let vector = Arc::new(packs.vector().clone());
+            store.try_feed(Input::Backlog { vector })?;
+        }
+        store.set_replaying(true);
+        Ok(Self {
+            client,
+            lease: is_long.then(|| store.lease()),
+            revocations: store.read_roster(|roster, _| roster.revocations()),
+            span_bytes: 5 * bundle_bytes / 2,
+            short_bytes: 2 * bundle_bytes,
+        })
+    }
+
+    async fn read(&self, packs: &Packs, pack: &Pack) -> Result<(), SyncError> {
+        let mut reader = packs.reader(pack)?;
+        reader.read_index(&self.download(pack, reader.index_range()).await?)?;
+        for _ in 0..ATTEMPTS_MAX {
+            match self.read_spans(pack, reader.clone()).await {
+                Err(SyncError::Refused(SessionError::NotStaged)) => {}
+                read => return read,
+            }
+        }
+        Err(SyncError::Refused(SessionError::NotStaged))
+    }
+
+    /// Replays each span while the next one is being downloaded.
+    async fn read_spans(&self, pack: &Pack, mut reader: PackReader) -> Result<(), SyncError> {
+        let store = &self.client.store;
+        let mut last: Option<(Span, Vec<u8>)> = None;
+        loop {
+            let next = store.read(|replica| reader.next_span(Some(replica), self.span_bytes));
+            let download = next.as_ref().map(|span| self.download(pack, span.bytes.clone()));
+            let replay = last.as_ref().map(|(span, bytes)| self.replay(&reader, span, bytes));
+            let (bytes, replayed) = join(OptionFuture::from(download), OptionFuture::from(replay)).await;
+            replayed.transpose()?;
+            last = next.zip(bytes.transpose()?);
+            if last.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn download(&self, pack: &Pack, range: Range<u64>) -> Result<Vec<u8>, SyncError> {
+        if self.lease.as_ref().is_some_and(|lease| !lease.renew()) {
+            return Err(SyncError::Postponed);
+        }
+        self.client.download(pack.id, pack.bytes.as_deref(), range).await
+    }
+
+    async fn replay(&self, reader: &PackReader, span: &Span, bytes: &[u8]) -> Result<(), SyncError> {
+        let Client { store, relay, .. } = self.client;
+        let mut yield_now = YieldNow::default();
+        let mut written = None;
+        for at in span.chunks.clone() {
+            if store.read_roster(|roster, _| roster.revocations()) != self.revocations {
+                return Err(SyncError::LogChanged);
+            }
+            let replay = match reader.read_chunk(span, bytes, at)? {
+                Chunk::Bundle {
+                    bundle,
+                    text,
+                    segment_length,
+                } => {
+                    if segment_length > self.short_bytes {
+                        written = store.spill(text, bundle.contents.clone());
+                    }
+                    Replay::Bundle(bundle)
+                }
+                Chunk::Session(recording) => {
+                    // The stored stage is read as soon as its events are visible.
+                    OptionFuture::from(written.take()).await;
+                    Replay::Session(recording)
+                }
+            };
+            store
+                .replay(replay, Some(relay.peer.to_string()))
+                .await?
+                .map_err(SyncError::Refused)?;
+            yield_now.wait().await;
+        }
+        OptionFuture::from(written).await;
+        store.stored_stage_settled().await;
+        if self.lease.is_some() || store.read(|replica| replica.store().deferred_count() > 0) {
+            store.wait_for_disk().await;
+        }
+        Ok(())
     }
 }
 
 impl Drop for Reading<'_> {
     fn drop(&mut self) {
-        self.0.set_reading_mailbox(false);
+        self.client.store.set_replaying(false);
     }
 }
 
-/// The guest that replays a pack. It leaves when this is dropped.
-struct Replay<'a> {
-    store: &'a SharedReplica,
-    peer: Peer,
-}
-
-impl<'a> Replay<'a> {
-    fn begin(store: &'a SharedReplica, name: Option<String>) -> Result<Self, SyncError> {
-        let peer = store.begin_import(name)?;
-        Ok(Self { store, peer })
-    }
-
-    /// Waits until the replica has merged the pack.
-    async fn finish(self, vector: &VersionVector) -> Result<(), SyncError> {
-        let is_merged = |replica: &Replica| replica.vector().dominates(vector);
-        self.store
-            .until(|replica| is_merged(replica) || !replica.has_work())
-            .await?;
-        match self.store.read(is_merged) {
-            true => Ok(()),
-            _ if self.store.is_closing() => Err(StoreError::Closed.into()),
-            _ if self.store.has_refused(self.peer) => Err(SyncError::Refused),
-            _ => Err(SyncError::Incomplete),
-        }
-    }
-}
-
-impl Drop for Replay<'_> {
-    fn drop(&mut self) {
-        self.store.end_import(self.peer);
-    }
+/// Returns whether a replica has no events of other devices.
+fn is_newcomer(replica: &Replica) -> bool {
+    replica.vector().len() <= replica.store().own_authors().len()
 }

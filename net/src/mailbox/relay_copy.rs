@@ -22,6 +22,7 @@ use super::{
     HttpError,
     client::Client,
     files::FileSync,
+    head_start::HeadStart,
     schedule::{Schedule, Step},
     sync_error::{NO_ROOM_FOR_LOG, SyncError},
     uploading::Uploaded,
@@ -42,6 +43,9 @@ const DISCONNECT_GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// confirms packs and does not list them would get them in an endless loop.
 const MERGE_READ_DELAY: Duration = Duration::from_secs(1);
 
+/// How long after a new pack all members that poll have it.
+const BUSY_TIME: Duration = Duration::from_secs(90);
+
 /// How long new links wait for the log of a relay, which may have a removal.
 const LOG_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -53,6 +57,7 @@ pub(super) struct RelayCopy {
     /// The relay's address, as the status shows it.
     pub(super) relay: String,
     is_visitor: bool,
+    pub(super) head_start: HeadStart,
     /// `None` while the relay is not connected.
     pub(super) client: Option<Client>,
     pub(super) schedule: Schedule,
@@ -61,6 +66,8 @@ pub(super) struct RelayCopy {
     merge: Option<Pending<Result<Option<Uploaded>, SyncError>>>,
     /// Whether the packs were checked for a merge since this member last added one.
     is_merged: bool,
+    /// Until when short merges wait, after this member and others have added packs.
+    busy_until: Option<Timestamp>,
     /// Keeps the files up to date, from the first step on.
     files: Option<Pending<()>>,
     /// The list, once all its packs have been read over the present connection.
@@ -102,6 +109,7 @@ impl RelayCopy {
             log: self.log.filter(|_| client.is_none()),
             awaited_until: client.as_ref().map(|_| now + LOG_TIMEOUT),
             client,
+            head_start: std::mem::take(&mut self.head_start),
             ..Self::new(std::mem::take(&mut self.relay), self.is_visitor)
         };
     }
@@ -215,6 +223,10 @@ impl RelayCopy {
                     .packs
                     .as_ref()
                     .is_none_or(|before| before.digest() != packs.digest());
+                if is_changed && (step == Step::Upload && self.log.is_some() || self.busy_until.is_some()) {
+                    self.busy_until = Some(now + BUSY_TIME);
+                }
+                self.is_merged &= self.busy_until.take_if(|until| *until <= now).is_none();
                 if step == Step::Upload {
                     self.log = self
                         .own_log()
@@ -283,8 +295,9 @@ impl RelayCopy {
             && client.is_writer()
         {
             let (client, packs) = (client.clone(), packs.clone());
+            let is_busy = self.busy_until.is_some();
             self.is_merged = true;
-            self.merge = Some(Box::pin(async move { client.merge(&packs).await }));
+            self.merge = Some(Box::pin(async move { client.merge(&packs, is_busy).await }));
         }
     }
 

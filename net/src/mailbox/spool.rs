@@ -1,5 +1,4 @@
-//! Long packs pass through the disk: an upload so that it can be resumed, and a download so that it
-//! can be read twice.
+//! Long packs pass through a file, so that their upload can be resumed.
 
 use gossipstore_core::{
     files::{Reference, Update},
@@ -7,16 +6,11 @@ use gossipstore_core::{
 };
 
 use super::{client::Client, sync_error::SyncError};
-use crate::files::{FileWriter, Files};
+use crate::files::Files;
 
 impl Client {
     pub(super) fn files(&self) -> Files {
         Files::new(self.store.clone())
-    }
-
-    /// Begins a file for a pack. `None` if the store is in memory.
-    pub(super) fn new_spool(&self) -> Option<FileWriter> {
-        FileWriter::new(self.files()).ok().filter(|_| self.store.has_storage())
     }
 
     pub(super) async fn read_spool(&self, file: &Reference, chunk: u32) -> Result<Vec<u8>, SyncError> {
@@ -27,7 +21,7 @@ impl Client {
     pub(super) fn spooled(&self, is_merge: bool) -> Option<Spooled> {
         let relay = self.relay.peer.to_bytes();
         self.store.with_files(|files, _, _| {
-            let mut all = files.catalog.notes().filter_map(|note| Spooled::decode(note).ok());
+            let mut all = files.catalog.notes().filter_map(Spooled::decode);
             all.find(|spooled| spooled.relay == relay && spooled.is_merge == is_merge)
         })
     }

@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use gossipstore_core::{mailbox::STATUS_OUTDATED, membership::LogError, roster::Access, wire::WireError};
+use gossipstore_core::{
+    mailbox::STATUS_OUTDATED, membership::LogError, roster::Access, sync::SessionError, wire::WireError,
+};
 
 use super::HttpError;
 use crate::{error::StoreError, storage::StorageError};
@@ -30,12 +32,10 @@ pub(super) enum SyncError {
     /// No linked member has some values that the next pack needs.
     ValuesMissing,
     /// The replica did not accept a pack.
-    Refused,
-    /// A whole pack did not bring the events of its summary.
-    Incomplete,
+    Refused(SessionError),
     /// A proxy refuses even short requests as too long.
     TooLong,
-    /// A member is sending the data that this visit needs. The status shows no error for that.
+    /// Another source is sending the data that this visit needs. The status shows no error for that.
     Postponed,
     /// The vector of the store is too long for a mailbox.
     TooManyAuthors,
@@ -90,9 +90,9 @@ impl fmt::Display for SyncError {
             Self::LogUnsettled | Self::LogChanged => f.write_str("the membership log keeps changing"),
             Self::WrongLength => f.write_str("the answer has the wrong length"),
             Self::ValuesMissing => f.write_str("some values have yet to arrive from another member"),
-            Self::Refused | Self::Incomplete => f.write_str("the copy cannot be merged"),
+            Self::Refused(error) => write!(f, "the copy cannot be merged: {error}"),
             Self::TooLong => f.write_str("a proxy refuses uploads as too long; let it pass requests of 2 MiB"),
-            Self::Postponed => f.write_str("a member is sending the same data"),
+            Self::Postponed => f.write_str("a member or another mailbox is sending the same data"),
             Self::TooManyAuthors => f.write_str("the store has too many authors for a copy"),
             Self::ValueLost => f.write_str("the storage has lost a value"),
             Self::Storage(error) => error.fmt(f),

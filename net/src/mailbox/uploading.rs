@@ -2,9 +2,9 @@
 
 use gossipstore_core::{
     budget::Budget,
-    causality::VersionVector,
     files::CHUNK_BYTES,
-    mailbox::{Action, Listing, PART_BYTES_MAX, PackId, Packs, Part, Recorder, Sealed, Spooled, Upload},
+    mailbox::{Action, Listed, Listing, PackId, Packs, Part, Sealed, Spooled, Upload},
+    pack::{Recorded, Recorder},
     replica::Replica,
     roster::Roster,
     time::Timestamp,
@@ -12,7 +12,7 @@ use gossipstore_core::{
 };
 
 use super::{client::Client, sync_error::SyncError};
-use crate::runtime::yield_now::YieldNow;
+use crate::{files::FileWriter, runtime::yield_now::YieldNow};
 
 /// How many events are recorded before yielding: a few milliseconds of work.
 const EVENTS_PER_STEP: usize = 4_000;
@@ -139,7 +139,7 @@ impl Client {
     }
 
     /// Uploads a pack that takes the place of others, if one is waiting or due.
-    pub(super) async fn merge(&self, packs: &Packs) -> Result<Option<Uploaded>, SyncError> {
+    pub(super) async fn merge(&self, packs: &Packs, is_busy: bool) -> Result<Option<Uploaded>, SyncError> {
         if let Some(uploaded) = self.resume(packs, true).await? {
             return Ok(Some(uploaded));
         }
@@ -149,7 +149,10 @@ impl Client {
         };
         loop {
             let id = PackId(self.random_bytes()?);
-            let Some(upload) = self.store.read(|replica| packs.plan_merge(id, replica.store())) else {
+            let Some(upload) = self
+                .store
+                .read(|replica| packs.plan_merge(id, replica.store(), is_busy))
+            else {
                 return Ok(None);
             };
             match self.upload(packs, upload, mode).await {
@@ -160,11 +163,12 @@ impl Client {
     }
 
     async fn upload(&self, packs: &Packs, upload: Upload, mode: Mode) -> Result<Uploaded, SyncError> {
-        let mut recorder = self.store.read(|replica| upload.record(replica.store()));
-        let mut spool = self.new_spool().filter(|_| mode.may_spool);
+        let mut recorder = self.store.read(|replica| upload.record(replica));
+        let mut spool = FileWriter::new(self.files()).ok().filter(|_| mode.may_spool);
+        let step_bytes = self.store.read(|replica| replica.config().step_bytes());
         let mut yield_now = YieldNow::default();
         let mut length = 0;
-        let vector = loop {
+        let recorded = loop {
             let step = |replica: &Replica, roster: &Roster, now| match replica.store() {
                 // Nothing that was written after a removal is encrypted with an earlier key.
                 _ if !packs.has_current_key(roster.log(), roster.latest_seconds(now)) => Err(SyncError::LogChanged),
@@ -173,7 +177,7 @@ impl Client {
                 store if packs.would_lack_values(store) => Err(SyncError::ValuesMissing),
                 store => Ok(recorder.step(store, &mut Budget::of(EVENTS_PER_STEP))),
             };
-            let vector = self.store.read_with_roster(step)?;
+            let recorded = self.store.read_with_roster(step)?;
             let missing = recorder.take_loads();
             if !missing.is_empty() {
                 let loaded = self.store.load(missing).await.map_err(SyncError::Storage)?.into_iter();
@@ -183,7 +187,7 @@ impl Client {
                 }
                 recorder.supply(values);
             }
-            if recorder.buffered_bytes() >= PART_BYTES_MAX {
+            if recorder.buffered_bytes() >= step_bytes {
                 let bytes = recorder.take();
                 match &mut spool {
                     Some(spool) => spool.write(&bytes).await.map_err(|_| SyncError::Spool)?,
@@ -191,33 +195,22 @@ impl Client {
                 }
                 length += bytes.len() as u64;
             }
-            match vector {
-                Some(vector) => break vector,
+            match recorded {
+                Some(recorded) => break recorded,
                 None => yield_now.wait().await,
             }
         };
-        let sealed = self
-            .store
-            .read_roster(|roster, _| upload.seal(&recorder, vector, roster.keys(), roster.log().store()));
-        let sealed = sealed.ok_or(SyncError::TooManyAuthors)?;
         self.wait_until_ungated().await?;
         let bytes = recorder.take();
-        let uploaded = Uploaded { upload, sealed };
         let Some(mut spool) = spool.filter(|_| length > 0) else {
-            return self.finish(packs, uploaded, mode.is_merge, &bytes).await;
+            return self.finish(packs, upload, recorded, mode.is_merge, &bytes).await;
         };
         spool.write(&bytes).await.map_err(|_| SyncError::Spool)?;
-        let spooled = Spooled {
-            file: spool.finish().await.map_err(|_| SyncError::Spool)?,
-            relay: self.relay.peer.to_bytes(),
-            is_merge: mode.is_merge,
-            id: uploaded.upload.id,
-            parent: uploaded.upload.parent,
-            header: uploaded.sealed.header.clone(),
-        };
+        let file = spool.finish().await.map_err(|_| SyncError::Spool)?;
+        let spooled = Spooled::new(file, self.relay.peer.to_bytes(), mode.is_merge, &upload, recorded);
         self.save_spooled(&spooled).await?;
         spool.keep();
-        self.send_spooled(packs, &spooled, uploaded).await
+        self.send_spooled(packs, &spooled, upload).await
     }
 
     /// Continues the upload of a pack that an earlier attempt has left on the disk.
@@ -225,22 +218,19 @@ impl Client {
         let Some(spooled) = self.spooled(is_merge) else {
             return Ok(None);
         };
-        let Some((upload, sealed)) = packs
-            .resume(&spooled)
-            .filter(|(upload, _)| packs.key_pack_of(upload).is_some())
-        else {
+        let Some(upload) = self.store.read(|replica| packs.resume(&spooled, replica.vector())) else {
             return self.remove_spooled(&spooled).await.map(|()| None);
         };
 
-        match self.send_spooled(packs, &spooled, Uploaded { upload, sealed }).await {
+        match self.send_spooled(packs, &spooled, upload).await {
             Err(SyncError::Spool) => Ok(None),
             uploaded => uploaded.map(Some),
         }
     }
 
-    async fn send_spooled(&self, packs: &Packs, spooled: &Spooled, uploaded: Uploaded) -> Result<Uploaded, SyncError> {
+    async fn send_spooled(&self, packs: &Packs, spooled: &Spooled, upload: Upload) -> Result<Uploaded, SyncError> {
         let sent = async {
-            let (id, offset, listing) = (spooled.id, 0, None);
+            let (id, offset, listing) = (upload.id, 0, None);
             let answer = self
                 .request(
                     Action::Put(Part {
@@ -261,14 +251,15 @@ impl Client {
                 self.put(id, offset, bytes, None).await?;
                 offset += bytes.len() as u64;
             }
-            self.finish(packs, uploaded, spooled.is_merge, &[]).await
+            self.finish(packs, upload, spooled.recorded.clone(), spooled.is_merge, &[])
+                .await
         };
         let sent = sent.await;
         // The relay deletes an upload that it has no room for.
         if sent
             .as_ref()
             .err()
-            .is_none_or(|error| matches!(error, SyncError::Spool) || error.is_full())
+            .is_none_or(|error| matches!(error, SyncError::Spool | SyncError::TooManyAuthors) || error.is_full())
         {
             self.remove_spooled(spooled).await?;
         }
@@ -279,7 +270,8 @@ impl Client {
     async fn finish(
         &self,
         packs: &Packs,
-        mut uploaded: Uploaded,
+        mut upload: Upload,
+        recorded: Recorded,
         is_merge: bool,
         bytes: &[u8],
     ) -> Result<Uploaded, SyncError> {
@@ -287,16 +279,19 @@ impl Client {
         let latest = self.visits().packs.clone().filter(|_| is_merge);
         let latest = latest.as_deref().unwrap_or(packs);
         if is_merge {
-            latest.update_replaced(&mut uploaded.upload, &uploaded.sealed.vector);
+            latest.update_replaced(&mut upload, &recorded.vector);
         }
-        let Uploaded { upload, sealed } = &uploaded;
-        let offset = sealed.bytes.length - bytes.len() as u64;
+        let offset = recorded.root.length - bytes.len() as u64;
+        let sealed = self
+            .store
+            .read_roster(|roster, _| upload.seal(recorded, roster.keys(), roster.log().store()));
+        let sealed = sealed.ok_or(SyncError::TooManyAuthors)?;
         let listing = Listing {
-            key_pack: latest.key_pack_of(upload).or(packs.key_pack_of(upload)),
-            ..listing(upload, &sealed.header)
+            key_pack: latest.key_pack_of(&upload).or(packs.key_pack_of(&upload)),
+            ..listing(&upload, &sealed.header)
         };
         self.put(upload.id, offset, bytes, Some(listing)).await?;
-        Ok(uploaded)
+        Ok(Uploaded { upload, sealed })
     }
 
     /// Waits until the recorded requests of other tabs are durable. After a crash they would be
@@ -325,7 +320,19 @@ impl Client {
             listing.as_ref().map_or(0, |listing| listing.summary.len()),
             &action,
         )
-        .await
+        .await?;
+        if let Some(listing) = &listing {
+            let listed = Listed {
+                id,
+                parent: listing.parent,
+                length: offset + bytes.len() as u64,
+                summary: listing.summary,
+                // Only a key pack names no key pack.
+                pack: (listing.key_pack.is_none() && offset == 0).then_some(bytes),
+            };
+            self.update_known_list(|known| known.push(&listed, &listing.replaces));
+        }
+        Ok(())
     }
 
     /// Returns the request that uploads all missing events, if they fit one.
@@ -367,18 +374,18 @@ fn record_last(
         return None;
     }
     let upload = packs.plan_last(id, replica.vector(), repeated_max)?;
-    let mut recorder = upload.record(replica.store());
-    let vector = record_at_once(&mut recorder, replica)?;
-    let sealed = upload.seal(&recorder, vector, roster.keys(), roster.log().store())?;
+    let mut recorder = upload.record(replica);
+    let recorded = record_at_once(&mut recorder, replica)?;
+    let sealed = upload.seal(recorded, roster.keys(), roster.log().store())?;
     Some((upload, sealed, recorder.take()))
 }
 
 /// Records a pack in one step. Returns `None` if it gets too long, or if a value is not in memory.
-fn record_at_once(recorder: &mut Recorder, replica: &Replica) -> Option<VersionVector> {
+fn record_at_once(recorder: &mut Recorder, replica: &Replica) -> Option<Recorded> {
     loop {
-        let vector = recorder.step(replica.store(), &mut Budget::of(EVENTS_PER_STEP));
-        if vector.is_some() {
-            return vector;
+        let recorded = recorder.step(replica.store(), &mut Budget::of(EVENTS_PER_STEP));
+        if recorded.is_some() {
+            return recorded;
         }
         if recorder.buffered_bytes() > LAST_REQUEST_BYTES_MAX || !recorder.take_loads().is_empty() {
             return None;

@@ -8,7 +8,7 @@ use futures::{
     future::{Either, select},
 };
 use gossipstore_core::{
-    mailbox::{Action, ListHead},
+    mailbox::{Action, ListHead, ListQuery},
     time::Timestamp,
 };
 use gossipstore_relay_protocol::admission::STATUS_REFUSED;
@@ -34,18 +34,21 @@ pub(super) async fn connect(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>
         let RelayStatus { address, state, .. } = store.relays().into_iter().nth(position)?;
         let settings = store.settings();
         if settings.is_online() && state != RelayState::Connected {
-            // The access key of this request names no mailbox.
-            let relay = Relay::at(&address, PeerId::from_bytes(&[0, 0]).ok()?, false)?;
-            match identify(&Client::new(Arc::clone(&store), Arc::clone(&http), relay)).await {
-                Ok(peer) => store.update_relay(&address, |relay| {
-                    relay.state = RelayState::Connected;
-                    (relay.error, relay.refused) = (None, false);
-                    relay.peer = pinned.or(Some(peer));
-                    relay.services = Some(Services {
-                        has_mailboxes: true,
-                        ..Services::default()
+            match identify(Arc::clone(&store), Arc::clone(&http), address.clone()).await {
+                Ok((Relay { peer, .. }, time)) => {
+                    store.set_relay_times(vec![time]);
+                    store.wake_node();
+                    store.update_relay(&address, |relay| {
+                        relay.state = RelayState::Connected;
+                        relay.error = None;
+                        relay.refused = false;
+                        relay.peer = pinned.or(Some(peer));
+                        relay.services = Some(Services {
+                            has_mailboxes: true,
+                            ..Services::default()
+                        });
                     });
-                }),
+                }
                 Err(error) => {
                     store.update_relay(&address, |relay| {
                         relay.fail(&error.reason);
@@ -64,17 +67,19 @@ pub(super) async fn connect(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>
     }
 }
 
-async fn identify(client: &Client) -> Result<PeerId, HttpError> {
-    let answer = client.request(Action::List(None, None), 0).await?;
+/// Asks the relay at an address for its identity and its time.
+pub(super) async fn identify(
+    store: Arc<SharedReplica>,
+    http: Arc<dyn HttpClient>,
+    address: String,
+) -> Result<(Relay, Timestamp), HttpError> {
     let invalid = || HttpError::no_response("the relay has sent invalid data");
+    let relay =
+        |peer: Option<&[u8]>, is_in_cluster| Relay::at(&address, PeerId::from_bytes(peer?).ok()?, is_in_cluster);
+    // The access key of this request names no mailbox.
+    let client = Client::new(store, http, relay(Some(&[0, 0]), false).ok_or_else(invalid)?);
+    let answer = client.request(Action::List(ListQuery::default(), None), 0).await?;
     let (head, _) = ListHead::split(&answer).map_err(|_| invalid())?;
-    let peer = head
-        .denied_by
-        .and_then(|peer| PeerId::from_bytes(peer).ok())
-        .ok_or_else(invalid)?;
-    client
-        .store
-        .set_relay_times(vec![Timestamp(head.time.saturating_mul(1_000))]);
-    client.store.wake_node();
-    Ok(peer)
+    let time = Timestamp(head.time.saturating_mul(1_000));
+    Ok((relay(head.denied_by, head.is_in_cluster).ok_or_else(invalid)?, time))
 }

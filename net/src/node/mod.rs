@@ -6,7 +6,7 @@ mod persistence;
 
 use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
 
-use futures::future::{join, select};
+use futures::future::{join3, select};
 use gossipstore_core::{files::Catalog, replica::Replica};
 
 use self::attachment::Attachment;
@@ -60,6 +60,7 @@ pub(crate) fn start(
         files.catalog.mutate(mutated);
         files.limit = options.files;
     });
+    replica.find_stored_stage();
     replica.update_settings(|settings| settings.needs_token = options.needs_token);
     // An admin may be a stranger, so a token goes only to the relays of the application.
     if !options.needs_token && !replica.relays().is_empty() {
@@ -132,7 +133,12 @@ impl Node {
     /// Runs the node until the store is closed.
     pub async fn run(self) {
         let files = Files::new(Arc::clone(&self.replica));
-        let tasks = join(files.maintain(), self.membership_task.clone().maintain());
+        let replica = Arc::clone(&self.replica);
+        let tasks = join3(
+            replica.maintain_stored_stage(),
+            files.maintain(),
+            self.membership_task.clone().maintain(),
+        );
         select(pin!(self.run_loop()), pin!(tasks)).await;
     }
 

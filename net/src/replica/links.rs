@@ -111,12 +111,16 @@ impl Links {
 
     /// Registers a replica of this process, and returns its peer number: `peer`, or a new one.
     pub(super) fn add_local(&mut self, peer: Option<Peer>, local: LocalPeer) -> Peer {
+        let peer = peer.unwrap_or_else(|| self.next_local_number());
+        self.locals.insert(peer, local);
+        peer
+    }
+
+    pub(super) fn next_local_number(&mut self) -> Peer {
         // Members are numbered upwards from 0, so these count downwards from the maximum. No number
         // is used twice, because the task of an earlier link may end after a new one was made.
         self.local_count += 1;
-        let peer = peer.unwrap_or(Peer(u64::MAX - self.local_count));
-        self.locals.insert(peer, local);
-        peer
+        Peer(u64::MAX - self.local_count)
     }
 
     pub(super) fn local(&mut self, peer: Peer) -> Option<&mut LocalPeer> {

@@ -28,8 +28,6 @@ pub(super) struct LocalPeer {
     pub(super) frames: VecDeque<Vec<u8>>,
     envelopes: VecDeque<Vec<u8>>,
     waker: Option<Waker>,
-    /// The name under which the progress of an import is reported, if it is.
-    pub(super) name: Option<String>,
     /// Whether the store's replica has refused one of its frames.
     pub(super) is_refused: bool,
 }
@@ -74,50 +72,6 @@ impl State {
         for peer in self.links.gossip_to_locals(from, envelope) {
             self.trace(peer, MessageDirection::Sent, envelope);
         }
-    }
-}
-
-// Importing a file.
-impl SharedReplica {
-    /// Registers a replica to be imported, and returns its peer number.
-    pub(crate) fn begin_import(&self, name: Option<String>) -> Result<Peer, StoreError> {
-        let mut state = self.lock();
-        let peer = state.add_local(
-            None,
-            LocalPeer {
-                name,
-                ..LocalPeer::default()
-            },
-        )?;
-        state.feed(Input::GuestUp { peer });
-        Ok(peer)
-    }
-
-    /// Gives the store's replica an input from it. The node then continues the work.
-    pub(crate) fn feed_import(&self, input: Input) {
-        self.feed(input);
-        self.node.wake();
-    }
-
-    /// Takes the frames that the store's replica has for it.
-    pub(crate) fn import_frames(&self, peer: Peer) -> Result<VecDeque<Vec<u8>>, StoreError> {
-        let mut state = self.lock();
-        let frames = state.links.local(peer).map(|local| std::mem::take(&mut local.frames));
-        frames.filter(|_| state.phase == Phase::Open).ok_or(StoreError::Closed)
-    }
-
-    /// Returns whether the store's replica has refused one of its frames.
-    pub(crate) fn has_refused(&self, peer: Peer) -> bool {
-        self.lock().links.local(peer).is_some_and(|local| local.is_refused)
-    }
-
-    /// Removes an imported replica.
-    pub(crate) fn end_import(&self, peer: Peer) {
-        let mut state = self.lock();
-        state.feed(Input::PeerDown { peer });
-        state.links.remove_local(peer);
-        drop(state);
-        self.node.wake();
     }
 }
 

@@ -138,6 +138,7 @@ impl SharedReplica {
         let state = self.lock();
         let is_failed = |mailbox: &&MailboxReport| {
             mailbox.error.is_some()
+                && mailbox.url.is_none()
                 && !state
                     .relays
                     .status
@@ -148,13 +149,6 @@ impl SharedReplica {
             > state.relays.connected.len() + state.relays.mailboxes.iter().filter(is_failed).count()
             && !state.network.settings.is_disconnected
             && state.phase == Phase::Open
-    }
-
-    /// Notes that a mailbox is being read, or not any more. Readers wait for the values that it
-    /// has.
-    pub(crate) fn set_reading_mailbox(&self, is_reading: bool) {
-        let state = &mut *self.lock();
-        state.waiters.set_reading_mailbox(is_reading, &state.replica);
     }
 
     /// Returns whether the store uses the relays that its log names.
@@ -199,16 +193,6 @@ impl SharedReplica {
     pub(crate) fn has_writers(&self) -> bool {
         let state = self.lock();
         state.links.peers().keys().any(|peer| state.is_writer(*peer))
-    }
-
-    /// Returns whether a session with a member is bringing data.
-    pub(crate) fn is_receiving(&self) -> bool {
-        let state = self.lock();
-        state
-            .links
-            .peers()
-            .keys()
-            .any(|peer| state.replica.staged_bytes(*peer) > 0)
     }
 }
 

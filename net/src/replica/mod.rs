@@ -17,9 +17,12 @@ mod outgoing;
 mod outputs;
 mod peer_numbers;
 mod persistence;
+mod preview;
+pub(crate) mod replays;
 mod roster;
 pub(crate) mod simulated_node;
 mod status;
+mod stored_stage;
 pub(crate) mod trace;
 mod waiters;
 
@@ -172,17 +175,6 @@ impl SharedReplica {
         }
         self.node.wake();
         Ok(())
-    }
-
-    /// Resolves when the replica has handled its next input, or when the node ends.
-    pub(crate) fn next_input(&self) -> impl Future<Output = ()> + Unpin + use<> {
-        self.lock().waiters.input.wait()
-    }
-
-    /// Waits until a condition holds. Fails if the store is closed first.
-    pub(crate) async fn until(&self, holds: impl Fn(&Replica) -> bool) -> Result<(), StoreError> {
-        self.until_decided(|state| holds(&state.replica).then_some(Ok(())))
-            .await
     }
 
     async fn until_decided(&self, check: impl Fn(&State) -> Option<Result<(), StoreError>>) -> Result<(), StoreError> {

@@ -36,6 +36,10 @@ impl State {
                     }
                     Output::Persist { id, batch } => {
                         self.notice_own_references(&batch);
+                        self.update_preview(&batch);
+                        if !batch.vector.is_empty() || !batch.restored.is_empty() {
+                            self.files.stage.on_applied();
+                        }
                         inputs.extend(self.disk.persist(id, batch));
                     }
                     Output::Load { peer, evicted } => self.disk.load(peer, evicted),
@@ -72,8 +76,25 @@ impl State {
                 Some(NodeEvent::Changed { revision, changes })
             }
             Event::Progress { peer, done, expected } => {
-                let peer = self.peer_name(peer).or_else(|| self.links.local(peer)?.name.clone());
+                let peer = self.peer_name(peer).or_else(|| self.waiters.replays.name(peer));
+                if self.replica.backlog().is_some() {
+                    self.subscribers.notify(&NodeEvent::StatusChanged);
+                }
                 peer.map(|peer| NodeEvent::Progress { peer, done, expected })
+            }
+            Event::BacklogChanged => Some(NodeEvent::StatusChanged),
+            Event::Replayed { peer, result } => {
+                let has_new_events = result == Ok(true);
+                self.waiters.replays.on_replayed(peer, result);
+                has_new_events.then_some(NodeEvent::StatusChanged)
+            }
+            Event::Spilled(bytes, contents) => {
+                drop(self.spill(bytes, contents));
+                None
+            }
+            Event::StageDiscarded => {
+                self.on_stage_discarded();
+                None
             }
             Event::Received { peer } | Event::SyncChanged { peer } => {
                 if self.links.peers().contains_key(&peer) {

@@ -4,13 +4,12 @@ use std::{collections::VecDeque, sync::Arc};
 
 use futures::channel::oneshot;
 use gossipstore_core::{
-    disk::{Preview, PreviewStamp},
     id::Peer,
     replica::{BatchId, CommandError, Input, Replica, StorageFailure, ValueRef},
     store::{Batch, Store},
 };
 
-use super::{Phase, SharedReplica};
+use super::{Phase, SharedReplica, preview::TrackedPreview};
 use crate::{
     error::StoreError,
     replica::events::NodeEvent,
@@ -25,7 +24,7 @@ pub(super) struct DiskState {
     storage: Option<(StorageKind, Arc<dyn StorageReader>)>,
     batches: Vec<(BatchId, Batch)>,
     last_batch: Option<BatchId>,
-    preview: Option<Preview>,
+    pub(super) preview: Option<TrackedPreview>,
     loads: VecDeque<Load>,
     problem: Option<StorageFailure>,
 }
@@ -56,7 +55,7 @@ impl DiskState {
     }
 
     pub(super) fn has_work(&self) -> bool {
-        !self.batches.is_empty() || self.preview.is_some() || !self.loads.is_empty()
+        !self.batches.is_empty() || self.preview.as_ref().is_some_and(TrackedPreview::is_due) || !self.loads.is_empty()
     }
 
     /// Queues a batch. Without a storage, returns the answer for the replica at once.
@@ -89,23 +88,6 @@ impl SharedReplica {
         plan(std::mem::take(&mut state.disk.batches), state.replica.store())
     }
 
-    /// See [`Handle::save_preview`](crate::Handle::save_preview).
-    pub(crate) fn save_preview(&self, bytes: &[u8]) {
-        let state = &mut *self.lock();
-        // The next opening could not tell which results have expired.
-        if state.replica.store().first_expiry().is_some() {
-            return;
-        }
-        let stamp = PreviewStamp::new(state.replica.vector(), state.replica.store().totals());
-        state.disk.preview = Some(Preview::new(stamp, bytes));
-        self.node.wake();
-    }
-
-    /// Takes the preview that waits for the storage writer.
-    pub(crate) fn take_preview(&self) -> Option<Preview> {
-        self.lock().disk.preview.take()
-    }
-
     /// See [`Handle::durable`](crate::Handle::durable).
     pub(crate) fn durable(&self) -> Option<impl Future<Output = Result<(), StoreError>> + use<>> {
         let mut state = self.lock();
@@ -118,7 +100,7 @@ impl SharedReplica {
         Some(async move { settled.await.map_err(|_| StoreError::Superseded) })
     }
 
-    /// Like [`Self::until`], for a condition that the disk has to fulfil. Fails if that is failing.
+    /// Waits until the disk fulfils a condition. Fails if it is failing, or if the store is closed.
     pub(crate) async fn until_stored(&self, holds: impl Fn(&Replica) -> bool) -> Result<(), StoreError> {
         self.until_decided(|state| match holds(&state.replica) {
             true => Some(Ok(())),

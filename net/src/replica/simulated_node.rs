@@ -118,7 +118,11 @@ impl SimulatedNode {
 
     /// Returns whether a linked member has sent a message that no honest member sends.
     pub fn blames(&self, peer: Peer) -> bool {
-        self.store.has_refused(peer)
+        self.store
+            .lock()
+            .links
+            .local(peer)
+            .is_some_and(|local| local.is_refused)
     }
 
     /// Calls `read` with the roster. It must not use the store.

@@ -106,6 +106,7 @@ impl State {
         let is_hidden = has_rejected_files && self.replica.config().mutated.is(Mutation::FormerWriterKeepsSaving);
         let status = Status {
             sync: SyncState::Checking,
+            partial: self.replica.backlog().map(Into::into),
             role: TabRole::Leader,
             access: self.roster.access().into(),
             invitation_refused: self.roster.refusal().map(Into::into),

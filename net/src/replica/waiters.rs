@@ -8,7 +8,7 @@ use gossipstore_core::{
     replica::{BatchId, CommandId, Replica},
 };
 
-use super::Executed;
+use super::{Executed, replays::Replays};
 use crate::error::StoreError;
 
 #[derive(Debug, Default)]
@@ -19,8 +19,9 @@ pub(super) struct Waiters {
     durable: VecDeque<(BatchId, oneshot::Sender<()>)>,
     /// Readers that wait for values from peers or mailboxes.
     values: Vec<(Awaited, oneshot::Sender<()>)>,
-    /// How many mailboxes are being read.
-    mailbox_reads: usize,
+    /// How many tasks are replaying packs or stored bundles.
+    replaying_tasks: usize,
+    pub(super) replays: Replays,
     /// The replica has handled an input.
     pub(super) input: Signal,
     /// All commands are executed.
@@ -102,10 +103,10 @@ impl Waiters {
         arrived.map(drop)
     }
 
-    pub(super) fn set_reading_mailbox(&mut self, is_reading: bool, replica: &Replica) {
-        self.mailbox_reads = self
-            .mailbox_reads
-            .saturating_add_signed(if is_reading { 1 } else { -1 });
+    pub(super) fn set_replaying(&mut self, is_replaying: bool, replica: &Replica) {
+        self.replaying_tasks = self
+            .replaying_tasks
+            .saturating_add_signed(if is_replaying { 1 } else { -1 });
         self.wake_readers(replica);
     }
 
@@ -136,12 +137,12 @@ impl Waiters {
     }
 
     fn wake_readers(&mut self, replica: &Replica) {
-        let is_reading = self.mailbox_reads > 0;
+        let is_replaying = self.replaying_tasks > 0;
         self.values.retain(|(awaited, _)| match awaited {
             Awaited::Some(dots) => dots
                 .iter()
-                .any(|dot| replica.is_awaited(dot) || is_reading && replica.store().is_deferred(dot)),
-            Awaited::All => replica.is_fetching() || is_reading && replica.store().deferred_count() > 0,
+                .any(|dot| replica.is_awaited(dot) || is_replaying && replica.store().is_deferred(dot)),
+            Awaited::All => replica.is_fetching() || is_replaying && replica.store().deferred_count() > 0,
         });
     }
 }

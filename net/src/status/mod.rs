@@ -6,7 +6,7 @@
 mod access;
 mod refusals;
 
-use gossipstore_core::files::Catalog;
+use gossipstore_core::{files::Catalog, sync::Progress};
 use libp2p::PeerId;
 use serde::Serialize;
 
@@ -27,6 +27,10 @@ pub struct Status {
     /// some exists only here, and nobody can be reached. `blocked`: some exists only here, and the
     /// disk or the mailboxes refuse it; see `storage.problem`, `mailboxes` and `files.problem`.
     pub sync: SyncState,
+    /// Set during a first sync or a long catch-up, also after a reload without a network. The store
+    /// then shows an earlier state: whole transactions, each with all that came before it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partial: Option<SyncProgress>,
     /// Whether this tab runs the engine (`leader`) or another tab of the browser profile does.
     pub role: TabRole,
     /// What this device may do: the role of its member, or else `joining` (no relay or member has
@@ -83,6 +87,22 @@ pub enum SyncState {
     Offline,
     /// Some exist only here, and the disk or all reachable mailboxes refuse them.
     Blocked,
+}
+
+/// How far a first sync or a long catch-up has come.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+pub struct SyncProgress {
+    /// The number of changes that have arrived, up to `expected`. Not all are visible yet.
+    pub done: u64,
+    /// The estimated number of all changes; at least 1.
+    pub expected: u64,
+}
+
+impl From<Progress> for SyncProgress {
+    fn from(Progress { done, expected }: Progress) -> Self {
+        Self { done, expected }
+    }
 }
 
 /// Whether this instance runs the replica or sends its calls to one that does.

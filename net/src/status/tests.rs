@@ -51,6 +51,7 @@ fn serializes_with_the_names_of_the_typescript_api() {
         Some("relayed")
     );
     let status = Status {
+        partial: None,
         sync: SyncState::Saved,
         role: TabRole::Leader,
         access: Access::Admin,

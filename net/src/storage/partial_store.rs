@@ -5,6 +5,7 @@ use gossipstore_core::{
     id::{MemberId, StoreId},
     replica::Value,
     store::Totals,
+    sync::Progress,
 };
 
 use crate::{
@@ -28,6 +29,7 @@ pub struct PartialStore {
     pub(crate) stamp: PreviewStamp,
     /// The number of own events without a confirmed copy.
     pub(crate) unconfirmed: u64,
+    pub(crate) backlog: Option<Progress>,
     pub(crate) reader: Box<dyn StorageReader>,
     pub(crate) kind: StorageKind,
     pub(crate) files: FilesStatus,
@@ -59,9 +61,11 @@ impl PartialStore {
     ///
     /// # Errors
     /// Fails if the storage cannot be read.
-    pub async fn preview(&self) -> Result<Option<Vec<u8>>, OpenError> {
-        let found = self.last(&Preview::record_key()).await?;
-        Ok(found.and_then(|(_, record)| Preview::read(&record, &self.stamp).map(<[u8]>::to_vec)))
+    pub async fn preview(&self) -> Result<Option<[Vec<u8>; 2]>, OpenError> {
+        let [base, patch] = Preview::record_keys();
+        let (base, patch) = futures::future::join(self.last(&base), self.last(&patch)).await;
+        let [base, patch] = [base?, patch?].map(|found| found.unwrap_or_default().1);
+        Ok(Preview::read([&base, &patch], &self.stamp).map(|records| records.map(Into::into)))
     }
 
     async fn last(&self, upto: &[u8]) -> Result<Option<Record>, OpenError> {
@@ -92,6 +96,7 @@ impl PartialStore {
     pub fn status(&self) -> Status {
         let status = Status {
             sync: SyncState::Checking,
+            partial: self.backlog.map(Into::into),
             role: TabRole::Leader,
             access: self.access,
             invitation_refused: None,

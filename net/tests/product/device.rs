@@ -27,8 +27,24 @@ pub struct Device {
     pub system: Arc<SimulatedSystem>,
     pub disk: Disk,
     pub is_online: bool,
+    pub line: Line,
     /// `None` while the app is closed. Dropping it is a crash.
     pub app: Option<App>,
+}
+
+/// The bytes that have passed the network connection of a device.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Line {
+    pub requests: usize,
+    pub uploaded: usize,
+    pub downloaded: usize,
+    pub from_members: usize,
+    /// After so many further bytes, the device goes offline.
+    pub bytes_left: Option<usize>,
+    /// The speed of downloads, if they take time.
+    pub bytes_per_ms: Option<usize>,
+    /// Whether only members can be reached, and no mailbox.
+    pub blocks_requests: bool,
 }
 
 pub struct App {
@@ -58,6 +74,7 @@ impl Device {
             system,
             disk: Disk::default(),
             is_online: true,
+            line: Line::default(),
             app: None,
         }
     }

@@ -12,8 +12,10 @@ mod history;
 mod members;
 mod network;
 mod oracle;
+mod transfers;
 mod world;
 mod writes;
+mod year;
 
 use std::{
     env,
@@ -35,7 +37,11 @@ use self::{
 /// seed has found it last, which keeps the test short.
 const BUGS: [(Mutation, Promise, u64); 16] = [
     (Mutation::SiblingFilesIgnored, Promise::MailboxHasFiles, 41),
-    (Mutation::GarbageNamedWhileBehind, Promise::MailboxHasFiles, 136),
+    (
+        Mutation::GarbageNamedWhileBehind,
+        Promise::MailboxHasFiles,
+        136 + (1 << 32),
+    ),
     (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 13),
     (Mutation::FilesNotCopied, Promise::Progress, 50 + (3 << 32)),
     (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 15),
@@ -43,12 +49,12 @@ const BUGS: [(Mutation, Promise, u64); 16] = [
     (Mutation::GarbageKept, Promise::GarbageCollected, 0),
     (Mutation::UnsentFilesIgnored, Promise::NothingPending, 63),
     (Mutation::StrandedPackReplaced, Promise::MissedRemovalKeepsWrites, 8),
-    (Mutation::RemovalWithoutNotice, Promise::RemovalKeepsWrites, 275),
-    (Mutation::RestoreCopiesSubtotals, Promise::Counts, 19),
+    (Mutation::RemovalWithoutNotice, Promise::RemovalKeepsWrites, 1606),
+    (Mutation::RestoreCopiesSubtotals, Promise::Counts, 19 + (2 << 32)),
     (Mutation::RestoreBeforeMerge, Promise::Counts, 82),
     (Mutation::UndoIgnoresAssignment, Promise::Undo, 650),
     (Mutation::RowExpiresInPart, Promise::RowExpiry, 92),
-    (Mutation::FormerWriterKeepsSaving, Promise::Progress, 187),
+    (Mutation::FormerWriterKeepsSaving, Promise::Progress, 210),
     (Mutation::ClockKeepsJump, Promise::Values, 54),
 ];
 
@@ -98,7 +104,7 @@ fn the_simulation_finds_that_repeating_foreign_packs_strands_writes() {
     };
     println!(
         "seed {}",
-        find(|world| world.has_stranded.get(), setup, 400 + (2 << 32))
+        find(|world| world.has_stranded.get(), setup, 400 + (12 << 32))
     );
 }
 

@@ -4,12 +4,17 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures::{FutureExt as _, task::LocalSpawnExt as _};
-use gossipstore_core::{id::Peer, sim::Random, time::Timestamp};
-use gossipstore_net::mailbox::HttpError;
+use gossipstore_core::{
+    id::Peer,
+    membership::{Invitation, Secret},
+    sim::Random,
+    time::Timestamp,
+};
+use gossipstore_net::{InviteOptions, Options, mailbox::HttpError};
 use gossipstore_relay::{MailboxOptions, SimulatedMailboxes};
 use libp2p::PeerId;
 
-use crate::device::{App, Device, Request, address_of};
+use crate::device::{App, Device, Line, Request, address_of};
 
 pub const SECOND: u64 = 1_000;
 pub const MINUTE: u64 = 60 * SECOND;
@@ -76,6 +81,40 @@ impl Network {
 
     pub fn app(&self, device: usize) -> &App {
         self.devices[device].app.as_ref().expect("the app is open")
+    }
+
+    /// Adds a device with relay 0: first the owner's, and then those of invited writers.
+    pub fn add_member(&mut self, options: Options) -> usize {
+        let device = self.devices.len();
+        let mut options = options.secret(Secret::new(self.random.bytes()));
+        if device > 0 {
+            let members = self.app(0).store.members();
+            let invitation = self.call(0, async move { members.invite(InviteOptions::default()).await });
+            options.invitation = Some(Invitation::decode(&invitation.unwrap().unwrap()).unwrap());
+        }
+        self.devices.push(Device::new(options, self.random.bytes(), self.now));
+        device
+    }
+
+    /// Opens the app with relay 0.
+    pub fn open(&mut self, device: usize) {
+        self.devices[device].open(&[0]);
+        self.update_connections();
+    }
+
+    pub fn close(&mut self, device: usize) {
+        self.call(device, self.app(device).store.close());
+        self.crash(device);
+    }
+
+    pub fn crash(&mut self, device: usize) {
+        self.devices[device].app = None;
+        self.update_connections();
+    }
+
+    pub fn set_online(&mut self, device: usize, is_online: bool) {
+        self.devices[device].is_online = is_online;
+        self.update_connections();
     }
 
     pub fn open_devices(&self) -> Vec<usize> {
@@ -146,7 +185,7 @@ impl Network {
                 let Some(app) = &mut device.app else { continue };
                 app.tasks.run_until_stalled();
                 for request in app.requests.try_iter() {
-                    if device.is_online && self.relays[request.relay].is_up {
+                    if device.is_online && !device.line.blocks_requests && self.relays[request.relay].is_up {
                         sent.push((delay(&mut self.random), Message::Request(from, request)));
                     }
                 }
@@ -186,7 +225,7 @@ impl Network {
     }
 
     /// Goes on to the next timer or message, or else to `end`. Returns whether there was one.
-    fn step(&mut self, end: u64) -> bool {
+    pub fn step(&mut self, end: u64) -> bool {
         let timers = self.devices.iter().filter_map(|device| device.system.next_timer());
         let arrival = self.messages.first().map(|(at, _)| *at);
         let next = timers
@@ -201,16 +240,37 @@ impl Network {
             .for_each(|device| device.system.advance(Duration::from_millis(elapsed)));
         if arrival == Some(self.now) {
             let (_, message) = self.messages.remove(0);
-            self.deliver(message);
+            match self.count(&message) {
+                true => self.deliver(message),
+                false => self.update_connections(),
+            }
         }
         self.run_tasks();
         next.is_some()
+    }
+
+    /// Counts the bytes of a message. Returns `false` if the line fails before its last byte.
+    fn count(&mut self, message: &Message) -> bool {
+        let (device, length, counter): (_, _, fn(&mut Line) -> &mut usize) = match message {
+            Message::Request(device, request) => (device, request.body.len(), |line| &mut line.uploaded),
+            Message::Answer(device, _, answer) => {
+                (device, answer.as_ref().map_or(0, Vec::len), |line| &mut line.downloaded)
+            }
+            Message::Frame { to, bytes, .. } => (to, bytes.len(), |line| &mut line.from_members),
+        };
+        let Device { line, is_online, .. } = &mut self.devices[*device];
+        let passed = line.bytes_left.unwrap_or(length).min(length);
+        *counter(line) += passed;
+        line.bytes_left = line.bytes_left.and_then(|left| left.checked_sub(length));
+        *is_online &= passed == length;
+        passed == length
     }
 
     fn deliver(&mut self, message: Message) {
         match message {
             Message::Request(device, request) => {
                 self.traffic.update(&request.body);
+                self.devices[device].line.requests += 1;
                 let answer = self.relays[request.relay]
                     .mailboxes
                     .respond(&request.body, self.now / SECOND);
@@ -218,7 +278,8 @@ impl Network {
                     status: Some(status),
                     reason,
                 });
-                let delay = delay(&mut self.random);
+                let speed = self.devices[device].line.bytes_per_ms.unwrap_or(usize::MAX);
+                let delay = delay(&mut self.random) + (answer.as_ref().map_or(0, Vec::len) / speed) as u64;
                 self.send(delay, Message::Answer(device, request, answer));
             }
             Message::Answer(_, request, answer) => {

@@ -250,6 +250,10 @@ impl World {
         }
         copy.update_connections();
         copy.wait(4 * SECOND);
+        copy.call(0, {
+            let mailboxes = copy.app(0).mailboxes.clone();
+            async move { mailboxes.flush().await }
+        });
         if self.has_missed_removal[relay] && accept_stranded_writes(&mut copy, 0) {
             self.has_stranded.set(true);
             copy.wait(4 * SECOND);

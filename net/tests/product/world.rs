@@ -78,6 +78,8 @@ pub struct World {
     pub network: Network,
     /// Only in every second schedule, because a latecomer takes no part until the end.
     invitations_expire: bool,
+    /// In every third schedule, a few writes make a long transfer.
+    bundle_bytes: Option<usize>,
     pub history: History,
     /// Each has one device at a time, at the same position.
     pub people: Vec<Person>,
@@ -131,6 +133,7 @@ impl World {
                 (0..RELAYS).map(Relay::new).collect(),
             ),
             invitations_expire: seed % 2 == 1,
+            bundle_bytes: (seed % (1 << 32) % 3 == 1).then_some(40),
             history: History::default(),
             people: Vec::new(),
             relays: (0..=random.below(2)).collect(),
@@ -228,6 +231,7 @@ impl World {
         for device in 0..people {
             let mut options = Options::new("store").secret(Secret::new(self.random.bytes()));
             options.mutated = Mutated::new(setup.bug);
+            options.bundle_bytes = self.bundle_bytes;
             options.files = self.random.pick(&[
                 FileLimit::Bytes(0),
                 FileLimit::Bytes(5_000),

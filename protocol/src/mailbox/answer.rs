@@ -5,7 +5,36 @@ use alloc::vec::Vec;
 use super::{CHECKSUM_BYTES, PACKS_MAX, PackId, SUMMARY_BYTES_MAX, truncated};
 use crate::bytes::{DecodeError, Reader, Writer as _};
 
-/// A pack in the response to [`Action::List`](super::Action::List).
+/// The number with which the reference to the first known pack begins.
+const FIRST_KNOWN: usize = 2;
+
+/// An item in the response to [`Action::List`](super::Action::List).
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ListItem<'a> {
+    /// A pack with its summary.
+    Whole(Listed<'a>),
+    /// A pack with the beginning of its summary.
+    Abridged(Listed<'a>),
+    /// The pack at this position of [`ListQuery::known`](super::ListQuery::known).
+    Known(usize),
+}
+
+impl<'a> ListItem<'a> {
+    /// Returns the pack, if the item has its whole summary.
+    pub fn whole(self) -> Option<Listed<'a>> {
+        match self {
+            Self::Whole(listed) => Some(listed),
+            Self::Abridged(_) | Self::Known(_) => None,
+        }
+    }
+
+    /// Appends a [`Self::Known`].
+    pub fn write_known(position: usize, out: &mut Vec<u8>) {
+        out.varint((FIRST_KNOWN + position) as u64);
+    }
+}
+
+/// A pack of a list.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Listed<'a> {
     /// The pack.
@@ -21,15 +50,16 @@ pub struct Listed<'a> {
 }
 
 impl Listed<'_> {
-    /// Appends the pack to the response to [`Action::List`](super::Action::List).
+    /// Appends the pack as a [`ListItem::Whole`].
     pub fn write(&self, out: &mut Vec<u8>) {
-        self.write_before_summary(self.summary.len(), out);
+        self.write_before_summary(self.summary.len(), false, out);
         out.put(self.summary);
         self.write_after_summary(out);
     }
 
     /// Appends the fields before a summary of this length, for a caller that streams the summary.
-    pub fn write_before_summary(&self, summary_length: usize, out: &mut Vec<u8>) {
+    pub fn write_before_summary(&self, summary_length: usize, is_abridged: bool, out: &mut Vec<u8>) {
+        out.byte(is_abridged.into());
         out.put(&self.id.0);
         out.put(&self.parent.unwrap_or(PackId::NONE).0);
         out.varint(self.length);
@@ -80,12 +110,21 @@ impl AnswerChecksum {
 ///
 /// # Errors
 /// If the bytes are not a valid list.
-pub fn read_list(bytes: &[u8]) -> Result<Vec<Listed<'_>>, DecodeError> {
+pub fn read_list(bytes: &[u8]) -> Result<Vec<ListItem<'_>>, DecodeError> {
     let mut reader = Reader::new(bytes);
     let mut packs = Vec::new();
     while !reader.is_empty() {
         if packs.len() == PACKS_MAX {
             return Err(DecodeError::OutOfRange("number of packs"));
+        }
+        let kind = reader.length("kind of an item", FIRST_KNOWN + PACKS_MAX)?;
+        if let Some(position) = kind.checked_sub(FIRST_KNOWN) {
+            // A few bytes must not stand for many copies of a long summary.
+            if packs.contains(&ListItem::Known(position)) {
+                return Err(DecodeError::OutOfRange("known pack"));
+            }
+            packs.push(ListItem::Known(position));
+            continue;
         }
         let id = PackId::read_required(&mut reader)?;
         let parent = PackId::read(&mut reader)?;
@@ -97,13 +136,14 @@ pub fn read_list(bytes: &[u8]) -> Result<Vec<Listed<'_>>, DecodeError> {
             1 => Some(reader.take(usize::try_from(length).unwrap_or(usize::MAX))?),
             _ => return Err(DecodeError::OutOfRange("included pack")),
         };
-        packs.push(Listed {
+        let item = if kind == 0 { ListItem::Whole } else { ListItem::Abridged };
+        packs.push(item(Listed {
             id,
             parent,
             length,
             summary,
             pack,
-        });
+        }));
     }
     Ok(packs)
 }

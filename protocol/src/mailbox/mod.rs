@@ -6,6 +6,7 @@
 //! passes for one. `core/PROTOCOL.md`, section 7, defines the bytes.
 
 mod answer;
+mod list_query;
 mod listing;
 
 use alloc::vec::Vec;
@@ -13,7 +14,8 @@ use core::fmt;
 
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-pub use self::answer::{AnswerChecksum, Listed, read_list};
+pub use self::answer::{AnswerChecksum, ListItem, Listed, read_list};
+pub use self::list_query::{ABRIDGED_BYTES, ListQuery, PackName};
 pub use self::listing::Listing;
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
@@ -21,7 +23,7 @@ use crate::{
     members::{Identity, OperationId, PublicKey, Purpose, Role, Signature, SigningKey, read_ids},
 };
 
-const VERSION: u8 = 6;
+const VERSION: u8 = 7;
 
 const LIST: u8 = 1;
 const GET: u8 = 2;
@@ -146,14 +148,16 @@ pub struct RequestSignature {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Action<'a> {
     /// Merges logs, and returns a [`ListHead`](crate::list::ListHead). Members also get the packs,
-    /// oldest first, unless they know this list.
-    List(Option<ListDigest>, Option<LogOffer<'a>>),
-    /// Returns up to [`PART_BYTES_MAX`] bytes of a pack.
+    /// oldest first.
+    List(ListQuery, Option<LogOffer<'a>>),
+    /// Returns bytes of a pack: as many as asked for, or its rest.
     Get {
         /// The pack.
         id: PackId,
         /// The first byte to return.
         offset: u64,
+        /// The number of bytes, up to [`PART_BYTES_MAX`].
+        length: usize,
     },
     /// Stores a part of a new pack.
     Put(Part<'a>),
@@ -181,8 +185,9 @@ pub enum Action<'a> {
     /// Announces that writers are about to lose their right. Each list names them until then.
     Notice(Vec<Identity>),
     /// Compares bytes of a file with the relay's checksums. Damaged bytes then count as missing.
+    /// For a pack, its summary is compared too. A damaged pack is then listed whole.
     Verify {
-        /// The file.
+        /// The file or the pack.
         id: FileId,
         /// The first byte to compare.
         offset: u64,
@@ -286,10 +291,9 @@ impl<'a> Request<'a> {
         out.put(&self.signer.0);
         out.varint(self.time);
         match &self.action {
-            Action::List(known, offer) => {
+            Action::List(query, offer) => {
                 out.byte(LIST);
-                out.byte(known.is_some().into());
-                known.iter().for_each(|digest| out.put(&digest.0));
+                query.write(&mut out);
                 offer.iter().for_each(|offer| offer.write(&mut out));
             }
             Action::Files { ids, all_of } => {
@@ -321,10 +325,11 @@ impl<'a> Request<'a> {
                 out.varint(*total);
                 out.put(bytes);
             }
-            Action::Get { id, offset } => {
+            Action::Get { id, offset, length } => {
                 out.byte(GET);
                 out.put(&id.0);
                 out.varint(*offset);
+                out.varint(*length as u64);
             }
             Action::Put(part) => {
                 out.byte(PUT);
@@ -388,15 +393,10 @@ impl<'a> Request<'a> {
 impl<'a> Action<'a> {
     fn read(mut reader: Reader<'a>) -> Result<Self, RequestError> {
         let action = match reader.byte()? {
-            LIST => {
-                let known = (reader.byte()? != 0)
-                    .then(|| reader.array().map(ListDigest))
-                    .transpose()?;
-                Action::List(
-                    known,
-                    (!reader.is_empty()).then(|| LogOffer::read(&mut reader)).transpose()?,
-                )
-            }
+            LIST => Action::List(
+                ListQuery::read(&mut reader)?,
+                (!reader.is_empty()).then(|| LogOffer::read(&mut reader)).transpose()?,
+            ),
             FILES => {
                 let count = reader.length("files", NAMED_FILES_MAX)?;
                 let ids = (0..count).map(|_| reader.array().map(FileId));
@@ -422,6 +422,7 @@ impl<'a> Action<'a> {
             GET => Action::Get {
                 id: PackId::read_required(&mut reader)?,
                 offset: reader.varint()?,
+                length: reader.length("part of a pack", PART_BYTES_MAX)?,
             },
             PUT => {
                 let id = PackId::read_required(&mut reader)?;

@@ -40,9 +40,13 @@ fn requests_round_trip() {
         ..listing.clone()
     };
     for action in [
-        Action::List(None, None),
+        Action::List(ListQuery::default(), None),
         Action::List(
-            Some(ListDigest([5; 16])),
+            ListQuery {
+                known: vec![PackName::of(id, None)],
+                abridges: true,
+                included_bytes_max: 300,
+            },
             Some(LogOffer {
                 ids: vec![OperationId([1; 16])],
                 operations: b"operations",
@@ -72,7 +76,11 @@ fn requests_round_trip() {
             offset: 7,
             length: 300,
         },
-        Action::Get { id, offset: 70_000 },
+        Action::Get {
+            id,
+            offset: 70_000,
+            length: 300,
+        },
         part(None),
         part(Some(listing)),
         part(Some(snapshot)),
@@ -94,7 +102,8 @@ fn requests_round_trip() {
 
 #[test]
 fn only_the_intact_answer_to_the_same_request_is_accepted() {
-    let [list, erase] = [Action::List(None, None), Action::Erase].map(|action| request(action).encode(&key()));
+    let [list, erase] =
+        [Action::List(ListQuery::default(), None), Action::Erase].map(|action| request(action).encode(&key()));
     let mut checksum = AnswerChecksum::new(&list);
     checksum.update(b"packs");
     let answer = [&b"packs"[..], &checksum.finish()].concat();
@@ -129,11 +138,22 @@ fn lists_round_trip() {
     short.write(&mut bytes);
     let first = bytes.len();
     long.write(&mut bytes);
-    assert_eq!(read_list(&bytes), Ok(vec![short, long]));
+    assert_eq!(
+        read_list(&bytes),
+        Ok(vec![ListItem::Whole(short), ListItem::Whole(long)])
+    );
     assert!((1..bytes.len()).all(|length| length == first || read_list(&bytes[..length]).is_err()));
 }
 
 #[test]
 fn debug_output_does_not_reveal_the_access_key() {
     assert_eq!(alloc::format!("{ACCESS:?}"), "AccessKey(..)");
+}
+
+#[test]
+fn a_list_refers_to_each_known_pack_at_most_once() {
+    let mut bytes = Vec::new();
+    ListItem::write_known(7, &mut bytes);
+    assert_eq!(read_list(&bytes), Ok(vec![ListItem::Known(7)]));
+    assert!(read_list(&bytes.repeat(2)).is_err());
 }

@@ -95,6 +95,24 @@ impl Blobs {
         Ok(bytes)
     }
 
+    /// Compares the objects in a range of a blob with their checksums. Returns whether the mark of
+    /// one has changed.
+    pub(super) fn mark_damaged(&self, blob: &mut [Piece], range: &Range<u64>) -> io::Result<bool> {
+        let mut is_changed = false;
+        let mut start = 0;
+        for piece in blob {
+            if piece.object().is_some() && start < range.end && range.start < start + piece.length() {
+                let is_damaged = self.read_verified(piece)?.is_none();
+                if is_damaged && !piece.is_damaged {
+                    tracing::warn!(mailbox = %self.name, "an object is damaged; check the storage");
+                }
+                is_changed |= std::mem::replace(&mut piece.is_damaged, is_damaged) != is_damaged;
+            }
+            start += piece.length();
+        }
+        Ok(is_changed)
+    }
+
     /// Reads an object. Returns `None` if it is damaged.
     pub(super) fn read_verified(&self, piece: &Piece) -> io::Result<Option<Vec<u8>>> {
         let bytes = self.read(std::slice::from_ref(piece))?;

@@ -78,7 +78,7 @@ pub(super) struct Piece {
     /// The first bytes of the object's BLAKE3 hash.
     #[prost(fixed64, tag = "3")]
     pub(super) checksum: u64,
-    /// Whether the object is missing, or has another checksum. Only pieces of files are compared.
+    /// Whether the object is missing, or has another checksum. Only VERIFY compares them.
     #[prost(bool, tag = "4")]
     pub(super) is_damaged: bool,
 }

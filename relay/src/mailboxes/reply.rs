@@ -7,7 +7,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use gossipstore_relay_protocol::mailbox::{AnswerChecksum, CHECKSUM_BYTES, Listed};
+use gossipstore_relay_protocol::mailbox::{
+    ABRIDGED_BYTES, AnswerChecksum, CHECKSUM_BYTES, ListItem, ListQuery, Listed, PackName,
+};
 
 use super::{
     blob::{self, BlobReader, Blobs},
@@ -17,10 +19,6 @@ use super::{
 /// Size from which on a reply is sent in several chunks, in bytes. A client that does not read
 /// keeps only one or two of them in the relay's memory.
 const CHUNK_BYTES: usize = 64 * 1024;
-
-/// Maximum length of a pack that the list contains as a whole, in bytes. Most packs are a few
-/// writes, so that members need no further request.
-const INLINE_PACK_BYTES_MAX: u64 = 4 * 1024;
 
 /// Maximum number of bytes of all short packs in the list.
 const INLINE_TOTAL_BYTES_MAX: u64 = 256 * 1024;
@@ -58,6 +56,7 @@ pub(crate) struct Remainder {
 struct List {
     blobs: Blobs,
     packs: vec::IntoIter<Pack>,
+    query: ListQuery,
     /// Number of bytes of short packs that may still be included.
     budget: u64,
 }
@@ -108,12 +107,13 @@ impl Content {
     }
 
     /// Returns the list of these packs, after its head.
-    pub(super) fn list(head: Vec<u8>, blobs: Blobs, packs: Vec<Pack>) -> Self {
+    pub(super) fn list(head: Vec<u8>, blobs: Blobs, packs: Vec<Pack>, query: ListQuery) -> Self {
         Self {
             bytes: head,
             list: Some(List {
                 blobs,
                 packs: packs.into_iter(),
+                query,
                 budget: INLINE_TOTAL_BYTES_MAX,
             }),
             ..Self::default()
@@ -151,8 +151,21 @@ impl Content {
         let Some(pack) = list.packs.next() else {
             return Ok(false);
         };
-        let (length, summary) = (blob::length(&pack.data), blob::length(&pack.summary));
-        let is_included = length <= INLINE_PACK_BYTES_MAX.min(list.budget);
+        // A member that has stored the intact item has to see the damage, or nobody repairs it.
+        let is_intact = !pack.summary.iter().chain(&pack.data).any(|piece| piece.is_damaged);
+        let name = PackName::of(pack.pack_id(), pack.parent_id());
+        if let Some(position) = list.query.known.iter().position(|known| is_intact && *known == name) {
+            ListItem::write_known(position, chunk);
+            return Ok(true);
+        }
+        let length = blob::length(&pack.data);
+        let is_abridged = is_intact && list.query.abridges && blob::length(&pack.summary) > ABRIDGED_BYTES as u64;
+        let summary = if is_abridged {
+            ABRIDGED_BYTES as u64
+        } else {
+            blob::length(&pack.summary)
+        };
+        let is_included = length <= list.query.included_bytes_max.min(list.budget).min(CHUNK_BYTES as u64);
         let bytes = is_included.then(|| list.blobs.read(&pack.data)).transpose()?;
         list.budget -= u64::from(is_included) * length;
         let listed = Listed {
@@ -162,7 +175,7 @@ impl Content {
             summary: &[],
             pack: bytes.as_deref(),
         };
-        listed.write_before_summary(summary as usize, chunk);
+        listed.write_before_summary(summary as usize, is_abridged, chunk);
         listed.write_after_summary(&mut self.bytes);
         self.stored = Self::range(&list.blobs, &pack.summary, 0..summary).stored;
         Ok(true)

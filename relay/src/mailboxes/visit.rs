@@ -4,7 +4,7 @@ use std::{ops::Range, sync::Arc, time::Instant};
 
 use gossipstore_relay_protocol::{
     list::{ListHead, LogOffer},
-    mailbox::{Action, FileId, ListDigest, PART_BYTES_MAX, Request, RequestSignature},
+    mailbox::{Action, FileId, ListQuery, PackId, Request, RequestSignature},
     members::{Log, LogError, Names, Operation, PublicKey, Role, read_operations},
 };
 
@@ -49,7 +49,7 @@ impl Visit<'_> {
             return Err(Refusal::NotAllowed(required));
         }
         match action {
-            Action::List(known, offer) => self.list(mailbox, log, *known, offer.as_ref()),
+            Action::List(query, offer) => self.list(mailbox, log, query, offer.as_ref()),
             Action::Files {
                 all_of: Some(digest), ..
             } if *digest != mailbox.digest() => Err(Refusal::Conflict("the packs have changed")),
@@ -67,7 +67,9 @@ impl Visit<'_> {
                 Ok(Content::range(&mailbox.blobs, &file, range))
             }
             Action::Verify { id, offset, length } => {
-                mailbox.verify_file(*id, *offset..offset.saturating_add(*length as u64))?;
+                let range = *offset..offset.saturating_add(*length as u64);
+                mailbox.verify_pack(PackId(id.0), &range)?;
+                mailbox.verify_file(*id, range)?;
                 Ok(Content::default())
             }
             Action::Write {
@@ -79,14 +81,18 @@ impl Visit<'_> {
                 self.write_file(mailbox, *id, *offset..*total, bytes)?;
                 Ok(Content::default())
             }
-            Action::Get { id, offset } => {
+            Action::Get {
+                id,
+                offset,
+                length: wanted,
+            } => {
                 let data = &mailbox.pack(*id).ok_or(Refusal::NoSuchPack)?.data;
                 let length = blob::length(data);
                 let count = length.checked_sub(*offset).ok_or(Refusal::BeyondEnd { length })?;
                 Ok(Content::range(
                     &mailbox.blobs,
                     data,
-                    *offset..offset + count.min(PART_BYTES_MAX as u64),
+                    *offset..offset + count.min(*wanted as u64),
                 ))
             }
             Action::Put(part) => {
@@ -173,7 +179,7 @@ impl Visit<'_> {
         &self,
         mailbox: &mut Mailbox,
         mut log: Arc<Log>,
-        known: Option<ListDigest>,
+        query: &ListQuery,
         offer: Option<&LogOffer<'_>>,
     ) -> Result<Content, Refusal> {
         let offered = offer.map_or(&[][..], |offer| offer.operations);
@@ -184,7 +190,7 @@ impl Visit<'_> {
         }
         let operations = offer.map(|offer| log.encode(&offer.ids, Names::visible_to(is_member)));
         let head = ListHead {
-            is_unchanged: is_member && known == Some(mailbox.digest()),
+            is_in_cluster: self.shared.cluster.is_some(),
             has_files: is_member && mailbox.files_size() > 0,
             under_notice: if is_member {
                 mailbox.writers_under_notice()
@@ -200,12 +206,17 @@ impl Visit<'_> {
                 operations,
             }),
         };
-        let packs = if is_member && !head.is_unchanged {
+        let packs = if is_member {
             mailbox.index().packs.clone()
         } else {
             Vec::new()
         };
-        Ok(Content::list(head.encode(), mailbox.blobs.clone(), packs))
+        Ok(Content::list(
+            head.encode(),
+            mailbox.blobs.clone(),
+            packs,
+            query.clone(),
+        ))
     }
 
     /// Merges and stores offered operations. Returns whether there was room for all. If not, the

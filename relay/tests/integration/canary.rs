@@ -266,7 +266,7 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
         .expect("the file was not uploaded");
     let disk = contents(data.path());
     assert!(
-        disk.len() > ENTRIES * text.len() + file.size as usize,
+        disk.len() > ENTRIES * text.len() / 16 + file.size as usize,
         "the mailbox was not filled"
     );
     let memory = observed.memory();

@@ -13,7 +13,7 @@ use gossipstore_core::{
     membership::{Membership, Names, Secret},
     replica::{Config, Context, Input, Key},
     roster::Roster,
-    testing::Driver,
+    testing::{self, Driver},
     wire::{Message, PartKind, kind},
 };
 use gossipstore_fuzz::{
@@ -34,6 +34,7 @@ fn main() {
     batches(&mut seeds);
     caches(&mut seeds);
     memberships(&mut seeds);
+    packs(&mut seeds);
     rows(&mut seeds);
     for ((target, name), bytes) in seeds {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
@@ -57,6 +58,24 @@ fn vectors() -> BTreeMap<String, Vec<u8>> {
         .iter()
         .map(|(name, hex)| (name.replace(' ', "-"), bytes(hex)))
         .collect()
+}
+
+fn packs(seeds: &mut Seeds) {
+    for (name, bundle_bytes, value_bytes) in [
+        ("session", 9_000, 5),
+        ("compressed", 9_000, 3_000),
+        ("bundles", 40, 5),
+        ("pieces", 20_000, 33_000),
+    ] {
+        let mut driver = Driver::with(Config {
+            bundle_bytes,
+            ..testing::config(9)
+        });
+        (0..12).for_each(|number| put(&mut driver, key(number % 8), &[number; 5], None));
+        put(&mut driver, key(1), &vec![7; value_bytes], None);
+        delete(&mut driver, key(2), None);
+        seeds.insert(("pack", name.into()), testing::record_plain_pack(&driver.replica));
+    }
 }
 
 fn memberships(seeds: &mut Seeds) {

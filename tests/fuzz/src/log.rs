@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 
 use gossipstore_core::{
     id::{MemberId, Peer},
-    mailbox::{Keyring, ListHead, Packs, Request, read_list},
+    mailbox::{Keyring, KnownList, ListHead, Packs, Request},
     membership::{
         Body, Draft, Keys, Log, LogError, LoggedInvitation, Membership, Names, Operation, Role, Row, Seat, Secret,
         Table, Terms, Ticket, Value, read_operations,
@@ -163,11 +163,15 @@ fn play_messages(input: &[u8]) {
             let _ = roster.open_envelope(peer, &envelope, false);
         }
     }
-    if let Ok(list) = ListHead::split(input).and_then(|(_, list)| read_list(list)) {
+    if let Ok((_, list)) = ListHead::split(input)
+        && let Ok(mut known) = KnownList::default().decode_next(list)
+    {
+        let list = known.listed();
         let mut keyring = Keyring::default();
         while let Some(listed) = keyring.next_to_read(&list) {
             keyring.read(listed, listed.pack.unwrap_or_default(), &roster.decryption_keys());
         }
         Packs::new(&list, &keyring, roster.log(), Mutated::default()).choose_key(roster.log(), 0);
+        known.complete(&known.clone(), &Default::default(), &keyring, roster.log());
     }
 }

@@ -57,3 +57,8 @@ fn passes_all_stored_inputs_of_rows() {
 fn passes_all_stored_inputs_of_session() {
     replay("session");
 }
+
+#[test]
+fn passes_all_stored_inputs_of_pack() {
+    replay("pack");
+}

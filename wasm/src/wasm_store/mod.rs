@@ -194,21 +194,33 @@ impl WasmStore {
 
     /// Reads the bytes of [`WasmStore::save_preview`] while the store is loading. `undefined` if
     /// there are none for the stored data, or if the store is loaded.
-    #[wasm_bindgen(unchecked_return_type = "Promise<Bytes | undefined>")]
+    #[wasm_bindgen(unchecked_return_type = "Promise<Bytes[] | undefined>")]
     pub fn preview(&self) -> Promise {
         let partial = self.partial();
         promise(async move {
             let Some(partial) = partial else {
                 return Ok(JsValue::UNDEFINED);
             };
-            convert::to_js(&partial.preview().await?.map(|bytes| Bytes(bytes.into())))
+            convert::to_js(
+                &partial
+                    .preview()
+                    .await?
+                    .map(|records| Vec::from(records.map(|bytes| Bytes(bytes.into())))),
+            )
         })
     }
 
-    /// Stores bytes for the next opening, which gets them if the data is the same as now.
+    /// Stores bytes for the next opening, which gets them unless a key under `prefixes` has changed.
     #[wasm_bindgen(js_name = savePreview)]
-    pub fn save_preview(&self, bytes: &[u8]) -> Result<(), Failure> {
-        self.handle().map(|handle| handle.save_preview(bytes))
+    pub fn save_preview(&self, prefixes: Vec<String>, base: Option<Vec<u8>>, patch: Vec<u8>) -> Result<(), Failure> {
+        self.handle().map(|handle| handle.save_preview(prefixes, base, patch))
+    }
+
+    /// Returns the keys under these prefixes that have changed since, or `undefined` if unknown.
+    #[wasm_bindgen(js_name = previewChanges)]
+    pub fn preview_changes(&self) -> Result<Option<Vec<String>>, Failure> {
+        let keys = self.handle()?.preview_changes();
+        Ok(keys.map(|keys| keys.iter().map(|key| key.as_str().into()).collect()))
     }
 
     /// Sets the prefixes under which `changed` events carry the current and previous values, or the

@@ -2,11 +2,12 @@
 import { classOf, isPlainObject } from '../built-in.js';
 import { checkFlag, checkFunction, checkLimit, checkObject, invalidOptions } from '../check.js';
 import { encodeValue } from '../codec/codec.js';
+import { idKey } from '../engine/row-request.js';
 import type { RowQueryRequest } from '../gossipstore.js';
 import type { Row } from './row.js';
 import { own, type RowCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
-import { END, idKey, SIGNIFICANT_BYTES_MAX, sortKey } from './sort-key.js';
+import { END, SIGNIFICANT_BYTES_MAX, sortKey } from './sort-key.js';
 
 /**
  * A range of values, in the order of `orderBy`. Missing values come first: `gt: null` skips them.
@@ -149,12 +150,6 @@ export class Query {
       select,
     };
   }
-}
-
-/** Returns the request for one row. */
-export function rowRequest(collection: string, id: string): RowQueryRequest {
-  const from = idKey(id);
-  return { collection, columns: [], from, until: `${from}\0`, reverse: false, limit: 1, select: 'rows' };
 }
 
 /** Returns the request that builds an index of these fields, and keeps it. */

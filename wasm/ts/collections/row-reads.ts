@@ -1,6 +1,7 @@
 /** Reads the rows of a collection: once, or as live views. */
 import { checkFlag, checkOptions, invalidOptions } from '../check.js';
 import { collectionPrefix } from '../engine/prefixes.js';
+import { rowRequest } from '../engine/row-request.js';
 import type { FileSource } from '../files/files.js';
 import type { RowQueryRequest } from '../gossipstore.js';
 import type { Scheduler } from '../operations/scheduler.js';
@@ -9,7 +10,7 @@ import { type CellType, Table } from '../views/table.js';
 import type { Projection } from '../views/view.js';
 import type { Views } from '../views/views.js';
 import type { Selection } from '../views/window.js';
-import { QUERY_OPTIONS, Query, type RowQuery, rowRequest } from './query.js';
+import { QUERY_OPTIONS, Query, type RowQuery } from './query.js';
 import type { RowConflict } from './row.js';
 import { freeze, NO_FIELDS, type RowCell, reuse, toCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';

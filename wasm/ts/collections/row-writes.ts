@@ -3,6 +3,7 @@ import { checkObject, invalidOptions } from '../check.js';
 import { decodeValue, encodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
 import type { Environment } from '../engine/environment.js';
+import { idKey } from '../engine/row-request.js';
 import { GossipStoreError } from '../errors.js';
 import { asFile } from '../files/attachments.js';
 import type { FileSource } from '../files/files.js';
@@ -14,7 +15,6 @@ import { checkInsert, type InsertOptions } from './id.js';
 import { type FieldSibling, RESERVED_FIELDS } from './row.js';
 import { type Fields, NO_FIELDS, newCell, own, type Result, type RowCell, versionOf, withResults } from './row-cell.js';
 import { fieldsOf, isName, type RowFormat } from './row-format.js';
-import { idKey } from './sort-key.js';
 
 /** A write of one row. */
 export interface RowWrite {

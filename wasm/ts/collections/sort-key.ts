@@ -52,11 +52,6 @@ export function sortKey(value: unknown): string {
   }
 }
 
-/** Returns the bytes of an id, which end its position. */
-export function idKey(id: string): string {
-  return PRINTABLE_ASCII.test(id) ? id : String.fromCharCode(...encodeWtf8(id));
-}
-
 /** Compares two sort keys or positions. */
 export function compareBytes(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;

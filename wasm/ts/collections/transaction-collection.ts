@@ -1,8 +1,9 @@
 /** The rows of a collection inside a transaction. */
+
+import { rowRequest } from '../engine/row-request.js';
 import type { Transaction } from '../operations/transaction.js';
 import type { Edit } from './edit.js';
 import type { InsertOptions } from './id.js';
-import { rowRequest } from './query.js';
 import type { NewRow, Row, RowChanges, RowFields } from './row.js';
 import { type RowCell, toCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';

@@ -40,7 +40,7 @@ import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofWrite, type Scope } fro
  * with different versions cannot share a store, so old tabs of an updated application have to be
  * reloaded. `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
  */
-export const TABS_VERSION = 20;
+export const TABS_VERSION = 21;
 
 import type { Place } from './place.js';
 

@@ -263,7 +263,7 @@ export class LocalHost implements StoreHost {
   }
 
   async #open(request: RequestOf<'open'>): Promise<Calls['open']['reply']> {
-    if (!request.disconnected && !request.simulation) preconnect(request.relays);
+    preconnect(request);
     const bindings = await this.#load();
     const store = await openEngine(bindings, request, this.#openAbort.signal, (event) => this.#onEvent(event));
     if (request.storage !== 'memory') this.#preview = await unlessDefect(Preview.open(store, this.#reportUnlessEnded));
@@ -280,6 +280,7 @@ export class LocalHost implements StoreHost {
     const files = new UnfinishedFiles();
     this.#start({ store, request, status, relays, files, keepAlives: new Set(), presenceVersion: 0 });
     this.#unsubscribeDefects = onDefect((failure) => this.#fail(failure));
+    this.#afterLoad(() => this.#preview?.start());
     this.#afterLoad(updateRecoveryCopy);
     if (opened.status.relays.length > 0) {
       this.keepAlive();
@@ -319,6 +320,7 @@ export class LocalHost implements StoreHost {
   /** @param requestId if set, an `executed` event carries the outcome instead of the reply */
   #toReply([executed, durable]: WriteProgress, requestId?: RequestId): WriteReply | Promise<WriteReply> {
     const reported = andThen(executed, (outcome) => {
+      this.#preview?.update();
       if (outcome && requestId) this.#emit({ event: 'executed', requestId, outcome });
       return outcome;
     });
@@ -335,8 +337,9 @@ export class LocalHost implements StoreHost {
       if (request.call === 'get') return this.#getWhileLoading(store, request.keys);
       if (request.call === 'has') return this.#getWhileLoading(store, [request.key]).then(([one]) => one !== undefined);
     }
-    if (request.call === 'scan' || request.call === 'query') this.#preview?.remember(request);
-    return mustBeDurable(request) ? this.#whenDurable(read(store, request)) : read(store, request);
+    const page = request.call === 'scan' || request.call === 'query' ? this.#preview?.find(request) : undefined;
+    const result = page ?? read(store, request);
+    return mustBeDurable(request) ? this.#whenDurable(result) : result;
   }
 
   /** Returns the result of a read when the state that it shows is durable. */
@@ -410,7 +413,7 @@ export class LocalHost implements StoreHost {
     else if (event.event === 'presenceChanged') this.#emitPresence();
     else if (event.event !== 'changed') this.#emit(event);
     else if (this.#failure !== SUPERSEDED) {
-      this.#preview?.invalidate();
+      this.#preview?.update();
       const shown = this.#gate.pass(() => {
         // The size may have been reported since, with the reply to a write.
         this.#emit({ ...event, size: this.engine?.size ?? event.size });

@@ -59,6 +59,14 @@ async function readBody({ body }: Response, bytesMax: number): Promise<Uint8Arra
   return bytes;
 }
 
+/**
+ * Leaves an open connection to a relay in the browser's pool. A `<link rel="preconnect">` would not
+ * last, because a relay soon closes a connection that has brought no request.
+ */
+export function warmUp(url: string): void {
+  fetch(url, { ...REQUEST_INIT, method: 'HEAD', cache: 'no-store' }).catch(() => {});
+}
+
 /** Deferred fetching, of the Fetch Standard. Not all browsers have it. */
 declare function fetchLater(url: string, init: RequestInit & { activateAfter: number }): unknown;
 

@@ -1,7 +1,8 @@
 /**
- * WebSockets to relays that are opened while the wasm and the database are still loading. That
+ * Connections to relays that are opened while the wasm and the database are still loading. That
  * saves up to three round trips: those of TCP, TLS and HTTP.
  */
+import { warmUp } from './mailbox.js';
 import { isServer } from './server.js';
 
 /** How long a socket waits for the engine, in milliseconds. A relay waits 12 s for a handshake. */
@@ -12,14 +13,24 @@ const sockets = new Set<WebSocket>();
 /** The relays that a store of this page has named. Later stores share its connections. */
 const known = new Set<string>();
 
-/** Opens a socket to each new relay that is given as a URL. */
-export function preconnect(relays: readonly string[] = []): void {
+interface Use {
+  readonly relays?: readonly string[] | undefined;
+  readonly disconnected?: boolean | undefined;
+  readonly simulation?: unknown;
+  readonly mailbox?: boolean | undefined;
+  /** The visitor of a public link needs no WebSocket. */
+  readonly isPublic?: boolean | undefined;
+}
+
+/** Connects to each new relay that is given as a URL. */
+export function preconnect({ relays = [], disconnected, simulation, mailbox, isPublic }: Use): void {
   // An unused socket would keep a process running.
-  if (isServer()) return;
+  if (isServer() || disconnected || simulation) return;
   for (const url of relays.filter((relay) => /^wss?:\/\//.test(relay) && !known.has(relay))) {
     known.add(url);
+    if (mailbox !== false) warmUp(url.replace('ws', 'http'));
     try {
-      addSocket(new WebSocket(url));
+      if (!isPublic) addSocket(new WebSocket(url));
     } catch {
       // The engine dials again and reports the reason.
     }

@@ -1,18 +1,12 @@
 /**
- * The first pages of recent views, stored beside the data. The next opening shows them at once,
- * while it still loads the store. The engine hands them out only if no write has followed them.
+ * Keeps the first pages of recent views beside the data. The next opening shows them at once, while
+ * it still loads the store and builds the indexes.
  */
-import { decodeValue, encodeValue } from '../codec/codec.js';
-import type { Page, RowPage, WasmStore } from '../gossipstore.js';
+import type { WasmStore } from '../gossipstore.js';
 import { setRealTimeout } from './background.js';
-import type { Request } from './host.js';
-
-export type PageRequest = Extract<Request, { call: 'scan' | 'query' }>;
+import { type AnyPage, keyOf, type PageRequest, readPage, StoredPages } from './stored-pages.js';
 
 const QUERIES_MAX = 16;
-
-/** The highest size of a stored page, in bytes. Each opening reads all of them. */
-const PAGE_BYTES_MAX = 64 * 1024;
 
 /** A store with less data, in bytes, loads faster than anybody notices. */
 const STORE_BYTES_MIN = 1024 * 1024;
@@ -20,126 +14,131 @@ const STORE_BYTES_MIN = 1024 * 1024;
 /** How long after the last change the pages are read again. */
 const IDLE_MS = 1_000;
 
+/** How many bytes of previews may go along with the commits between two such pauses. */
+const BURST_BYTES_MAX = 4 * 1024 * 1024;
+
 export class Preview {
   readonly #store: WasmStore;
   readonly #onError: (error: unknown) => void;
-  /** The stored pages by their requests, while the store is loading. */
-  #stored: ReadonlyMap<string, Uint8Array>;
+  #pages: StoredPages | undefined;
   /** The latest requests of this opening, the oldest first. */
   readonly #requests = new Map<string, PageRequest>();
-  /** The number of the last change, and whether the stored pages are older. */
-  #changes = 0;
-  #isDirty = false;
+  /** Whether `#pages` lacks one of them. */
+  #hasNewRequest = false;
+  #burstBytesLeft = BURST_BYTES_MAX;
+  /** Counts the calls of `update`, to detect a pause. */
+  #updates = 0;
   #isWaiting = false;
-  #hasEnded = false;
+  /** While `reading`, some pages wait for an index or for the disk. */
+  #phase: 'loading' | 'open' | 'reading' | 'ended' = 'loading';
 
-  private constructor(store: WasmStore, stored: ReadonlyMap<string, Uint8Array>, onError: (error: unknown) => void) {
+  private constructor(store: WasmStore, pages: StoredPages | undefined, onError: (error: unknown) => void) {
     this.#store = store;
-    this.#stored = stored;
+    this.#pages = pages;
     this.#onError = onError;
   }
 
   static async open(store: WasmStore, onError: (error: unknown) => void): Promise<Preview> {
     // If the storage cannot be read, loading fails and reports that.
-    const bytes = store.loaded && (await store.preview().catch(() => undefined));
-    const preview = new Preview(store, bytes ? (decodeValue(bytes) as Map<string, Uint8Array>) : new Map(), onError);
-    const onLoaded = () => {
-      preview.#stored = new Map();
-    };
-    store.loaded?.then(onLoaded, onLoaded);
-    return preview;
+    const records = store.loaded && (await store.preview().catch(() => undefined));
+    return new Preview(store, records && StoredPages.decode(records), onError);
   }
 
-  /** Returns the stored answer to a request, if there is one. */
-  find(request: PageRequest): Page | RowPage | undefined {
-    const bytes = request.isFirstPage ? this.#stored.get(keyOf(request)) : undefined;
-    if (bytes) this.#add(request);
-    return bytes && (decodeValue(bytes) as Page | RowPage);
+  /** Lets the engine track the stored pages. Call it when the store is loaded, before any write. */
+  start(): void {
+    this.#phase = 'open';
+    if (this.#pages && this.#store.revision === 0) this.#pages.save(this.#store);
   }
 
-  /** Notes a request that the engine answers. */
-  remember(request: PageRequest): void {
-    if (request.isFirstPage && this.#add(request)) this.invalidate();
+  /** Notes a request. Returns its stored answer, if it has a current one. */
+  find(request: PageRequest): AnyPage | undefined {
+    if (!request.isFirstPage) return undefined;
+    const key = keyOf(request);
+    this.#requests.delete(key);
+    const [oldest] = this.#requests.set(key, request).keys();
+    if (this.#requests.size > QUERIES_MAX) this.#requests.delete(oldest as string);
+    if (this.#phase === 'loading') return this.#pages?.find(request, 0);
+    this.#hasNewRequest ||= !this.#pages?.has(request);
+    this.#rewriteWhenIdle();
+    return this.#store.previewChanges()?.length === 0 ? this.#pages?.find(request, this.#store.revision) : undefined;
   }
 
-  /** Stores the pages again, when the data has not changed for a moment. */
-  invalidate(): void {
-    this.#changes += 1;
-    this.#isDirty = this.#requests.size > 0;
-    if (this.#isDirty) this.#saveWhenIdle();
+  /** Follows a change. Called in the turn of a write, the result goes along with its commit. */
+  update(): void {
+    if (this.#phase === 'loading' || this.#phase === 'ended' || (!this.#pages && this.#requests.size === 0)) return;
+    this.#updates += 1;
+    this.#rewriteWhenIdle();
+    if (this.#burstBytesLeft > 0) this.#follow(false);
   }
 
   /** Stores the pages that can be read at once, before the store is closed. */
   close(): void {
-    if (this.#isDirty && this.#isWorthwhile()) {
-      const pages = this.#read().filter(([, page]) => !(page instanceof Promise && page.catch(() => {})));
-      this.#write(pages as [string, Page | RowPage][]);
-    }
+    this.#burstBytesLeft = BURST_BYTES_MAX;
+    this.update();
     this.end();
   }
 
   end(): void {
-    this.#hasEnded = true;
+    this.#phase = 'ended';
   }
 
-  /** Returns whether the request is new. */
-  #add(request: PageRequest): boolean {
-    const key = keyOf(request);
-    const isNew = !this.#requests.delete(key);
-    this.#requests.set(key, request);
-    const [oldest] = this.#requests.keys();
-    if (this.#requests.size > QUERIES_MAX) this.#requests.delete(oldest as string);
-    return isNew;
+  #follow(isIdle: boolean): void {
+    try {
+      const keys = this.#store.previewChanges();
+      if (keys?.length !== 0) this.#save(keys && this.#pages?.patch(this.#store, keys) ? this.#pages : undefined);
+      if (!this.#pages || this.#hasNewRequest || (isIdle && this.#pages.isPatched)) this.#rewrite();
+    } catch (error) {
+      this.#pages = undefined;
+      this.#onError(error);
+    }
   }
 
-  #saveWhenIdle(): void {
+  #rewriteWhenIdle(): void {
     if (this.#isWaiting) return;
     this.#isWaiting = true;
-    const changes = this.#changes;
+    const updates = this.#updates;
     setRealTimeout(() => {
       this.#isWaiting = false;
-      if (changes !== this.#changes) this.#saveWhenIdle();
-      else this.#save().catch(this.#onError);
+      if (this.#phase === 'ended') return;
+      if (updates !== this.#updates) return this.#rewriteWhenIdle();
+      this.#burstBytesLeft = BURST_BYTES_MAX;
+      this.#follow(true);
     }, IDLE_MS);
   }
 
-  async #save(): Promise<void> {
-    if (!this.#isWorthwhile()) return;
-    const changes = this.#changes;
-    const pages = await Promise.all(this.#read().map(async ([key, page]) => [key, await page] as const));
-    if (changes === this.#changes && !this.#hasEnded) this.#write(pages);
-  }
-
-  #isWorthwhile(): boolean {
-    return !this.#hasEnded && this.#store.status().storage.usedBytes >= STORE_BYTES_MIN;
-  }
-
-  #read() {
-    return Array.from(this.#requests, ([key, request]) => {
-      const page = request.call === 'scan' ? this.#store.scan(request) : this.#store.query(request);
-      return [key, page] as const;
-    });
-  }
-
-  #write(pages: readonly (readonly [key: string, page: Page | RowPage])[]): void {
-    const stored = new Map<string, Uint8Array>();
-    for (const [key, page] of pages) {
-      if (page.revision !== this.#store.revision || !isStorable(page)) continue;
-      // The next opening counts its revisions from 0.
-      const bytes = encodeValue({ ...page, revision: 0 });
-      if (bytes.length <= PAGE_BYTES_MAX) stored.set(key, bytes);
+  /** Reads all pages again, for a new base. */
+  #rewrite(): void {
+    const store = this.#store;
+    if (this.#phase !== 'open' || this.#requests.size === 0) return;
+    if (store.status().storage.usedBytes < STORE_BYTES_MIN) {
+      this.#burstBytesLeft = 0;
+      return;
     }
-    this.#store.savePreview(encodeValue(stored));
-    this.#isDirty = false;
+    const requests = [...this.#requests.values()];
+    const pages = requests.map((request) => readPage(store, request));
+    const onRead = (read: readonly AnyPage[]) => {
+      if (this.#phase === 'ended') return;
+      this.#phase = 'open';
+      if (read.some(({ revision }) => revision !== store.revision)) return this.#rewriteWhenIdle();
+      const stored = StoredPages.of(requests, read);
+      this.#hasNewRequest = [...this.#requests.values()].some((request) => !stored.has(request));
+      this.#save(stored);
+    };
+    if (!pages.some((page) => page instanceof Promise)) return void onRead(pages as AnyPage[]);
+    this.#phase = 'reading';
+    Promise.all(pages)
+      .then(onRead)
+      .catch((error) => {
+        if (this.#phase === 'reading') this.#phase = 'open';
+        this.#burstBytesLeft = 0;
+        this.#onError(error);
+      });
   }
-}
 
-function keyOf(request: PageRequest): string {
-  return JSON.stringify(request);
-}
-
-/** Returns whether a page is small, and lacks no value that may arrive without another event. */
-function isStorable(page: Page | RowPage): boolean {
-  const values = 'rows' in page ? page.rows.map((row) => ('fields' in row ? row.fields : null)) : page.values;
-  return values.reduce((sum, value) => sum + (value?.length ?? Number.POSITIVE_INFINITY), 0) <= PAGE_BYTES_MAX;
+  #save(pages: StoredPages | undefined): void {
+    this.#pages = pages;
+    this.#burstBytesLeft -= pages?.save(this.#store) ?? 0;
+    // The engine keeps no preview of a store with entries that expire.
+    if (pages && !this.#store.previewChanges()) this.#burstBytesLeft = 0;
+  }
 }

@@ -114,10 +114,18 @@ function fetchFile(url: URL): Promise<Response> {
   });
 }
 
+/** Returns the request that the script of `preloadEngine` has started, once. */
+function takePreloaded(url: URL): Promise<Response | undefined> | undefined {
+  const key = Symbol.for(`gossipstore ${url}`);
+  const response = Reflect.get(globalThis, key);
+  Reflect.deleteProperty(globalThis, key);
+  return response;
+}
+
 async function fetchWithRetry(url: URL): Promise<Response> {
   for (const pause of RETRY_PAUSES_MS) {
     try {
-      return await fetch(url);
+      return (await takePreloaded(url)) ?? (await fetch(url));
     } catch {
       await new Promise((resolve) => setTimeout(resolve, pause));
     }

@@ -2,12 +2,14 @@
 import { checkFlag, checkFunction, checkOptions } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
 import { GossipStoreError } from '../errors.js';
-import type { Exported } from '../gossipstore.js';
+import type { Exported, Status } from '../gossipstore.js';
 import { contentOf } from './attachments.js';
 import type { Files } from './files.js';
 import { checkRead, type ReadOptions, StoredFile } from './stored-file.js';
 
 export interface ExportOptions extends ReadOptions {
+  /** Whether to go on while `status.partial` is set. Default: it rejects with `StorePartial`. */
+  allowPartial?: boolean | undefined;
   /** Whether the backup has the bytes of files, and not only their references. Default: `true`. */
   files?: boolean | undefined;
   /**
@@ -18,6 +20,8 @@ export interface ExportOptions extends ReadOptions {
 }
 
 export interface RestoreOptions extends ReadOptions {
+  /** Whether to go on while `status.partial` is set. Default: it rejects with `StorePartial`. */
+  allowPartial?: boolean | undefined;
   /** Whether keys and rows stay that the backup lacks. Default: they are deleted. */
   keepNewKeys?: boolean | undefined;
   /**
@@ -38,24 +42,37 @@ const MAGIC = 'GossipStore full';
 const HEADER_BYTES = MAGIC.length + 4 + 8;
 
 export function checkExport(options: ExportOptions | undefined): ExportOptions {
-  const { files, onMissingFile, ...rest } = checkOptions('export', options, [
+  const { files, onMissingFile, allowPartial, ...rest } = checkOptions('export', options, [
     'files',
     'onMissingFile',
+    'allowPartial',
     'signal',
     'onProgress',
   ]);
   if (onMissingFile !== undefined) checkFunction('export', 'onMissingFile', onMissingFile);
-  return { ...checkRead('export', rest), files: checkFlag('export', 'files', files ?? true), onMissingFile };
+  return {
+    ...checkRead('export', rest),
+    allowPartial: checkFlag('export', 'allowPartial', allowPartial),
+    files: checkFlag('export', 'files', files ?? true),
+    onMissingFile,
+  };
 }
 
 export function checkRestore(options: RestoreOptions | undefined): RestoreOptions {
-  const known = ['keepNewKeys', 'fromOtherStore', 'signal', 'onProgress'] as const;
-  const { keepNewKeys, fromOtherStore, ...rest } = checkOptions('restore', options, known);
+  const known = ['keepNewKeys', 'fromOtherStore', 'allowPartial', 'signal', 'onProgress'] as const;
+  const { keepNewKeys, fromOtherStore, allowPartial, ...rest } = checkOptions('restore', options, known);
   return {
     ...checkRead('restore', rest),
+    allowPartial: checkFlag('restore', 'allowPartial', allowPartial),
     keepNewKeys: checkFlag('restore', 'keepNewKeys', keepNewKeys),
     fromOtherStore: checkFlag('restore', 'fromOtherStore', fromOtherStore),
   };
+}
+
+/** Refuses a partial store. Its backup would lack rows, and a restore would miss later changes. */
+export function checkComplete(method: string, { partial }: Status): void {
+  const remedy = 'wait until `status.partial` ends, or pass `allowPartial: true`';
+  if (partial) throw new GossipStoreError('StorePartial', `${method}: the store is still arriving; ${remedy}`);
 }
 
 /** Fetches the files of a snapshot, and returns the backup. */

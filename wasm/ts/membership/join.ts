@@ -2,15 +2,18 @@
  * Joins the store of an invitation. The invitation may be a stranger's, who can read everything in
  * that store. So the store never gets a name under which the application would open its own.
  */
+import { engineChoice } from '../engine/engine-choice.js';
 import { toError, toFailure } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
 import { placeOf } from '../engine/place.js';
+import { preconnect } from '../engine/preconnect.js';
 import { loadRecoveryCopy } from '../engine/recovery-copy.js';
 import { GossipStoreError } from '../errors.js';
 import { inspect } from '../openings/open-stores.js';
 import { type CheckedOptions, checkOpen, type StorageOption } from '../options.js';
 import { exists, namesIn } from '../storage/list.js';
 import { checkInvitation, checkJoin, decode, type JoinOptions, nameSuffix } from './invitation.js';
+import { peekInvitation } from './invitation-peek.js';
 
 /** How many characters of an invitation's name are kept, so that the longer name fits another. */
 const NAME_CHARS_MAX = 60;
@@ -33,6 +36,9 @@ export async function join<S>(
 ): Promise<S> {
   const { name: requested, ...rest } = checkJoin('join', options);
   const text = checkInvitation('join', invitation);
+  const given = checkOpen(requested ?? 'unnamed', rest);
+  const hint = peekInvitation(text);
+  if (hint && !engineChoice().hasStarted) preconnect({ ...given, ...hint, relays: given.relays ?? hint.relays });
   const decoded = await decode(text);
   const checked = checkOpen(requested ?? decoded.name, rest);
   const base = requested ?? [...decoded.name].slice(0, NAME_CHARS_MAX).join('');

@@ -49,12 +49,14 @@ export class Load<C extends Cell> {
       const isFirst = this.kind === 'first' && last === undefined;
       const page = await selection.read(last, Math.min(size, PAGE_CELLS_MAX), isFirst);
       this.#firstRevision = Math.min(this.#firstRevision, page.revision);
-      for (const cell of page.cells) {
-        const isShown = selection.itemOf(cell) !== undefined && selection.positionOf(cell) !== undefined;
-        if (isShown) this.#cells.set(cell.id, cell);
-      }
       last = page.last;
-      if (last === undefined || this.#cells.size >= count) {
+      for (const cell of page.cells) {
+        // A stored page may have cells beyond its end, and lack some spare ones.
+        const position = selection.itemOf(cell) === undefined ? undefined : selection.positionOf(cell);
+        if (position !== undefined && (last === undefined || selection.compare(position, last) <= 0))
+          this.#cells.set(cell.id, cell);
+      }
+      if (last === undefined || this.#cells.size >= (isFirst ? Math.min(count, selection.limit + 1) : count)) {
         if (last !== undefined && this.kind !== 'refill') this.counted = await selection.count?.(isFirst);
         this.result = { last, revision: page.revision };
         return;

@@ -122,6 +122,11 @@ export function describeProblem(status: Status, isOnline: boolean, me = ''): Pro
     const text = 'Free some space on it, and close other tabs of this page. Keep this one open until then.';
     return { kind: 'fault', title: 'This device cannot save at the moment.', text };
   }
+  if (status.partial) {
+    const percent = Math.min(99, Math.floor((100 * status.partial.done) / status.partial.expected));
+    const text = status.network === 'offline' ? 'The rest comes when you are online.' : 'You can use it already.';
+    return { kind: 'waiting', title: `This board is still arriving: ${percent} %.`, text };
+  }
   const isRelayDown = relays.length > 0 && relays.every(({ state, error }) => state !== 'connected' && error);
   if (storage.kind === 'memory' && !disconnected) {
     const copy = relays.length > 0 && !isRelayDown ? 'The mailbox keeps a copy.' : 'Keep this tab open.';

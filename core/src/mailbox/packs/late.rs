@@ -7,11 +7,11 @@
 use alloc::vec::Vec;
 use core::mem;
 
-use super::{PackId, Packs, Summary};
+use super::{PackId, Packs};
 use crate::{
     causality::VersionVector,
     id::{AuthorId, MemberId},
-    mailbox::{KeyId, Listed, header::Header},
+    mailbox::{KeyId, Listed, header::Header, summary::Counts},
     membership::{Log, PackHash, Role},
     mutation::Mutation,
     wire::WireError,
@@ -26,7 +26,7 @@ pub(super) struct LatePack {
     hash: PackHash,
     /// The last events of present members that it adds, except those of a former writer that has
     /// signed it. `None` if it cannot be read here.
-    counts: Option<Summary>,
+    counts: Option<Counts>,
 }
 
 impl Packs {
@@ -66,7 +66,7 @@ impl Packs {
     pub(super) fn add_late(&mut self, listed: &Listed<'_>, header: &Header<'_>, hash: PackHash, log: &Log) {
         let summary = self.open_summary(listed, header);
         let is_unread = self.is_locked(&header.key) || matches!(summary, Some(Err(WireError::Version(_))));
-        let mut counts = summary.and_then(Result::ok).unwrap_or_default();
+        let mut counts = summary.and_then(Result::ok).unwrap_or_default().counts;
         // A signer that may still write has used a former key, perhaps without knowing of the next.
         counts.retain(|(author, _)| {
             log.find_member(&author.member().0)

@@ -5,17 +5,18 @@
 
 use alloc::{sync::Arc, vec::Vec};
 
-use super::{Health, Pack, PackId, Packs, Summary, read_summary, rotation::ListedKeys};
+use super::{Health, Pack, PackId, Packs, rotation::ListedKeys};
 use crate::{
     causality::VersionVector,
     mailbox::{
         KeyId, Keyring, Listed,
-        cipher::PackCipher,
         header::{self, Contents, Header},
         keyring::Opened,
+        summary::Summary,
     },
     membership::{Log, PackHash, Role},
     mutation::{Mutated, Mutation},
+    pack::PackRoot,
     wire::WireError,
 };
 
@@ -94,13 +95,12 @@ impl Packs {
         packs
     }
 
-    /// Returns `None` if the summary of a pack cannot be unsealed.
+    /// Returns `None` if the key of a pack is missing.
     pub(super) fn open_summary(&self, listed: &Listed<'_>, header: &Header<'_>) -> Option<Result<Summary, WireError>> {
         let Contents::Events(sealed) = header.contents else {
             return None;
         };
-        let cipher = PackCipher::new(&self.key(&header.key)?.0, listed.id, listed.parent);
-        Some(read_summary(&cipher.open_summary(sealed)?))
+        Some(Summary::open(sealed, self.key(&header.key)?, listed.id))
     }
 
     /// Returns whether a key is only in key packs for others.
@@ -129,20 +129,24 @@ impl Packs {
                 self.unread.push((listed.id, listed.parent));
                 self.unread_hashes.push(hash);
             }
-            (Some(since), Some(key), Some(Ok(mut counts))) => {
-                reports.extend(counts.extract_if(.., |(_, n)| *n == 0).map(|(id, _)| PackId(id.0)));
+            (Some(since), Some(key), Some(Ok(summary))) => {
+                reports.extend(summary.reports);
                 let mut vector = VersionVector::clone(&since);
-                vector.advance_all(&counts);
+                vector.advance_all(&summary.counts);
                 self.packs.push(Pack {
                     id: listed.id,
                     parent: listed.parent,
                     since,
                     vector: Arc::new(vector),
                     bytes: listed.pack.map(Into::into),
-                    length: listed.length,
+                    root: PackRoot {
+                        length: listed.length,
+                        index_length: summary.index_length,
+                        hash: header.bytes.hash,
+                    },
+                    text_length: summary.text_length,
                     health: Health::Sound,
                     signer: header.signer,
-                    expected: header.bytes,
                     hash,
                     key,
                 });

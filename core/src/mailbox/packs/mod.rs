@@ -1,8 +1,7 @@
 //! The packs in a mailbox, as a member sees them: decides which to read, and what to upload.
 //!
-//! A pack is a recorded session: the answer to a HELLO that announced the vector of its *parent*,
-//! or the empty vector for a snapshot. So a replica can read a pack as soon as it has all events of
-//! the parent.
+//! A pack has the events beyond the vector of its *parent*, or all if it is a snapshot. So a replica
+//! can read a pack as soon as it has all events of the parent.
 //!
 //! A pack may be the only copy of its events. So it is replaced only by a pack that covers its
 //! vector, or if it is certain to hold nothing.
@@ -12,36 +11,27 @@ mod listing;
 mod planning;
 mod rotation;
 mod spooled;
+mod upload;
 
 use alloc::{sync::Arc, vec::Vec};
 use core::mem;
 
 use self::{late::LatePack, rotation::ListedKeys};
-pub use self::{rotation::Rotation, spooled::Spooled};
-use super::{
-    KeyId, ListDigest, PackId, PackReader, Recorder, SUMMARY_BYTES_MAX,
-    cipher::PackCipher,
-    header::{self, Contents, Header, PackBytes},
-    key_pack::PackKey,
+pub use self::{
+    rotation::Rotation,
+    spooled::Spooled,
+    upload::{Sealed, Upload},
 };
+use super::{KeyId, ListDigest, PackId, header, key_pack::PackKey};
 use crate::{
     causality::VersionVector,
     files::FileId,
-    id::AuthorId,
-    membership::{Identity, Keys, Log, LogDigest, PackHash},
+    membership::{Identity, Log, LogDigest, PackHash},
     mutation::{Mutated, Mutation},
+    pack::{PackCipher, PackReader, PackRoot},
     store::Store,
-    wire::{
-        WireError,
-        bytes::{Reader, Writer as _},
-    },
+    wire::WireError,
 };
-
-/// The version of the summary and of the recorded session.
-const VERSION: u8 = 1;
-
-/// The last event of each author that a pack adds.
-type Summary = Vec<(AuthorId, u64)>;
 
 /// The packs that a mailbox lists.
 #[derive(Clone, Debug, Default)]
@@ -87,12 +77,12 @@ pub struct Pack {
     pub vector: Arc<VersionVector>,
     /// The pack itself, if it came with the list.
     pub bytes: Option<Vec<u8>>,
-    /// The length of the pack in bytes.
-    pub length: u64,
+    root: PackRoot,
+    /// Its length before compression, in bytes.
+    text_length: u64,
     parent: Option<PackId>,
     signer: Identity,
     health: Health,
-    expected: PackBytes,
     /// The hash of its header.
     hash: PackHash,
     key: PackKey,
@@ -120,74 +110,6 @@ pub enum Defect {
     NewerVersion,
     /// The keys of some packs were not given to this member yet.
     Locked,
-}
-
-/// A new pack.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Upload {
-    /// The pack's id.
-    pub id: PackId,
-    /// The pack that it builds on. `None` for a snapshot.
-    pub parent: Option<PackId>,
-    /// The packs that it replaces.
-    pub replaces: Vec<PackId>,
-    since: Arc<VersionVector>,
-    /// The damaged packs that stay.
-    reports: Vec<PackId>,
-    parent_hash: PackHash,
-    key: PackKey,
-}
-
-/// A pack that is recorded and signed.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Sealed {
-    /// The vector that a replica has after it has read the pack.
-    pub vector: VersionVector,
-    /// The summary of its [`Listing`](super::Listing).
-    pub header: Vec<u8>,
-    /// Its length and hash.
-    pub bytes: PackBytes,
-    signer: Identity,
-}
-
-impl Upload {
-    /// Starts to record the pack from a store.
-    pub fn record(&self, store: &Store) -> Recorder {
-        Recorder::new(self.cipher(), Arc::clone(&self.since), store)
-    }
-
-    /// Signs the pack of a recorder that has returned this vector. `None` if the header would be
-    /// too long for a mailbox.
-    pub fn seal(&self, recorder: &Recorder, vector: VersionVector, keys: &Keys, store: Identity) -> Option<Sealed> {
-        let mut summary = Vec::from([VERSION]);
-        for (author, n) in vector.beyond(&self.since) {
-            summary.put(&author.0);
-            summary.varint(n);
-        }
-        for damaged in &self.reports {
-            summary.put(&damaged.0);
-            summary.varint(0);
-        }
-        let bytes = recorder.bytes();
-        let header = Header {
-            signer: keys.identity(),
-            key: self.key.id(),
-            parent: self.parent_hash,
-            bytes,
-            contents: Contents::Events(&self.cipher().seal_summary(&summary)),
-        }
-        .sign(self.id, self.parent, keys, store);
-        (header.len() <= SUMMARY_BYTES_MAX).then_some(Sealed {
-            vector,
-            header,
-            bytes,
-            signer: keys.identity(),
-        })
-    }
-
-    fn cipher(&self) -> PackCipher {
-        PackCipher::new(&self.key.0, self.id, self.parent)
-    }
 }
 
 impl Packs {
@@ -301,6 +223,22 @@ impl Packs {
         self.packs.iter().find(is_next)
     }
 
+    /// Returns the lengths before compression of all packs that such a replica has to read.
+    pub fn unread_lengths(&self, vector: &VersionVector) -> Vec<u64> {
+        let unread = self
+            .packs
+            .iter()
+            .filter(|pack| !pack.is_damaged() && !vector.dominates(&pack.vector));
+        unread.map(|pack| pack.text_length).collect()
+    }
+
+    /// Returns whether the relay may have damaged the header of a pack, or a key pack. Its operator
+    /// can repair that, so such an item is asked for again.
+    pub fn is_suspect(&self, id: PackId) -> bool {
+        self.void.contains(&id) && self.late.iter().all(|late| late.id != id)
+            || self.key_packs.iter().any(|pack| pack.id == id && !pack.is_valid)
+    }
+
     /// Drops the bytes of packs that came with the list.
     pub fn drop_bytes(&mut self) {
         self.packs.iter_mut().for_each(|pack| pack.bytes = None);
@@ -327,9 +265,18 @@ impl Packs {
     }
 
     /// Returns a reader for the bytes of a pack.
-    pub fn reader(&self, pack: &Pack) -> PackReader {
-        let expected = Some(pack.expected).filter(|_| !self.mutated.is(Mutation::PackHashUnchecked));
-        PackReader::new(PackCipher::new(&pack.key.0, pack.id, pack.parent), expected)
+    ///
+    /// # Errors
+    /// If the lengths in its header are impossible.
+    pub fn reader(&self, pack: &Pack) -> Result<PackReader, WireError> {
+        let cipher = PackCipher::new(&pack.key.0, &pack.id.0);
+        PackReader::new(
+            Some(cipher),
+            pack.root,
+            Arc::clone(&pack.since),
+            &pack.vector,
+            self.mutated,
+        )
     }
 
     /// Notes that the mailbox has accepted a new pack.
@@ -345,10 +292,10 @@ impl Packs {
             since: upload.since,
             vector: Arc::new(sealed.vector),
             bytes: None,
-            length: sealed.bytes.length,
+            root: sealed.root,
+            text_length: sealed.text_length,
             health: Health::Sound,
             signer: sealed.signer,
-            expected: sealed.bytes,
             hash: header::hash(upload.id, upload.parent, &sealed.header),
             key: upload.key,
         });
@@ -414,17 +361,4 @@ impl Pack {
     fn is_damaged(&self) -> bool {
         matches!(self.health, Health::Damaged | Health::DamagedAndReported)
     }
-}
-
-fn read_summary(summary: &[u8]) -> Result<Summary, WireError> {
-    let mut reader = Reader::new(summary);
-    match reader.byte()? {
-        VERSION => {}
-        other => return Err(WireError::Version(other)),
-    }
-    let mut counts = Vec::new();
-    while !reader.is_empty() {
-        counts.push((AuthorId(reader.array()?), reader.varint()?));
-    }
-    Ok(counts)
 }

@@ -1,8 +1,10 @@
 //! Decides what a new pack builds on, and which packs it replaces.
 //!
 //! New events go first, in a pack of their own. Merging is another upload, which nothing waits for.
+//! All lengths are those before compression.
 
 use alloc::{sync::Arc, vec::Vec};
+use core::ops::RangeInclusive;
 
 use gossipstore_relay_protocol::mailbox::PACKS_KEPT_UNDER_NOTICE;
 
@@ -11,15 +13,23 @@ use crate::{causality::VersionVector, membership::Identity, mutation::Mutation, 
 
 /// The most bytes of the newest packs that the pack of new events repeats and replaces. That saves
 /// a request for each few writes.
-const REPEATED_BYTES_MAX: u64 = 2 * 1024;
+const REPEATED_BYTES_MAX: u64 = 768;
 
 /// A pack is merged with all newer ones when these are this many times as long (tiered compaction,
 /// as in log-structured merge trees). So each event is uploaded once for each power of four.
 const TIER_FACTOR: u64 = 3;
 
-/// A pack of this length is merged only to drop dead entries. One request more costs a reader
-/// nothing.
-const FINAL_BYTES: u64 = 8 * 1024 * 1024;
+/// A shorter pack counts as so long. A member that lacks one write of a short merged pack downloads
+/// all of it, so those merges wait while members may be a poll behind.
+const TIER_BYTES_MIN: u64 = 1024;
+const BUSY_TIER_BYTES_MIN: u64 = 16 * 1024;
+
+/// A pack is *final* from an eighth of the bytes before it on, within these bounds. It is merged only
+/// to drop dead entries: a newcomer can show its state, which the store may not be able to repeat.
+const FINAL_BYTES: RangeInclusive<u64> = 512 * 1024..=8 * 1024 * 1024;
+
+/// The most recent counts in a summary. They have to fit an abridged header.
+const RECENT_COUNTS_MAX: usize = 16;
 
 /// Above this number, the packs beyond half of it are merged whatever their lengths.
 const PACKS_UNMERGED_MAX: usize = 128;
@@ -71,8 +81,8 @@ impl Packs {
     }
 
     /// Plans a pack that takes the place of others, if that is worth its bytes. Call
-    /// [`Self::update_replaced`] before it is listed.
-    pub fn plan_merge(&self, id: PackId, store: &Store) -> Option<Upload> {
+    /// [`Self::update_replaced`] before it is listed. `is_busy` tells that packs were just added.
+    pub fn plan_merge(&self, id: PackId, store: &Store, is_busy: bool) -> Option<Upload> {
         let pinned = self.pinned(store.vector());
         if store.deferred_count() > 0 || !self.packs.iter().all(|pack| self.is_sound(pack)) {
             return None;
@@ -82,7 +92,7 @@ impl Packs {
             Some(pack) => Some(pack),
             None if is_dead && pinned.is_empty() => None,
             None => {
-                let first = self.first_to_merge(&pinned)?;
+                let first = self.first_to_merge(&pinned, if is_busy { BUSY_TIER_BYTES_MIN } else { TIER_BYTES_MIN })?;
                 self.nearest(&Vec::from_iter(self.packs.iter().take(first)), store.vector())
             }
         };
@@ -102,6 +112,11 @@ impl Packs {
         let mut kept = self.pinned(vector);
         kept.extend(self.lineage(upload.parent).map(|pack| pack.id));
         upload.replaces = self.ids().filter(|id| !kept.contains(id) && *id != upload.id).collect();
+        if vector.beyond(&upload.since).count() > RECENT_COUNTS_MAX {
+            let is_recent = |pack: &&Pack| vector.beyond(&pack.vector).nth(RECENT_COUNTS_MAX).is_none();
+            let oldest = self.packs.iter().find(is_recent);
+            upload.recent = oldest.iter().flat_map(|pack| vector.beyond(&pack.vector)).collect();
+        }
     }
 
     fn bytes(&self) -> u64 {
@@ -127,7 +142,7 @@ impl Packs {
     }
 
     /// Returns the position of the oldest pack that is merged with all newer ones.
-    fn first_to_merge(&self, pinned: &OrderedSet<PackId>) -> Option<usize> {
+    fn first_to_merge(&self, pinned: &OrderedSet<PackId>, bytes_min: u64) -> Option<usize> {
         let is_crowded = self.packs.len() > PACKS_UNMERGED_MAX;
         let (mut newer, mut first) = (0_u64, None);
         for (at, pack) in self
@@ -138,13 +153,14 @@ impl Packs {
             .take_while(|(_, pack)| !pinned.contains(&pack.id))
         {
             let is_surplus = is_crowded && at >= PACKS_UNMERGED_MAX / 2;
-            if pack.length >= FINAL_BYTES && !is_surplus {
+            let final_bytes = (total_length(&self.packs[..at]) / 8).clamp(*FINAL_BYTES.start(), *FINAL_BYTES.end());
+            if pack.text_length >= final_bytes && !is_surplus {
                 break;
             }
-            if pack.length.max(REPEATED_BYTES_MAX / 2).saturating_mul(TIER_FACTOR) <= newer || is_surplus && newer > 0 {
+            if pack.text_length.max(bytes_min).saturating_mul(TIER_FACTOR) <= newer || is_surplus && newer > 0 {
                 first = Some(at);
             }
-            newer = newer.saturating_add(pack.length);
+            newer = newer.saturating_add(pack.text_length);
         }
         first
     }
@@ -190,6 +206,7 @@ impl Packs {
             parent: parent.map(|pack| pack.id),
             since: parent.map(|pack| Arc::clone(&pack.vector)).unwrap_or_default(),
             reports: self.packs.iter().filter(stays).map(|pack| pack.id).collect(),
+            recent: Vec::new(),
             replaces,
         })
     }
@@ -199,11 +216,13 @@ impl Packs {
 fn newest_within<'a>(packs: &'a [&'a Pack], bytes_max: u64) -> impl Iterator<Item = &'a &'a Pack> {
     let mut bytes = 0_u64;
     packs.iter().rev().take_while(move |pack| {
-        bytes = bytes.saturating_add(pack.length);
+        bytes = bytes.saturating_add(pack.text_length);
         bytes <= bytes_max
     })
 }
 
 fn total_length<'a>(packs: impl IntoIterator<Item = &'a Pack>) -> u64 {
-    packs.into_iter().fold(0, |sum, pack| sum.saturating_add(pack.length))
+    packs
+        .into_iter()
+        .fold(0, |sum, pack| sum.saturating_add(pack.text_length))
 }

@@ -154,7 +154,7 @@ impl Rotation {
             signer: keys.identity(),
             key: self.writer.key().id(),
             parent: [0; 16],
-            bytes: PackBytes::of(blake3::Hasher::new().update(&bytes)),
+            bytes: PackBytes::of(&bytes),
             contents: Contents::Keys {
                 log: self.listed.log,
                 expires: self.listed.expires,

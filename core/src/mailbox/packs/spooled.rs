@@ -3,17 +3,27 @@
 //! Its bytes are a file of the catalog. This is the note of that file:
 //!
 //! ```text
-//! note = length, reference; length, relay; is a merge (1), id (16), parent's id (16), header
+//! note = 0, length, reference; length, relay; is a merge (1), id (16), key id (8), the counts that
+//!        it builds on, its vector, length of the index, hash (32), length before compression,
+//!        is self-contained (1)
 //! ```
 
-use alloc::vec::Vec;
+use alloc::{sync::Arc, vec::Vec};
 
-use super::{Contents, Header, PackId, Packs, Sealed, Upload, read_summary};
+use super::{KeyId, Pack, PackId, Packs, Upload};
 use crate::{
     causality::VersionVector,
     files::Reference,
-    wire::bytes::{DecodeError, Reader, Writer as _},
+    mutation::Mutation,
+    pack::{PackRoot, Recorded},
+    wire::{
+        AuthorTable,
+        bytes::{Reader, Writer as _},
+    },
 };
+
+/// Tells this note from those of other files.
+const KIND: u8 = 0;
 
 /// What the upload of a recorded pack needs beside its bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -24,90 +34,106 @@ pub struct Spooled {
     pub relay: Vec<u8>,
     /// Whether it takes the place of other packs.
     pub is_merge: bool,
-    /// The pack.
-    pub id: PackId,
-    /// The pack that it builds on.
-    pub parent: Option<PackId>,
-    /// Its header.
-    pub header: Vec<u8>,
+    /// The result of its recorder.
+    pub recorded: Recorded,
+    id: PackId,
+    key: KeyId,
+    since: Arc<VersionVector>,
 }
 
 impl Spooled {
+    /// Describes the file with the bytes of an upload.
+    pub fn new(file: Reference, relay: Vec<u8>, is_merge: bool, upload: &Upload, recorded: Recorded) -> Self {
+        Self {
+            file,
+            relay,
+            is_merge,
+            recorded,
+            id: upload.id,
+            key: upload.key.id(),
+            since: Arc::clone(&upload.since),
+        }
+    }
+
     /// Encodes the note.
     pub fn encode(&self) -> Vec<u8> {
-        let mut note = Vec::new();
+        let mut note = Vec::from([KIND]);
         for bytes in [&self.file.encode("", "", 0), &self.relay] {
             note.varint(bytes.len() as u64);
             note.put(bytes);
         }
         note.byte(self.is_merge.into());
         note.put(&self.id.0);
-        note.put(&self.parent.map_or([0; 16], |parent| parent.0));
-        note.put(&self.header);
+        note.put(&self.key);
+        let mut authors = AuthorTable::default();
+        authors.write_counts(&self.since, &mut note);
+        authors.write_counts(&self.recorded.vector, &mut note);
+        note.varint(self.recorded.root.index_length);
+        note.put(&self.recorded.root.hash);
+        note.varint(self.recorded.text_length);
+        note.byte(self.recorded.is_self_contained.into());
         note
     }
 
-    /// Decodes a note.
-    ///
-    /// # Errors
-    /// If it is malformed.
-    pub fn decode(note: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = Reader::new(note);
+    /// Decodes a note. `None` if it is of another kind, or malformed.
+    pub fn decode(note: &[u8]) -> Option<Self> {
+        let mut reader = Reader::new(note.strip_prefix(&[KIND])?);
+        let mut authors = AuthorTable::default();
         let mut bytes = || {
-            let length = reader.length("part of a note", note.len())?;
-            reader.take(length)
+            reader
+                .length("note", note.len())
+                .and_then(|length| reader.take(length))
+                .ok()
         };
-        Ok(Self {
-            file: Reference::parse(bytes()?).ok_or(DecodeError::OutOfRange("reference"))?,
+        let file = Reference::parse(bytes()?)?;
+        Some(Self {
+            file,
             relay: bytes()?.into(),
-            is_merge: reader.byte()? == 1,
-            id: PackId(reader.array()?),
-            parent: Some(PackId(reader.array()?)).filter(|parent| parent.0 != [0; 16]),
-            header: reader.rest().into(),
+            is_merge: reader.byte().ok()? == 1,
+            id: PackId(reader.array().ok()?),
+            key: reader.array().ok()?,
+            since: authors.read_counts(&mut reader).ok()?.into(),
+            recorded: Recorded {
+                vector: authors.read_counts(&mut reader).ok()?,
+                root: PackRoot {
+                    length: file.size,
+                    index_length: reader.varint().ok()?,
+                    hash: reader.array().ok()?,
+                },
+                text_length: reader.varint().ok()?,
+                is_self_contained: reader.byte().ok()? == 1,
+            },
         })
     }
 }
 
 impl Packs {
-    /// Returns the upload of a spooled pack, and its header. `None` if the mailbox has no use for
-    /// it any more.
-    pub fn resume(&self, spooled: &Spooled) -> Option<(Upload, Sealed)> {
-        let parent = match spooled.parent {
-            Some(parent) => Some(self.find(parent).filter(|parent| self.is_sound(parent))?),
-            None => None,
+    /// Returns the upload of a spooled pack, for a replica with the vector `own`. `None` if the
+    /// mailbox has no use for it any more.
+    pub fn resume(&self, spooled: &Spooled, own: &VersionVector) -> Option<Upload> {
+        let Spooled { since, recorded, .. } = spooled;
+        // Its parent may have been merged into another pack.
+        let may_move =
+            recorded.is_self_contained && !spooled.is_merge && !self.mutated.is(Mutation::UploadNeedsItsParent);
+        let is_parent = |pack: &&Pack| {
+            (pack.vector == *since || may_move && pack.vector.dominates(since) && own.dominates(&pack.vector))
+                && self.is_sound(pack)
         };
-        let header = Header::parse(&spooled.header).ok()?;
-        // Its events are older than any removal since, so its key is good while the mailbox has it.
-        let is_listed = self
-            .key_packs
-            .iter()
-            .any(|pack| pack.is_valid && pack.keys.contains(&header.key));
+        let parent = match since.is_empty() {
+            true => None,
+            false => Some(self.packs.iter().find(is_parent)?),
+        };
         let upload = Upload {
-            key: self.key(&header.key).filter(|_| is_listed)?.clone(),
+            key: self.key(&spooled.key)?.clone(),
             ..self.upload_after(parent, spooled.id, Vec::new())?
         };
-        let Contents::Events(sealed) = header.contents else {
-            return None;
-        };
-        let summary = upload.cipher().open_summary(sealed)?;
-        let mut counts = read_summary(&summary).ok()?;
-        counts.retain(|(_, n)| *n > 0);
-        let mut vector = VersionVector::clone(&upload.since);
-        vector.advance_all(&counts);
         // Another member may have uploaded or merged the same events.
+        let is_same = |pack: &Pack| pack.parent == upload.parent && pack.vector.dominates(&recorded.vector);
         let is_done = match spooled.is_merge {
-            true => self
-                .packs
-                .iter()
-                .any(|pack| pack.parent == spooled.parent && pack.vector.dominates(&vector)),
-            false => self.vector.dominates(&vector),
+            true => self.packs.iter().any(is_same),
+            false => self.vector.dominates(&recorded.vector),
         };
-        let sealed = Sealed {
-            signer: header.signer,
-            vector,
-            header: spooled.header.clone(),
-            bytes: header.bytes,
-        };
-        (!is_done).then_some((upload, sealed))
+        // Its events are older than any removal since, so its key is good while the mailbox has it.
+        (!is_done && self.key_pack_of(&upload).is_some()).then_some(upload)
     }
 }

@@ -1,12 +1,14 @@
 //! Sessions: decides when to open one, dispatches its frames, and starts the merge that makes its
 //! events visible in one step (PROTOCOL.md, section 3).
 
+mod long_transfers;
 mod receiver;
 mod sender;
 mod stages;
 
 use alloc::{collections::VecDeque, vec::Vec};
 
+pub(super) use self::stages::FREED_PER_UNIT;
 use self::stages::Stages;
 use super::{
     Config, Event, Output, Replica, Rights,
@@ -40,6 +42,8 @@ pub(super) struct Sessions {
     anti_entropy_at: Timestamp,
     /// Peers whose answer can continue in the next free turn.
     ready_to_send: VecDeque<Peer>,
+    /// See [`Input::DeclineBacklogs`](super::Input::DeclineBacklogs).
+    pub(super) replaying_until: Timestamp,
     pub(super) stages: Stages,
     pub(super) known_vectors: KnownVectors,
     /// When the store last changed.
@@ -54,6 +58,7 @@ impl Sessions {
             next_tag,
             anti_entropy_at,
             ready_to_send: VecDeque::new(),
+            replaying_until: Timestamp::default(),
             stages: Stages::default(),
             known_vectors: KnownVectors::default(),
             changed_at: now,
@@ -79,15 +84,10 @@ impl Sessions {
 
 impl Replica {
     pub(super) fn on_peer_up(&mut self, peer: Peer, kind: PeerKind, member: MemberId, now: Timestamp) {
-        let value_bytes_max = if kind == PeerKind::Guest {
-            usize::MAX
-        } else {
-            self.config.value_bytes_max
-        };
         let is_trusted = kind == PeerKind::Reader && self.config.mutated.is(Mutation::ReaderIsSource);
         let kind = if is_trusted { PeerKind::Writer } else { kind };
-        self.links.insert(peer, Link::new(kind, member, value_bytes_max, now));
-        if kind != PeerKind::Guest && self.commands.rights == Rights::Write {
+        self.links.insert(peer, Link::new(kind, member, now));
+        if self.commands.rights == Rights::Write {
             self.mark_sent();
         }
         if kind == PeerKind::Reader {
@@ -103,13 +103,7 @@ impl Replica {
     pub(super) fn on_peer_down(&mut self, peer: Peer, has_left: bool, now: Timestamp) {
         if let Some(link) = self.links.remove(&peer) {
             self.on_host_lost(link.host, has_left, now);
-            match link.replay {
-                // Only the end of a pack shows whether its bytes were the writer's.
-                Some(_) if !self.config.mutated.is(Mutation::UnverifiedStageKept) => {
-                    self.sessions.stages.discard(link.incoming)
-                }
-                _ => self.sessions.stages.keep(link.incoming, now),
-            }
+            self.keep_stage(link.incoming, now);
             self.fetch(now);
             self.open_sessions(now);
         }
@@ -136,7 +130,7 @@ impl Replica {
     /// Opens the requested sessions, up to [`SESSIONS_MAX`] at a time. Peers that were silent for
     /// the longest come first.
     pub(super) fn open_sessions(&mut self, now: Timestamp) {
-        let open = self.links.values().filter(|link| link.incoming.is_some()).count();
+        let mut open = self.links.values().filter(|link| link.incoming.is_some()).count();
         let candidates = self.links.iter_mut().filter(|(_, link)| {
             link.wants_session && link.is_source() && link.incoming.is_none() && link.queued_hellos < QUEUED_HELLOS_MAX
         });
@@ -144,21 +138,18 @@ impl Replica {
         ordered::sort_by(&mut candidates, |(peer, link), (other, other_link)| {
             (link.active_at, *peer) < (other_link.active_at, *other)
         });
-        let opened: Vec<Peer> = candidates
-            .into_iter()
-            .take(SESSIONS_MAX.saturating_sub(open))
-            .map(|(peer, _)| *peer)
-            .collect();
-        for peer in opened {
-            self.open_session(peer, now);
+        let peers: Vec<Peer> = candidates.into_iter().map(|(peer, _)| *peer).collect();
+        for peer in peers {
+            if open < SESSIONS_MAX && !self.postpone_backlog(peer, now) {
+                self.open_session(peer, now);
+                open += 1;
+            }
         }
     }
 
     pub(super) fn on_frame(&mut self, peer: Peer, frame: &[u8], now: Timestamp) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let outcome = match Frame::parse(frame) {
-            // A pack is one answer, and nothing else.
-            Ok(frame) if link.replay.is_some() => self.on_answer_frame(peer, frame, now),
             // The peer does not know yet that this device may not write.
             Ok(Frame::Hello(_)) if self.commands.rights != Rights::Write => Ok(()),
             Ok(Frame::Hello(hello)) => self.on_hello(peer, &hello, now),
@@ -239,11 +230,11 @@ impl Replica {
             link.active_at = now;
         }
         if is_timeout {
-            self.sessions.stages.keep(interrupted, now);
-        } else {
+            self.keep_stage(interrupted, now);
+        } else if interrupted.is_some() {
             self.sessions.stages.discard(interrupted);
             // The error may come from the stage that the session resumed from.
-            self.sessions.stages.discard_kept();
+            self.discard_stage();
         }
         self.outputs
             .push_back(Output::Emit(Event::SessionFailed { peer, error }));
@@ -256,8 +247,6 @@ impl Replica {
     pub(super) fn session_deadline(&self, link: &Link) -> Option<Timestamp> {
         link.incoming
             .as_ref()
-            // The driver ends a replay itself. It may wait long for the next part of a download.
-            .filter(|_| link.replay.is_none())
             .map(|_| link.active_at + self.config.session_timeout)
     }
 
@@ -278,8 +267,8 @@ impl Replica {
         for peer in differing {
             self.request_session(Some(peer), now);
         }
-        if due(self.sessions.stages.expires_at()) {
-            self.sessions.stages.discard_kept();
+        if due(self.stage_expires_at()) {
+            self.discard_stage();
         }
         self.reload_if_due(now);
         self.merge_crowded(now);

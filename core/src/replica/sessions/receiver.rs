@@ -3,23 +3,23 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{Event, Output, Replica, acceptance::Arrival, merge::Merge},
+    super::{Replica, acceptance::Arrival, merge::Merge},
     send_outputs,
 };
 use crate::{
-    causality::VersionVector,
-    id::Dot,
     id::Peer,
     mutation::Mutation,
-    ordered::OrderedSet,
-    replica::link::{PeerKind, Replay},
-    sync::{Incoming, Outgoing, Progress, SessionError, Staged},
+    sync::{Delta, Incoming, Outgoing, SessionError},
     time::Timestamp,
-    wire::{AuthorTable, Base, Frame, Hello, HelloFlags, INCOMPLETE, SampleRate, Tag},
+    wire::{AuthorTable, Base, Frame, Hello, HelloFlags, INCOMPLETE, Tag},
 };
+
+/// A session spills its stage whenever it has grown by this many bundles of a pack: 256 KiB.
+const BUNDLES_PER_SPILL: usize = 2;
 
 impl Replica {
     pub(super) fn open_session(&mut self, peer: Peer, now: Timestamp) {
+        let declines_backlog = self.has_backlog_source(now);
         let vector = self.snapshot();
         let digest = self.digest();
         let mut missing = self.next_deferred_values(now);
@@ -59,6 +59,7 @@ impl Replica {
             have: !staged.is_empty() || !missing.is_empty(),
             nothing: matches!(base, Base::Hello(_)) && !needs_answer && base_vector.dominates(&vector),
             audit: link.audit.on_session(audit_state),
+            declines_backlog,
         };
         // A vector that is named by its digest only needs no counts.
         let named = (!Arc::ptr_eq(&vector, &base_vector)).then_some(&base_vector);
@@ -74,7 +75,18 @@ impl Replica {
             link.outgoing = None;
         }
         let announced = (Arc::clone(&vector), content_digest);
-        let incoming = Incoming::new(tag, announced, (staged, missing), link.value_bytes_max, sample_rate);
+        let mut incoming = Incoming::new(
+            tag,
+            announced,
+            (staged, missing),
+            self.config.value_bytes_max,
+            sample_rate,
+        );
+        if self.config.spills {
+            incoming.spill(BUNDLES_PER_SPILL * self.config.bundle_bytes);
+        }
+        link.declines_backlog = declines_backlog;
+        link.backlog_due_at = None;
         link.incoming = Some(incoming);
         (link.values_requested, link.values_fetched) = (requested, 0);
         link.our_hello = Some((tag, vector));
@@ -86,43 +98,6 @@ impl Replica {
         link.has_full_keys = core::mem::take(&mut link.wants_full_keys);
         link.active_at = now;
         link.last_digest_sent = Some((digest, announced_digest));
-    }
-
-    /// Expects the frames of a recorded session from a guest. The session answers a HELLO that
-    /// announced `since`.
-    pub(in crate::replica) fn on_replay(&mut self, peer: Peer, since: Arc<VersionVector>, now: Timestamp) {
-        self.replay(peer, since, Replay::Events, OrderedSet::new(), now);
-    }
-
-    /// Handles [`Input::ReplayValues`](crate::replica::Input::ReplayValues).
-    pub(in crate::replica) fn on_replay_values(&mut self, peer: Peer, since: Arc<VersionVector>, now: Timestamp) {
-        let deferred = self.store.deferred_between(&since, self.store.vector()).collect();
-        self.replay(peer, since, Replay::Values, deferred, now);
-    }
-
-    fn replay(
-        &mut self,
-        peer: Peer,
-        since: Arc<VersionVector>,
-        replay: Replay,
-        missing: OrderedSet<Dot>,
-        now: Timestamp,
-    ) {
-        let Some(link) = self.links.get_mut(&peer) else { return };
-        link.replay = Some(replay);
-        if !self.store.vector().dominates(&since) {
-            link.incoming = None;
-            return;
-        }
-        let bytes_max = if replay == Replay::Events {
-            self.config.replay_bytes_max
-        } else {
-            0
-        };
-        let (announced, staged) = ((since, 0), (Staged::default(), missing));
-        link.incoming =
-            Some(Incoming::new(Tag::RECORDED, announced, staged, bytes_max, SampleRate::default()).recorded());
-        link.active_at = now;
     }
 
     /// Ends our session after NOTHING (the peer has no events that we lack) or EQUAL (the peer has
@@ -137,9 +112,7 @@ impl Replica {
                 link.agreement
                     .set(incoming.announced().digest(), incoming.content_digest(), now);
             }
-            if link.kind == PeerKind::Writer {
-                self.compare_with_writer(equal.then(|| incoming.announced()).map(|vector| &**vector), now);
-            }
+            self.compare_with_writer(equal.then(|| incoming.announced()).map(|vector| &**vector), now);
             self.finish_session(peer, None, now, now);
         }
         Ok(())
@@ -190,65 +163,83 @@ impl Replica {
         {
             return Err(SessionError::WrongStore);
         }
-        if link.replay == Some(Replay::Values) && matches!(frame, Frame::Leaves { .. } | Frame::End { .. }) {
-            let ended = link.incoming.take();
-            self.sessions.stages.discard(ended);
-            return Ok(());
-        }
         link.active_at = now;
+        let backlog = match frame {
+            Frame::Backlog { events, .. } => Some(events),
+            _ => None,
+        };
         let mut replies = Vec::new();
         let received = incoming.receive(frame, &self.store, &mut replies);
-        let (tag, progress, fetched) = (incoming.tag(), incoming.progress(), incoming.take_fetched());
-        if !fetched.is_empty() {
-            self.store_fetched(peer, fetched, now);
-        }
+        let backlog = backlog.and_then(|events| Some((incoming.goal()?.clone(), events)));
+        let tag = incoming.tag();
+        let progress = incoming.progress();
+        let fetched = incoming.take_fetched();
+        let spilled = incoming.take_spilled(false);
+        // Another session may have brought some of its events.
+        let overtaken = incoming
+            .goal()
+            .map_or(0, |_| self.store.vector().events_beyond(incoming.announced()));
+        self.store_fetched(peer, fetched, now);
         let delta = received?;
         self.outputs.extend(send_outputs(peer, replies));
+        self.report_spilled(spilled);
+        if let Some(delta) = delta {
+            self.add_expected_events(progress.expected);
+            return self.on_end(peer, delta, now);
+        }
+        if let Some((goal, events)) = backlog {
+            self.expect(&goal, events.saturating_sub(overtaken), now);
+            self.end_declined_session(peer, now);
+        }
+        if self.config.mutated.is(Mutation::VisibleBeforeEnd) {
+            let incoming = self.links.get(&peer).and_then(|link| link.incoming.as_ref());
+            self.merge = incoming.map(|incoming| Merge::of_session(peer, tag, incoming.staged(), now));
+        }
+        self.report_progress(peer, progress.done.saturating_sub(overtaken), Some(progress));
+        Ok(())
+    }
+
+    /// Starts to merge the events of a complete answer.
+    fn on_end(&mut self, peer: Peer, mut delta: Delta, now: Timestamp) -> Result<(), SessionError> {
+        self.accept(Arrival::Session(peer, &delta), now)?;
+        let digest = self.digest_of(&delta.vector);
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
         };
-        if let Some(mut delta) = delta {
-            link.incoming = None;
-            let fetched = (link.values_requested, link.values_fetched);
-            self.on_fetch_done(peer, fetched);
-            self.add_expected_events(progress.expected);
-            self.accept(Arrival::Session(peer, &delta), now)?;
-            let digest = self.digest_of(&delta.vector);
-            let tips = delta.frontier.tips().iter();
-            let forks: Vec<_> = tips.filter_map(|tip| self.fork_of(tip)).collect();
-            delta.forks.extend(forks);
-            let knows_forks = !delta.forks.is_empty() || self.store.equivocations_count() > 0;
-            if let Some(link) = self.links.get_mut(&peer) {
-                link.failures = 0;
-                link.agreement.set(digest, delta.content_digest & !INCOMPLETE, now);
-            }
-            if self.links.get(&peer).is_some_and(|link| link.kind == PeerKind::Writer) {
-                self.compare_with_writer(Some(&delta.vector), now);
-            }
-            self.check_vector_collision(&delta.vector);
-            delta
-                .frontier
-                .tips()
-                .iter()
-                .for_each(|tip| self.acceptance.recent_hashes.insert(*tip));
-            // A peer that has applied nothing new cannot have removed anything new, unless there is
-            // an equivocation. Its deletions need no comparison then.
-            if !knows_forks && self.store.vector().dominates(&delta.vector) {
-                delta.deletions = None;
-            }
-            self.merge = Some(Merge::of_session(peer, tag, delta, now));
-        } else {
-            if self.config.mutated.is(Mutation::VisibleBeforeEnd) {
-                let staged = link.incoming.as_ref().map(Incoming::staged).unwrap_or_default();
-                self.merge = Some(Merge::of_session(peer, tag, staged, now));
-            }
-            let Progress { done, expected } = progress;
-            if expected > 0 {
-                self.outputs
-                    .push_back(Output::Emit(Event::Progress { peer, done, expected }));
-            }
+        let Some(incoming) = link.incoming.take() else {
+            return Ok(());
+        };
+        let is_cut = incoming.goal().is_some_and(|goal| !delta.vector.dominates(goal));
+        if is_cut && incoming.announced().dominates(&delta.vector) {
+            return Err(SessionError::Protocol("a cut without new events"));
         }
+        link.failures = 0;
+        let fetched = (link.values_requested, link.values_fetched);
+        if !is_cut {
+            link.agreement.set(digest, delta.content_digest & !INCOMPLETE, now);
+            self.compare_with_writer(Some(&delta.vector), now);
+        }
+        self.on_fetch_done(peer, fetched);
+        self.inspect_delta(&mut delta);
+        self.merge = Some(match is_cut {
+            true => Merge::of_cut(peer, delta, now),
+            false => Merge::of_session(peer, incoming.tag(), delta, now),
+        });
         Ok(())
+    }
+
+    /// Looks for forks and for another user of the own author id, before a delta is merged.
+    pub(in crate::replica) fn inspect_delta(&mut self, delta: &mut Delta) {
+        let tips = delta.frontier.tips().iter();
+        delta.forks.extend(tips.clone().filter_map(|tip| self.fork_of(tip)));
+        self.check_vector_collision(&delta.vector);
+        tips.for_each(|tip| self.acceptance.recent_hashes.insert(*tip));
+        // A peer that has applied nothing new cannot have removed anything new, unless there is an
+        // equivocation. Its deletions need no comparison then.
+        let knows_forks = !delta.forks.is_empty() || self.store.equivocations_count() > 0;
+        if !knows_forks && self.store.vector().dominates(&delta.vector) {
+            delta.deletions = None;
+        }
     }
 
     /// Opens a session that requests full keys. An honest peer leaves out a key if the receiver

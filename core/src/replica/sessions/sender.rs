@@ -3,8 +3,10 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{ENCODED_PER_UNIT, Origin, Output, Replica, link::SessionRequest},
-    QUEUED_HELLOS_MAX, send_outputs,
+    super::{ENCODED_PER_UNIT, Origin, Output, Replica, StoreAt, link::SessionRequest},
+    QUEUED_HELLOS_MAX,
+    long_transfers::LongAnswer,
+    send_outputs,
 };
 use crate::{
     budget::Budget,
@@ -88,6 +90,7 @@ impl Replica {
         let digest = self.digest_of(&vector);
         let is_same = self.content_digest() == request.content_digest;
         let sample_rate = self.sample_rate();
+        let long = self.plan_long_answer(request.tag, &vector);
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
         };
@@ -120,14 +123,19 @@ impl Replica {
             salt: self.random.next_u64(),
             mutated: self.config.mutated,
         };
+        let (backlog, cut) = long.map(|LongAnswer { frame, cut }| (frame, cut)).unzip();
+        link.cut = cut.flatten();
         let (announced, peer_dots) = (Arc::clone(&vector), (request.have.clone(), request.lost.clone()));
-        link.outgoing = Some(Outgoing::new(
-            request.tag,
-            announced,
-            peer_dots,
-            Arc::clone(&ours),
-            options,
-        ));
+        link.outgoing = Some(
+            Outgoing::new(
+                request.tag,
+                announced,
+                peer_dots,
+                Arc::clone(link.cut.as_ref().map_or(&ours, |cut| &cut.vector)),
+                options,
+            )
+            .with_backlog(backlog, request.flags.declines_backlog),
+        );
         link.announced = Some(Arc::clone(&vector));
         link.their_hello = Some((request.tag, Arc::clone(&vector)));
         if link.is_source() || self.config.mutated.is(Mutation::ReaderRenewsAuthor) {
@@ -186,7 +194,12 @@ impl Replica {
         let events = self.config.slice_events.max(1);
         let mut budget = Budget::of(events.saturating_mul(ENCODED_PER_UNIT));
         let (tag, mut ended) = (outgoing.tag(), None);
-        if outgoing.fill(&self.store, &mut frames, frames_max, &mut budget) {
+        if outgoing.fill(
+            &StoreAt::new(&self.store, &mut link.cut),
+            &mut frames,
+            frames_max,
+            &mut budget,
+        ) {
             link.outgoing = None;
             ended = Some(tag);
         }
@@ -204,7 +217,7 @@ impl Replica {
         if let Some(tag) = ended {
             let (digest, content_digest) = (self.digest(), self.content_digest());
             if let Some(link) = self.links.get_mut(&peer) {
-                link.last_end = Some((tag, digest, content_digest));
+                link.last_end = link.cut.take().is_none().then_some((tag, digest, content_digest));
             }
         }
     }

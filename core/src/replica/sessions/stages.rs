@@ -1,5 +1,5 @@
-//! The stages of interrupted sessions: one is kept for the next session to resume from, and the
-//! others are freed. Freeing a million events takes about 60 ms, so it is done in slices.
+//! The staged events outside of open sessions: those that the next session resumes from, and those
+//! to be freed. Freeing a million events takes about 60 ms, so it is done in slices.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -7,52 +7,54 @@ use core::time::Duration;
 use super::super::{link::HAVE_BLOCKS_MAX, missing_values::REQUESTED_VALUES_MAX};
 use crate::{
     budget::Budget,
-    causality::VersionVector,
-    sync::{Incoming, Staged},
+    sync::{Applied, Incoming, STAGE_BYTES_MAX, Staged},
     time::Timestamp,
 };
 
-/// How long a stage is kept. A laptop that was closed for a moment can resume from it. Keeping it
-/// longer would only take memory.
+/// How long a stage is kept that belongs to no backlog.
 const TIME_TO_LIVE: Duration = Duration::from_secs(600);
 
 /// Freeing this many events takes as long as merging one event.
-const FREED_PER_UNIT: usize = 16;
+pub(in crate::replica) const FREED_PER_UNIT: usize = 16;
 
 #[derive(Debug, Default)]
 pub(in crate::replica) struct Stages {
-    /// The kept stage, and when its session was interrupted.
-    kept: Option<(Staged, Timestamp)>,
+    kept: Staged,
+    /// When events were last added to it.
+    kept_at: Timestamp,
     discarded: Vec<Staged>,
 }
 
 impl Stages {
+    pub(in crate::replica) fn kept(&self) -> &Staged {
+        &self.kept
+    }
+
+    pub(in crate::replica) fn kept_mut(&mut self, now: Timestamp) -> &mut Staged {
+        self.kept_at = now;
+        &mut self.kept
+    }
+
     /// Keeps the stage of an interrupted session, so that later sessions resume from it.
-    pub(in crate::replica) fn keep(&mut self, interrupted: Option<Incoming>, now: Timestamp) {
-        let Some(stage) = interrupted.map(Incoming::into_staged) else {
-            return;
+    pub(super) fn keep(&mut self, stage: Staged, now: Timestamp) {
+        let unused = match !stage.is_empty() && self.kept.bytes() + stage.bytes() <= STAGE_BYTES_MAX {
+            true => self.kept_mut(now).merge(stage),
+            false => stage,
         };
-        // The next HELLO has to name all staged blocks, and peers refuse more than
-        // `HAVE_BLOCKS_MAX`. With a larger stage, no session could succeed.
-        let fits_hello = stage.blocks() + 2 * REQUESTED_VALUES_MAX <= HAVE_BLOCKS_MAX;
-        // A session resumes from the kept stage and adds to it. If two sessions did so, keep the
-        // larger stage.
-        let is_larger = self.kept.as_ref().is_none_or(|(kept, _)| kept.bytes() <= stage.bytes());
-        if !stage.is_empty() && fits_hello && is_larger {
-            self.discard_kept();
-            self.kept = Some((stage, now));
-        } else {
-            self.discarded.push(stage);
-        }
+        self.discarded.push(unused);
     }
 
     /// Returns the stage that a new session begins with.
     pub(super) fn resume(&self) -> Staged {
-        self.kept.as_ref().map(|(kept, _)| kept.clone()).unwrap_or_default()
+        // Its HELLO has to name all staged blocks, and peers refuse more than `HAVE_BLOCKS_MAX`.
+        match self.kept.blocks() + 2 * REQUESTED_VALUES_MAX <= HAVE_BLOCKS_MAX {
+            true => self.kept.clone(),
+            false => Staged::default(),
+        }
     }
 
-    pub(in crate::replica) fn expires_at(&self) -> Option<Timestamp> {
-        self.kept.as_ref().map(|(_, kept_at)| *kept_at + TIME_TO_LIVE)
+    pub(super) fn expires_at(&self) -> Option<Timestamp> {
+        (!self.kept.is_empty()).then(|| self.kept_at + TIME_TO_LIVE)
     }
 
     pub(in crate::replica) fn discard(&mut self, interrupted: Option<Incoming>) {
@@ -60,13 +62,14 @@ impl Stages {
     }
 
     pub(in crate::replica) fn discard_kept(&mut self) {
-        self.discarded.extend(self.kept.take().map(|(kept, _)| kept));
+        if !self.kept.is_empty() {
+            self.discarded.push(core::mem::take(&mut self.kept));
+        }
     }
 
-    /// Discards the kept stage if all its events are applied.
-    pub(in crate::replica) fn discard_covered(&mut self, applied: &VersionVector) {
-        if self.kept.as_ref().is_some_and(|(kept, _)| kept.is_covered_by(applied)) {
-            self.discard_kept();
+    pub(in crate::replica) fn discard_applied(&mut self, applied: Applied<'_>) {
+        if !self.kept.is_empty() {
+            self.discarded.push(self.kept.remove_applied(applied));
         }
     }
 

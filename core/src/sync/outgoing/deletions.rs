@@ -4,15 +4,12 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{
-        descent::Responder,
-        trie::{Trie, masked},
-    },
+    super::{descent::Responder, trie::Trie},
     Descent, Outgoing, Source,
 };
 use crate::{
     ordered::OrderedMap,
-    wire::{Bits, Frame, LIMIT_BYTES_MAX, LeafWriter, SampleRate, write_limit},
+    wire::{Bits, Frame, LIMIT_BYTES_MAX, LeafWriter, SampleRate, masked, write_limit},
 };
 
 impl Outgoing {

@@ -5,7 +5,7 @@ mod values;
 
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 
-use self::values::{needs_load, values_to_load};
+pub(crate) use self::values::{needs_load, values_to_load};
 use super::{SessionError, Source, descent::Responder, vector_overlay::VectorOverlay};
 use crate::{
     budget::Budget,
@@ -82,6 +82,8 @@ pub struct Outgoing {
     /// The number of events still to be sent, as counted once at the beginning.
     remaining: u64,
     has_started: bool,
+    /// The frame that announces a long answer, until it is sent, and whether it is the only one.
+    backlog: Option<(Vec<u8>, bool)>,
     options: AnswerOptions,
     /// The only vector that is sent if the deliberate bug [`Mutation::NoCatchUp`] is active.
     frozen: Option<VersionVector>,
@@ -139,6 +141,7 @@ impl Outgoing {
             has_late_gap: false,
             remaining: 0,
             has_started: false,
+            backlog: None,
             options,
             frozen: None,
             events: Vec::new(),
@@ -150,6 +153,13 @@ impl Outgoing {
             loaded: OrderedMap::new(),
             descent: Descent::None,
         }
+    }
+
+    /// Begins a long answer with its BACKLOG. Its authors then follow in the order of a pack's.
+    #[must_use]
+    pub fn with_backlog(self, frame: Option<Vec<u8>>, is_declined: bool) -> Self {
+        let backlog = frame.map(|frame| (frame, is_declined));
+        Self { backlog, ..self }
     }
 
     /// Returns the tag of the HELLO that this answers.
@@ -219,6 +229,13 @@ impl Outgoing {
                     self.remaining = self.remaining.saturating_add(n - announced);
                     self.pending_authors.push_back(author);
                 }
+            }
+            if let Some((backlog, is_declined)) = self.backlog.take() {
+                frames.push(backlog);
+                if is_declined {
+                    return true;
+                }
+                source.sort_by_age(self.pending_authors.make_contiguous());
             }
             self.options.audit &= equal;
             let is_plain = !self.options.audit && !self.has_lost_values();

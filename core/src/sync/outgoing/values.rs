@@ -163,12 +163,12 @@ impl Outgoing {
 }
 
 /// Whether the value of an event must be read before the event can be described.
-pub(super) fn needs_load(event: &EntryRef<'_>, loaded: &OrderedMap<Dot, Option<Value>>) -> bool {
+pub(crate) fn needs_load(event: &EntryRef<'_>, loaded: &OrderedMap<Dot, Option<Value>>) -> bool {
     event.value.loaded().is_none() && !event.deferred && !loaded.contains_key(&event.dot)
 }
 
 /// Returns the values to read for the next events.
-pub(super) fn values_to_load<'a>(
+pub(crate) fn values_to_load<'a>(
     events: impl Iterator<Item = EntryRef<'a>>,
     loaded: &OrderedMap<Dot, Option<Value>>,
 ) -> Vec<ValueRef> {

@@ -89,6 +89,12 @@ impl Frame<'_> {
                 out.put(end);
                 out
             }
+            Self::Backlog { tag, events, goal } => {
+                let mut out = start(BACKLOG, tag, goal.len());
+                out.varint(events);
+                out.put(goal);
+                out
+            }
             Self::Want { tag, index, offset } => {
                 let mut out = start(WANT, tag, 2 * VARINT_BYTES_MAX);
                 out.varint(index);

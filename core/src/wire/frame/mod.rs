@@ -12,6 +12,7 @@
 //! EXPAND 13, tag, flags, choices          NODES  12, tag, sequence, flags, nodes
 //! ENOUGH 22, tag                          END     5, see `end`
 //! ACK     7, tag                          NOTHING 18, tag   or   EQUAL 19, tag
+//!                                         BACKLOG 23, tag, varint events, counts
 //!
 //! of either: DIGEST   6, digest of the vector (16), digest of the contents (8)
 //!            PRESENT 21, host (8), presences (see the `presence` module) to the end
@@ -31,7 +32,6 @@ use alloc::vec::Vec;
 use super::{
     AUTHOR_BYTES, FRAME_BYTES_MAX, Hello, Presence, WireError,
     bytes::{Reader, Writer},
-    kind::END,
     presence,
 };
 use crate::id::{Digest, PresenceHost, StoreId};
@@ -68,6 +68,15 @@ pub enum Frame<'a> {
         lost: bool,
         /// The events, for [`super::read_leaves`] with a table of authors of their own.
         leaves: &'a [u8],
+    },
+    /// Precedes a long answer, which may end at a cut.
+    Backlog {
+        /// The tag of the HELLO answered.
+        tag: Tag,
+        /// The number of the sender's events beyond the HELLO.
+        events: u64,
+        /// Some of its last events, with a table of authors of their own.
+        goal: &'a [u8],
     },
     /// Events, in order.
     Events {
@@ -221,6 +230,7 @@ impl Frame<'_> {
         match self {
             Self::Hello(_) | Self::Digest(..) | Self::Present { .. } => None,
             Self::Have { tag, .. }
+            | Self::Backlog { tag, .. }
             | Self::Events { tag, .. }
             | Self::Want { tag, .. }
             | Self::Body { tag, .. }
@@ -237,11 +247,6 @@ impl Frame<'_> {
             | Self::Enough(tag)
             | Self::Ack(tag) => Some(*tag),
         }
-    }
-
-    /// Whether the frame is an END. Looks only at its kind.
-    pub fn is_end(frame: &[u8]) -> bool {
-        frame.first() == Some(&END)
     }
 
     /// Encodes presences as PRESENT frames: at least one, since the frame also names the sender's

@@ -33,7 +33,7 @@ impl<'a> Frame<'a> {
                 host: PresenceHost(reader.array().map(u64::from_le_bytes)?),
                 presences: reader.rest(),
             }),
-            ACK..=CHOOSE | EVENTS..=END | NOTHING | EQUAL | ENOUGH => Self::tagged(kind, reader),
+            ACK..=CHOOSE | EVENTS..=END | NOTHING | EQUAL | ENOUGH | BACKLOG => Self::tagged(kind, reader),
             other => Err(WireError::UnknownFrame(other)),
         }
     }
@@ -122,6 +122,11 @@ impl<'a> Frame<'a> {
                 tag,
                 more,
                 choices: reader.rest(),
+            },
+            BACKLOG => Self::Backlog {
+                tag,
+                events: reader.varint()?,
+                goal: reader.rest(),
             },
             WANT => {
                 let (index, offset) = (reader.varint()?, reader.varint()?);

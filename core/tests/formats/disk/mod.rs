@@ -7,7 +7,6 @@
 //! --test disk`.
 
 mod damage;
-mod export;
 mod fencing;
 mod restart;
 mod transactions;
@@ -62,7 +61,7 @@ impl StoredReplica {
     }
 }
 
-fn visible(replica: &Replica) -> Vec<(Key, StoredValue, usize)> {
+pub(crate) fn visible(replica: &Replica) -> Vec<(Key, StoredValue, usize)> {
     let all = Scan::default();
     let items = replica.scan(&all);
     items
@@ -233,7 +232,7 @@ fn large_values_are_written_once_and_deleted_completely() {
 }
 
 /// Returns a replica whose disk has a record of every kind.
-fn every_kind() -> StoredReplica {
+pub(crate) fn every_kind() -> StoredReplica {
     let mut stored = StoredReplica::new(SMALL);
     stored.transact((0..12).map(|n| put(format!("list/{n:02}"), vec![n; 12])));
     stored.transact([put("large", vec![7; INLINE_BYTES_MAX + 1]), delete("list/03")]);

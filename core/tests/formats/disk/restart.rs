@@ -4,6 +4,7 @@ use gossipstore_core::{
     causality::{Event, Op, Txn},
     id::AuthorId,
     replica::{Input, Key, Kind, Opened, Replica},
+    store::Batch,
     time::Hlc,
     wire::Gossip,
 };
@@ -68,4 +69,17 @@ fn known_forks_survive_a_restart() {
     assert_eq!(known.len(), 2);
     let Opened { replica, .. } = open(&stored.records, SMALL).expect("an undamaged disk");
     assert_eq!(forks(&replica), known);
+}
+
+#[test]
+fn a_store_opens_between_a_reset_and_the_next_checkpoint() {
+    let mut stored = StoredReplica::new(SMALL);
+    stored.transact([put("key", vec![1])]);
+    stored.settle();
+    stored.driver.batches.push(Batch {
+        is_reset: true,
+        ..Batch::default()
+    });
+    stored.flush(false);
+    assert!(open(&stored.records, SMALL).unwrap().replica.is_empty());
 }

@@ -290,8 +290,9 @@ fn refuses_other_versions_other_epochs_and_unknown_frames() {
     let mut hello = frames()["hello"].clone();
     hello[1] = 9;
     assert_eq!(Frame::parse(&hello), Err(WireError::Version(9)));
-    // Set the flag for an epoch. The epoch takes the place of the first byte of the store.
-    (hello[1], hello[4], hello[5]) = (1, 128, 3);
+    // The flag 256, and the epoch.
+    hello[1] = 1;
+    hello[4..7].copy_from_slice(&[128, 2, 3]);
     assert_eq!(Frame::parse(&hello), Err(WireError::Epoch(3)));
     let mut message = frames()["transaction"].clone();
     message[1] = 0;

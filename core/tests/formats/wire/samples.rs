@@ -289,6 +289,7 @@ pub(crate) fn frames() -> BTreeMap<&'static str, Vec<u8>> {
                     full_keys: true,
                     have: true,
                     audit: true,
+                    declines_backlog: true,
                     ..plain
                 },
                 &[(author(0xbb), 2), (author(0xcc), 1)],
@@ -422,6 +423,15 @@ pub(crate) fn frames() -> BTreeMap<&'static str, Vec<u8>> {
         ("end of an answer that says nothing", end_payload(End::default())),
         ("nothing", Frame::Nothing(TAG).encode()),
         ("equal", Frame::Equal(TAG).encode()),
+        (
+            "backlog",
+            Frame::Backlog {
+                tag: TAG,
+                events: 300,
+                goal: &[0],
+            }
+            .encode(),
+        ),
         ("enough", Frame::Enough(TAG).encode()),
         (
             "end whose frontier is the last event",

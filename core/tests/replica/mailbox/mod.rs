@@ -2,6 +2,7 @@
 //! packs at a relay. Random schedules let members work with outdated lists, lose answers and merge
 //! packs at the same time.
 
+mod bundles;
 mod slices;
 
 use std::{collections::BTreeSet, sync::LazyLock};
@@ -9,14 +10,15 @@ use std::{collections::BTreeSet, sync::LazyLock};
 use gossipstore_core::{
     budget::Budget,
     causality::{Entry, VersionVector},
-    id::Peer,
     mailbox::{Keyring, Listed, PackId, Packs, Sealed, Upload},
     membership::{Membership, Secret},
     mutation::Mutated,
-    replica::{Config, Input, Scan, Write},
+    pack::Chunk,
+    replica::{Config, Input, Replay, Scan, Write},
     roster::Roster,
     store::Store,
     time::Timestamp,
+    wire::BUNDLE_BYTES,
 };
 
 use crate::support::{Driver, config, connect, disconnect, settle};
@@ -46,8 +48,6 @@ static OWNER: LazyLock<(Roster, StoredPack, Keyring)> = LazyLock::new(|| {
         keyring,
     )
 });
-
-const GUEST: Peer = Peer(99);
 
 /// A deliberate bug, which the schedules must find.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -150,8 +150,8 @@ impl Member {
         self.packs = relay.list();
     }
 
-    /// Reads the next pack. Returns whether there was one.
-    fn read(&mut self, relay: &Relay, bug: Option<Bug>) -> bool {
+    /// Reads some chunks of the next pack. Returns whether there was one.
+    fn read(&mut self, relay: &Relay, mut chunks_max: u64, bug: Option<Bug>) -> bool {
         let vector = self.driver.replica.vector().clone();
         let Some(pack) = self.packs.next_to_read(&vector).cloned() else {
             return false;
@@ -165,21 +165,30 @@ impl Member {
             self.list(relay);
             return true;
         };
-        let mut frames = Vec::new();
-        let mut reader = self.packs.reader(&pack);
-        reader.push(&bytes, &mut frames).unwrap();
-        assert!(reader.is_complete());
+        let mut reader = self.packs.reader(&pack).unwrap();
+        reader
+            .read_index(&bytes[reader.index_range().start as usize..])
+            .unwrap();
         let driver = &mut self.driver;
-        driver.feed(Input::GuestUp { peer: GUEST });
-        let since = match bug {
-            Some(Bug::SkipsParents) => vector.clone().into(),
-            _ => pack.since,
-        };
-        driver.feed(Input::Replay { peer: GUEST, since });
-        for frame in frames {
-            driver.feed(Input::Received { peer: GUEST, frame });
+        while let Some(span) = reader.next_span(Some(&driver.replica), 0) {
+            if chunks_max == 0 {
+                return true;
+            }
+            chunks_max -= 1;
+            let replay = match reader
+                .read_chunk(&span, &bytes[span.bytes.start as usize..], span.chunks.start)
+                .unwrap()
+            {
+                Chunk::Bundle { bundle, .. } => Replay::Bundle(bundle),
+                Chunk::Session(mut recording) => {
+                    if bug == Some(Bug::SkipsParents) {
+                        recording.since = vector.clone().into();
+                    }
+                    Replay::Session(recording)
+                }
+            };
+            driver.replay(replay).unwrap();
         }
-        driver.feed(Input::PeerLeft { peer: GUEST });
         driver.sent.clear();
         driver.gossip.clear();
         assert!(
@@ -195,7 +204,7 @@ impl Member {
         let (packs, replica) = (&self.packs, &self.driver.replica);
         let new = packs.plan(id, replica.vector(), true, OWNER.0.keys().identity());
         let is_merge = new.is_none();
-        let mut upload = new.or_else(|| packs.plan_merge(id, replica.store()))?;
+        let mut upload = new.or_else(|| packs.plan_merge(id, replica.store(), false))?;
         if bug == Some(Bug::ReplacesUnread) {
             upload.replaces.extend(self.packs.ids());
         }
@@ -211,22 +220,20 @@ impl Member {
 
     fn seal(&self, upload: &Upload) -> (Sealed, Vec<u8>) {
         let store = self.driver.replica.store();
-        let mut recorder = upload.record(store);
-        let vector = loop {
-            if let Some(vector) = recorder.step(store, &mut Budget::of(20)) {
-                break vector;
-            }
-        };
+        let mut recorder = upload.record(&self.driver.replica);
+        let recorded = std::iter::repeat_with(|| recorder.step(store, &mut Budget::of(20)))
+            .flatten()
+            .next();
         let roster = &OWNER.0;
         let sealed = upload
-            .seal(&recorder, vector, roster.keys(), roster.log().store())
+            .seal(recorded.unwrap(), roster.keys(), roster.log().store())
             .unwrap();
         (sealed, recorder.take())
     }
 
     fn read_all(&mut self, relay: &Relay) {
         self.list(relay);
-        while self.read(relay, None) {}
+        while self.read(relay, u64::MAX, None) {}
     }
 }
 
@@ -270,7 +277,12 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
         bug,
         ..Relay::default()
     };
-    let mut members = [1, 2, 3, 4].map(Member::new);
+    let mut members = [1, 2, 3, 4].map(|number| {
+        Member::with(Config {
+            bundle_bytes: [30, 10_000, BUNDLE_BYTES][seed as usize % 3],
+            ..config(number)
+        })
+    });
     let mut stored = VersionVector::new();
     for step in 1..=80_u64 {
         let at = below(4) as usize;
@@ -295,7 +307,7 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
                 member.driver.gossip.clear();
             }
             35..50 => member.list(&relay),
-            50..70 => drop(member.read(&relay, bug)),
+            50..70 => drop(member.read(&relay, 1 + below(8), bug)),
             70..95 => {
                 let id = PackId([step as u8; 16]);
                 let Some((upload, sealed, bytes)) = member.record(id, bug) else {

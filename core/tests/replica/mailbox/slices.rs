@@ -1,48 +1,45 @@
 //! Packs and exports are made outside the turns of a replica, so also between the slices of a step.
 
 use gossipstore_core::{
-    disk::{DiskReader, Export, Import},
     id::Dot,
     mailbox::PackId,
     mutation::{Mutated, Mutation},
-    replica::{Command, CommandId, Config, Input, Opener, Replica, Scan},
+    pack::Export,
+    replica::{Command, CommandId, Config, Input, Replica, Scan},
 };
 
 use super::{Member, Relay};
 use crate::support::{
-    config,
-    stored::{SMALL, delete, put},
+    Driver, config,
+    stored::{delete, put},
 };
 
 #[test]
 fn a_pack_that_is_recorded_between_two_slices_has_the_visible_entries() {
-    check(|writer, relay| {
+    let copy: MakeCopy = |writer, relay| {
         upload(writer, relay);
         let mut reader = Member::new(2);
         reader.read_all(relay);
         relay.packs.pop();
         Some(dots(&reader.driver.replica))
-    });
+    };
+    assert_eq!(count_wrong_copies(copy, None), 0);
+    assert_ne!(count_wrong_copies(copy, Some(Mutation::InvisibleDotsNamed)), 0);
 }
 
 #[test]
 fn an_export_between_two_slices_has_the_visible_entries() {
-    check(|Member { driver, .. }, _| {
+    let copy: MakeCopy = |Member { driver, .. }, _| {
         let file = Export::new(driver.replica.id(), driver.replica.store(), |_| None).finish();
-        let mut import = Import::new(file).ok()?;
-        let (id, records) = import.records().ok()?;
-        let opener = Opener::new(config(2), driver.now, DiskReader::new(id, SMALL));
-        Some(dots(&opener.open_all(records).ok()??.replica))
-    });
+        let mut copy = Driver::new(2);
+        copy.import(&file).ok()?;
+        Some(dots(&copy.replica))
+    };
+    assert_eq!(count_wrong_copies(copy, None), 0);
 }
 
 /// Copies a member's store, and returns the entries of the copy if it can be read.
 type MakeCopy = fn(&Member, &mut Relay) -> Option<Vec<Dot>>;
-
-fn check(copy: MakeCopy) {
-    assert_eq!(count_wrong_copies(copy, None), 0);
-    assert_ne!(count_wrong_copies(copy, Some(Mutation::InvisibleDotsNamed)), 0);
-}
 
 /// Makes a copy after each slice of a write.
 fn count_wrong_copies(copy: MakeCopy, bug: Option<Mutation>) -> usize {

@@ -96,7 +96,7 @@ fn exchange(device: &mut Roster, known: &mut RelayLog, relay: &mut Log) -> usize
     let operations = &relay.encode(&ids, Names::Included);
     let head = ListHead {
         under_notice: Vec::new(),
-        is_unchanged: false,
+        is_in_cluster: false,
         has_files: false,
         lacks_room: false,
         time: 0,

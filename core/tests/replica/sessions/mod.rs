@@ -17,7 +17,11 @@ use gossipstore_core::{
 use crate::support::{Driver, PEER, config, connect, deliver, disconnect, gossip, settle};
 
 fn filled(seed: u8, keys: usize) -> Driver {
-    let mut driver = Driver::new(seed);
+    let mut driver = Driver::with(Config {
+        // So large that the store has no cuts.
+        bundle_bytes: 1 << 28,
+        ..config(seed)
+    });
     for at in 0..keys {
         driver.set(&format!("key {at:08}"), &format!("{at:050}"));
     }

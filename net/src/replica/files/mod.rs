@@ -18,7 +18,10 @@ use gossipstore_core::{
 };
 
 use self::{copies::Copies, exchange::Exchange};
-use super::{Phase, SharedReplica, State, events::NodeEvent, mailboxes::ConnectedMailbox, waiters::Signal};
+use super::{
+    Phase, SharedReplica, State, events::NodeEvent, mailboxes::ConnectedMailbox, stored_stage::StoredStage,
+    waiters::Signal,
+};
 use crate::{
     error::StoreError,
     options::FileLimit,
@@ -66,6 +69,7 @@ pub(crate) struct FileState {
     purge: Option<Purge>,
     /// The records of a store that has no storage.
     memory: OrderedMap<Vec<u8>, Vec<u8>>,
+    pub(super) stage: StoredStage,
     exchange: Exchange,
     pub(crate) copies: Copies,
     /// How often in a row the disk was too full for a write.
@@ -141,26 +145,23 @@ impl SharedReplica {
 
     /// Writes updates, and all changes of the catalog. The future resolves when they are durable.
     pub(crate) fn update_files(&self, updates: Vec<(Update, Vec<u8>)>) -> Pending<Result<(), StoreError>> {
-        let (reply, written) = oneshot::channel();
-        let only_removes = updates.iter().all(|(update, _)| matches!(update, Update::Remove(_)));
-        let mut state = self.lock();
-        // Otherwise `reply` is dropped here.
-        if state.phase == Phase::Open {
-            let (records, callers) = &mut state.files.queued;
-            updates
-                .into_iter()
-                .for_each(|(update, bytes)| records.push(update, bytes));
-            callers.push(Caller { reply, only_removes });
-            if !state.disk.has_storage()
-                && let Some(transaction) = state.take_file_transaction()
-            {
-                transaction.apply(&mut state.files.memory);
-                state.on_files_written(Ok(()));
-            }
-        }
-        drop(state);
+        let written = self.lock().update_files(updates);
         self.node.wake();
-        Box::pin(written.map(|written| written.unwrap_or(Err(StoreError::Closed))))
+        written
+    }
+
+    /// Stores the list of a mailbox with the next transaction of files.
+    pub(crate) fn save_list(&self, name: &str, bytes: Vec<u8>) {
+        self.lock().files.queued.0.set_list(name, bytes);
+        drop(self.update_files(Vec::new()));
+    }
+
+    /// Returns the bytes of [`Self::save_list`], or none if they cannot be read.
+    pub(crate) async fn load_list(&self, name: String) -> Vec<u8> {
+        let record = self.load_record(FileRecords::list_key(&name)).await.ok().flatten();
+        FileRecords::read_list(&name, &record.unwrap_or_default())
+            .unwrap_or_default()
+            .into()
     }
 
     /// Writes the changes of the catalog with the next transaction. Otherwise a closed store would
@@ -181,7 +182,11 @@ impl SharedReplica {
 
     /// Reads a part from the storage, without verifying it.
     pub(crate) fn load_part(&self, id: FileId, part: u32) -> Pending<Result<Option<Vec<u8>>, StorageError>> {
-        let (state, key) = (self.lock(), FileRecords::part_key(id, part));
+        self.load_record(FileRecords::part_key(id, part))
+    }
+
+    fn load_record(&self, key: Vec<u8>) -> Pending<Result<Option<Vec<u8>>, StorageError>> {
+        let state = self.lock();
         let Some(reader) = state.disk.reader() else {
             return Box::pin(std::future::ready(Ok(state.files.memory.get(&key).cloned())));
         };
@@ -279,6 +284,27 @@ impl SharedReplica {
 }
 
 impl State {
+    /// See [`SharedReplica::update_files`].
+    pub(super) fn update_files(&mut self, updates: Vec<(Update, Vec<u8>)>) -> Pending<Result<(), StoreError>> {
+        let (reply, written) = oneshot::channel();
+        let only_removes = updates.iter().all(|(update, _)| matches!(update, Update::Remove(_)));
+        // Otherwise `reply` is dropped here.
+        if self.phase == Phase::Open {
+            let (records, callers) = &mut self.files.queued;
+            updates
+                .into_iter()
+                .for_each(|(update, bytes)| records.push(update, bytes));
+            callers.push(Caller { reply, only_removes });
+            if !self.disk.has_storage()
+                && let Some(transaction) = self.take_file_transaction()
+            {
+                transaction.apply(&mut self.files.memory);
+                self.on_files_written(Ok(()));
+            }
+        }
+        Box::pin(written.map(|written| written.unwrap_or(Err(StoreError::Closed))))
+    }
+
     /// Handles the part of an input that concerns files.
     pub(super) fn on_file_input(&mut self, input: &Input) {
         match input {

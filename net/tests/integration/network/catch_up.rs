@@ -83,6 +83,8 @@ async fn a_new_member_sees_all_keys_first_and_reads_wait_for_values() {
     let relay = RunningRelay::start().await;
     let old = Member::open("larger than memory", &[&relay]);
     fill(&old).await;
+    // This ends all cuts, so the store arrives in one step.
+    old.put("key 0", "changed").await;
     let options = Options::new("larger than memory")
         .secret(Secret::from_name("larger than memory"))
         .relays([relay.address.clone()])
@@ -98,7 +100,11 @@ async fn a_new_member_sees_all_keys_first_and_reads_wait_for_values() {
     let value = new.handle.get("key 255").await.unwrap().expect("the key is there");
     assert_eq!(&value[..], "255 ".repeat(8 * 1024).as_bytes());
     let exported = new.handle.export().await.unwrap();
-    assert!(exported.len() > 256 * 8 * 1024, "an export has all values");
+    assert_eq!(
+        gossipstore_core::testing::Driver::new(1).import(&exported),
+        Ok(()),
+        "an export has all values"
+    );
     new.until_status("having all values", |status| status.storage.missing == 0)
         .await;
     new.until_in_sync_with(1).await;

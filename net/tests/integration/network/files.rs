@@ -22,7 +22,7 @@ use super::{
     local::link,
     mailbox::{largest, open, spawn_sync, start, until_saved, until_states, visit},
     mailbox_faults::{Proxy, listed_bytes, refusal},
-    support::{Member, RunningRelay, TIMEOUT},
+    support::{Member, RunningRelay, TIMEOUT, random_text},
 };
 
 const MB: usize = 1_000_000;
@@ -154,7 +154,7 @@ async fn the_upload_of_a_long_pack_resumes_after_a_crash() {
     let (relay, folder) = (start().await, tempfile::tempdir().unwrap());
     let (proxy, sent) = counting(2 * MB);
     let author = Member::stored("mailbox", &relay, &folder.path().join("disk")).await;
-    author.put_many(0..5, &"x".repeat(MB)).await;
+    author.put_many(0..5, &random_text(MB)).await;
     let task = author.sync_through(&proxy);
     until_states(&author, &[MailboxState::Waiting]).await;
     task.abort();
@@ -167,7 +167,7 @@ async fn the_upload_of_a_long_pack_resumes_after_a_crash() {
     until_saved(&author).await;
     assert_eq!(author.handle.status().files.bytes, 0);
     author.kill().await;
-    assert!(sent.load(Relaxed) > 2 * MB && sent.load(Relaxed) + resent.load(Relaxed) < 5 * MB + 20_000);
+    assert!(sent.load(Relaxed) > 2 * MB && sent.load(Relaxed) + resent.load(Relaxed) < 5 * MB * 9 / 10);
     assert_eq!(visit(&relay).await.len(), 5);
 }
 
@@ -175,7 +175,7 @@ async fn the_upload_of_a_long_pack_resumes_after_a_crash() {
 async fn a_small_write_costs_little_and_a_mailbox_of_dead_values_shrinks() {
     let (relay, (proxy, sent)) = (start().await, counting(usize::MAX));
     let author = proxy.open(&relay);
-    author.put_many(0..20, &"x".repeat(MB / 4)).await;
+    author.put_many(0..20, &random_text(MB / 4)).await;
     until_saved(&author).await;
     let before = sent.load(Relaxed);
     author.put("small", "write").await;

@@ -20,7 +20,7 @@ use gossipstore_net::{
     storage::Pending,
 };
 
-use super::support::{Member, RunningRelay, TIMEOUT};
+use super::support::{Member, RunningRelay, TIMEOUT, random_text};
 
 pub(super) async fn start() -> RunningRelay {
     RunningRelay::start_with_mailboxes(|_| {}).await
@@ -171,7 +171,7 @@ async fn a_full_mailbox_is_a_state_and_its_writes_stay_pending() {
     let relay =
         RunningRelay::start_with_mailboxes(|options| options.mailboxes.as_mut().unwrap().mailbox_bytes = 50_000).await;
     let member = visit(&relay).await;
-    member.put("large", &"x".repeat(100_000)).await;
+    member.put("large", &random_text(100_000)).await;
     until_states(&member, &[MailboxState::Waiting]).await;
     let status = member.handle.status();
     assert_eq!(status.pending, 1);
@@ -202,7 +202,7 @@ async fn an_erased_copy_is_gone_until_the_next_write() {
     let relay = start().await;
     let member = Member::open("mailbox", &[&relay]);
     let mailboxes = spawn_sync(&member);
-    member.put("key", &"value".repeat(2_000)).await;
+    member.put("key", &random_text(10_000)).await;
     until_saved(&member).await;
     mailboxes.erase(false).await.unwrap();
     assert!(mailboxes.last_requests().is_empty() && member.handle.status().mailboxes.is_empty());
@@ -247,7 +247,7 @@ async fn withheld_data_costs_few_requests_and_arrives_when_members_meet() {
     for (response, expected) in [(Err(gone), 6), (Ok(Vec::new()), 1), (Ok("<h1>Log in</h1>".into()), 1)] {
         let relay = start().await;
         let author = Member::open("mailbox", &[&relay]);
-        author.put("large", &"x".repeat(100_000)).await;
+        author.put("large", &random_text(100_000)).await;
         spawn_sync(&author).flush().await;
         author.close().await;
 

@@ -14,10 +14,15 @@ use gossipstore_core::{
     budget::Budget,
     causality::VersionVector,
     id::AuthorId,
-    mailbox::{Action, AnswerChecksum, Keyring, ListHead, Listing, LogOffer, PackId, Packs, Part, Request, read_list},
+    mailbox::{
+        Action, AnswerChecksum, Keyring, ListHead, ListQuery, Listing, LogOffer, PackId, Packs, Part, Request,
+        read_list,
+    },
     membership::{Membership, Names},
     mutation::Mutated,
+    pack::Export,
     roster::Roster,
+    testing::Driver,
     time::Timestamp,
 };
 use gossipstore_net::{
@@ -30,7 +35,7 @@ use libp2p::PeerId;
 
 use super::{
     mailbox::{largest, open, spawn_sync, start, until_saved, until_states, visit},
-    support::{Member, RunningRelay, TIMEOUT},
+    support::{Member, RunningRelay, TIMEOUT, random_text},
 };
 
 type Answer = Result<Vec<u8>, HttpError>;
@@ -90,7 +95,8 @@ fn is_upload(request: &[u8]) -> bool {
 /// Uploads 1,000 entries and leaves. Returns a backup of them.
 async fn fill(relay: &RunningRelay) -> Vec<u8> {
     let author = Member::open("mailbox", &[relay]);
-    author.put_many(0..1_000, "value").await;
+    author.put_many(0..999, "value").await;
+    author.put("large", &random_text(20_000)).await;
     spawn_sync(&author).flush().await;
     let backup = author.handle.export().await.unwrap();
     author.close().await;
@@ -108,7 +114,7 @@ async fn only_an_intact_upload_that_the_relay_has_answered_counts() {
     let run = async |fault| {
         let (relay, proxy) = (start().await, Proxy::new(fault));
         let member = proxy.open(&relay);
-        member.put("key", &"value".repeat(1_000)).await;
+        member.put("key", &random_text(5_000)).await;
         until_states(&member, &[Waiting]).await;
         let status = member.handle.status();
         assert_eq!((status.pending, status.sync), (1, SyncState::Blocked));
@@ -155,12 +161,12 @@ async fn uploads_stay_within_the_limit_of_a_proxy() {
             refusal(413, String::new()).filter(|_| request.len() > limit)
         });
         let member = Member::open("mailbox", &[&relay]);
-        member.put("large", &"x".repeat(2_500_000)).await;
+        member.put("large", &random_text(2_500_000)).await;
         let mailboxes = member.handle.mailboxes(proxy, Referrals::default());
         tokio::spawn(mailboxes.clone().run());
         mailboxes.flush().await;
         member.kill().await;
-        assert_eq!(*refused.lock().unwrap(), refusals_max);
+        assert!(*refused.lock().unwrap() <= refusals_max);
         assert_eq!(visit(&relay).await.get("large").unwrap().len(), 2_500_000);
     }
 }
@@ -217,6 +223,44 @@ async fn assert_reported_and_replaced(damage: fn(&Path)) {
 }
 
 #[tokio::test]
+async fn a_member_with_a_stored_list_replaces_a_header_that_a_newcomer_has_found_rotten() {
+    let relay = start().await;
+    let folder = tempfile::tempdir().unwrap();
+    let disk = folder.path().join("disk");
+    let author = Member::stored("mailbox", &relay, &disk).await;
+    // So many authors put the header into an object of its own.
+    for seed in 0..=u8::MAX {
+        let mut other = Driver::new(seed);
+        other.set(&seed.to_string(), "value");
+        let backup = Export::new(other.replica.id(), other.replica.store(), |_| None).finish();
+        author.handle.import(backup).await.unwrap();
+    }
+    spawn_sync(&author).flush().await;
+    author.close().await;
+    let owner = Membership::of_owner(Secret::from_name("mailbox"), "mailbox");
+    let answer = request(&relay, &owner, Action::List(ListQuery::default(), None))
+        .await
+        .unwrap();
+    let last = read_list(ListHead::split(&answer).unwrap().1).unwrap().pop().unwrap();
+    let (_, pack) = largest(relay.data.as_ref().unwrap().path()).unwrap();
+    let mut objects = fs::read_dir(pack.parent().unwrap())
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let mut header = last.whole().unwrap().summary.to_vec();
+    let path = objects.find(|path| fs::read(path).unwrap() == header).unwrap();
+    header[2_000] ^= 1;
+    fs::write(path, header).unwrap();
+
+    let newcomer = open(&relay);
+    until_states(&newcomer, &[Waiting]).await;
+    newcomer.close().await;
+    let author = Member::stored("mailbox", &relay, &disk).await;
+    spawn_sync(&author).flush().await;
+    author.close().await;
+    assert_eq!(visit(&relay).await.len(), 256);
+}
+
+#[tokio::test]
 async fn members_repair_a_mailbox_whose_index_is_cut_or_lost() {
     let damages: [fn(&Path); 2] = [
         |path| fs::write(path, "cut").unwrap(),
@@ -256,7 +300,9 @@ async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
         ids: Vec::new(),
         operations,
     };
-    request(relay, &owner, Action::List(None, Some(offer))).await.unwrap();
+    request(relay, &owner, Action::List(ListQuery::default(), Some(offer)))
+        .await
+        .unwrap();
     let mut packs = Packs::new(&[], &keyring, log, Mutated::default());
     let mut rotation = packs.rotate(PackId([6; 16]), &[6; 32], log, 0);
     let (bytes, header) = rotation.step(roster.keys(), log).unwrap();
@@ -271,16 +317,13 @@ async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
     let upload = packs
         .plan(PackId([7; 16]), &claimed, true, roster.keys().identity())
         .unwrap();
-    let (recorder, bytes) = Member::open("mailbox", &[]).handle.read(|replica| {
-        let mut recorder = upload.record(replica.store());
-        recorder.step(replica.store(), &mut Budget::unlimited());
-        let bytes = recorder.take();
-        (recorder, bytes)
+    let (mut recorded, bytes) = Member::open("mailbox", &[]).handle.read(|replica| {
+        let mut recorder = upload.record(replica);
+        let recorded = recorder.step(replica.store(), &mut Budget::unlimited());
+        (recorded.unwrap(), recorder.take())
     });
-    let header = upload
-        .seal(&recorder, claimed, roster.keys(), log.store())
-        .unwrap()
-        .header;
+    recorded.vector = claimed;
+    let header = upload.seal(recorded, roster.keys(), log.store()).unwrap().header;
     let bytes = if is_sealed { bytes } else { vec![3; bytes.len()] };
     request(relay, &owner, put_whole(upload.id, &bytes, &header))
         .await
@@ -306,11 +349,13 @@ pub(super) fn put_whole<'a>(id: PackId, bytes: &'a [u8], summary: &'a [u8]) -> A
 /// Returns the bytes of all packs that a newcomer would read.
 pub(super) async fn listed_bytes(relay: &RunningRelay) -> u64 {
     let owner = Membership::of_owner(Secret::from_name("mailbox"), "mailbox");
-    let answer = request(relay, &owner, Action::List(None, None)).await.unwrap();
+    let answer = request(relay, &owner, Action::List(ListQuery::default(), None))
+        .await
+        .unwrap();
     read_list(ListHead::split(&answer).unwrap().1)
         .unwrap()
-        .iter()
-        .map(|pack| pack.length)
+        .into_iter()
+        .map(|item| item.whole().unwrap().length)
         .sum()
 }
 

@@ -4,7 +4,7 @@ use std::{fs, path::Path, time::Duration};
 
 use gossipstore_core::{
     id::MemberId,
-    mailbox::{Action, FileId, ListHead, LogOffer, PackId, read_list},
+    mailbox::{Action, FileId, ListHead, ListQuery, LogOffer, PackId, read_list},
     membership::{DecryptionKeys, Log, Names, Role},
     replica::CommandError,
     wire::Gossip,
@@ -115,7 +115,9 @@ async fn exchange(relay: &RunningRelay, member: &Membership, operations: &[u8]) 
         ids: Vec::new(),
         operations,
     };
-    let answer = request(relay, member, Action::List(None, Some(offer))).await.unwrap();
+    let answer = request(relay, member, Action::List(ListQuery::default(), Some(offer)))
+        .await
+        .unwrap();
     Log::decode(
         member.first_owner(),
         ListHead::split(&answer).unwrap().0.offer.unwrap().operations,
@@ -205,11 +207,18 @@ async fn a_removed_member_keeps_its_writes_and_reads_nothing_new_even_with_the_h
     let answer = request(
         &relay,
         &Membership::of_owner(Secret::from_name("mailbox"), "mailbox"),
-        Action::List(None, None),
+        Action::List(
+            ListQuery {
+                included_bytes_max: 4_096,
+                ..ListQuery::default()
+            },
+            None,
+        ),
     )
     .await
     .unwrap();
     let list = read_list(ListHead::split(&answer).unwrap().1).unwrap();
+    let list = Vec::from_iter(list.into_iter().map(|item| item.whole().unwrap()));
     let own = DecryptionKeys {
         member: Some(membership.keys()),
         tickets: vec![membership.ticket.clone().unwrap()],

@@ -14,6 +14,7 @@ use gossipstore_core::{
     causality::Context,
     id::Digest,
     replica::{Change, Write},
+    testing::noise,
 };
 use gossipstore_net::{
     Endpoints, Handle, Node, NodeEvent, Options, RelayState, Secret, Status, open, open_stored, storage::RedbStorage,
@@ -381,4 +382,12 @@ fn log() {
             .with_test_writer()
             .init();
     });
+}
+
+/// Returns a text that compression shortens only by an eighth.
+pub(crate) fn random_text(length: usize) -> String {
+    noise("text", length)
+        .into_iter()
+        .map(|byte| char::from(byte % 128))
+        .collect()
 }

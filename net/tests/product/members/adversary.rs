@@ -7,15 +7,14 @@ use futures::FutureExt as _;
 use gossipstore_core::{
     budget::Budget,
     causality::{Event, Kind, Op, Txn},
-    disk::{DiskReader, Import, Sizes},
     id::{AuthorId, MemberId, Peer},
-    mailbox::{Action, KeyId, Keyring, Listing, LogOffer, PackId, Packs, Part, Request, Upload},
+    mailbox::{Action, KeyId, Keyring, ListQuery, Listing, LogOffer, PackId, Packs, Part, Request, Upload},
     membership::{
         Body, Credential, DecryptionKeys, Draft, Identity, Keys, Log, Operation, Role, Row, Seat, Secret, SigningKey,
         Table, Ticket, Value, read_operations,
     },
     mutation::Mutated,
-    replica::{Config, Input, Opener, Replica},
+    replica::{Config, Input, Replica},
     roster::{Envelope, Roster},
     testing::Driver,
     time::Hlc,
@@ -202,13 +201,13 @@ impl World {
         if let Some(pack) = list
             .iter_mut()
             .filter(can_rewrite)
-            .max_by_key(|pack| pack.is_long())
+            .next_back()
             .filter(|_| self.random.chance(70))
             && let Contents::Events(Some(upload), [since, vector]) = pack.contents.clone()
             && let Some((author, n)) = vector.beyond(&since).next()
         {
             // Other entries under the same dots, encrypted with the key that every reader has.
-            let keys = Vec::from_iter((0..n + u64::from(pack.is_long())).map(|_| self.adversary.next_key()));
+            let keys = Vec::from_iter((0..n).map(|_| self.adversary.next_key()));
             let mut rewrite = |padding: usize| {
                 let mut driver = self.hostile_driver(author.member());
                 driver.replica.resume_author(Some(author));
@@ -218,14 +217,13 @@ impl World {
                 }
                 record(&upload, &driver, &self.devices[0].keys(), self.store()).0
             };
-            // The header names the length. A long pack is cut short, after its first chunks.
+            // The header names the length.
             let length = pack.bytes.len();
-            let wanted = length + usize::from(pack.is_long());
-            let mut padding = wanted;
+            let mut padding = length;
             let mut bytes = Vec::new();
             for _ in 0..3 {
                 bytes = rewrite(padding);
-                padding = (padding + wanted).saturating_sub(bytes.len());
+                padding = (padding + length).saturating_sub(bytes.len());
             }
             bytes.resize(length, 0);
             self.count("rewritten packs");
@@ -350,7 +348,7 @@ impl World {
                 ids: Vec::new(),
                 operations: &bytes,
             };
-            self.request(target, &keys, Action::List(None, Some(offer)));
+            self.request(target, &keys, Action::List(ListQuery::default(), Some(offer)));
             check_refused(&self.relays[target].log())?;
             return self.check_relay(target, &before);
         }
@@ -448,12 +446,9 @@ impl World {
         {
             at = reader;
             let mut driver = self.hostile_driver(MemberId::of(&self.adversary.identities()[by]));
-            let mut import = Import::new(file).unwrap();
-            while !import.check(1 << 20).unwrap() {}
-            let (id, records) = import.records().unwrap();
-            let opener = Opener::new(driver.config.clone(), self.now, DiskReader::new(id, Sizes::default()));
-            let records = records.into_iter().map(|(key, record)| (key.to_vec(), record.to_vec()));
-            let mut copy = opener.open_all(records).unwrap().unwrap().replica;
+            let mut importer = Driver::open(driver.config.clone(), self.now, Vec::new()).unwrap();
+            importer.import(&file).unwrap();
+            let mut copy = importer.replica;
             let first = copy.live_dots().next();
             first.iter().for_each(|dot| copy.drop_entry(dot));
             driver.replace(copy);
@@ -562,10 +557,10 @@ impl World {
 /// Returns the bytes and the signed header of a pack.
 fn record(upload: &Upload, driver: &Driver, keys: &Keys, owner: Identity) -> (Vec<u8>, Vec<u8>) {
     let store = driver.replica.store();
-    let mut recorder = upload.record(store);
-    let vector = std::iter::repeat_with(|| recorder.step(store, &mut Budget::unlimited()))
+    let mut recorder = upload.record(&driver.replica);
+    let recorded = std::iter::repeat_with(|| recorder.step(store, &mut Budget::unlimited()))
         .flatten()
         .next();
-    let sealed = upload.seal(&recorder, vector.unwrap(), keys, owner).unwrap();
+    let sealed = upload.seal(recorded.unwrap(), keys, owner).unwrap();
     (recorder.take(), sealed.header)
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use gossipstore_core::mailbox::{Action, LogOffer};
+use gossipstore_core::mailbox::{Action, ListQuery, LogOffer};
 use gossipstore_core::membership::{
     Body, Column, Draft, Identity, Keys, LoggedInvitation, Operation, OperationId, Role, Row, Seat, Table, Terms,
     Ticket, Value,
@@ -146,7 +146,7 @@ impl World {
             ids: Vec::new(),
             operations: sheet.bytes(),
         };
-        self.request(0, keys, Action::List(None, Some(offer)));
+        self.request(0, keys, Action::List(ListQuery::default(), Some(offer)));
     }
 
     fn check_no_effect(&self, at: usize, late: Arc<Operation>, violation: &str) -> Checked {

@@ -18,7 +18,7 @@ use super::{Checked, DEVICES_MAX, World, calls::Call, check, oracle::Operations}
 use crate::device::{App, Device, Request};
 
 /// The length of a value that makes a pack longer than one encrypted chunk.
-pub(super) const LONG_VALUE_BYTES: usize = 100_000;
+const LONG_VALUE_BYTES: usize = 100_000;
 
 pub(super) struct Member {
     /// The number by which others know its device.
@@ -79,6 +79,8 @@ impl Member {
 impl World {
     pub(super) fn new_member(&mut self, mut options: Options) -> Member {
         options.mutated = Mutated::new(self.bug);
+        // Every other device makes long transfers of a few writes.
+        options.bundle_bytes = [None, Some(40)][self.devices.len() % 2];
         let mut device = Device::new(options, self.random.bytes(), self.now.0);
         device.open(&[0, 1]);
         device.options.invitation = None;

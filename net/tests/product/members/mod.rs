@@ -53,7 +53,7 @@ type Checked = Result<(), String>;
 type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
 
 /// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
-const BUGS: [(Mutation, u64); 62] = [
+const BUGS: [(Mutation, u64); 61] = [
     (Mutation::OfLog(LogBug::SignsOthersRows), 1),
     (Mutation::OfLog(LogBug::NewestSheetWins), 0),
     (Mutation::OfLog(LogBug::FormerAdminCounts), 0),
@@ -94,22 +94,21 @@ const BUGS: [(Mutation, u64); 62] = [
     (Mutation::OfLog(LogBug::PacksIgnored), 34),
     (Mutation::OfLog(LogBug::SignatureUnchecked), 14),
     (Mutation::OfLog(LogBug::RelayTakesReaders), 3),
-    (Mutation::KeyPackLogIgnored, 399),
+    (Mutation::KeyPackLogIgnored, 414),
     (Mutation::ReaderIsSource, 98),
-    (Mutation::ReaderGossipApplied, 23),
+    (Mutation::ReaderGossipApplied, 24),
     (Mutation::ForeignAuthorGossiped, 3),
     (Mutation::GossipUnverified, 159),
     (Mutation::GossipOvertakesLog, 137),
     (Mutation::RemovedStaysLinked, 18),
     (Mutation::ReaderNeverReloads, 37),
-    (Mutation::ReaderKeepsLies, 23),
+    (Mutation::ReaderKeepsLies, 336),
     (Mutation::StageSurvivesRemoval, 306),
     (Mutation::ReaderRenewsAuthor, 33),
     (Mutation::DeviceClosesInvitations, 0),
     (Mutation::DeviceConfirmsJoins, 0),
-    (Mutation::FormerWritersPackRead, 23),
+    (Mutation::FormerWritersPackRead, 53),
     (Mutation::PackHashUnchecked, 99),
-    (Mutation::UnverifiedStageKept, 53),
     (Mutation::NoRotation, 6),
     (Mutation::ExpiryKeepsKey, 36),
     (Mutation::OldKeysDropped, 4),

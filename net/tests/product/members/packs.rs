@@ -10,7 +10,7 @@ use gossipstore_core::{
     wire::bytes::Reader,
 };
 
-use super::{Checked, World, member::LONG_VALUE_BYTES, oracle::Operations};
+use super::{Checked, World, oracle::Operations};
 
 #[derive(Clone)]
 pub(super) struct SentPack {
@@ -45,10 +45,6 @@ impl SentPack {
         }
     }
 
-    pub(super) fn is_long(&self) -> bool {
-        self.bytes.len() > LONG_VALUE_BYTES
-    }
-
     pub(super) fn listed(&self) -> Listed<'_> {
         Listed {
             id: self.id,
@@ -61,10 +57,10 @@ impl SentPack {
 
     /// Returns the key of a pack, or all keys of a key pack, from the header.
     pub(super) fn key_ids(&self) -> Vec<KeyId> {
-        let mut reader = Reader::new(&self.header[40..self.header.len() - 64]);
+        let mut reader = Reader::new(&self.header[104..]);
         let _ = (reader.varint(), reader.take(32));
         if reader.byte() != Ok(1) {
-            return vec![*self.header[16..].first_chunk().unwrap()];
+            return vec![*self.header[80..].first_chunk().unwrap()];
         }
         let _ = (reader.take(16), reader.varint());
         reader.rest().as_chunks().0.into()
@@ -73,14 +69,13 @@ impl SentPack {
 
 impl World {
     pub(super) fn pack(&self, id: PackId) -> Option<&SentPack> {
-        self.packs.iter().map(Rc::as_ref).find(|pack| pack.id == id)
+        self.packs.iter().map(Rc::as_ref).rfind(|pack| pack.id == id)
     }
 
     /// Notes a part that has left a device. The adversary gets each complete pack at once.
     pub(super) fn on_part_sent(&mut self, at: usize, part: &Part<'_>) -> Checked {
         let bytes = self.parts.entry(part.id.0).or_default();
-        bytes.truncate(part.offset as usize);
-        bytes.extend(part.bytes);
+        bytes.extend(part.bytes.iter().skip(bytes.len() - part.offset as usize));
         let Some(listing) = &part.listing else { return Ok(()) };
         let contents = Contents::Keys(self.devices[at].known.clone());
         let mut pack = SentPack {
@@ -117,12 +112,31 @@ impl World {
 
     fn read_events(&self, at: usize, pack: &SentPack) -> Option<Contents> {
         let key = pack.key_ids()[0];
-        let key_pack = self.packs.iter().find(|other| other.key_ids()[0] == key)?;
         let lineage = iter::successors(Some(pack), |pack| self.pack(pack.parent?));
+        let key_pack = self.packs.iter().find(|other| other.key_ids()[0] == key)?;
+        let mut keyring = key_pack.keyring.clone();
+        // A resumed pack may have an older key than its parent.
+        for later in lineage
+            .clone()
+            .map(|pack| pack.key_ids()[0])
+            .filter(|key| !key_pack.key_ids().contains(key))
+        {
+            for other in self
+                .packs
+                .iter()
+                .filter(|other| matches!(other.contents, Contents::Keys(_)) && other.key_ids().contains(&later))
+            {
+                keyring.read(
+                    &other.listed(),
+                    &other.bytes,
+                    &self.devices[at].roster(Roster::decryption_keys),
+                );
+            }
+        }
         let mut list = Vec::from_iter(lineage.chain([&**key_pack]).map(SentPack::listed));
         list.reverse();
         let log = self.devices[at].log();
-        let mut packs = Packs::new(&list, &key_pack.keyring, &log, Mutated::default());
+        let mut packs = Packs::new(&list, &keyring, &log, Mutated::default());
         packs.ids().find(|id| *id == pack.id)?;
         packs.choose_key(&log, self.seconds());
         let since = match pack.parent.and_then(|id| self.pack(id)).map(|parent| &parent.contents) {

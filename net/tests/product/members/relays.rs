@@ -98,15 +98,6 @@ impl World {
         self.leave_relay(at, relay)?;
         self.reach_relay(at, relay)?;
         self.answer_all(at)?;
-        if self.relays[relay]
-            .lies
-            .get(&at)
-            .is_some_and(|lies| lies.packs.iter().any(|pack| pack.is_long()))
-        {
-            // A session would resume from a stage that a rewritten pack has left.
-            (0..self.devices.len()).try_for_each(|other| self.connect(at, other))?;
-            self.deliver_all()?;
-        }
         match self.random.chance(self.profile.stays) {
             true => Ok(()),
             false => self.leave_relay(at, relay),
@@ -247,7 +238,7 @@ impl World {
             let operations = Vec::from_iter(shown.iter().map(|operation| operation.bytes())).concat();
             answer = ListHead {
                 under_notice: Vec::new(),
-                is_unchanged: false,
+                is_in_cluster: false,
                 has_files: false,
                 lacks_room: false,
                 time: self.seconds(),

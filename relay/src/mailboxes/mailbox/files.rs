@@ -83,19 +83,7 @@ impl Mailbox {
         let shard = self.shard_of(id);
         let mut table = self.table(shard)?;
         let Ok(at) = find(&table, id) else { return Ok(()) };
-        let mut is_changed = false;
-        let mut start = 0;
-        for piece in &mut table[at].data {
-            if start < range.end && range.start < start + piece.length() {
-                let is_damaged = self.blobs.read_verified(piece)?.is_none();
-                if is_damaged && !piece.is_damaged {
-                    tracing::warn!(mailbox = %self.blobs.name, "a file is damaged; check the storage");
-                }
-                is_changed |= mem::replace(&mut piece.is_damaged, is_damaged) != is_damaged;
-            }
-            start += piece.length();
-        }
-        if is_changed {
+        if self.blobs.mark_damaged(&mut table[at].data, &range)? {
             self.set_table(shard, table)
         } else {
             Ok(())

@@ -1,6 +1,6 @@
 //! The packs of a mailbox: their upload in parts, and the rules of the list.
 
-use std::{collections::HashSet, mem};
+use std::{collections::HashSet, io, mem, ops::Range};
 
 use gossipstore_relay_protocol::mailbox::{ListDigest, Listing, PACKS_MAX, PackId, Part};
 
@@ -38,6 +38,15 @@ impl Pack {
 }
 
 impl Mailbox {
+    /// Marks the damaged pieces of a listed pack: of its summary, and in a range of its bytes.
+    pub(in crate::mailboxes) fn verify_pack(&mut self, id: PackId, range: &Range<u64>) -> io::Result<()> {
+        if let Some(pack) = self.index.packs.iter_mut().find(|pack| pack.pack_id() == id) {
+            self.is_changed |= self.blobs.mark_damaged(&mut pack.summary, &(0..u64::MAX))?;
+            self.is_changed |= self.blobs.mark_damaged(&mut pack.data, range)?;
+        }
+        Ok(())
+    }
+
     pub(in crate::mailboxes) fn digest(&self) -> ListDigest {
         self.index.packs.iter().map(Pack::pack_id).collect()
     }
@@ -59,6 +68,12 @@ impl Mailbox {
         admit: impl FnOnce(Growth) -> Result<(), Refusal>,
     ) -> Result<u64, Refusal> {
         if let Some(pack) = self.pack(part.id) {
+            if let Some(listing) = &part.listing
+                && self.blobs.read(&pack.summary)? != listing.summary
+            {
+                // The client would build on a header that nobody else has.
+                return Err(Refusal::Conflict("the pack has another summary already"));
+            }
             // The client repeats a request whose answer was lost.
             return Ok(blob::length(&pack.data));
         }

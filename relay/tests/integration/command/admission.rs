@@ -9,7 +9,10 @@ use std::{
 };
 
 use futures::StreamExt as _;
-use gossipstore_core::{mailbox::Action, replica::Write};
+use gossipstore_core::{
+    mailbox::{Action, ListQuery},
+    replica::Write,
+};
 use gossipstore_net::{
     Endpoints, Handle, Options, RelayState, Secret, Status, SyncState, Token,
     mailbox::{NativeHttpClient, Referrals},
@@ -310,10 +313,7 @@ async fn traffic_counts_by_subject() {
     let (relay, _data) = start(&["--max-subject-mib-per-day=1"]);
     let mut mailbox = Mailbox::with_token(&relay, 1, Some(&token("ann"))).await.unwrap();
     mailbox.put(1, None, &[]).await.unwrap();
-    let get = Action::Get {
-        id: gossipstore_core::mailbox::PackId(1_u128.to_be_bytes()),
-        offset: 0,
-    };
+    let get = super::mailboxes::get(gossipstore_core::mailbox::PackId(1_u128.to_be_bytes()));
     let mut downloads = 0;
     while mailbox.send(get.clone()).await != Err(Some(429)) {
         downloads += 1;
@@ -392,7 +392,11 @@ async fn pages_of_other_origins_get_no_mailbox() {
         ("https://evil.example.org", "401"),
         ("null", "401"),
     ] {
-        let socket = mailbox.send_unread(&relay, Action::List(None, None), &format!("Origin: {origin}\r\n"));
+        let socket = mailbox.send_unread(
+            &relay,
+            Action::List(ListQuery::default(), None),
+            &format!("Origin: {origin}\r\n"),
+        );
         let mut head = [0; 12];
         (&socket).read_exact(&mut head).unwrap();
         assert!(head.ends_with(status.as_bytes()), "{origin}");

@@ -9,8 +9,8 @@ use std::{
 
 use gossipstore_core::{
     mailbox::{
-        AccessKey, Action, AnswerChecksum, CLOCK_TOLERANCE, FileId, ListHead, Listing, LogOffer, PackId, Part, Request,
-        STATUS_OUTDATED, read_list,
+        AccessKey, Action, AnswerChecksum, CLOCK_TOLERANCE, FileId, ListHead, ListQuery, Listed, Listing, LogOffer,
+        PART_BYTES_MAX, PackId, Part, Request, STATUS_OUTDATED, read_list,
     },
     membership::{Body, Draft, Keys, LoggedInvitation, OperationId, Role, Row, Seat, Secret, Table, Terms, Value},
 };
@@ -62,7 +62,7 @@ impl Mailbox {
             ids: Vec::new(),
             operations: key.bytes(),
         };
-        mailbox.send(Action::List(None, Some(offer))).await?;
+        mailbox.send(Action::List(ListQuery::default(), Some(offer))).await?;
         Ok(mailbox)
     }
 
@@ -145,18 +145,41 @@ impl Mailbox {
     /// Returns the listed packs. Checks that each is complete, and follows its parent.
     pub(super) async fn list(&self) -> Vec<u128> {
         let mut packs = Vec::new();
-        let answer = self.send(Action::List(None, None)).await.unwrap();
-        for pack in read_list(ListHead::split(&answer).unwrap().1).unwrap() {
+        let answer = self.send(list_all()).await.unwrap();
+        for pack in packs_in(&answer) {
             assert!(
                 pack.parent
                     .is_none_or(|parent| packs.contains(&u128::from_be_bytes(parent.0)))
             );
-            let bytes = self.send(Action::Get { id: pack.id, offset: 0 }).await.unwrap();
+            let bytes = self.send(get(pack.id)).await.unwrap();
             assert!(bytes == [pack.id.0[15]; 3 * PART_BYTES] && pack.summary == b"summary");
             packs.push(u128::from_be_bytes(pack.id.0));
         }
         packs
     }
+}
+
+fn list_all() -> Action<'static> {
+    Action::List(
+        ListQuery {
+            included_bytes_max: 4_096,
+            ..ListQuery::default()
+        },
+        None,
+    )
+}
+
+pub(super) fn get(id: PackId) -> Action<'static> {
+    Action::Get {
+        id,
+        offset: 0,
+        length: PART_BYTES_MAX,
+    }
+}
+
+fn packs_in(answer: &[u8]) -> Vec<Listed<'_>> {
+    let items = read_list(ListHead::split(answer).unwrap().1).unwrap();
+    items.into_iter().map(|item| item.whole().unwrap()).collect()
 }
 
 #[tokio::test]
@@ -173,7 +196,7 @@ async fn the_parent_of_a_listed_pack_stays_listed() {
     assert_eq!(mailbox.list().await, [1, 2]);
     mailbox.put(6, None, &[1, 2]).await.unwrap();
     assert_eq!(mailbox.list().await, [6]);
-    let replaced = Action::Get { id: id(1), offset: 0 };
+    let replaced = get(id(1));
     assert!(mailbox.send(replaced.clone()).await.is_ok(), "a reader is not cut off");
     assert_eq!(
         Mailbox::at(&relay, 2).await.send(replaced).await,
@@ -328,8 +351,8 @@ async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
     for pack in 1..=12 {
         mailbox.put_whole(pack, &[], b"pack", &summary).await;
     }
-    let list = mailbox.send(Action::List(None, None)).await.unwrap();
-    let list = read_list(ListHead::split(&list).unwrap().1).unwrap();
+    let list = mailbox.send(list_all()).await.unwrap();
+    let list = packs_in(&list);
     assert!(
         list.len() == 12
             && list
@@ -337,7 +360,7 @@ async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
                 .all(|pack| pack.summary == summary && pack.pack == Some(b"pack"))
     );
     let stall = || {
-        let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, Action::List(None, None), ""));
+        let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, list_all(), ""));
         assert!(sockets.iter().all(|socket| socket.peek(&mut [0]).unwrap() == 1));
         sockets
     };
@@ -347,13 +370,8 @@ async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
     let sockets = stall();
     let each = (super::peak_memory(relay.child.id()) - before) / sockets.len() as u64;
     assert!(each < 500, "{each} KiB per connection");
-    let list = mailbox.send(Action::List(None, None)).await.unwrap();
-    assert!(
-        read_list(ListHead::split(&list).unwrap().1)
-            .unwrap()
-            .iter()
-            .all(|pack| pack.summary == summary)
-    );
+    let list = mailbox.send(list_all()).await.unwrap();
+    assert!(packs_in(&list).iter().all(|pack| pack.summary == summary));
 }
 
 #[tokio::test]
@@ -367,7 +385,7 @@ async fn downloads_of_another_address_or_of_a_foreign_page_are_throttled() {
     mailbox.put_whole(1, &[], &pack, b"").await;
     for header in ["X-Forwarded-For: 203.0.113.9\r\n", "Origin: https://example.org\r\n"] {
         let started_at = Instant::now();
-        let mut socket = mailbox.send_unread(&relay, Action::Get { id: id(1), offset: 0 }, header);
+        let mut socket = mailbox.send_unread(&relay, get(id(1)), header);
         assert!(socket.read_to_end(&mut Vec::new()).unwrap() > pack.len());
         // A lower bound, which a busy machine cannot break.
         assert!(started_at.elapsed() >= Duration::from_secs(1), "{header}");
@@ -415,7 +433,7 @@ async fn a_log_counts_against_the_limit_of_the_relay_with_a_reserve_for_revocati
         };
         let answer = Mailbox::at(&relay, access)
             .await
-            .send(Action::List(None, Some(offer)))
+            .send(Action::List(ListQuery::default(), Some(offer)))
             .await
             .unwrap();
         refused.push(ListHead::split(&answer).unwrap().0.lacks_room);

@@ -1,0 +1,139 @@
+//! The encrypted part of a pack's header.
+//!
+//! ```text
+//! summary = salt (8), length, sealed facts, sealed counts
+//! facts   = version (1), length of the index, length before compression, count, count x id of a
+//!           damaged pack (16), recent counts
+//! counts  = to the end: author (16), n
+//! ```
+
+use alloc::vec::Vec;
+
+use super::{PACKS_MAX, PackId, key_pack::PackKey};
+use crate::{
+    id::AuthorId,
+    pack::PackCipher,
+    wire::{
+        WireError,
+        bytes::{Reader, Writer as _},
+    },
+};
+
+/// The version of the summary and of its pack.
+const VERSION: u8 = 2;
+
+/// The nonces of the two sealed parts.
+const FACTS: u64 = 0;
+const COUNTS: u64 = 1;
+
+/// The last event of some authors.
+pub(super) type Counts = Vec<(AuthorId, u64)>;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Summary {
+    pub(super) index_length: u64,
+    pub(super) text_length: u64,
+    /// The damaged packs that stay.
+    pub(super) reports: Vec<PackId>,
+    /// A few of many `counts`: those that have changed last. With them, a member that has seen the
+    /// replaced packs can compute the others.
+    pub(super) recent: Counts,
+    /// The counts beyond the parent's vector.
+    pub(super) counts: Counts,
+}
+
+/// A summary whose counts are not read.
+pub(super) struct OpenedFacts<'a> {
+    pub(super) summary: Summary,
+    pub(super) sealed_counts: &'a [u8],
+    cipher: PackCipher,
+}
+
+impl Summary {
+    pub(super) fn seal(&self, key: &PackKey, id: PackId) -> Vec<u8> {
+        let mut facts = Vec::from([VERSION]);
+        facts.varint(self.index_length);
+        facts.varint(self.text_length);
+        facts.varint(self.reports.len() as u64);
+        self.reports.iter().for_each(|id| facts.put(&id.0));
+        facts.put(&encode(&self.recent));
+        let counts = encode(&self.counts);
+        // A resumed upload may get another summary, which must not repeat a nonce.
+        let texts = [&id.0[..], blake3::hash(&facts).as_bytes(), &counts].concat();
+        let mut out = blake3::keyed_hash(&key.0, &texts).as_bytes()[..8].to_vec();
+        let cipher = cipher(key, id, &out);
+        let facts = cipher.seal(FACTS, facts);
+        out.varint(facts.len() as u64);
+        [out, facts, cipher.seal(COUNTS, counts)].concat()
+    }
+
+    pub(super) fn open(sealed: &[u8], key: &PackKey, id: PackId) -> Result<Self, WireError> {
+        let OpenedFacts {
+            summary,
+            sealed_counts,
+            cipher,
+        } = OpenedFacts::new(sealed, key, id)?;
+        let counts = cipher
+            .open(COUNTS, sealed_counts)
+            .ok_or(WireError::OutOfRange("sealed counts"))?;
+        let counts = decode(&counts)?;
+        Ok(Self { counts, ..summary })
+    }
+}
+
+impl<'a> OpenedFacts<'a> {
+    pub(super) fn new(sealed: &'a [u8], key: &PackKey, id: PackId) -> Result<Self, WireError> {
+        let mut outer = Reader::new(sealed);
+        let cipher = cipher(key, id, outer.take(8)?);
+        let length = outer.length("facts", sealed.len())?;
+        let facts = cipher
+            .open(FACTS, outer.take(length)?)
+            .ok_or(WireError::OutOfRange("sealed facts"))?;
+        let mut reader = Reader::new(&facts);
+        match reader.byte()? {
+            VERSION => {}
+            other => return Err(WireError::Version(other)),
+        }
+        let summary = Summary {
+            index_length: reader.varint()?,
+            text_length: reader.varint()?,
+            reports: (0..reader.length("reports", PACKS_MAX)?)
+                .map(|_| reader.array().map(PackId))
+                .collect::<Result<_, _>>()?,
+            recent: decode(reader.rest())?,
+            counts: Counts::new(),
+        };
+        Ok(Self {
+            summary,
+            sealed_counts: outer.rest(),
+            cipher,
+        })
+    }
+
+    /// Returns the bytes that these counts would have in the summary.
+    pub(super) fn seal_counts(&self, counts: &Counts) -> Vec<u8> {
+        self.cipher.seal(COUNTS, encode(counts))
+    }
+}
+
+fn cipher(key: &PackKey, id: PackId, salt: &[u8]) -> PackCipher {
+    PackCipher::new(&key.0, &[&id.0, salt].concat())
+}
+
+fn encode(counts: &Counts) -> Vec<u8> {
+    let mut out = Vec::new();
+    for (author, n) in counts {
+        out.put(&author.0);
+        out.varint(*n);
+    }
+    out
+}
+
+fn decode(bytes: &[u8]) -> Result<Counts, WireError> {
+    let mut reader = Reader::new(bytes);
+    let mut counts = Counts::new();
+    while !reader.is_empty() {
+        counts.push((AuthorId(reader.array()?), reader.varint()?));
+    }
+    Ok(counts)
+}

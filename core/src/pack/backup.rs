@@ -1,0 +1,200 @@
+//! Backups: a pack of one segment from the empty vector, without encryption.
+//!
+//! ```text
+//! backup = "GossipStore file", version (1), store (16), length of the index (8), hash of the last
+//!          chunk (32), the first half of the BLAKE3 hash of all before (16), pack
+//! ```
+
+use alloc::{sync::Arc, vec, vec::Vec};
+use core::{fmt, mem};
+
+use super::{Chunk, PackReader, PackRoot, Recorder, index::shorten};
+use crate::{
+    budget::Budget,
+    causality::{Value, ValueRef, VersionVector},
+    id::{Dot, StoreId},
+    mutation::Mutated,
+    ordered::OrderedMap,
+    replica::Replay,
+    store::{Scan, Store},
+    sync::{Applied, Staged},
+    wire::{BUNDLE_BYTES, WireError, bytes::Reader},
+};
+
+const MAGIC: &[u8; 16] = b"GossipStore file";
+const VERSION: u8 = 2;
+const CHECKSUM_BYTES: usize = 16;
+const HEAD_BYTES: usize = MAGIC.len() + 1 + 16 + 8 + 32 + CHECKSUM_BYTES;
+
+/// How many events one step of an export looks at: a few milliseconds of work.
+const EVENTS_PER_STEP: usize = 4_000;
+
+/// The reason why a file is not a valid backup.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum BackupError {
+    /// It is another kind of file.
+    WrongFormat,
+    /// The file has this other version of the format.
+    Version(u8),
+    /// The file is damaged or truncated.
+    Damaged,
+}
+
+/// Writes a backup in steps, so that a large store does not keep the caller busy for seconds.
+#[derive(Debug)]
+pub struct Export {
+    id: StoreId,
+    /// A snapshot, which shares its values with the original.
+    store: Store,
+    evicted: OrderedMap<Dot, Value>,
+    recorder: Recorder,
+    file: Vec<u8>,
+}
+
+/// Reads a backup in steps.
+#[derive(Debug)]
+pub struct Import {
+    id: StoreId,
+    file: Vec<u8>,
+    reader: PackReader,
+    staged: Staged,
+}
+
+/// A backup whose bytes are intact.
+#[derive(Clone, Debug)]
+pub struct Backup {
+    /// The store that it was exported from.
+    pub store: StoreId,
+    /// Its events, for [`Input::Replay`](crate::replica::Input::Replay).
+    pub replay: Replay,
+}
+
+impl Export {
+    /// Takes the snapshot. `value` returns the values that are not in memory.
+    pub fn new(id: StoreId, store: &Store, mut value: impl FnMut(&ValueRef) -> Option<Value>) -> Self {
+        let entries = store.entries(&Scan::default()).take_while(|_| !store.is_fully_loaded());
+        let evicted =
+            entries.filter_map(|entry| Some((entry.dot, value(&ValueRef::of(entry.dot, entry.key, entry.value)?)?)));
+        Self {
+            id,
+            store: store.clone(),
+            evicted: evicted.collect(),
+            recorder: Recorder::new(None, Arc::default(), store, BUNDLE_BYTES),
+            file: vec![0; HEAD_BYTES],
+        }
+    }
+
+    /// Does some milliseconds of work. Returns the file when it is complete.
+    pub fn step(&mut self) -> Option<Vec<u8>> {
+        let recorded = self.recorder.step(&self.store, &mut Budget::of(EVENTS_PER_STEP));
+        let loads = self.recorder.take_loads().into_iter();
+        self.recorder.supply(
+            loads
+                .map(|load| (load.dot, self.evicted.get(&load.dot).cloned()))
+                .collect(),
+        );
+        self.file.append(&mut self.recorder.take());
+        let PackRoot { index_length, hash, .. } = recorded?.root;
+        let mut head = [&MAGIC[..], &[VERSION], &self.id.0, &index_length.to_le_bytes(), &hash].concat();
+        head.extend(shorten(blake3::hash(&head).as_bytes()));
+        self.file[..HEAD_BYTES].copy_from_slice(&head);
+        Some(mem::take(&mut self.file))
+    }
+
+    /// Writes the rest of the file and returns it.
+    pub fn finish(mut self) -> Vec<u8> {
+        loop {
+            if let Some(file) = self.step() {
+                return file;
+            }
+        }
+    }
+}
+
+impl Import {
+    /// Opens the contents of a file.
+    ///
+    /// # Errors
+    /// If it is another kind of file, has another version, or is damaged.
+    pub fn new(file: Vec<u8>) -> Result<Self, BackupError> {
+        match file.strip_prefix(MAGIC).ok_or(BackupError::WrongFormat)?.first() {
+            Some(&other) if other != VERSION => Err(BackupError::Version(other)),
+            _ => Self::read_head(file).map_err(|_| BackupError::Damaged),
+        }
+    }
+
+    /// Verifies and decodes the next chunk. Returns the backup after the last.
+    ///
+    /// # Errors
+    /// If the file is damaged.
+    pub fn step(&mut self) -> Result<Option<Backup>, BackupError> {
+        let span = self.reader.next_span(None, 0).ok_or(BackupError::Damaged)?;
+        let bytes = &self.file[HEAD_BYTES + span.bytes.start as usize..];
+        match self.reader.read_chunk(&span, bytes, span.chunks.start) {
+            Ok(Chunk::Bundle { bundle, .. }) => {
+                let applied = Applied {
+                    vector: &VersionVector::new(),
+                    lacks_value: &|_| false,
+                };
+                let staged = self.staged.add_bundle(bundle, applied, usize::MAX);
+                staged.map(|_| None).map_err(|_| BackupError::Damaged)
+            }
+            Ok(Chunk::Session(recording)) if self.reader.next_span(None, 0).is_none() => Ok(Some(Backup {
+                store: self.id,
+                replay: Replay::Backup(recording, mem::take(&mut self.staged)),
+            })),
+            _ => Err(BackupError::Damaged),
+        }
+    }
+
+    /// Reads the rest of the file.
+    ///
+    /// # Errors
+    /// If it is damaged.
+    pub fn finish(mut self) -> Result<Backup, BackupError> {
+        loop {
+            if let Some(backup) = self.step()? {
+                return Ok(backup);
+            }
+        }
+    }
+
+    fn read_head(file: Vec<u8>) -> Result<Self, WireError> {
+        let (head, pack) = file.split_at_checked(HEAD_BYTES).ok_or(WireError::Truncated)?;
+        let mut fields = Reader::new(&head[MAGIC.len() + 1..]);
+        let id = StoreId(fields.array()?);
+        let root = PackRoot {
+            length: pack.len() as u64,
+            index_length: u64::from_le_bytes(fields.array()?),
+            hash: fields.array()?,
+        };
+        if fields.rest() != shorten(blake3::hash(&head[..HEAD_BYTES - CHECKSUM_BYTES]).as_bytes()) {
+            return Err(WireError::OutOfRange("checksum"));
+        }
+        let mut reader = PackReader::new(None, root, Arc::default(), &VersionVector::new(), Mutated::default())?;
+        reader.read_index(&pack[reader.index_range().start as usize..])?;
+        Ok(Self {
+            id,
+            file,
+            reader,
+            staged: Staged::default(),
+        })
+    }
+}
+
+impl fmt::Display for BackupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::WrongFormat => write!(f, "the file is not a GossipStore export"),
+            Self::Version(version) => write!(
+                f,
+                "the file has version {version}, and this GossipStore reads version {VERSION}; use {} one",
+                if *version > VERSION { "a newer" } else { "an older" }
+            ),
+            Self::Damaged => write!(f, "the file is damaged or was cut short; use another copy"),
+        }
+    }
+}
+
+impl core::error::Error for BackupError {}

@@ -1,0 +1,254 @@
+//! Records a pack from a store, which may change between two steps.
+
+use alloc::{boxed::Box, sync::Arc, vec::Vec};
+use core::mem;
+
+use super::{
+    PackCipher, PackRoot,
+    bundler::Bundler,
+    compression::compress,
+    index::{CHUNK_BYTES_MAX, Contents, Index, IndexEntry, SESSIONS_MAX, shorten},
+};
+use crate::{
+    budget::Budget,
+    causality::{Value, ValueRef, VersionVector},
+    id::Dot,
+    mutation::Mutated,
+    replica::StoreAt,
+    store::{Cut, Store},
+    sync::{AnswerOptions, Outgoing, Source},
+    wire::{DotSet, Frame, LiveDots, SampleRate, Tag, bytes::Writer as _},
+};
+
+/// How many frames are recorded in one step.
+const FRAMES_PER_STEP: usize = 4;
+
+/// From this many bundles' length on, a pack names the vector that it builds on. So its upload can
+/// resume after its parent was merged away.
+const SELF_CONTAINED_BUNDLES_MIN: usize = 2;
+
+/// Records the events beyond a vector.
+#[derive(Debug)]
+pub struct Recorder {
+    cipher: Option<PackCipher>,
+    since: Arc<VersionVector>,
+    bundle_bytes: usize,
+    /// How many more segments may end at a cut.
+    cuts_left: usize,
+    segment: Segment,
+    index: Index,
+    /// The bytes that were not taken yet.
+    buffer: Vec<u8>,
+    length: u64,
+    text_length: u64,
+}
+
+/// The description of a complete pack.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Recorded {
+    /// The store's vector at the end.
+    pub vector: VersionVector,
+    /// Its lengths and its hash.
+    pub root: PackRoot,
+    /// Its length before compression, in bytes.
+    pub text_length: u64,
+    /// Whether it can be read after any pack that has the events that it builds on.
+    pub is_self_contained: bool,
+}
+
+#[derive(Debug)]
+struct Segment {
+    since: Arc<VersionVector>,
+    cut: Option<Cut>,
+    /// The events in its bundles, and the vector up to which these are all live ones.
+    bundled: DotSet,
+    bundled_upto: Arc<VersionVector>,
+    /// A longer session is given up for more bundles. This doubles each time, so that the pack ends
+    /// although the store keeps changing.
+    session_bytes_max: usize,
+    phase: Phase,
+}
+
+#[derive(Debug)]
+enum Phase {
+    Bundles(Box<Bundler>),
+    /// With its frames so far.
+    Session(Box<Outgoing>, Vec<u8>),
+}
+
+impl Recorder {
+    /// Begins a pack. One without a cipher is a backup, which becomes visible as a whole.
+    pub(crate) fn new(
+        cipher: Option<PackCipher>,
+        since: Arc<VersionVector>,
+        store: &Store,
+        bundle_bytes: usize,
+    ) -> Self {
+        let cut = cipher.as_ref().and_then(|_| store.next_cut(&since, 0));
+        Self {
+            cipher,
+            segment: Segment::new(Arc::clone(&since), cut, store, bundle_bytes),
+            since,
+            bundle_bytes,
+            cuts_left: SESSIONS_MAX - 2,
+            index: Index::default(),
+            buffer: Vec::new(),
+            length: 0,
+            text_length: 0,
+        }
+    }
+
+    /// Records up to one chunk. Until the pack is complete, read the values of [`Self::take_loads`]
+    /// and continue.
+    pub fn step(&mut self, store: &Store, budget: &mut Budget) -> Option<Recorded> {
+        let (text, contents) = self.segment.next_chunk(store, self.bundle_bytes, budget)?;
+        let start = self.length;
+        let mut hash = self.append(&text);
+        let is_bundle = matches!(contents, Contents::Bundle(_));
+        self.index.chunks.push(IndexEntry {
+            range: start..self.length,
+            hash: shorten(&hash),
+            contents,
+        });
+        if is_bundle {
+            return None;
+        }
+        if let Some(Cut { vector: mut since, .. }) = self.segment.cut.take() {
+            Arc::make_mut(&mut since).merge(&self.segment.since);
+            let cut = store.next_cut(&since, 0).filter(|_| self.cuts_left > 0);
+            self.cuts_left = self.cuts_left.saturating_sub(1);
+            self.segment = Segment::new(since, cut, store, self.bundle_bytes);
+            return None;
+        }
+        let end = self.length;
+        let is_self_contained = end >= (SELF_CONTAINED_BUNDLES_MIN * self.bundle_bytes) as u64;
+        if is_self_contained {
+            self.index.since = VersionVector::clone(&self.since);
+        }
+        if is_self_contained || start > 0 {
+            hash = self.append(&self.index.encode());
+        }
+        Some(Recorded {
+            vector: store.vector().clone(),
+            root: PackRoot {
+                length: self.length,
+                index_length: self.length - end,
+                hash,
+            },
+            text_length: self.text_length,
+            is_self_contained,
+        })
+    }
+
+    /// Takes the bytes that were recorded since the last call.
+    pub fn take(&mut self) -> Vec<u8> {
+        mem::take(&mut self.buffer)
+    }
+
+    /// Returns the number of bytes that [`Self::take`] would return.
+    pub fn buffered_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// Returns the values that must be read before the next step.
+    pub fn take_loads(&mut self) -> Vec<ValueRef> {
+        match &mut self.segment.phase {
+            Phase::Bundles(bundler) => mem::take(&mut bundler.loads),
+            Phase::Session(session, _) => session.take_loads(),
+        }
+    }
+
+    /// Takes values that were read. `None` marks a lost value.
+    pub fn supply(&mut self, values: Vec<(Dot, Option<Value>)>) {
+        match &mut self.segment.phase {
+            Phase::Bundles(bundler) => bundler.loaded.extend(values),
+            Phase::Session(session, _) => session.supply(values),
+        }
+    }
+
+    /// Appends a chunk, and returns its hash.
+    fn append(&mut self, text: &[u8]) -> [u8; 32] {
+        let chunk = match &self.cipher {
+            Some(cipher) => cipher.seal(self.length, compress(text)),
+            None => compress(text),
+        };
+        self.length += chunk.len() as u64;
+        self.text_length += text.len() as u64;
+        self.buffer.put(&chunk);
+        blake3::hash(&chunk).into()
+    }
+}
+
+impl Segment {
+    fn new(since: Arc<VersionVector>, mut cut: Option<Cut>, store: &Store, bundle_bytes: usize) -> Self {
+        let bundled = DotSet::default();
+        Self {
+            // Most packs are short, and need no bundles.
+            phase: Phase::session(&since, &bundled, &StoreAt::new(store, &mut cut)),
+            bundled_upto: Arc::clone(&since),
+            since,
+            cut,
+            bundled,
+            session_bytes_max: bundle_bytes,
+        }
+    }
+
+    fn next_chunk(&mut self, store: &Store, bundle_bytes: usize, budget: &mut Budget) -> Option<(Vec<u8>, Contents)> {
+        let source = &StoreAt::new(store, &mut self.cut);
+        match &mut self.phase {
+            Phase::Bundles(bundler) => {
+                let is_complete = bundler.fill(source, Arc::make_mut(&mut self.bundled_upto), budget);
+                let bundle = (is_complete || bundler.writer.room() == 0).then(|| bundler.writer.take())?;
+                bundle
+                    .iter()
+                    .for_each(|(_, contents)| self.bundled.merge(&contents.dots));
+                if is_complete {
+                    self.phase = Phase::session(&self.since, &self.bundled, source);
+                }
+                bundle.map(|(text, contents)| (text, Contents::Bundle(contents)))
+            }
+            Phase::Session(session, text) => {
+                let mut frames = Vec::new();
+                let is_complete = session.fill(source, &mut frames, FRAMES_PER_STEP, budget);
+                session.queue_all_offered(&mut frames);
+                for frame in frames {
+                    text.varint(frame.len() as u64);
+                    text.put(&frame);
+                }
+                if text.len() > self.session_bytes_max && !self.bundled_upto.dominates(source.vector()) {
+                    self.session_bytes_max = (2 * self.session_bytes_max).min(CHUNK_BYTES_MAX / 2);
+                    self.phase = Phase::Bundles(Bundler::new(source, &self.bundled_upto, bundle_bytes).into());
+                    return None;
+                }
+                is_complete.then(|| {
+                    (
+                        mem::take(text),
+                        Contents::Session(source.vector().beyond(&self.since).collect()),
+                    )
+                })
+            }
+        }
+    }
+}
+
+impl Phase {
+    /// Begins the answer to a receiver that cannot ask questions.
+    fn session(since: &Arc<VersionVector>, bundled: &DotSet, source: &impl Source) -> Self {
+        let options = AnswerOptions {
+            // The receiver may have removed the event that names the key.
+            full_keys: true,
+            audit: false,
+            event_bytes_max: Frame::PAYLOAD_BYTES_MAX,
+            leaves_bytes_max: usize::MAX,
+            salt: 0,
+            sample_rate: SampleRate::default(),
+            mutated: Mutated::default(),
+        };
+        let staged = (bundled.into(), LiveDots::default());
+        let vector = Arc::new(source.vector().clone());
+        Self::Session(
+            Outgoing::new(Tag::RECORDED, Arc::clone(since), staged, vector, options).into(),
+            Vec::new(),
+        )
+    }
+}

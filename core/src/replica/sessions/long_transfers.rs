@@ -1,0 +1,140 @@
+//! Long transfers between members: they go from cut to cut, and keep their stage on the disk
+//! (PROTOCOL.md, "Cuts" and "Interrupted sessions").
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::super::{Event, Output, Replica, link::Link, value_fetcher::DISK_TIMEOUT};
+use crate::{
+    causality::VersionVector,
+    id::Peer,
+    store::Cut,
+    sync::Incoming,
+    time::Timestamp,
+    wire::{AuthorTable, BundleContents, Frame, Tag},
+};
+
+/// Each cut costs a round trip, so the later sessions take up to this many at once. More rows
+/// in one step would make the receiver build its indexes anew.
+const CUTS_PER_SESSION_MAX: u64 = 2;
+
+/// After this time without a frame, another member may send the backlog too.
+const STALL_TIME: Duration = Duration::from_secs(5);
+
+/// How often to check whether the source of the backlog has ended or stalled.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The most tips that BACKLOG names.
+const GOAL_TIPS_MAX: usize = 64;
+
+/// The beginning and the end of a long answer.
+pub(super) struct LongAnswer {
+    /// The encoded BACKLOG.
+    pub(super) frame: Vec<u8>,
+    pub(super) cut: Option<Cut>,
+}
+
+impl Replica {
+    /// Plans the answer to a HELLO, unless it is short.
+    pub(super) fn plan_long_answer(&self, tag: Tag, announced: &VersionVector) -> Option<LongAnswer> {
+        let store = &self.store;
+        let step_bytes = self.config.step_bytes() as u64;
+        if store.size() < step_bytes {
+            return None;
+        }
+        let events = store.vector().events_beyond(announced);
+        let all_events = store.vector().events_beyond(&VersionVector::new());
+        let cut = store.next_cut(announced, CUTS_PER_SESSION_MAX);
+        if cut.is_none() && events.saturating_mul(store.size() / step_bytes) < all_events {
+            return None;
+        }
+        let tips = store.frontier().dots();
+        let later = tips.filter(|dot| !announced.covers(dot) && cut.as_ref().is_none_or(|cut| !cut.vector.covers(dot)));
+        let tips: VersionVector = later.take(GOAL_TIPS_MAX).map(|dot| (dot.author, dot.n)).collect();
+        let goal = &mut Vec::new();
+        AuthorTable::default().write_counts(&tips, goal);
+        let frame = Frame::Backlog { tag, events, goal }.encode();
+        // Without a later event, the receiver would take the cut for the present state.
+        (!tips.is_empty()).then_some(LongAnswer { frame, cut })
+    }
+
+    /// Returns whether a replay or a session may be bringing a backlog.
+    pub(super) fn has_backlog_source(&self, now: Timestamp) -> bool {
+        let is_source =
+            |link: &Link| link.incoming.is_some() && !link.declines_backlog && now < link.active_at + STALL_TIME;
+        now < self.sessions.replaying_until || self.links.values().any(is_source)
+    }
+
+    /// Lets a peer with a backlog wait for another source. Returns whether it has to.
+    pub(super) fn postpone_backlog(&mut self, peer: Peer, now: Timestamp) -> bool {
+        let has_source = self.has_backlog_source(now);
+        let Some(link) = self
+            .links
+            .get_mut(&peer)
+            .filter(|link| has_source && link.backlog_due_at.is_some())
+        else {
+            return false;
+        };
+        link.backlog_due_at = Some(now + CHECK_INTERVAL);
+        link.wants_session = false;
+        true
+    }
+
+    /// Ends a session at its BACKLOG, if its HELLO has asked for that.
+    pub(super) fn end_declined_session(&mut self, peer: Peer, now: Timestamp) {
+        if let Some(link) = self.links.get_mut(&peer).filter(|link| link.declines_backlog) {
+            self.sessions.stages.discard(link.incoming.take());
+            self.request_next_cut(peer, now);
+        }
+    }
+
+    /// Opens the session for the next cut once the disk has the last one (backpressure).
+    pub(in crate::replica) fn request_next_cut(&mut self, peer: Peer, now: Timestamp) {
+        let has_room = self.has_stored_cut(now);
+        if let Some(link) = self.links.get_mut(&peer) {
+            link.audit.on_interrupted();
+            link.backlog_due_at = Some(now + DISK_TIMEOUT);
+            link.wants_session = has_room;
+        }
+        self.open_sessions(now);
+    }
+
+    /// Asks for the next cuts, if the disk has caught up.
+    pub(in crate::replica) fn advance_next_cuts(&mut self, now: Timestamp) {
+        let is_waiting = |link: &Link| link.backlog_due_at.is_some();
+        if self.has_stored_cut(now) && self.links.values().any(is_waiting) {
+            // The digests of a HELLO are not valid during a step. A tick follows it.
+            let is_idle = self.merge.is_none() && self.commands.job.is_none();
+            for link in self.links.values_mut().filter(|link| is_waiting(link)) {
+                link.backlog_due_at = Some(now);
+                link.wants_session |= is_idle;
+            }
+            if is_idle {
+                self.open_sessions(now);
+            }
+        }
+    }
+
+    /// Keeps the stage of an interrupted session, so that later sessions resume from it.
+    pub(in crate::replica) fn keep_stage(&mut self, interrupted: Option<Incoming>, now: Timestamp) {
+        if let Some(mut incoming) = interrupted {
+            self.report_spilled(incoming.take_spilled(true));
+            self.sessions.stages.keep(incoming.into_staged(), now);
+        }
+    }
+
+    pub(in crate::replica) fn stage_expires_at(&self) -> Option<Timestamp> {
+        self.sessions.stages.expires_at().filter(|_| self.backlog().is_none())
+    }
+
+    pub(super) fn report_spilled(&mut self, bundles: Vec<(Vec<u8>, BundleContents)>) {
+        let events = bundles
+            .into_iter()
+            .map(|(bytes, contents)| Event::Spilled(bytes, contents));
+        self.outputs.extend(events.map(Output::Emit));
+    }
+
+    fn has_stored_cut(&self, now: Timestamp) -> bool {
+        self.is_stored() && !self.is_disk_behind(now)
+    }
+}

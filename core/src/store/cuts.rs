@@ -1,0 +1,190 @@
+//! Consistent cuts: past states that the store can still send (PROTOCOL.md, "Cuts").
+//!
+//! A long transfer goes from cut to cut, and the receiver shows each. A past state is lost with the
+//! first of its entries that is removed, and so are all later ones. Therefore the cuts are a stack.
+//!
+//! ```text
+//! record = to the end: counts, count, count x tip, size, number of entries
+//! ```
+
+use alloc::{sync::Arc, vec::Vec};
+
+use super::{ENTRY_BYTES, Store};
+use crate::{
+    causality::{Frontier, VersionVector},
+    id::Dot,
+    limits::FRONTIER_MAX,
+    mutation::Mutation,
+    wire::{
+        AuthorTable, WireError,
+        bytes::{Reader, Writer as _},
+    },
+};
+
+/// No cut is made beyond this many intervals: 64 MiB. Each step may rewrite all pages of the
+/// receiver's disk, so a larger store is better sent as keys first, and values in their order.
+const INTERVALS_MAX: u64 = 128;
+
+/// A past state of a store.
+#[derive(Clone, Debug)]
+pub struct Cut {
+    /// Its version vector.
+    pub vector: Arc<VersionVector>,
+    /// Its frontier.
+    pub frontier: Frontier,
+    number: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Cuts {
+    /// By how many bytes the store grows from one cut to the next. With 0, there are none.
+    interval: u64,
+    /// Oldest first.
+    steps: Vec<Step>,
+    /// The vector of the last cut.
+    vector: VersionVector,
+    /// The size of the store when a cut was last made or lost.
+    base_size: u64,
+    next_number: u64,
+}
+
+#[derive(Clone, Debug)]
+struct Step {
+    /// Identifies the cut within one opening.
+    number: u64,
+    /// The counts beyond the previous cut.
+    counts: VersionVector,
+    frontier: Frontier,
+    size: u64,
+    entries: u64,
+}
+
+impl Store {
+    /// Makes a cut whenever the store has grown by so many bytes.
+    #[must_use]
+    pub fn with_cuts(mut self, interval: usize) -> Self {
+        self.cuts.interval = interval as u64;
+        self
+    }
+
+    /// Returns the cut to send to a replica with this vector, unless the present state is near. It
+    /// is up to `intervals_max` ahead, but adds at most half of what that replica has.
+    pub fn next_cut(&self, since: &VersionVector, intervals_max: u64) -> Option<Cut> {
+        let Cuts { steps, interval, .. } = &self.cuts;
+        let first = steps.iter().position(|step| !since.dominates(&step.counts))?;
+        let known = steps[..first].last().map_or(0, |step| step.size);
+        let size_max = known + (known / 2).min(intervals_max * interval);
+        let last = first
+            + steps[first + 1..]
+                .iter()
+                .take_while(|step| step.size <= size_max)
+                .count();
+        (steps[last].size + interval / 2 <= self.size()).then(|| Cut {
+            vector: vector_of(&steps[..=last]).into(),
+            frontier: steps[last].frontier.clone(),
+            number: steps[last].number,
+        })
+    }
+
+    /// Returns whether the store still has all entries of a cut.
+    pub fn has_cut(&self, cut: &Cut) -> bool {
+        self.cuts.steps.iter().any(|step| step.number == cut.number) || self.mutated.is(Mutation::LostCutSent)
+    }
+
+    /// Takes the stored cuts that still have all their entries.
+    pub fn restore_cuts(&mut self, record: &[u8]) {
+        let mut reader = Reader::new(record);
+        let mut authors = AuthorTable::default();
+        let mut entries = 0;
+        while !reader.is_empty() {
+            let is_intact = |step: &Step| {
+                for (author, n) in step.counts.iter() {
+                    let live = self
+                        .authors
+                        .number(&author)
+                        .and_then(|at| self.live_dots.get(at as usize));
+                    entries += live.map_or(0, |live| live.range(self.cuts.vector.get(&author), n).count() as u64);
+                }
+                entries == step.entries && step.size <= self.size() && self.vector.dominates(&step.counts)
+            };
+            match Step::read(self.cuts.next_number, &mut reader, &mut authors)
+                .ok()
+                .filter(is_intact)
+            {
+                Some(step) => self.cuts.push(step),
+                None => return self.cuts.base_size = self.size(),
+            }
+        }
+    }
+
+    /// Makes a cut of the step that was just published, if one is due. Returns the new record.
+    pub(super) fn make_cut(&mut self) -> Option<Vec<u8>> {
+        let removed = self.step.batch.removed.iter();
+        let removed = removed.map(|entry| ENTRY_BYTES + (entry.key.len() + entry.bytes) as u64);
+        let size = self.size().saturating_sub(removed.sum());
+        let cuts = &mut self.cuts;
+        cuts.base_size = cuts.base_size.min(size);
+        let is_due = (cuts.base_size + cuts.interval..INTERVALS_MAX * cuts.interval).contains(&size);
+        if !is_due || self.step.batch.vector.is_empty() {
+            return None;
+        }
+        cuts.push(Step {
+            number: cuts.next_number,
+            counts: self.vector.beyond(&cuts.vector).collect(),
+            frontier: self.frontier.clone(),
+            size,
+            entries: (self.slots.len() - self.step.batch.removed.len()) as u64,
+        });
+        let mut record = Vec::new();
+        let mut authors = AuthorTable::default();
+        cuts.steps.iter().for_each(|step| step.write(&mut authors, &mut record));
+        Some(record)
+    }
+
+    /// Drops the cuts that have an entry which is being removed.
+    pub(super) fn drop_cuts_with(&mut self, dot: &Dot) {
+        if self.cuts.vector.covers(dot) && !self.mutated.is(Mutation::CutOutlivesEntry) {
+            self.cuts.base_size = self.size();
+            let steps = &mut self.cuts.steps;
+            steps.truncate(steps.iter().take_while(|step| !step.counts.covers(dot)).count());
+            self.cuts.vector = vector_of(steps);
+        }
+    }
+}
+
+impl Cuts {
+    fn push(&mut self, step: Step) {
+        self.vector.merge(&step.counts);
+        self.base_size = step.size;
+        self.next_number += 1;
+        self.steps.push(step);
+    }
+}
+
+impl Step {
+    fn write(&self, authors: &mut AuthorTable, out: &mut Vec<u8>) {
+        authors.write_counts(&self.counts, out);
+        out.varint(self.frontier.tips().len() as u64);
+        self.frontier.tips().iter().for_each(|tip| authors.write_tip(*tip, out));
+        out.varint(self.size);
+        out.varint(self.entries);
+    }
+
+    fn read(number: u64, reader: &mut Reader<'_>, authors: &mut AuthorTable) -> Result<Self, WireError> {
+        let counts = authors.read_counts(reader)?;
+        let tips = (0..reader.length("tips", FRONTIER_MAX)?).map(|_| authors.read_tip(reader));
+        Ok(Self {
+            number,
+            counts,
+            frontier: Frontier::new(tips.collect::<Result<Vec<_>, _>>()?),
+            size: reader.varint()?,
+            entries: reader.varint()?,
+        })
+    }
+}
+
+fn vector_of(steps: &[Step]) -> VersionVector {
+    let mut vector = VersionVector::new();
+    steps.iter().for_each(|step| vector.merge(&step.counts));
+    vector
+}

@@ -1,0 +1,117 @@
+//! Tests of backups. A file holds the complete replica, and damage is reported.
+
+use std::{collections::BTreeMap, iter};
+
+use data_encoding::HEXLOWER;
+use gossipstore_core::{
+    cache::Limits,
+    disk::DiskReader,
+    pack::{BackupError, Export},
+    replica::{Config, Opener, Replica, Scan},
+    testing::noise,
+};
+
+use crate::{
+    disk::{every_kind, visible},
+    golden::{hex, recorded},
+    support::{
+        Driver, config,
+        stored::{SMALL, StoredReplica, put, store},
+    },
+};
+
+fn export(replica: &Replica) -> Vec<u8> {
+    Export::new(store(), replica.store(), |_| None).finish()
+}
+
+fn import(file: &[u8]) -> Result<Replica, BackupError> {
+    let mut driver = Driver::new(7);
+    driver.import(file).map(|()| driver.replica)
+}
+
+fn assert_holds(file: &[u8], replica: &Replica) {
+    let copy = import(file).unwrap();
+    assert_eq!(visible(&copy), visible(replica));
+    assert_eq!((copy.vector(), copy.frontier()), (replica.vector(), replica.frontier()));
+}
+
+#[test]
+fn a_file_holds_the_complete_replica() {
+    let mut stored = every_kind();
+    for length in [0, 100, 20_000, 700_000] {
+        stored
+            .transact((0..1_000_000 / (length + 500)).map(|n| put(format!("many/{n}"), noise(n.to_string(), length))));
+        assert_holds(&export(&stored.driver.replica), &stored.driver.replica);
+    }
+    assert!(import(&export(&Driver::new(1).replica)).unwrap().is_empty());
+}
+
+/// Another version of the compressor may write other bytes, so the files are only read.
+#[test]
+fn reads_the_golden_vectors() {
+    let short = every_kind().driver.replica;
+    let mut long = every_kind();
+    long.transact([put("large".to_owned(), vec![7; 140_000])]);
+    let replicas = [("one session", &short), ("bundles and an index", &long.driver.replica)];
+    let files = recorded(
+        "backup",
+        Some(
+            &replicas
+                .map(|(name, replica)| (name.into(), hex(&export(replica))))
+                .into(),
+        ),
+    );
+    for (name, replica) in replicas {
+        assert_holds(&HEXLOWER.decode(files[name].as_bytes()).unwrap(), replica);
+    }
+}
+
+#[test]
+fn a_file_has_the_evicted_values_or_is_refused() {
+    for count in [2, 50] {
+        let mut stored = StoredReplica::new(SMALL);
+        stored.transact((0..count).map(|n| put(format!("many/{n}"), vec![n; 20_000])));
+        stored.settle();
+        let driver = &stored.driver;
+        let entries = driver.replica.store().entries(&Scan::default());
+        let values = BTreeMap::from_iter(entries.map(|entry| (entry.dot, entry.value.loaded().unwrap().clone())));
+        let limited = Config {
+            values: Limits::new(Some(1), None).unwrap(),
+            ..config(2)
+        };
+        let opener = Opener::new(limited, driver.now, DiskReader::new(store(), SMALL));
+        let reopened = opener.open_all(stored.records.clone()).unwrap().unwrap().replica;
+        let file = Export::new(store(), reopened.store(), |evicted| values.get(&evicted.dot).cloned()).finish();
+        assert_holds(&file, &driver.replica);
+        assert_eq!(import(&export(&reopened)).err(), Some(BackupError::Damaged));
+    }
+}
+
+#[test]
+fn a_file_is_exported_in_steps() {
+    let mut driver = Driver::new(1);
+    driver.transact([put("large".to_owned(), vec![7; 3_000_000])]).unwrap();
+    let mut export = Export::new(store(), driver.replica.store(), |_| None);
+    let steps = iter::repeat_with(|| export.step()).take_while(Option::is_none).count();
+    assert!((23..30).contains(&steps), "{steps}");
+}
+
+#[test]
+fn refuses_a_file_that_is_damaged_truncated_or_newer() {
+    let file = export(&every_kind().driver.replica);
+    for at in 0..file.len() {
+        let mut damaged = file.clone();
+        damaged[at] ^= 1 << (at % 8);
+        let expected = match at {
+            0..16 => BackupError::WrongFormat,
+            16 => BackupError::Version(damaged[16]),
+            _ => BackupError::Damaged,
+        };
+        assert_eq!(import(&damaged).err(), Some(expected), "byte {at}");
+        let cut = import(&file[..at]);
+        assert!(
+            matches!(cut, Err(BackupError::WrongFormat | BackupError::Damaged)),
+            "cut at {at}"
+        );
+    }
+}

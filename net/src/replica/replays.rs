@@ -1,0 +1,132 @@
+//! Gives the replica the events of packs, backups and the stored stage.
+
+use std::time::Duration;
+
+use futures::channel::oneshot;
+use gossipstore_core::{
+    id::Peer,
+    ordered::OrderedMap,
+    replica::{Input, Replay, Replica},
+    sync::SessionError,
+    time::Timestamp,
+};
+
+use super::{Phase, SharedReplica};
+use crate::error::StoreError;
+
+/// How long other sources wait for one that has stalled.
+const LEASE_TIME: Duration = Duration::from_secs(8);
+
+/// How many bytes of values may wait for the disk before more are replayed.
+const UNSAVED_BYTES_MAX: u64 = 16 * 1024 * 1024;
+
+/// Whether a replay has made events visible, or why it was refused.
+pub(crate) type Replayed = Result<bool, SessionError>;
+
+#[derive(Debug, Default)]
+pub(super) struct Replays {
+    /// The callers, each with the name under which its progress is reported.
+    pending: OrderedMap<Peer, (oneshot::Sender<Replayed>, Option<String>)>,
+    /// The holder of the [`Lease`], and its end.
+    lease: Option<(Peer, Timestamp)>,
+}
+
+/// The right to be the only source of a long transfer, so that no event is downloaded twice.
+pub(crate) struct Lease<'a> {
+    store: &'a SharedReplica,
+    holder: Peer,
+}
+
+impl Replays {
+    pub(super) fn name(&self, peer: Peer) -> Option<String> {
+        self.pending.get(&peer)?.1.clone()
+    }
+
+    pub(super) fn on_replayed(&mut self, peer: Peer, result: Replayed) {
+        if let Some((caller, _)) = self.pending.remove(&peer) {
+            // An error means that the caller has dropped its future.
+            let _ = caller.send(result);
+        }
+    }
+}
+
+impl SharedReplica {
+    /// Resolves when the replica has taken or refused the events.
+    pub(crate) async fn replay(&self, replay: Replay, name: Option<String>) -> Result<Replayed, StoreError> {
+        let (caller, replayed) = oneshot::channel();
+        {
+            let mut state = self.lock();
+            if state.phase != Phase::Open {
+                return Err(StoreError::Closed);
+            }
+            let peer = state.links.next_local_number();
+            state.waiters.replays.pending.insert(peer, (caller, name));
+            let replay = replay.into();
+            state.feed(Input::Replay { peer, replay });
+        }
+        self.node.wake();
+        replayed.await.map_err(|_| StoreError::Closed)
+    }
+
+    /// Waits until the replayed events are durable. A device whose disk fails can still read.
+    pub(crate) async fn wait_for_disk(&self) {
+        if let Some(durable) = self.durable() {
+            let _ = durable.await;
+        }
+        // Values stay in memory until they have left the journal.
+        let has_room = |replica: &Replica| replica.store().pinned_bytes() <= UNSAVED_BYTES_MAX;
+        if self.has_storage() && !self.read(has_room) {
+            futures::future::select(Box::pin(self.until_stored(has_room)), self.sleep(LEASE_TIME / 2)).await;
+        }
+    }
+
+    /// Notes that a task begins or ends to replay. Readers wait for the values that it may bring.
+    pub(crate) fn set_replaying(&self, is_replaying: bool) {
+        let state = &mut *self.lock();
+        state.waiters.set_replaying(is_replaying, &state.replica);
+    }
+
+    /// Returns a lease that is not held yet.
+    pub(crate) fn lease(&self) -> Lease<'_> {
+        let holder = self.lock().links.next_local_number();
+        Lease { store: self, holder }
+    }
+}
+
+impl Lease<'_> {
+    /// Takes or extends the lease. Returns `false` if another source is at work.
+    pub(crate) fn renew(&self) -> bool {
+        let mut state = self.store.lock();
+        let now = state.clock.now();
+        let is_free = state
+            .waiters
+            .replays
+            .lease
+            .is_none_or(|(holder, until)| holder == self.holder || until <= now)
+            && !state.replica.is_receiving();
+        if is_free {
+            let until = now + LEASE_TIME;
+            state.waiters.replays.lease = Some((self.holder, until));
+            drop(state);
+            // This fails only if the store is closed.
+            let _ = self.store.try_feed(Input::DeclineBacklogs { until });
+        }
+        is_free
+    }
+}
+
+impl Drop for Lease<'_> {
+    fn drop(&mut self) {
+        let held = self
+            .store
+            .lock()
+            .waiters
+            .replays
+            .lease
+            .take_if(|(holder, _)| *holder == self.holder);
+        if held.is_some() {
+            let until = self.store.now();
+            let _ = self.store.try_feed(Input::DeclineBacklogs { until });
+        }
+    }
+}

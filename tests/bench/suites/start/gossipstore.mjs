@@ -1,0 +1,34 @@
+import { GossipStore } from '@gossipstore/core';
+import { wasmBytes } from '../../harness/wasm-memory.mjs';
+import { LIMIT, start } from './page.mjs';
+
+let store;
+const placesOf = (store) => store.collection('places');
+
+start({
+  /** Writes the rows in so many steps, and returns an invitation. */
+  async publish(url, steps, options) {
+    const rows = await (await fetch(url)).json();
+    store = await GossipStore.open('bench', options);
+    for (const size = rows.length / steps; rows.length > 0; ) {
+      await placesOf(store).insertMany(rows.splice(0, size));
+      if (options.mailbox !== false) await store.synced();
+    }
+    const invitation = await store.invite({ uses: 100 });
+    if (options.mailbox !== false) await store.synced().then(() => store.close());
+    return invitation;
+  },
+  async open({ source, relays, writesFirst }, show) {
+    store = await (source ? GossipStore.join(source, { name: 'bench', relays }) : GossipStore.open('bench'));
+    if (writesFirst) void store.set('last opened', Date.now());
+    placesOf(store)
+      .view({ where: { isVisited: false }, orderBy: 'name', limit: LIMIT })
+      .subscribe(show);
+  },
+  async count() {
+    await store.synced();
+    return placesOf(store).count();
+  },
+  update: (id, fields) => placesOf(store).update(id, fields),
+  wasmBytes,
+});

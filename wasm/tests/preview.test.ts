@@ -1,0 +1,76 @@
+/** The stored first pages of views: shown before the store is loaded, and never out of date. */
+import { cpSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { member, temporaryFolder } from './store.js';
+
+type Store = Awaited<ReturnType<typeof member>>;
+type Row = { likes: number; notes?: string };
+
+const QUERY = { orderBy: 'likes', reverse: true, limit: 5 } as const;
+const cardsOf = (store: Store) => store.collection<Row>('cards');
+const open = (directory: string) => member({ storage: { directory } }, 'large');
+
+/** Returns the folder of a large store whose views were shown, and its likes by id. */
+async function filled() {
+  const directory = temporaryFolder();
+  await using store = await open(directory);
+  const rows = Array.from({ length: 30_000 }, (_, likes) => ({ id: `${likes}`, likes, notes: 'x'.repeat(120) }));
+  await cardsOf(store).insertMany(rows);
+  await Promise.all([cardsOf(store).view(QUERY).ready, store.view({ prefix: 'setting' }).ready]);
+  return { directory, model: new Map(rows.map(({ id, likes }) => [id, likes])) };
+}
+
+/** Returns the likes in the view, unless a call that needs the loaded store ends first. */
+function shownWhileLoading(store: Store) {
+  const shown = cardsOf(store).view(QUERY).ready;
+  return Promise.race([store.collection('others').count(), shown.then((rows) => rows.map(({ likes }) => likes))]);
+}
+
+const top = (model: Map<string, number>) => [...model.values()].sort((a, b) => b - a).slice(0, QUERY.limit);
+
+it('is current after a crash right after any write, and passes writes to other data', { timeout: 60_000 }, async () => {
+  let { directory, model } = await filled();
+  const edits = [
+    ['ü new', 1e6],
+    ['29999', undefined],
+    ['7', 1e5],
+    ['29998', -1],
+    ['ü new', undefined],
+    ['8', 9],
+  ] as const;
+  for (const [step, [id, likes]] of edits.entries()) {
+    await using store = await open(directory);
+    void store.set('last opened', step);
+    const settings = store.view({ prefix: 'setting' }).ready;
+    // Some openings do not show the view.
+    if (step !== 2) expect(await shownWhileLoading(store), `step ${step}`).toEqual(top(model));
+    expect((await settings).get('setting') ?? -1).toBe(step - 1);
+    await store.set('setting', step);
+    await (likes === undefined ? cardsOf(store).delete(id) : cardsOf(store).upsert(id, { likes }));
+    if (likes === undefined) model.delete(id);
+    else model.set(id, likes);
+    const crashed = temporaryFolder();
+    cpSync(directory, crashed, { recursive: true });
+    directory = crashed;
+  }
+});
+
+it.for([1, 18, 30, 1_000])('shows no row of %i that were deleted without a view', async (count) => {
+  const { directory, model } = await filled();
+  const ids = [...model.keys()].slice(-count);
+  {
+    await using store = await open(directory);
+    await Promise.all(ids.map((id) => model.delete(id) && cardsOf(store).delete(id)));
+  }
+  const view = cardsOf(await open(directory)).view(QUERY);
+  expect((await view.ready).map(({ likes }) => likes)).toEqual(top(model));
+});
+
+it('includes an earlier write to its collection, and follows later ones', async () => {
+  const cards = cardsOf(await open((await filled()).directory));
+  void cards.update('3', { likes: 1e5 });
+  const view = cards.view(QUERY);
+  expect((await view.ready)[0]?.id).toBe('3');
+  await cards.upsert('top', { likes: 1e6 });
+  expect(view.current.slice(0, 3).map(({ id }) => id)).toEqual(['top', '3', '29999']);
+});
