@@ -55,7 +55,7 @@ pub struct Options {
     pub environment: Environment,
     /// A deliberate bug that a simulation has to find. Published builds have none.
     pub mutated: Mutated,
-    /// A lower [`Config::bundle_bytes`](gossipstore_core::replica::Config::bundle_bytes), with which
+    /// A lower [`Config::bundle_bytes`](gossipstore_core::replica::Config::bundle_bytes), so that
     /// a simulation gets long transfers from few writes.
     pub bundle_bytes: Option<usize>,
 }

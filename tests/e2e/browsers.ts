@@ -66,7 +66,7 @@ export const RELAY_NOT_REACHED = new RegExp(
     String.raw`WebSocket connection to 'ws://(?:localhost|127\.0\.0\.1):\d+/' failed`,
     // A request to a mailbox.
     'Failed to load resource: net::ERR_(?:CONNECTION_|EMPTY_RESPONSE|SOCKET_NOT_CONNECTED)',
-    String.raw`Cross-Origin Request Blocked: .*/mailbox\. \(Reason: CORS request did not succeed`,
+    String.raw`Cross-Origin Request Blocked: .*/(?:mailbox)?\. \(Reason: CORS request did not succeed`,
     String.raw`Firefox can’t establish a connection to the server at ws://(?:localhost|127\.0\.0\.1):\d+/`,
     String.raw`The connection to ws://(?:localhost|127\.0\.0\.1):\d+/ was interrupted while the page was loading`,
   ].join('|'),

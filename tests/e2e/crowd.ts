@@ -29,7 +29,15 @@ export async function joinCrowd(invitation: string, count: number, port: number)
     return concat(join, own.sign(OPERATION, join), [1], ticket.public, ticket.sign(TICKET, join));
   });
   const list = async (access: Uint8Array, offer: Uint8Array) => {
-    const request = concat([6], access, store, randomBytes(16), varint(Math.floor(Date.now() / 1_000)), [1, 0], offer);
+    const request = concat(
+      [7],
+      access,
+      store,
+      randomBytes(16),
+      varint(Math.floor(Date.now() / 1_000)),
+      [1, 0, 0, 0],
+      offer,
+    );
     const signature = own.sign(REQUEST, blake3(request));
     const body = concat(request, signature, blake3(signature, { key: blake3(request) }).subarray(0, 16));
     const response = await fetch(`http://127.0.0.1:${port}/mailbox`, { method: 'POST', body });

@@ -15,7 +15,7 @@ const HASHES: Record<number, string> = {
   18: 'f6c818e64e507e53',
   19: 'a6d5808ffde62136',
   20: 'c5908df67bfbf1e5',
-  21: '7d8392a882673026',
+  21: 'a261d9b060a21209',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

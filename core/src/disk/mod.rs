@@ -14,7 +14,7 @@
 //! 0, 4                   roster      the membership log
 //! 0, 5                   cuts        past states by which a long transfer can proceed
 //! 0, 6                   backlog     how much an unfinished first sync has yet to bring
-//! 0, 7                   patch       the changes of the preview, and the state that it is valid for
+//! 0, 7                   patch       the changes of the preview, and the state that it fits
 //! 1, number (8 bytes)    commit      one or more batches, or a part of a long one
 //! 2, number (8 bytes)    ring        records of removals: what recently dead events had removed
 //! 3, text                page        the live entries of the keys from this text to the next page

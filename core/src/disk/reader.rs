@@ -244,7 +244,7 @@ impl DiskReader {
         core::mem::take(&mut self.catalog)
     }
 
-    /// Returns the last [`Batch::backlog`](crate::store::Batch::backlog), once all commits are read.
+    /// Returns the last [`Batch::backlog`](crate::store::Batch::backlog), after all commits.
     pub fn backlog(&self) -> &[u8] {
         &self.backlog
     }

@@ -1,13 +1,12 @@
 //! Tests of backups. A file holds the complete replica, and damage is reported.
 
-use std::{collections::BTreeMap, iter};
+use std::iter;
 
 use data_encoding::HEXLOWER;
 use gossipstore_core::{
     cache::Limits,
-    disk::DiskReader,
     pack::{BackupError, Export},
-    replica::{Config, Opener, Replica, Scan},
+    replica::{Config, Replica, Value},
     testing::noise,
 };
 
@@ -51,7 +50,7 @@ fn a_file_holds_the_complete_replica() {
 fn reads_the_golden_vectors() {
     let short = every_kind().driver.replica;
     let mut long = every_kind();
-    long.transact([put("large".to_owned(), vec![7; 140_000])]);
+    long.transact([put("large", vec![7; 140_000])]);
     let replicas = [("one session", &short), ("bundles and an index", &long.driver.replica)];
     let files = recorded(
         "backup",
@@ -69,28 +68,26 @@ fn reads_the_golden_vectors() {
 #[test]
 fn a_file_has_the_evicted_values_or_is_refused() {
     for count in [2, 50] {
-        let mut stored = StoredReplica::new(SMALL);
-        stored.transact((0..count).map(|n| put(format!("many/{n}"), vec![n; 20_000])));
-        stored.settle();
-        let driver = &stored.driver;
-        let entries = driver.replica.store().entries(&Scan::default());
-        let values = BTreeMap::from_iter(entries.map(|entry| (entry.dot, entry.value.loaded().unwrap().clone())));
+        let value = Value::from(vec![7; 40_000]);
         let limited = Config {
-            values: Limits::new(Some(1), None).unwrap(),
+            values: Limits::new(None, Some(1_000)).unwrap(),
             ..config(2)
         };
-        let opener = Opener::new(limited, driver.now, DiskReader::new(store(), SMALL));
-        let reopened = opener.open_all(stored.records.clone()).unwrap().unwrap().replica;
-        let file = Export::new(store(), reopened.store(), |evicted| values.get(&evicted.dot).cloned()).finish();
-        assert_holds(&file, &driver.replica);
-        assert_eq!(import(&export(&reopened)).err(), Some(BackupError::Damaged));
+        let mut stored = StoredReplica::with(limited, SMALL);
+        stored.transact((0..count).map(|n| put(format!("many/{n}"), value.to_vec())));
+        stored.settle();
+        let replica = &stored.driver.replica;
+        assert!(!replica.store().is_fully_loaded());
+        let copy = import(&Export::new(store(), replica.store(), |_| Some(value.clone())).finish()).unwrap();
+        assert_eq!((copy.len(), copy.get("many/0")), (count, Some(&value.into())));
+        assert_eq!(import(&export(replica)).err(), Some(BackupError::Damaged));
     }
 }
 
 #[test]
 fn a_file_is_exported_in_steps() {
     let mut driver = Driver::new(1);
-    driver.transact([put("large".to_owned(), vec![7; 3_000_000])]).unwrap();
+    driver.transact([put("large", vec![7; 3_000_000])]).unwrap();
     let mut export = Export::new(store(), driver.replica.store(), |_| None);
     let steps = iter::repeat_with(|| export.step()).take_while(Option::is_none).count();
     assert!((23..30).contains(&steps), "{steps}");

@@ -186,14 +186,14 @@ impl Handle {
         }
     }
 
-    /// Stores bytes that the next opening can read while it loads, unless a key under `prefixes` has
+    /// Stores bytes that the next opening reads while it loads, unless a key under `prefixes` has
     /// changed: see [`PartialStore::preview`](crate::PartialStore::preview). Without a `base`, the
     /// last one stays. Each commit writes the `patch` again.
     pub fn save_preview(&self, prefixes: Vec<String>, base: Option<Vec<u8>>, patch: Vec<u8>) {
         self.replica.save_preview(prefixes, base, patch);
     }
 
-    /// Returns the keys that have changed under the prefixes of [`Self::save_preview`] since. `None`
+    /// Returns the keys changed under the prefixes of [`Self::save_preview`] since. `None`
     /// if they are too many, if entries expire, or if this opening has saved no preview.
     pub fn preview_changes(&self) -> Option<Vec<Key>> {
         self.replica.preview_changes()

@@ -35,7 +35,7 @@ pub(super) enum SyncError {
     Refused(SessionError),
     /// A proxy refuses even short requests as too long.
     TooLong,
-    /// Another source is sending the data that this visit needs. The status shows no error for that.
+    /// Another source is sending the data that this visit needs. The status shows no error.
     Postponed,
     /// The vector of the store is too long for a mailbox.
     TooManyAuthors,

@@ -170,7 +170,8 @@ impl Http {
 
     async fn mailbox(&self, request: Request<Incoming>, client: Client<'_>) -> Response<Body> {
         let Some(mailboxes) = &self.mailboxes else {
-            return response::text(StatusCode::NOT_FOUND, "this relay keeps no mailboxes");
+            // Each opening asks once, and a browser would log a status of 4xx as an error.
+            return response::text(StatusCode::ACCEPTED, "this relay keeps no mailboxes");
         };
         let mut kind = "unknown";
         let result = self.handle_mailbox(mailboxes, request, client, &mut kind).await;

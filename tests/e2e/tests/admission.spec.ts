@@ -108,7 +108,7 @@ test.describe('with other origins', () => {
   test.use({ relayOption: '--allow-origin=https://app.example.org' });
 
   test('a page is told the flag that admits it', async ({ join, origin }) => {
-    const ada = await join('Ada', { expectedErrors: [RELAY_NOT_REACHED] });
+    const ada = await join('Ada', { expectedErrors: [RELAY_NOT_REACHED, /status of 401/] });
     const firstError = await ada.page.waitForFunction(() => window.gossipstore?.store.status.relays[0]?.error);
     expect(await firstError.jsonValue()).toContain(`--allow-origin ${origin}`);
   });

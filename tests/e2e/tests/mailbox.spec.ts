@@ -90,12 +90,12 @@ test('`close` uploads writes that do not fit the last request of a page', async 
   const ada = await join('Ada');
   await synced(ada.page);
   await ada.page.evaluate(async () => {
-    void window.gossipstore?.store.set('large', 'x'.repeat(200_000));
+    void window.gossipstore?.store.set('large', 'x'.repeat(2_000_000));
     await window.gossipstore?.store.close();
   });
   const ben = await join('Ben');
   await synced(ben.page);
-  expect(await get(ben.page, 'large')).toHaveLength(200_000);
+  expect(await get(ben.page, 'large')).toHaveLength(2_000_000);
 });
 
 test('writes are pending until a mailbox holds them, also those of another tab', async ({ join }) => {

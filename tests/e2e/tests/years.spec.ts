@@ -205,10 +205,11 @@ test('a store moves to another relay with its files, and members and visitors fo
   }
 });
 
-test('a newcomer gets its role with the answer to its first request', async ({ visit, relay }) => {
+test('a newcomer gets its role with the answer to its first request to the mailbox', async ({ visit, relay }) => {
   const by = await visit('ada', (ada) => ada.invite(), { relays: [urlOf(relay)] });
   let requests = 0;
-  globalThis.fetch = (...request) => (++requests > 1 ? Promise.reject(new Error('offline')) : realFetch(...request));
+  // The request before it asks for the identity of the relay.
+  globalThis.fetch = (...request) => (++requests > 2 ? Promise.reject(new Error('offline')) : realFetch(...request));
   const ben = await GossipStore.join(by, { name: 'ben' });
   await expect.poll(() => ben.status.access).toBe('writer');
   await ben.close();

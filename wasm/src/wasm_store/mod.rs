@@ -210,7 +210,7 @@ impl WasmStore {
         })
     }
 
-    /// Stores bytes for the next opening, which gets them unless a key under `prefixes` has changed.
+    /// Stores bytes for the next opening, which gets them unless a key under `prefixes` changes.
     #[wasm_bindgen(js_name = savePreview)]
     pub fn save_preview(&self, prefixes: Vec<String>, base: Option<Vec<u8>>, patch: Vec<u8>) -> Result<(), Failure> {
         self.handle().map(|handle| handle.save_preview(prefixes, base, patch))

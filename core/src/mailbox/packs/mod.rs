@@ -1,6 +1,6 @@
 //! The packs in a mailbox, as a member sees them: decides which to read, and what to upload.
 //!
-//! A pack has the events beyond the vector of its *parent*, or all if it is a snapshot. So a replica
+//! A pack has the events beyond the vector of its *parent*, or all for a snapshot. So a replica
 //! can read a pack as soon as it has all events of the parent.
 //!
 //! A pack may be the only copy of its events. So it is replaced only by a pack that covers its

@@ -24,7 +24,7 @@ const TIER_FACTOR: u64 = 3;
 const TIER_BYTES_MIN: u64 = 1024;
 const BUSY_TIER_BYTES_MIN: u64 = 16 * 1024;
 
-/// A pack is *final* from an eighth of the bytes before it on, within these bounds. It is merged only
+/// A pack is *final* from an eighth of the bytes before it on, within this range. It is merged only
 /// to drop dead entries: a newcomer can show its state, which the store may not be able to repeat.
 const FINAL_BYTES: RangeInclusive<u64> = 512 * 1024..=8 * 1024 * 1024;
 

@@ -116,8 +116,10 @@ async fn only_an_intact_upload_that_the_relay_has_answered_counts() {
         let member = proxy.open(&relay);
         member.put("key", &random_text(5_000)).await;
         until_states(&member, &[Waiting]).await;
-        let status = member.handle.status();
-        assert_eq!((status.pending, status.sync), (1, SyncState::Blocked));
+        member
+            .until_status("being blocked", |status| status.sync == SyncState::Blocked)
+            .await;
+        assert_eq!(member.handle.status().pending, 1);
         proxy.is_faulty.store(false, Relaxed);
         until_saved(&member).await;
         member.kill().await;

@@ -198,11 +198,7 @@ impl World {
         let can_rewrite = |pack: &&mut Rc<SentPack>| {
             matches!(pack.contents, Contents::Events(..)) && self.adversary.keys.contains(&pack.key_ids()[0])
         };
-        if let Some(pack) = list
-            .iter_mut()
-            .filter(can_rewrite)
-            .next_back()
-            .filter(|_| self.random.chance(70))
+        if let Some(pack) = list.iter_mut().rfind(can_rewrite).filter(|_| self.random.chance(70))
             && let Contents::Events(Some(upload), [since, vector]) = pack.contents.clone()
             && let Some((author, n)) = vector.beyond(&since).next()
         {

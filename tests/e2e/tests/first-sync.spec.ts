@@ -1,0 +1,62 @@
+// A new device reads a mailbox: before libp2p has connected, and in steps that survive a reload.
+import type { GossipStore } from '@gossipstore/core';
+import type { Page } from '@playwright/test';
+import { get, set, synced } from '../store.ts';
+import { chromiumOnly, expect, RELAY_NOT_REACHED, test } from '../world.ts';
+
+const VALUES = 60;
+const VALUE_BYTES = 60_000;
+
+const sizeOf = (page: Page) => page.evaluate(() => window.gossipstore?.store.size ?? 0);
+
+test('the mailbox is read while the WebSocket is silent', async ({ browsers, join }) => {
+  chromiumOnly(browsers);
+  const ada = await join('Ada');
+  await set(ada.page, 'key', 'value');
+  await synced(ada.page);
+  const ben = await join('Ben', { setUp: async (page) => void (await page.routeWebSocket(/./, () => {})) });
+  await expect.poll(() => get(ben.page, 'key')).toBe('value');
+});
+
+test('a first sync shows a part, says so after a reload, and resumes', async ({ browsers, join }) => {
+  chromiumOnly(browsers);
+  const ada = await join('Ada');
+  await ada.page.evaluate(
+    async ([count, bytes]) => {
+      for (let n = 0; n < count; n += 1)
+        await window.gossipstore?.store.set(`${n}`, crypto.getRandomValues(new Uint8Array(bytes)));
+    },
+    [VALUES, VALUE_BYTES] as const,
+  );
+  await synced(ada.page);
+  await ada.page.close();
+
+  let downloaded = 0;
+  let limit = 2_000_000;
+  const setUp = async (page: Page) => {
+    await page.route('**/mailbox', async (route) => {
+      if (downloaded > limit) return route.abort();
+      const response = await route.fetch();
+      downloaded += (await response.body()).length;
+      await route.fulfill({ response });
+    });
+  };
+  const { page } = await join('Ben', { setUp, expectedErrors: [RELAY_NOT_REACHED, /ERR_FAILED/] });
+  await page.waitForFunction(() => window.gossipstore?.store.status.mailboxes[0]?.error);
+  await page.reload();
+  await page.waitForFunction(() => window.gossipstore?.store.status.partial?.done);
+  expect(await sizeOf(page)).toBeGreaterThan(VALUES / 3);
+  const codes = await page.evaluate(async () => {
+    const store = window.gossipstore?.store as GossipStore;
+    const backup = await store.export({ allowPartial: true });
+    return Promise.all([store.export(), store.restore(backup)].map((call) => call.catch(({ code }) => code)));
+  });
+  expect(codes).toEqual(['StorePartial', 'StorePartial']);
+
+  limit = Number.POSITIVE_INFINITY;
+  await page.reload();
+  await page.waitForFunction(() => window.gossipstore && !window.gossipstore.store.status.partial);
+  expect(await sizeOf(page)).toBe(VALUES);
+  expect(downloaded).toBeLessThan(VALUES * VALUE_BYTES + 1_000_000);
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
+});
