@@ -67,7 +67,7 @@ pub use error::{ImportError, OpenError, StoreError};
 pub use files::{FileWriter, Files};
 pub use gossipstore_core::{
     membership::{Credential, Invitation, InvitationError, Membership, Secret},
-    replica::{Rescued, SkippedPart},
+    pack::{Rescued, SkippedPart},
     roster::MemberError,
 };
 pub use handle::{Exported, Handle, RestoreOptions};

@@ -3,7 +3,7 @@
 use gossipstore_core::{
     disk::FIRST_PART_KEY,
     id::StoreId,
-    replica::{Rescue, Rescued},
+    pack::{Rescue, Rescued},
 };
 
 use crate::{

@@ -197,6 +197,11 @@ impl StoragePlanner {
         (!transaction.is_empty()).then_some((last, transaction))
     }
 
+    /// Returns whether a preview waits for the next transaction.
+    pub fn has_preview(&self) -> bool {
+        self.preview.is_some()
+    }
+
     /// Replaces the preview with the next transaction.
     pub fn set_preview(&mut self, preview: Preview) {
         let base = preview.base.or_else(|| self.preview.take()?.base);

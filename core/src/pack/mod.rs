@@ -17,8 +17,10 @@ mod compression;
 mod index;
 mod reader;
 mod recorder;
+mod rescue;
 
 pub use backup::{Backup, BackupError, Export, Import};
 pub(crate) use cipher::PackCipher;
 pub use reader::{Chunk, PackReader, PackRoot, Span};
 pub use recorder::{Recorded, Recorder};
+pub use rescue::{Rescue, Rescued, SkippedPart};

@@ -50,7 +50,6 @@ mod reads;
 mod recent_hashes;
 mod reload;
 mod replay;
-mod rescue;
 mod restore;
 mod sessions;
 mod source;
@@ -87,7 +86,6 @@ pub use self::{
     opener::{Opened, Opener, OpeningError},
     reads::Item,
     replay::Replay,
-    rescue::{Rescue, Rescued, SkippedPart},
     restore::{Restore, Restored},
     write_batch::{
         CausalView, Expected, FieldChange, FieldOperation, Operation, Outcome, RowAction, Seen, Write, WriteBatch,

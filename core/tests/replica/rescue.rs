@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use gossipstore_core::{
     id::StoreId,
-    replica::{Key, Replica, Rescue, Rescued, Scan, Write},
+    pack::{Rescue, Rescued},
+    replica::{Key, Replica, Scan, Write},
 };
 
 use crate::support::{

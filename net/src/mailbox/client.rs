@@ -8,8 +8,8 @@ use std::{
 use futures::future::{Either, select};
 use gossipstore_core::{
     files::FileId,
-    mailbox::{Action, AnswerChecksum, CLOCK_TOLERANCE, Keyring, PackId, Packs, Request},
-    membership::{DiscoverySecret, Identity, PublicKey, relay_url},
+    mailbox::{Action, AnswerChecksum, CLOCK_TOLERANCE, Keyring, KnownList, PackId, PackName, Packs, Request},
+    membership::{DiscoverySecret, Identity, LogDigest, PublicKey, relay_url},
     ordered::OrderedSet,
     roster::{RelayLog, Roster},
     time::Timestamp,
@@ -17,7 +17,7 @@ use gossipstore_core::{
 use gossipstore_relay_protocol::admission;
 use libp2p::PeerId;
 
-use super::{HttpClient, HttpError, line::Line, stored_list::StoredList, sync_error::SyncError};
+use super::{HttpClient, HttpError, line::Line, sync_error::SyncError};
 use crate::{
     error::StoreError,
     options::Token,
@@ -73,6 +73,15 @@ pub(super) struct Visits {
     pub(super) suspects: Vec<PackId>,
     /// The packs that were searched for deferred values.
     pub(super) searched: Vec<PackId>,
+}
+
+/// The packs that a device knows, and the part of that on its disk.
+#[derive(Default)]
+pub(super) struct StoredList {
+    pub(super) known: KnownList,
+    /// The packs in the long and in the short record.
+    pub(super) saved: [Vec<PackName>; 2],
+    pub(super) saved_log: LogDigest,
 }
 
 /// A connected relay that keeps mailboxes.

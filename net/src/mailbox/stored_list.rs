@@ -9,24 +9,15 @@
 
 use futures::future::join;
 use gossipstore_core::{
-    mailbox::{KnownList, Listed, PackName},
+    mailbox::{KnownList, Listed},
     membership::LogDigest,
     mutation::Mutation,
 };
 
-use super::client::Client;
+use super::client::{Client, StoredList};
 
 /// The most bytes of an item in the short record.
 const SHORT_BYTES_MAX: usize = 1024;
-
-/// The packs that a device knows, and the part of that on its disk.
-#[derive(Default)]
-pub(super) struct StoredList {
-    pub(super) known: KnownList,
-    /// The packs in the long and in the short record.
-    saved: [Vec<PackName>; 2],
-    saved_log: LogDigest,
-}
 
 impl Client {
     /// Returns the packs that the relay need not send again.

@@ -43,8 +43,11 @@ impl Node {
         // A preview may wait although all writes are durable.
         self.persist(self.replica.now());
         loop {
-            let is_writing = self.writer.as_ref().is_some_and(StorageWriter::is_writing);
-            if !is_writing && !self.replica.has_file_updates() && self.replica.read(Replica::is_durable) {
+            let has_work = |writer: &StorageWriter| writer.is_writing() || writer.has_preview();
+            if !self.writer.as_ref().is_some_and(has_work)
+                && !self.replica.has_file_updates()
+                && self.replica.read(Replica::is_durable)
+            {
                 return;
             }
             self.persist(self.replica.now());

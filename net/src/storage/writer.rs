@@ -126,6 +126,10 @@ impl StorageWriter {
         self.planner = planner;
     }
 
+    pub(crate) fn has_preview(&self) -> bool {
+        self.planner.has_preview()
+    }
+
     /// Writes a preview with the next transaction.
     pub(crate) fn set_preview(&mut self, preview: Preview) {
         self.planner.set_preview(preview);

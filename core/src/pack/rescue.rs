@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::{Config, Replica};
+use super::Export;
 use crate::{
     budget::Budget,
     cache::Limits,
@@ -15,7 +15,7 @@ use crate::{
     disk::{DiskEntry, DiskError, DiskReader},
     id::{AuthorId, Dot, StoreId},
     ordered::{OrderedMap, OrderedSet},
-    pack::Export,
+    replica::{Config, Replica},
     store::{LoadError, Loader, OwnAuthors, Scan, Store},
     time::Timestamp,
 };
@@ -99,7 +99,7 @@ impl Rescue {
         };
         // With nothing missing, keep dots and version vector, so that the file merges like a
         // backup.
-        let empty = || Replica::new(config.clone(), Timestamp::default()).store;
+        let empty = || Replica::new(config.clone(), Timestamp::default()).store().clone();
         let intact = skipped
             .is_empty()
             .then(|| fill(empty(), contents.vector, &entries, &contents.records, contents.frontier));
