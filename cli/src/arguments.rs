@@ -149,6 +149,9 @@ pub(crate) enum Command {
         /// Goes on if no mailbox and no member has a file, and prints its name.
         #[arg(long)]
         skip_missing_files: bool,
+        /// Goes on although only a part of the store has arrived.
+        #[arg(long)]
+        allow_partial: bool,
     },
     /// Merges a backup into the store.
     Import { backup: PathBuf },
@@ -161,6 +164,9 @@ pub(crate) enum Command {
         /// Takes the backup of another store, although this one has data.
         #[arg(long)]
         from_other_store: bool,
+        /// Goes on although only a part of the store has arrived.
+        #[arg(long)]
+        allow_partial: bool,
     },
     /// Prints members, relays, mailboxes and storage as JSON.
     Status,

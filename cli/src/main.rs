@@ -124,11 +124,13 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             backup,
             no_files,
             skip_missing_files,
+            allow_partial,
         } => {
             member.sync().await?;
             if member.is_blank() {
                 return Err("no mailbox and no member has data of this store; no backup was written".into());
             }
+            check_complete(store, allow_partial)?;
             backup::export(store, &backup, !no_files, skip_missing_files).await?;
         }
         Command::Import { backup } => {
@@ -143,9 +145,11 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             backup,
             keep_new_keys,
             from_other_store,
+            allow_partial,
         } => {
             let mut backup = Backup::open(&backup)?;
             member.sync_before_write().await?;
+            check_complete(store, allow_partial)?;
             backup.add_files(store).await?;
             let options = RestoreOptions {
                 keeps_new: keep_new_keys,
@@ -168,6 +172,15 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn check_complete(store: &Handle, allows_partial: bool) -> Result<()> {
+    match store.status().partial {
+        Some(_) if !allows_partial => {
+            Err("only a part of the store has arrived; try again later, or pass --allow-partial".into())
+        }
+        _ => Ok(()),
+    }
 }
 
 async fn watch(store: &Handle, prefix: &str) -> Result<()> {

@@ -102,7 +102,7 @@ pub(crate) async fn get(store: &Handle, key: &RowKey) -> Result<Option<Row>> {
 
 async fn list(store: &Handle, mut query: Query) -> Result<()> {
     loop {
-        let (page, _) = store.query(query.clone()).resolve().await?;
+        let (page, _) = store.query(query.clone()).resolve().await??;
         for (key, row) in page.rows {
             match row {
                 Ok(row) => writeln!(io::stdout(), "{}", to_json(key.id(), &row))?,

@@ -139,6 +139,8 @@ pub enum Mutation {
     KnownBundlesRead,
     /// The stage of a long transfer is in memory only.
     StageNotStored,
+    /// A session grants credit before the disk has the received bytes.
+    CreditBeforeDisk,
     /// A long upload begins anew after its parent was merged.
     UploadNeedsItsParent,
     /// The list of a mailbox is in memory only.

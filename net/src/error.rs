@@ -6,6 +6,7 @@ use gossipstore_core::{
     pack::BackupError,
     replica::{CommandError, Key},
     roster::MemberError,
+    rows::RowKey,
     wire::PRESENCE_BYTES_MAX,
 };
 
@@ -109,6 +110,11 @@ pub enum StoreError {
         /// The key of the value.
         key: Key,
     },
+    /// The first sync has not brought a value yet, and no source of it can be reached.
+    ValueNotArrived {
+        /// The key of the value.
+        key: Key,
+    },
     /// No member or mailbox that can be reached has the bytes of a file.
     FileUnavailable,
     /// A file is larger than [`FILE_BYTES_MAX`](gossipstore_core::files::FILE_BYTES_MAX).
@@ -150,6 +156,13 @@ impl fmt::Display for StoreError {
                 f,
                 "the value of \"{key}\" is damaged on this device; it will be fetched from the next peer that has it, or write a new value"
             ),
+            Self::ValueNotArrived { key } => {
+                match RowKey::of(key) {
+                    Some(row) => write!(f, "the row {} of {}", row.id(), row.collection())?,
+                    None => write!(f, "the value of \"{key}\"")?,
+                }
+                f.write_str(" has not arrived yet; try again when a member or a mailbox that has it is in reach")
+            }
             Self::FileUnavailable => f.write_str(
                 "the bytes of the file are not on this device, and no mailbox or connected member has them; try again when the device that added it is online",
             ),
@@ -172,6 +185,7 @@ impl Error for StoreError {
             | Self::MergeFailed
             | Self::Unreadable { .. }
             | Self::ValueLost { .. }
+            | Self::ValueNotArrived { .. }
             | Self::FileUnavailable
             | Self::FileTooLarge
             | Self::FileDamaged

@@ -129,6 +129,10 @@ impl From<StoreError> for Failure {
                 code: "ValueLost",
                 message: error.to_string(),
             },
+            StoreError::ValueNotArrived { .. } => Self {
+                code: "StorePartial",
+                message: error.to_string(),
+            },
             StoreError::FileUnavailable => Self {
                 code: "FileUnavailable",
                 message: error.to_string(),

@@ -8,8 +8,9 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { chromium } from 'playwright-core';
-import { expect, it } from 'vitest';
+import { preloadEngine } from '@gossipstore/core/vite';
+import { chromium, type Page } from 'playwright-core';
+import { expect, it, onTestFinished } from 'vitest';
 import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
 import { findChromium } from '../../scripts/paths.mjs';
 
@@ -29,17 +30,7 @@ it.each([
 ])(
   'opens a store under the development server of Vite %i without configuration, installed %s',
   async (major, _, installed, base, prelude) => {
-    const workspace = mkdtempSync(join(tmpdir(), 'gossipstore-vite-'));
-    const root = join(workspace, 'app');
-    const modules = join(root, installed, 'node_modules');
-    mkdirSync(join(root, 'src'), { recursive: true });
-    cpSync(fileURLToPath(new URL('../dist', import.meta.url)), join(modules, '@gossipstore/core'), { recursive: true });
-    writeFileSync(join(workspace, 'package.json'), '{ "private": true, "workspaces": ["app"] }');
-    writeFileSync(join(root, 'package.json'), '{ "private": true, "type": "module" }');
-    writeFileSync(join(root, 'index.html'), '<!doctype html><script type="module" src="/src/main.js"></script>');
-    const main = `${prelude} import { GossipStore } from '@gossipstore/core';
-    GossipStore.open('x').then((store) => store.set('k', 1)).then(() => 'opened', String).then((result) => { document.title = result; });`;
-    writeFileSync(join(root, 'src/main.js'), main);
+    const root = createApp(installed, prelude);
     const { createServer, version } = await vite(major);
     expect(version).toMatch(new RegExp(`^${major}\\.`));
     const server = await createServer({
@@ -49,17 +40,52 @@ it.each([
       logLevel: 'error',
       server: { host: '127.0.0.1', port: 0 },
     });
-    const browser = await chromium.launch({ executablePath: findChromium(), args: CHROMIUM_FLAGS });
-    try {
-      await server.listen();
-      const page = await browser.newPage();
-      await page.goto(server.resolvedUrls.local[0]);
-      await page.waitForFunction(() => document.title !== '');
-      expect(await page.title()).toBe('opened');
-    } finally {
-      await browser.close();
-      await server.close();
-      rmSync(workspace, { recursive: true, force: true });
-    }
+    onTestFinished(() => server.close());
+    await server.listen();
+    await expectOpens(await newPage(), server.resolvedUrls.local[0]);
   },
 );
+
+it('downloads the preloaded engine once, and before the script has arrived', async () => {
+  const { build, preview } = await vite(7);
+  const config = { root: createApp('.', ''), configFile: false, logLevel: 'error' };
+  await build({ ...config, plugins: [preloadEngine()] });
+  const server = await preview({ ...config, preview: { host: '127.0.0.1', port: 0 } });
+  onTestFinished(() => server.close());
+  const page = await newPage();
+  const requested = page.waitForRequest('**/*.wasm');
+  await page.route('**/*.js', (route) => requested.then(() => route.continue()));
+  const urls: string[] = [];
+  page.on('request', (request) => urls.push(request.url()));
+  await expectOpens(page, server.resolvedUrls.local[0]);
+  expect(urls.filter((url) => url.endsWith('.wasm'))).toHaveLength(1);
+});
+
+/** Returns the folder of a new app. `installed` is the folder of its packages, relative to it. */
+function createApp(installed: string, prelude: string): string {
+  const workspace = mkdtempSync(join(tmpdir(), 'gossipstore-vite-'));
+  const root = join(workspace, 'app');
+  const modules = join(root, installed, 'node_modules');
+  mkdirSync(join(root, 'src'), { recursive: true });
+  cpSync(fileURLToPath(new URL('../dist', import.meta.url)), join(modules, '@gossipstore/core'), { recursive: true });
+  writeFileSync(join(workspace, 'package.json'), '{ "private": true, "workspaces": ["app"] }');
+  writeFileSync(join(root, 'package.json'), '{ "private": true, "type": "module" }');
+  writeFileSync(join(root, 'index.html'), '<!doctype html><script type="module" src="/src/main.js"></script>');
+  const main = `${prelude} import { GossipStore } from '@gossipstore/core';
+    GossipStore.open('x').then((store) => store.set('k', 1)).then(() => 'opened', String).then((result) => { document.title = result; });`;
+  writeFileSync(join(root, 'src/main.js'), main);
+  onTestFinished(() => rmSync(workspace, { recursive: true, force: true }));
+  return root;
+}
+
+async function newPage(): Promise<Page> {
+  const browser = await chromium.launch({ executablePath: findChromium(), args: CHROMIUM_FLAGS });
+  onTestFinished(() => browser.close());
+  return browser.newPage();
+}
+
+async function expectOpens(page: Page, url: string): Promise<void> {
+  await page.goto(url);
+  await page.waitForFunction(() => document.title !== '');
+  expect(await page.title()).toBe('opened');
+}

@@ -79,3 +79,8 @@ export class GossipStoreError extends Error {
     this.code = code;
   }
 }
+
+/** Returns whether a read has failed because it needs rows that have not arrived yet. */
+export function isStorePartial(error: unknown): boolean {
+  return (error as { code?: ErrorCode } | undefined)?.code === 'StorePartial';
+}

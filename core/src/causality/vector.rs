@@ -115,6 +115,11 @@ impl VersionVector {
         })
     }
 
+    /// Returns the number of events that the vector covers.
+    pub fn event_count(&self) -> u64 {
+        self.events_beyond(&Self::new())
+    }
+
     /// Returns the number of events that this vector covers and `other` does not.
     pub fn events_beyond(&self, other: &Self) -> u64 {
         let beyond = self.beyond(other);

@@ -1,5 +1,5 @@
 //! The packs that a mailbox has listed before. A device stores them and names them in its requests,
-//! so that an answer has only what has changed (PROTOCOL.md, "Lists").
+//! so that an answer has only the changes (PROTOCOL.md, "Lists").
 
 use alloc::{sync::Arc, vec::Vec};
 

@@ -2,7 +2,7 @@
 //! It is stored, so that a store is known to be partial also after a reload without a network.
 //!
 //! ```text
-//! record = nothing, or: counts of the goal, start, end, time of the last announcement
+//! record = nothing, or: counts of the goal, start, end, time of the last announcement, lost values
 //! ```
 
 use alloc::vec::Vec;
@@ -11,7 +11,7 @@ use core::time::Duration;
 use super::{Event, Output, Replica};
 use crate::{
     causality::VersionVector,
-    id::Peer,
+    id::{Dot, Peer},
     limits::DOT_NUMBER_MAX,
     store::{Batch, Store},
     sync::Progress,
@@ -26,6 +26,9 @@ use crate::{
 /// has announced them may be gone for ever.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// How often a repeated announcement is stored.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(10 * 60);
+
 /// A longer goal is replaced by the next one, so that false announcements cannot fill the memory.
 const GOAL_AUTHORS_MAX: usize = 1_024;
 
@@ -37,6 +40,8 @@ pub(super) struct Backlog {
     start: u64,
     end: u64,
     announced_at: Timestamp,
+    /// The number of deferred values that were given up before the beginning.
+    lost_values: usize,
     /// The most events that were reported as done, so that the progress never goes back.
     done: u64,
 }
@@ -52,7 +57,8 @@ impl Backlog {
             start,
             end: reader.varint().ok()?,
             announced_at: Timestamp(reader.varint().ok()?),
-            done: event_count(vector).saturating_sub(start),
+            lost_values: reader.varint().ok()?.try_into().ok()?,
+            done: vector.event_count().saturating_sub(start),
         })
     }
 
@@ -69,13 +75,13 @@ impl Backlog {
     }
 
     fn is_complete(&self, store: &Store) -> bool {
-        store.deferred_count() == 0 && store.vector().dominates(&self.goal)
+        store.deferred_count() <= self.lost_values && store.vector().dominates(&self.goal)
     }
 
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         AuthorTable::default().write_counts(&self.goal, &mut out);
-        for number in [self.start, self.end, self.announced_at.0] {
+        for number in [self.start, self.end, self.announced_at.0, self.lost_values as u64] {
             out.varint(number);
         }
         out
@@ -88,6 +94,31 @@ impl Replica {
         self.upkeep.backlog.as_ref().map(Backlog::progress)
     }
 
+    /// Returns whether the value of a live entry has yet to arrive, and has not been given up.
+    pub fn expects_value(&self, dot: &Dot) -> bool {
+        self.upkeep.backlog.is_some() && self.store.is_deferred(dot)
+    }
+
+    /// Begins a backlog if a short transfer of so many events has deferred values.
+    pub(super) fn expect_values(&mut self, events: u64, now: Timestamp) {
+        if self.upkeep.backlog.is_none() && self.store.deferred_count() > self.upkeep.lost_values {
+            let end = self.store.vector().event_count();
+            self.upkeep.backlog = Some(Backlog {
+                start: end.saturating_sub(events),
+                end,
+                announced_at: now,
+                lost_values: self.upkeep.lost_values,
+                ..Backlog::default()
+            });
+            self.store_backlog();
+        }
+    }
+
+    /// Gives up the missing values, unless events are missing too.
+    pub(super) fn give_up_values(&mut self) {
+        self.end_backlog_if(&|backlog, store| store.vector().dominates(&backlog.goal));
+    }
+
     /// Takes the announcement of so many further events, among which `goal` has the last.
     pub(super) fn expect(&mut self, goal: &VersionVector, events: u64, now: Timestamp) {
         let vector = self.store.vector();
@@ -95,19 +126,20 @@ impl Replica {
         if goal.is_empty() {
             return;
         }
-        let start = event_count(vector);
+        let start = vector.event_count();
         let backlog = self.upkeep.backlog.get_or_insert_with(|| Backlog {
             start,
+            lost_values: self.upkeep.lost_values,
             ..Backlog::default()
         });
         if backlog.announced_at + GIVE_UP_AFTER <= now || backlog.goal.len() > GOAL_AUTHORS_MAX {
             backlog.goal = VersionVector::new();
             backlog.end = 0;
         }
-        backlog.announced_at = now;
-        if backlog.goal.dominates(&goal) {
+        if backlog.goal.dominates(&goal) && now < backlog.announced_at + RENEWAL_INTERVAL {
             return;
         }
+        backlog.announced_at = now;
         backlog.goal.merge(&goal);
         backlog.end = backlog.end.max(start.saturating_add(events));
         self.store_backlog();
@@ -117,7 +149,7 @@ impl Replica {
     /// that have arrived and are not visible yet.
     pub(super) fn report_progress(&mut self, peer: Peer, staged: u64, of_session: Option<Progress>) {
         if let Some(backlog) = &mut self.upkeep.backlog {
-            let arrived = event_count(self.store.vector()).saturating_add(staged);
+            let arrived = self.store.vector().event_count().saturating_add(staged);
             let skipped = backlog.start.saturating_add(self.store.deferred_count() as u64);
             backlog.done = backlog.done.max(arrived.saturating_sub(skipped));
         }
@@ -129,28 +161,32 @@ impl Replica {
 
     /// Ends the backlog if everything has arrived.
     pub(super) fn end_complete_backlog(&mut self) {
-        if self
-            .upkeep
-            .backlog
-            .take_if(|backlog| backlog.is_complete(&self.store))
-            .is_some()
-        {
-            self.store_backlog();
-        }
+        self.end_backlog_if(&Backlog::is_complete);
     }
 
     /// Ends the backlog if nobody announces it any more. Call it when a source has nothing further.
     pub(super) fn end_stale_backlog(&mut self, now: Timestamp) {
-        let is_stale = |backlog: &mut Backlog| backlog.announced_at + GIVE_UP_AFTER <= now;
-        if self.upkeep.backlog.take_if(is_stale).is_some() {
-            self.store_backlog();
-        }
+        self.end_backlog_if(&|backlog, _| backlog.announced_at + GIVE_UP_AFTER <= now);
     }
 
-    /// Lets the next source decide what is missing, because announced events may be void or erased.
+    /// Lets the next source replace the goal, because announced events may be void or erased.
     pub(super) fn mark_backlog_stale(&mut self) {
         if let Some(backlog) = &mut self.upkeep.backlog {
             backlog.announced_at = Timestamp::default();
+        }
+    }
+
+    fn end_backlog_if(&mut self, has_ended: &dyn Fn(&Backlog, &Store) -> bool) {
+        if self
+            .upkeep
+            .backlog
+            .take_if(|backlog| has_ended(backlog, &self.store))
+            .is_some()
+        {
+            self.store_backlog();
+        }
+        if self.upkeep.backlog.is_none() {
+            self.upkeep.lost_values = self.store.deferred_count();
         }
     }
 
@@ -161,8 +197,4 @@ impl Replica {
         });
         self.outputs.push_back(Output::Emit(Event::BacklogChanged));
     }
-}
-
-fn event_count(vector: &VersionVector) -> u64 {
-    vector.events_beyond(&VersionVector::new())
 }

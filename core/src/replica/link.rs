@@ -2,7 +2,11 @@
 
 use alloc::sync::Arc;
 
-use super::{agreement::Agreement, audit::Audit};
+use super::{
+    agreement::Agreement,
+    audit::Audit,
+    credit::{ReceiveWindow, SendWindow},
+};
 use crate::{
     causality::VersionVector,
     id::{Digest, MemberId, PresenceHost},
@@ -71,6 +75,9 @@ pub(super) struct Link {
     pub(super) active_at: Timestamp,
     /// Whether the last HELLO has declined a long answer.
     pub(super) declines_backlog: bool,
+    /// The credit of `incoming`, and that of `outgoing`.
+    pub(super) receive_window: ReceiveWindow,
+    pub(super) send_window: SendWindow,
     /// When to ask for the peer's backlog, while the disk or another source is at work.
     pub(super) backlog_due_at: Option<Timestamp>,
     /// Whether to open a session as soon as fewer than `SESSIONS_MAX` are receiving.
@@ -139,6 +146,8 @@ impl Link {
             is_incomplete: false,
             active_at: now,
             declines_backlog: false,
+            receive_window: ReceiveWindow::default(),
+            send_window: SendWindow::default(),
             backlog_due_at: None,
             wants_session: true,
             wants_full_keys: false,

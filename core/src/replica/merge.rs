@@ -167,7 +167,7 @@ impl Replica {
                 Phase::Compare => {
                     if edit.compare(Origin::Remote, budget) {
                         // If the peer has nothing new, our frontier is right.
-                        let has_new_events = !edit.store().vector().dominates(&merge.delta.vector);
+                        let new_events = merge.delta.vector.events_beyond(edit.store().vector());
                         // Replicas with equal vectors have equal frontiers, unless an author has
                         // equivocated or a member lies. Only then can the peer's frontier add
                         // anything: the greater hash for one of our tips or, if the vectors are
@@ -176,7 +176,7 @@ impl Replica {
                         let is_same = *edit.store().vector() == merge.delta.vector;
                         let is_new_tip = |tip: &Tip| known.hash_of(&tip.dot).map_or(is_same, |own| own < tip.hash);
                         let has_new_tip = merge.delta.frontier.tips().iter().any(is_new_tip);
-                        if has_new_events || has_new_tip {
+                        if new_events > 0 || has_new_tip {
                             edit.join(&merge.delta.vector, &merge.delta.frontier);
                         }
                         merge.delta.forks.iter().for_each(|fork| edit.record_fork(*fork));
@@ -187,6 +187,8 @@ impl Replica {
                             self.notify_forks(&batch.forks);
                             self.on_values_restored(&batch, now);
                             self.commit(batch, changes, now);
+                            self.expect_values(new_events, now);
+                            self.on_step_received(now);
                         }
                         budget.spend(self.vector_cost());
                     }
@@ -214,7 +216,6 @@ impl Replica {
                             }
                             MergeKind::Gossip => self.pending_txns.schedule_recheck(None),
                         }
-                        self.end_complete_backlog();
                     }
                 }
             }

@@ -25,6 +25,7 @@ mod backlog;
 mod bounds;
 mod commands;
 mod config;
+mod credit;
 mod crowded_keys;
 mod delivery;
 mod digests;
@@ -155,6 +156,8 @@ pub struct Replica {
 #[derive(Debug, Default)]
 struct Upkeep {
     backlog: Option<Backlog>,
+    /// The number of deferred values that no backlog waits for.
+    lost_values: usize,
     crowded: CrowdedKeys,
     expiry: Expiry,
     /// When to write a join event, if the frontier has too many tips.
@@ -207,7 +210,11 @@ impl Replica {
         self.hide_expired(now);
         match input {
             Input::Persisted { id } => self.on_persisted(id, now),
-            Input::PersistFailed { failure } => self.durability.on_failed(failure, &mut self.outputs),
+            Input::PersistFailed { failure } => {
+                self.durability.on_failed(failure, &mut self.outputs);
+                self.grant_credit();
+            }
+            Input::SpillEnded => self.on_spill_ended(),
             Input::Expire => {}
             Input::ClockSetBack { by_ms } => self.on_clock_set_back(by_ms, now),
             Input::SetRights(rights) => self.commands.rights = rights,
@@ -296,6 +303,7 @@ impl Replica {
                 | Input::Request { .. }
                 | Input::Persisted { .. }
                 | Input::PersistFailed { .. }
+                | Input::SpillEnded
                 | Input::Expire
                 | Input::ClockSetBack { .. }
                 | Input::SetRights(_)

@@ -53,7 +53,12 @@ impl Replica {
     }
 
     pub(super) fn on_persisted(&mut self, id: BatchId, now: Timestamp) {
+        let was_storing = self.is_storing_step(now);
         self.durability.on_persisted(id, &mut self.outputs);
+        if was_storing && !self.is_storing_step(now) {
+            self.fetcher.retry_at = self.fetcher.retry_at.map(|_| now);
+        }
+        self.grant_credit();
         if self.links.is_empty() || !self.is_stored() {
             return;
         }

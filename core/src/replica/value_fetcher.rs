@@ -243,7 +243,7 @@ impl Replica {
     pub(super) fn is_disk_behind(&self, now: Timestamp) -> bool {
         let is_writing = self.fetcher.persisted_at.is_some_and(|at| at + DISK_TIMEOUT > now);
         let window = (self.config.value_bytes_max / WINDOWS) as u64;
-        is_writing && self.store.pinned_bytes() > JOURNAL_BYTES + window
+        self.is_storing_step(now) || is_writing && self.store.pinned_bytes() > JOURNAL_BYTES + window
     }
 
     /// Continues after the disk has stored values.
@@ -270,7 +270,17 @@ impl Replica {
         if fetched > 0 {
             self.fetcher.last_source = Some(peer);
             self.reset_fetch_backoff();
+        } else if requested > 0 && requested >= self.store.deferred_count() && self.is_complete_copy(peer) {
+            // Its disk has lost them.
+            self.give_up_values();
         }
+    }
+
+    /// Returns whether a peer has the same events, and does not wait for values itself.
+    fn is_complete_copy(&self, peer: Peer) -> bool {
+        let link = self.links.get(&peer).filter(|link| !link.is_incomplete);
+        link.and_then(|link| link.agreement.digests())
+            .is_some_and(|(vector, _)| vector == self.digest())
     }
 
     /// After a failed session, prefers other peers.
@@ -303,6 +313,7 @@ impl Replica {
         self.report_changes(changes);
         self.persist(batch);
         self.durability.mark_changed();
+        self.on_step_received(now);
         let remaining = self.store.deferred_count() as u64;
         // A reopened replica has not counted the events. Use the number of keys.
         let expected = match self.fetcher.total_events {
@@ -312,7 +323,6 @@ impl Replica {
         let expected = expected.max(remaining);
         let done = expected - remaining;
         self.report_progress(peer, 0, Some(Progress { done, expected }));
-        self.end_complete_backlog();
     }
 
     /// Adds the events of a session to the total that the progress refers to.

@@ -132,7 +132,7 @@ impl fmt::Display for Unreadable {
         f.write_str(match self {
             Self::Malformed => "it is malformed",
             Self::TooLarge => "it is larger than 16 MiB",
-            Self::ValueLost => "a part of it is not on this device, and no connected member has it",
+            Self::ValueLost => "a part of it is not on this device, and no connected member has it (it is fetched from the next one that does)",
         })
     }
 }

@@ -55,4 +55,5 @@ kinds! {
     OPEN = 36: "Asks for a channel.",
     ACCEPT = 37: "Grants a channel.",
     CLOSE = 38: "Refuses or ends a channel.",
+    CREDIT = 39: "The receiver takes more bytes of a session.",
 }

@@ -47,7 +47,7 @@ impl<'a> Message<'a> {
     pub fn parse(frame: &'a [u8]) -> Result<Self, WireError> {
         let mut reader = Reader::new(frame);
         let message = match reader.byte()? {
-            HELLO..=CHOOSE | NOTHING | EQUAL | ENOUGH | BACKLOG => return Ok(Self::Sync(frame)),
+            HELLO..=CHOOSE | NOTHING | EQUAL | ENOUGH | BACKLOG | CREDIT => return Ok(Self::Sync(frame)),
             PRESENT => return Ok(Self::Present(frame)),
             kind @ (LOG | IDS | OPERATIONS) => return LogFrame::read(kind, reader).map(Self::Log),
             kind @ (FETCH | PIECE | MISSING | HELD) => return FileFrame::read(kind, reader).map(Self::File),

@@ -43,6 +43,7 @@ fn kind(frame: &[u8]) -> &'static str {
         Frame::Present { .. } => "PRESENT",
         Frame::Backlog { .. } => "BACKLOG",
         Frame::Enough(_) => "ENOUGH",
+        Frame::Credit(_) => "CREDIT",
     }
 }
 

@@ -84,14 +84,18 @@ impl Handle {
             let snapshot = Export::new(replica.id(), replica.store(), |value_ref| {
                 let value = values.get_by_ref(value_ref);
                 if value.is_none() {
-                    lost = Some(value_ref.key.clone());
+                    let key = value_ref.key.clone();
+                    lost = Some(match replica.expects_value(&value_ref.dot) {
+                        true => StoreError::ValueNotArrived { key },
+                        false => StoreError::ValueLost { key },
+                    });
                 }
                 value
             });
             let mut files: Vec<_> = unexpired_files(replica.store()).collect();
             files.dedup_by_key(|entry| entry.id);
             let files = files.iter().map(|entry| Value::clone(entry.value)).collect();
-            lost.map_or(Ok((snapshot, files)), |key| Err(StoreError::ValueLost { key }))
+            lost.map_or(Ok((snapshot, files)), Err)
         })
     }
 
@@ -141,11 +145,14 @@ impl Handle {
             }
             let begin =
                 |backup| handle.read(|replica| Restore::new(replica, backup, options.keeps_new).since(began.clone()));
-            let is_behind =
-                handle.read(|replica| origin == replica.id() && !replica.vector().dominates(backup.vector()));
+            let is_behind = handle.read(|replica| {
+                origin == replica.id()
+                    && (!replica.vector().dominates(backup.vector()) || replica.store().deferred_count() > 0)
+            });
             let mut yield_now = YieldNow::default();
             let mut restored = None;
-            // The backup has events that are still on their way. Copies of them would count twice.
+            // The backup has events or values that are still on their way. Copies of events would
+            // count twice, and a rewrite skips a value whose hash is here.
             if is_behind && !handle.replica.mutated().is(Mutation::RestoreBeforeMerge) {
                 let mut dry_run = begin(backup);
                 while handle.read(|replica| dry_run.next_batches(replica)).is_some() {

@@ -10,7 +10,7 @@ use gossipstore_core::{
     membership::Membership,
     presence::PresenceDiff,
     replica::{Command, Input, Key, Outcome, Replica, RequestId, Value, ValueRef, Write, WriteBatch},
-    rows::{Page, Query},
+    rows::{Loaded, Page, Query},
     wire::PRESENCE_BYTES_MAX,
 };
 
@@ -159,16 +159,31 @@ impl Handle {
 
     /// Returns the first page of a query of rows, and the [revision](Handle::revision) that it
     /// shows. An index is built in slices, between which other tasks run.
-    pub fn query(&self, query: Query) -> Read<(Page, u64)> {
+    ///
+    /// # Errors
+    /// Fails with [`StoreError::ValueNotArrived`] if it would have to leave out a row of the first
+    /// sync, and so show a part of a transaction.
+    pub fn query(&self, query: Query) -> Read<Result<(Page, u64), StoreError>> {
         let (handle, query) = (self.clone(), Arc::new(query));
         let step = move || {
             let (query, now) = (Arc::clone(&query), handle.replica.now());
             handle.read_values(move |replica, values| {
-                let page = replica.query(&query, &mut |evicted| values.load(evicted), now);
+                let mut not_arrived = None;
+                let mut load = |evicted: &ValueRef| match values.load(evicted) {
+                    Loaded::Lost if replica.expects_value(&evicted.dot) => {
+                        not_arrived = Some(evicted.key.clone());
+                        Loaded::Pending
+                    }
+                    loaded => loaded,
+                };
+                let page = replica.query(&query, &mut load, now);
+                if let Some(key) = not_arrived {
+                    return Some(Err(StoreError::ValueNotArrived { key }));
+                }
                 if page.is_none() {
                     values.skip_cache();
                 }
-                page.map(|page| (page, values.revision()))
+                page.map(|page| Ok((page, values.revision())))
             })
         };
         match step() {

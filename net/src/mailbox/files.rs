@@ -9,7 +9,7 @@ use futures::future::{join, select};
 use gossipstore_core::{
     files::{CONFIRMATION_LIFETIME, FileId, Reference},
     id::Dot,
-    mailbox::{Action, ListDigest, NAMED_FILES_MAX, Packs},
+    mailbox::{Action, ListDigest, NAMED_FILES_MAX, Packs, inventory_digest},
     mutation::Mutation,
     ordered::{OrderedMap, OrderedSet},
     store::Store,
@@ -123,7 +123,9 @@ impl FileSync {
                 is_due.then(|| packs.all_files(store)).flatten(),
             )
         });
+        let names_all = self.listed.len() > 1 && (all.is_some() || asked.len() == self.listed.len());
         match all.filter(|all| all.len() <= NAMED_FILES_MAX) {
+            _ if names_all && self.confirm_by_digest().await? => self.is_complete = true,
             Some(all) => match self.name(&all, Some(packs.digest())).await {
                 Ok(()) => self.is_complete = true,
                 Err(error) if error.is_conflict() => {
@@ -186,6 +188,18 @@ impl FileSync {
                 .is_none_or(|answer| answer.at + interval(*id, listed) <= now)
         });
         due.map(|(id, _)| *id).collect()
+    }
+
+    /// Returns whether the mailbox keeps exactly the listed files, each with all its bytes. Then
+    /// none of them has to be named.
+    async fn confirm_by_digest(&mut self) -> Result<bool, SyncError> {
+        let files = Vec::from_iter(self.listed.iter().map(|(id, listed)| (*id, listed.file.sealed_len())));
+        let digest = inventory_digest(files.iter().map(|(id, length)| (&id.0[..], *length)));
+        let is_equal = self.client.request(Action::Inventory, digest.len()).await? == digest;
+        if is_equal {
+            files.iter().for_each(|(id, length)| self.set_stored(id, *length));
+        }
+        Ok(is_equal)
     }
 
     /// Names files to the mailbox, and notes how much it has of each.

@@ -86,25 +86,22 @@ impl Client {
 
     /// Lets the relay check the items that may have rotted, once for each connection.
     async fn report_suspects(&self, packs: &Packs, list: &KnownList) -> Result<(), SyncError> {
-        let suspects = Vec::from_iter(
-            list.listed()
-                .iter()
-                .map(|listed| listed.id)
-                .filter(|id| packs.is_suspect(*id)),
-        );
+        let mut suspects = list.listed();
+        suspects.retain(|listed| packs.is_suspect(listed.id));
         let reported = self.visits().suspects.clone();
-        for id in suspects.iter().filter(|id| !reported.contains(id)) {
-            self.request(
-                Action::Verify {
-                    id: FileId(id.0),
-                    offset: 0,
+        for listed in suspects.iter().filter(|listed| !reported.contains(&listed.id)) {
+            // Of a pack with events, only the header can be the cause.
+            let checked_bytes = listed.pack.map_or(0, <[u8]>::len);
+            for offset in (0..=checked_bytes as u64).step_by(PART_BYTES_MAX) {
+                let action = Action::Verify {
+                    id: FileId(listed.id.0),
+                    offset,
                     length: PART_BYTES_MAX,
-                },
-                0,
-            )
-            .await?;
+                };
+                self.request(action, 0).await?;
+            }
         }
-        self.visits().suspects = suspects;
+        self.visits().suspects = suspects.iter().map(|listed| listed.id).collect();
         Ok(())
     }
 

@@ -47,6 +47,7 @@ impl State {
                     Output::Reply { id, result } => self.waiters.reply(id, result.map_err(StoreError::from)),
                 }
             }
+            inputs.extend(self.files.stage.pop_ended_spill());
         }
         // A write that changes no value has to be uploaded, too.
         let is_unreported = self.revision == revision && self.replica.last_event() != last_event;
@@ -89,7 +90,8 @@ impl State {
                 has_new_events.then_some(NodeEvent::StatusChanged)
             }
             Event::Spilled(bytes, contents) => {
-                drop(self.spill(bytes, contents));
+                let written = self.spill(bytes, contents);
+                self.files.stage.track_spill(written);
                 None
             }
             Event::StageDiscarded => {

@@ -146,7 +146,13 @@ impl SharedReplica {
                 self.lock().subscribers.notify(&NodeEvent::Fenced);
                 self.supersede();
             }
-            StorageEvent::Files(result) => self.lock().on_files_written(result),
+            StorageEvent::Files(result) => {
+                let mut state = self.lock();
+                state.on_files_written(result);
+                if let Some(ended) = state.files.stage.pop_ended_spill() {
+                    state.feed(ended);
+                }
+            }
             StorageEvent::Failed(error) => self.on_storage_failed(&error),
         }
     }

@@ -7,14 +7,15 @@
 //! note = 1, removed writers, number, reference
 //! ```
 
-use std::mem;
+use std::{collections::VecDeque, mem};
 
+use futures::{FutureExt as _, future::OptionFuture};
 use gossipstore_core::{
     files::{CHUNK_BYTES, FileKey, Reference, Update},
     id::ContentHash,
     mutation::Mutation,
     ordered::OrderedMap,
-    replica::{Replay, Replica},
+    replica::{Input, Replay, Replica},
     wire::{
         BUNDLE_BYTES_MAX, Bundle, BundleContents,
         bytes::{Reader, Writer as _},
@@ -32,11 +33,13 @@ const BUNDLES_PER_FLUSH: u64 = 32;
 
 const _: () = assert!(BUNDLE_BYTES_MAX <= CHUNK_BYTES, "a bundle is one part of a file");
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct StoredStage {
     /// By their numbers, which are in the order of arrival.
     bundles: OrderedMap<u64, StoredBundle>,
     next_number: u64,
+    /// The writes of the bundles that sessions have spilled, oldest first.
+    spills: VecDeque<OptionFuture<Pending<Result<(), StoreError>>>>,
     /// The `Roster::writer_removals` that the replica has dealt with. A removal voids the stage,
     /// also if the process ends before the files are deleted.
     writer_removals: u64,
@@ -72,6 +75,17 @@ impl BundleState {
 }
 
 impl StoredStage {
+    /// Takes the result of [`State::spill`] for a bundle of a session.
+    pub(super) fn track_spill(&mut self, written: Option<Pending<Result<(), StoreError>>>) {
+        self.spills.push_back(written.into());
+    }
+
+    /// Returns the input for the oldest of these writes, if it has ended.
+    pub(super) fn pop_ended_spill(&mut self) -> Option<Input> {
+        self.spills.front_mut()?.now_or_never()?;
+        self.spills.pop_front().map(|_| Input::SpillEnded)
+    }
+
     /// Wakes the task, because events or values have become visible.
     pub(super) fn on_applied(&mut self) {
         if !self.bundles.is_empty() {

@@ -1,8 +1,8 @@
-//! A disk that can be full.
+//! A disk that can be full, or stall.
 
 use std::{
     collections::BTreeMap,
-    future::ready,
+    future::{pending, ready},
     sync::{Arc, Mutex},
 };
 
@@ -23,6 +23,7 @@ pub struct Disk {
 struct Usage {
     lengths: BTreeMap<Vec<u8>, usize>,
     quota: Option<usize>,
+    is_stalled: bool,
 }
 
 impl Disk {
@@ -30,6 +31,11 @@ impl Disk {
     pub fn set_room(&self, room: Option<usize>) {
         let mut usage = self.usage.lock().unwrap();
         usage.quota = room.map(|room| room + usage.lengths.values().sum::<usize>());
+    }
+
+    /// While it is stalled, a write never ends.
+    pub fn set_stalled(&self, is_stalled: bool) {
+        self.usage.lock().unwrap().is_stalled = is_stalled;
     }
 
     pub fn has_quota(&self) -> bool {
@@ -48,6 +54,9 @@ impl Storage for Disk {
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
         let mut usage = self.usage.lock().unwrap();
+        if usage.is_stalled {
+            return Box::pin(pending());
+        }
         let mut lengths = usage.lengths.clone();
         for (key, record) in &transaction.changes {
             match record {

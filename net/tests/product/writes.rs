@@ -385,7 +385,7 @@ pub async fn readable(files: Files, wanted: Vec<(i64, Reference)>) -> BTreeSet<i
     readable
 }
 
-async fn write_file(mut writer: FileWriter, number: i64) -> Result<Reference, StoreError> {
+pub async fn write_file(mut writer: FileWriter, number: i64) -> Result<Reference, StoreError> {
     writer.write(&contents(number)).await?;
     let file = writer.finish().await?;
     writer.keep();

@@ -4,13 +4,15 @@
 use gossipstore_core::{
     id::MemberId,
     mutation::{Mutated, Mutation},
+    replica::Write,
     testing::put,
 };
-use gossipstore_net::Options;
+use gossipstore_net::{FileWriter, Options, SyncState};
 
 use crate::{
     network::{DAY, Network, Relay, SECOND},
     report, seeds,
+    writes::write_file,
 };
 
 const MEMBERS: usize = 5;
@@ -41,6 +43,32 @@ fn a_visit_without_news_and_a_tick_take_at_most_2_kb() {
 #[test]
 fn a_list_that_is_not_stored_takes_more() {
     assert!(run(1, Some(Mutation::ListNotStored)).visit_without_news > BYTES_MAX);
+}
+
+#[test]
+fn a_visit_without_news_does_not_name_the_files() {
+    let mut year = Year::new(None);
+    year.open(0);
+    for number in 0..200 {
+        let store = year.network.app(0).store.clone();
+        let added = async move {
+            let file = write_file(FileWriter::new(store.files()).unwrap(), number).await?;
+            let write = Write::Put {
+                key: number.to_string().into(),
+                value: file.encode("", "", 0).into(),
+                context: None,
+            };
+            store.transact(vec![write]).await
+        };
+        year.network.call(0, added).unwrap().unwrap();
+    }
+    year.network.wait(300 * SECOND);
+    year.close(0);
+    year.network.devices[0].line = Default::default();
+    year.open(0);
+    let line = year.network.devices[0].line;
+    assert_eq!(year.network.app(0).store.status().sync, SyncState::Saved);
+    assert!(line.downloaded < 200 && line.uploaded < 1_000, "{line:?}");
 }
 
 #[test]

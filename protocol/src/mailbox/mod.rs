@@ -35,6 +35,7 @@ const READ: u8 = 7;
 const WRITE: u8 = 8;
 const VERIFY: u8 = 9;
 const NOTICE: u8 = 10;
+const INVENTORY: u8 = 11;
 
 /// The HTTP status of a request that relies on an outdated list: "Reset Content". That is usual
 /// when several members write, and browsers would log each "409 Conflict" as an error.
@@ -121,6 +122,15 @@ impl FromIterator<PackId> for ListDigest {
     }
 }
 
+/// Returns the hash of files, each with its number of intact bytes. They are sorted by their ids.
+pub fn inventory_digest<'a>(files: impl Iterator<Item = (&'a [u8], u64)>) -> [u8; 16] {
+    let mut hasher = blake3::Hasher::new();
+    for (id, length) in files {
+        hasher.update(id).update(&length.to_le_bytes());
+    }
+    truncated(hasher.finalize())
+}
+
 /// A request to a mailbox.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Request<'a> {
@@ -173,6 +183,8 @@ pub enum Action<'a> {
         /// Set if the packs of this list refer to no other files. Those are deleted later.
         all_of: Option<ListDigest>,
     },
+    /// Returns the [`inventory_digest`] of the files that the mailbox keeps.
+    Inventory,
     /// Returns bytes of a file: as many as asked for, or none.
     Read {
         /// The file.
@@ -261,9 +273,11 @@ impl Action<'_> {
         match self {
             // A newcomer may have to find the relay that has the log.
             Self::List(..) | Self::Locate(_) => None,
-            Self::Get { .. } | Self::Read { .. } | Self::Verify { .. } | Self::Files { all_of: None, .. } => {
-                Some(Role::Reader)
-            }
+            Self::Get { .. }
+            | Self::Read { .. }
+            | Self::Verify { .. }
+            | Self::Inventory
+            | Self::Files { all_of: None, .. } => Some(Role::Reader),
             Self::Put(_) | Self::Write { .. } | Self::Files { .. } => Some(Role::Writer),
             Self::Erase | Self::Notice(_) => Some(Role::Admin),
         }
@@ -345,6 +359,7 @@ impl<'a> Request<'a> {
                 out.byte(NOTICE);
                 OperationId::write_all(writers, &mut out);
             }
+            Action::Inventory => out.byte(INVENTORY),
             Action::Erase => out.byte(ERASE),
             Action::Locate(locator) => {
                 out.byte(LOCATE);
@@ -449,6 +464,7 @@ impl<'a> Action<'a> {
                 }));
             }
             NOTICE => Action::Notice(read_ids(&mut reader)?),
+            INVENTORY => Action::Inventory,
             ERASE => Action::Erase,
             LOCATE => Action::Locate(Locator(reader.array()?)),
             other => return Err(RequestError::UnknownAction(other)),

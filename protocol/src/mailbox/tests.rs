@@ -84,6 +84,7 @@ fn requests_round_trip() {
         part(None),
         part(Some(listing)),
         part(Some(snapshot)),
+        Action::Inventory,
         Action::Erase,
         Action::Notice([request(Action::Erase).signer].into()),
     ] {

@@ -225,7 +225,7 @@ impl Http {
         bytes.drain(..prefix);
         *kind = match MailboxRequest::decode(&bytes)?.0.action {
             Action::List(..) => "list",
-            Action::Files { .. } => "files",
+            Action::Files { .. } | Action::Inventory => "files",
             Action::Read { .. } => "read",
             Action::Verify { .. } => "verify",
             Action::Write { .. } => "write",

@@ -57,6 +57,7 @@ impl Visit<'_> {
                 true => mailbox.name_files(ids, all_of.is_some())?,
                 false => mailbox.file_lengths(ids)?,
             })),
+            Action::Inventory => Ok(Content::short(mailbox.inventory()?.into())),
             Action::Read { id, offset, length } => {
                 let (file, end) = (mailbox.file(*id)?, offset.saturating_add(*length as u64));
                 let range = if end <= blob::length(&file) { *offset..end } else { 0..0 };

@@ -100,6 +100,7 @@ fn session(bytes: &[u8]) {
         | Frame::Equal(_)
         | Frame::Ack(_)
         | Frame::Enough(_)
+        | Frame::Credit(_)
         | Frame::Backlog { .. }
         | Frame::Digest(..) => {}
     }

@@ -100,7 +100,7 @@ impl WasmStore {
         #[wasm_bindgen(unchecked_param_type = "RowQueryRequest")] request: JsValue,
     ) -> Result<JsValue, Failure> {
         let request: RowQueryRequest = serde_wasm_bindgen::from_value(request)?;
-        to_js_or_promise(self.handle()?.query(request.into()), RowPage::new)
+        to_js_or_promise(self.handle()?.query(request.into()), |page| page.map(RowPage::new))
     }
 
     /// Resolves when all earlier writes are executed, so that a read sees them. `undefined` if they
@@ -155,18 +155,18 @@ impl WasmStore {
         &self,
         read: impl FnMut(&Replica, &mut Values) -> T + MaybeSend + 'static,
     ) -> Result<JsValue, Failure> {
-        to_js_or_promise(self.handle()?.read_values(read), |result| result)
+        to_js_or_promise(self.handle()?.read_values(read), Ok)
     }
 }
 
 fn to_js_or_promise<T: 'static, U: Serialize>(
     read: Read<T>,
-    encode: impl FnOnce(T) -> U + 'static,
+    encode: impl FnOnce(T) -> Result<U, StoreError> + 'static,
 ) -> Result<JsValue, Failure> {
     match read {
-        Read::Now(result) => convert::to_js(&encode(result)),
+        Read::Now(result) => convert::to_js(&encode(result)?),
         later @ Read::Later(_) => {
-            let result = async move { convert::to_js(&encode(later.resolve().await.map_err(StoreError::from)?)) };
+            let result = async move { convert::to_js(&encode(later.resolve().await.map_err(StoreError::from)?)?) };
             Ok(promise(result).into())
         }
     }

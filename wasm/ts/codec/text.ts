@@ -57,3 +57,6 @@ export function decodeWtf8(bytes: Uint8Array): string | undefined {
   const reencoded = encodeWtf8(text);
   return reencoded.length === bytes.length && reencoded.every((byte, i) => byte === bytes[i]) ? text : undefined;
 }
+
+/** Matches common text whose code units are its bytes in UTF-8. */
+export const PRINTABLE_ASCII = /^[ -~]*$/;

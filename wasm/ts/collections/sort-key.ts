@@ -6,7 +6,7 @@
 import { classOf } from '../built-in.js';
 import { FILES_ANYWHERE } from '../codec/format.js';
 import { toBytes } from '../codec/payload.js';
-import { encodeWtf8 } from '../codec/text.js';
+import { encodeWtf8, PRINTABLE_ASCII } from '../codec/text.js';
 
 /** How many bytes of a value count for its order. */
 export const SIGNIFICANT_BYTES_MAX = 1024;
@@ -25,7 +25,6 @@ const OTHER = '\x09';
 export const END = '\xff';
 
 /** Text whose characters are its bytes, and need no escaping. */
-const PRINTABLE_ASCII = /^[ -~]*$/;
 
 const float = new DataView(new ArrayBuffer(8));
 const floatBytes = new Uint8Array(float.buffer);

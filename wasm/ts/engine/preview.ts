@@ -2,6 +2,7 @@
  * Keeps the first pages of recent views beside the data. The next opening shows them at once, while
  * it still loads the store and builds the indexes.
  */
+import { isStorePartial } from '../errors.js';
 import type { WasmStore } from '../gossipstore.js';
 import { setRealTimeout } from './background.js';
 import { type AnyPage, keyOf, type PageRequest, readPage, StoredPages } from './stored-pages.js';
@@ -131,7 +132,7 @@ export class Preview {
       .catch((error) => {
         if (this.#phase === 'reading') this.#phase = 'open';
         this.#burstBytesLeft = 0;
-        this.#onError(error);
+        if (!isStorePartial(error)) this.#onError(error);
       });
   }
 

@@ -1,5 +1,5 @@
 /** Reads a single row by its id, which needs no index. */
-import { encodeWtf8 } from '../codec/text.js';
+import { encodeWtf8, PRINTABLE_ASCII } from '../codec/text.js';
 import type { RowQueryRequest } from '../gossipstore.js';
 
 export function rowRequest(collection: string, id: string): RowQueryRequest {
@@ -9,5 +9,5 @@ export function rowRequest(collection: string, id: string): RowQueryRequest {
 
 /** Returns the bytes of an id, which end its position. */
 export function idKey(id: string): string {
-  return /^[ -~]*$/.test(id) ? id : String.fromCharCode(...encodeWtf8(id));
+  return PRINTABLE_ASCII.test(id) ? id : String.fromCharCode(...encodeWtf8(id));
 }

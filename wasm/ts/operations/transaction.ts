@@ -1,7 +1,7 @@
 /** The reads and writes of one run of a transaction's callback. */
 import { classOf } from '../built-in.js';
 import { checkKey, invalidOptions } from '../check.js';
-import { fromBytes, toBytes } from '../codec/payload.js';
+import { fromBytes, toBytes, UnreadableValue } from '../codec/payload.js';
 import type { Context } from '../engine/host.js';
 import { type Put, put } from '../engine/operation.js';
 import { GossipStoreError } from '../errors.js';
@@ -65,11 +65,14 @@ export class Transaction<V = unknown> {
 
   /**
    * Returns the value of a key, or `undefined`. If the key changes before the commit, the callback
-   * is run again.
+   * is run again. Rejects with `ValueLost` or `ValueCorrupt` if the value cannot be read.
    */
   async get<T = V>(key: string): Promise<T | undefined> {
     const written = this.#bufferedWrite(key);
-    return written ? fromBytes<T>(written.put[1]) : (await this.getSiblings<T>(key)).values[0]?.value;
+    const value = written ? fromBytes<T>(written.put[1]) : (await this.getSiblings<T>(key)).values[0]?.value;
+    // A write that is computed from the placeholder would destroy the value for all members.
+    if (value instanceof UnreadableValue) throw value.error;
+    return value;
   }
 
   /** Returns whether the key has a value. Counts as a read, as `get` does. */

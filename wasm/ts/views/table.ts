@@ -3,6 +3,7 @@
  * one slot, which all windows share: the stored state, and over it the tab's own writes.
  */
 import type { ChangedEvent } from '../engine/host.js';
+import { isStorePartial } from '../errors.js';
 import { Load, type LoadKind } from './load.js';
 import { type Cell, type Slot, SPARE_ITEMS, type Window } from './window.js';
 
@@ -36,6 +37,8 @@ export class Table<C extends Cell> {
   readonly #singles = new Map<string, Set<Window<C>>>();
   readonly #loads = new Map<Window<C>, Load<C>>();
   readonly #counting = new Set<Window<C>>();
+  /** The windows that cannot be loaded until more values of the first sync have arrived. */
+  readonly #suspended = new Set<Window<C>>();
   /** The reported changes that views do not show yet. */
   readonly #incoming = new Map<string, C | undefined>();
   /** Whether changes were missed, so that every stored cell may be outdated. */
@@ -132,6 +135,12 @@ export class Table<C extends Cell> {
     for (const load of this.#loads.values()) load.onChanged(changes, event.revision);
     if (changes) for (const [id, cell] of changes) this.#incoming.set(id, cell);
     else this.#reload((load) => load.kind !== 'refill' && !(load.result && load.isOutdated));
+    this.resume();
+  }
+
+  /** Loads the suspended windows again. */
+  resume(): void {
+    for (const window of this.#suspended) this.#load(window, 'first');
   }
 
   /** Handles a new leader, which counts revisions anew. Changes may have been missed. */
@@ -143,7 +152,7 @@ export class Table<C extends Cell> {
 
   /** Rejects the windows that wait for their first load, because the store has ended. */
   end(error: unknown): void {
-    for (const window of this.#loads.keys()) {
+    for (const window of [...this.#loads.keys(), ...this.#suspended]) {
       this.#cancelLoad(window);
       window.rejectLoaded(error);
     }
@@ -270,18 +279,32 @@ export class Table<C extends Cell> {
       if (load.isOutdated) this.#load(window, kind);
       else this.#host.update();
     };
+    const changedAt = this.#changedAt;
     load.run(selection, count).then(onDone, (error) => {
       if (load.isCancelled) return;
       this.#cancelLoad(window);
-      window.rejectLoaded(error);
-      this.#host.reportError(error);
+      if (!isStorePartial(error)) {
+        window.rejectLoaded(error);
+        this.#host.reportError(error);
+      } else if (changedAt === this.#changedAt) this.#suspend(window);
+      else this.#load(window, kind);
       this.#host.update();
     });
+  }
+
+  /** Unloads a window, so that it shows no part of a transaction and holds up no other view. */
+  #suspend(window: Window<C>): void {
+    this.#suspended.add(window);
+    if (!window.isLoaded) return;
+    window.unload(this.#moved);
+    for (const slot of this.#patched) this.#moved.add(slot);
+    this.#dirtyWindows.add(window);
   }
 
   #cancelLoad(window: Window<C>): void {
     const load = this.#loads.get(window);
     if (load) load.isCancelled = true;
+    this.#suspended.delete(window);
     this.#loads.delete(window);
   }
 

@@ -15,7 +15,10 @@ export interface View<T> {
   readonly current: T;
   /** The empty result, always the same object: the snapshot for server rendering and hydration. */
   readonly initial: T;
-  /** Whether the entries of this device are loaded. */
+  /**
+   * Whether the entries of this device are loaded. It turns `false` again while an interrupted sync
+   * has left some of its rows without their values.
+   */
   readonly loaded: boolean;
   /**
    * Resolves with the result when the entries of this device are loaded. Rejects if the store is

@@ -3,7 +3,7 @@
  * writes over it, and all are updated before any subscriber is called.
  */
 import type { HostEvent } from '../engine/host.js';
-import { GossipStoreError } from '../errors.js';
+import { GossipStoreError, isStorePartial } from '../errors.js';
 import type { WatchedPrefixes } from '../operations/watched-prefixes.js';
 import type { Patch, Table, TableHost } from './table.js';
 import { LiveView, type Projection } from './view.js';
@@ -117,6 +117,8 @@ export class Views implements TableHost {
   }
 
   onHostEvent(event: HostEvent): void {
+    // The missing values may have been given up.
+    if (event.event === 'status' && !event.status.partial) for (const table of this.#tables) table.resume();
     if (event.event === 'reopened') {
       // The new leader has all writes that were answered, and the windows are loaded again.
       this.#reported = event.revision;
@@ -139,6 +141,8 @@ export class Views implements TableHost {
   }
 
   reportError(error: unknown): void {
+    // A total or an index is computed again when the rows arrive.
+    if (isStorePartial(error)) return;
     // Not at once, because a listener may write while the views are being updated.
     if (!this.#hasEnded) queueMicrotask(() => this.#reportError(error));
   }

@@ -92,19 +92,14 @@ export class Window<C> {
   counted: Counted | undefined;
   /** Called when something that the view shows may have changed. */
   onChange = () => {};
-  /** Resolves when the window is loaded for the first time. Rejects if it cannot be. */
-  readonly loaded: Promise<void>;
+  /** Resolves when the window is loaded. Rejects if it cannot be. */
+  loaded: Promise<void>;
   resolveLoaded = () => {};
   rejectLoaded = (_: unknown) => {};
 
   constructor(selection: Selection<C>) {
     this.selection = selection;
-    this.loaded = new Promise((resolve, reject) => {
-      this.resolveLoaded = resolve;
-      this.rejectLoaded = reject;
-    });
-    // Nobody has to wait for it. The store reports the error as well.
-    this.loaded.catch(() => {});
+    this.loaded = this.#promiseLoaded();
   }
 
   /** Returns whether an item is in the result, and not one of the spare items. */
@@ -188,6 +183,25 @@ export class Window<C> {
   /** Releases all slots. */
   close(released: Set<Slot<C>>): void {
     for (const entry of this.#entries.splice(0)) this.#release(entry, released);
+  }
+
+  /** Returns to the state before the first load. */
+  unload(released: Set<Slot<C>>): void {
+    this.close(released);
+    this.#hasMoved = true;
+    this.isLoaded = false;
+    this.end = undefined;
+    this.loaded = this.#promiseLoaded();
+  }
+
+  #promiseLoaded(): Promise<void> {
+    const loaded = new Promise<void>((resolve, reject) => {
+      this.resolveLoaded = resolve;
+      this.rejectLoaded = reject;
+    });
+    // Nobody has to wait for it. The store reports the error as well.
+    loaded.catch(() => {});
+    return loaded;
   }
 
   #entryOf(slot: Slot<C>): Entry<C> | undefined {

@@ -43,8 +43,15 @@ impl Replica {
             return None;
         }
         let events = store.vector().events_beyond(announced);
-        let all_events = store.vector().events_beyond(&VersionVector::new());
-        let cut = store.next_cut(announced, CUTS_PER_SESSION_MAX);
+        let all_events = store.vector().event_count();
+        let lacks_tip = |cut: &Cut| {
+            store
+                .frontier()
+                .dots()
+                .any(|dot| !announced.covers(&dot) && !cut.vector.covers(&dot))
+        };
+        // Without a later event, the receiver would take the cut for the present state.
+        let cut = store.next_cut(announced, CUTS_PER_SESSION_MAX).filter(lacks_tip);
         if cut.is_none() && events.saturating_mul(store.size() / step_bytes) < all_events {
             return None;
         }
@@ -54,7 +61,6 @@ impl Replica {
         let goal = &mut Vec::new();
         AuthorTable::default().write_counts(&tips, goal);
         let frame = Frame::Backlog { tag, events, goal }.encode();
-        // Without a later event, the receiver would take the cut for the present state.
         (!tips.is_empty()).then_some(LongAnswer { frame, cut })
     }
 
@@ -62,7 +68,7 @@ impl Replica {
     pub(super) fn has_backlog_source(&self, now: Timestamp) -> bool {
         let is_source =
             |link: &Link| link.incoming.is_some() && !link.declines_backlog && now < link.active_at + STALL_TIME;
-        now < self.sessions.replaying_until || self.links.values().any(is_source)
+        self.is_storing_step(now) || now < self.sessions.replaying_until || self.links.values().any(is_source)
     }
 
     /// Lets a peer with a backlog wait for another source. Returns whether it has to.
@@ -128,6 +134,7 @@ impl Replica {
     }
 
     pub(super) fn report_spilled(&mut self, bundles: Vec<(Vec<u8>, BundleContents)>) {
+        self.sessions.started_spills += bundles.len() as u64;
         let events = bundles
             .into_iter()
             .map(|(bytes, contents)| Event::Spilled(bytes, contents));

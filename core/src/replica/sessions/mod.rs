@@ -1,6 +1,7 @@
 //! Sessions: decides when to open one, dispatches its frames, and starts the merge that makes its
 //! events visible in one step (PROTOCOL.md, section 3).
 
+mod flow_control;
 mod long_transfers;
 mod receiver;
 mod sender;
@@ -11,7 +12,7 @@ use alloc::{collections::VecDeque, vec::Vec};
 pub(super) use self::stages::FREED_PER_UNIT;
 use self::stages::Stages;
 use super::{
-    Config, Event, Output, Replica, Rights,
+    BatchId, Config, Event, Output, Replica, Rights,
     known_vectors::KnownVectors,
     link::{Link, PeerKind},
     random::Random,
@@ -44,7 +45,12 @@ pub(super) struct Sessions {
     ready_to_send: VecDeque<Peer>,
     /// See [`Input::DeclineBacklogs`](super::Input::DeclineBacklogs).
     pub(super) replaying_until: Timestamp,
+    /// The last batch of a long transfer, and until when the next session waits for it.
+    last_step: Option<(BatchId, Timestamp)>,
     pub(super) stages: Stages,
+    /// The numbers of `Event::Spilled` and of `Input::SpillEnded` so far.
+    started_spills: u64,
+    ended_spills: u64,
     pub(super) known_vectors: KnownVectors,
     /// When the store last changed.
     pub(super) changed_at: Timestamp,
@@ -59,7 +65,10 @@ impl Sessions {
             anti_entropy_at,
             ready_to_send: VecDeque::new(),
             replaying_until: Timestamp::default(),
+            last_step: None,
             stages: Stages::default(),
+            started_spills: 0,
+            ended_spills: 0,
             known_vectors: KnownVectors::default(),
             changed_at: now,
             digest_due_at: None,
@@ -198,7 +207,18 @@ impl Replica {
                 let outcome = outgoing.map_or(Ok(()), |outgoing| outgoing.on_expand(choices, more));
                 self.continue_answer(peer, outcome)
             }
-            Ok(frame) => self.on_answer_frame(peer, frame, now),
+            Ok(Frame::Credit(tag)) => {
+                if link.outgoing.as_ref().is_some_and(|outgoing| outgoing.tag() == tag) {
+                    link.send_window.on_credit();
+                    self.schedule_answer(peer);
+                }
+                Ok(())
+            }
+            Ok(parsed) => {
+                let tag = parsed.tag();
+                self.on_answer_frame(peer, parsed, now)
+                    .map(|()| self.count_received(peer, tag, frame))
+            }
             Err(error) => Err(error.into()),
         };
         match outcome {

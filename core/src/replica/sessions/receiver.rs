@@ -3,7 +3,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{Replica, acceptance::Arrival, merge::Merge},
+    super::{Replica, acceptance::Arrival, credit::ReceiveWindow, merge::Merge},
     send_outputs,
 };
 use crate::{
@@ -88,6 +88,7 @@ impl Replica {
         link.declines_backlog = declines_backlog;
         link.backlog_due_at = None;
         link.incoming = Some(incoming);
+        link.receive_window = ReceiveWindow::default();
         (link.values_requested, link.values_fetched) = (requested, 0);
         link.our_hello = Some((tag, vector));
         link.wants_session = false;

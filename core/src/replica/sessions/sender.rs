@@ -3,7 +3,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{ENCODED_PER_UNIT, Origin, Output, Replica, StoreAt, link::SessionRequest},
+    super::{ENCODED_PER_UNIT, Origin, Output, Replica, StoreAt, credit::SendWindow, link::SessionRequest},
     QUEUED_HELLOS_MAX,
     long_transfers::LongAnswer,
     send_outputs,
@@ -125,6 +125,7 @@ impl Replica {
         };
         let (backlog, cut) = long.map(|LongAnswer { frame, cut }| (frame, cut)).unzip();
         link.cut = cut.flatten();
+        link.send_window = SendWindow::default();
         let (announced, peer_dots) = (Arc::clone(&vector), (request.have.clone(), request.lost.clone()));
         link.outgoing = Some(
             Outgoing::new(
@@ -141,8 +142,8 @@ impl Replica {
         if link.is_source() || self.config.mutated.is(Mutation::ReaderRenewsAuthor) {
             self.check_vector_collision(&vector);
         }
-        if !self.is_stored() {
-            // The answer may be EQUAL, which must not pass for a durable copy.
+        if !self.is_stored() || self.store.deferred_count() > 0 {
+            // EQUAL must not pass for a durable copy, nor a deferred value for a lost one.
             self.send_digest(peer);
         }
         if self.config.mutated.is(Mutation::ContextAtHello) {
@@ -190,7 +191,11 @@ impl Replica {
         let Some(outgoing) = link.outgoing.as_mut().filter(|_| link.is_drained) else {
             return;
         };
-        let (mut frames, frames_max) = (Vec::new(), self.config.frames_per_turn.max(1));
+        let mut frames = Vec::new();
+        let frames_max = link
+            .send_window
+            .frames_max()
+            .min(self.config.frames_per_turn.max(1) as u64) as usize;
         let events = self.config.slice_events.max(1);
         let mut budget = Budget::of(events.saturating_mul(ENCODED_PER_UNIT));
         let (tag, mut ended) = (outgoing.tag(), None);
@@ -207,6 +212,7 @@ impl Replica {
         if !evicted.is_empty() {
             self.outputs.push_back(Output::Load { peer, evicted });
         }
+        frames.iter().for_each(|frame| link.send_window.on_sent(frame));
         link.is_drained = frames.is_empty();
         if budget.is_spent() && link.is_drained {
             // Nothing was sent, so the driver will not report an empty queue. Continue in a later

@@ -138,6 +138,7 @@ impl Hostile {
             },
             11 => Frame::Nothing(tag),
             12 => Frame::Equal(tag),
+            13 if tag.0 % 2 == 0 => Frame::Credit(tag),
             13 => Frame::Enough(tag),
             _ => Frame::Ack(tag),
         };

@@ -104,6 +104,7 @@ impl Frame<'_> {
             Self::Nothing(tag) => start(NOTHING, tag, 0),
             Self::Equal(tag) => start(EQUAL, tag, 0),
             Self::Enough(tag) => start(ENOUGH, tag, 0),
+            Self::Credit(tag) => start(CREDIT, tag, 0),
             Self::Ack(tag) => start(ACK, tag, 0),
             Self::Digest(digest, content_digest) => {
                 let mut out = Vec::with_capacity(1 + size_of::<Digest>() + size_of::<u64>());

@@ -12,7 +12,7 @@
 //! EXPAND 13, tag, flags, choices          NODES  12, tag, sequence, flags, nodes
 //! ENOUGH 22, tag                          END     5, see `end`
 //! ACK     7, tag                          NOTHING 18, tag   or   EQUAL 19, tag
-//!                                         BACKLOG 23, tag, varint events, counts
+//! CREDIT 39, tag                          BACKLOG 23, tag, varint events, counts
 //!
 //! of either: DIGEST   6, digest of the vector (16), digest of the contents (8)
 //!            PRESENT 21, host (8), presences (see the `presence` module) to the end
@@ -111,6 +111,8 @@ pub enum Frame<'a> {
     },
     /// The receiver takes no more values in this session. From then on, events give theirs by hash.
     Enough(Tag),
+    /// The receiver takes 64 KiB more of EVENTS and BODY in this session.
+    Credit(Tag),
     /// The live dots of the sender, by block.
     Leaves {
         /// The tag of the HELLO answered.
@@ -245,6 +247,7 @@ impl Frame<'_> {
             | Self::Nothing(tag)
             | Self::Equal(tag)
             | Self::Enough(tag)
+            | Self::Credit(tag)
             | Self::Ack(tag) => Some(*tag),
         }
     }

@@ -33,7 +33,7 @@ impl<'a> Frame<'a> {
                 host: PresenceHost(reader.array().map(u64::from_le_bytes)?),
                 presences: reader.rest(),
             }),
-            ACK..=CHOOSE | EVENTS..=END | NOTHING | EQUAL | ENOUGH | BACKLOG => Self::tagged(kind, reader),
+            ACK..=CHOOSE | EVENTS..=END | NOTHING | EQUAL | ENOUGH | BACKLOG | CREDIT => Self::tagged(kind, reader),
             other => Err(WireError::UnknownFrame(other)),
         }
     }
@@ -139,6 +139,7 @@ impl<'a> Frame<'a> {
                     NOTHING => Self::Nothing(tag),
                     EQUAL => Self::Equal(tag),
                     ENOUGH => Self::Enough(tag),
+                    CREDIT => Self::Credit(tag),
                     _ => Self::Ack(tag),
                 }
             }

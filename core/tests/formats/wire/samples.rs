@@ -433,6 +433,7 @@ pub(crate) fn frames() -> BTreeMap<&'static str, Vec<u8>> {
             .encode(),
         ),
         ("enough", Frame::Enough(TAG).encode()),
+        ("credit", Frame::Credit(TAG).encode()),
         (
             "end whose frontier is the last event",
             end_payload(End {

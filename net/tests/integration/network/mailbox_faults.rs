@@ -154,7 +154,7 @@ async fn a_damaged_or_foreign_download_destroys_nothing() {
 
 #[tokio::test]
 async fn uploads_stay_within_the_limit_of_a_proxy() {
-    for (limit, refusals_max) in [(1 << 20, 0), (100_000, 4)] {
+    for (limit, refusals) in [(1 << 20, 0), (100_000, 3)] {
         let relay = start().await;
         let refused = Arc::new(Mutex::new(0));
         let counted = Arc::clone(&refused);
@@ -168,7 +168,7 @@ async fn uploads_stay_within_the_limit_of_a_proxy() {
         tokio::spawn(mailboxes.clone().run());
         mailboxes.flush().await;
         member.kill().await;
-        assert!(*refused.lock().unwrap() <= refusals_max);
+        assert_eq!(*refused.lock().unwrap(), refusals);
         assert_eq!(visit(&relay).await.get("large").unwrap().len(), 2_500_000);
     }
 }

@@ -10,9 +10,9 @@ use gossipstore_core::{
     causality::{Key, Value, VersionVector},
     mutation::{Mutated, Mutation},
     sim::Random,
-    testing::noise,
+    testing::{noise, put},
 };
-use gossipstore_net::{Options, SyncState};
+use gossipstore_net::{Options, SyncState, mailbox::EraseError};
 
 use self::model::Model;
 use crate::{
@@ -31,7 +31,8 @@ const WRITER: usize = 1;
 const PHONE: usize = 2;
 
 /// Each deliberate bug, and the seed that has found it last.
-const BUGS: [(Mutation, u64); 4] = [
+const BUGS: [(Mutation, u64); 5] = [
+    (Mutation::CreditBeforeDisk, 31),
     (Mutation::KnownBundlesRead, 17),
     (Mutation::StageNotStored, 5),
     (Mutation::UploadNeedsItsParent, 3),
@@ -94,6 +95,36 @@ fn the_simulation_finds_every_bug_of_transfers() {
             seed.unwrap_or_else(|| panic!("no schedule shows {bug:?}"))
         );
     }
+}
+
+#[test]
+fn values_whose_source_is_gone_are_given_up_after_a_day() {
+    let mut network = Network::new(0, 20_000 * DAY, vec![Relay::new(0)]);
+    for device in [OWNER, WRITER] {
+        let mut options = Options::new("store");
+        options.cache = Limits::new(None, Some(1 << 20)).unwrap();
+        network.add_member(options);
+        network.open(device);
+        network.wait(5 * SECOND);
+    }
+    network.devices[WRITER].line.blocks_requests = true;
+    let writes = (0..400).map(|number| put(&key(WRITER, number), &"x".repeat(10_000)));
+    network
+        .call(WRITER, network.app(WRITER).store.transact(writes.collect()))
+        .unwrap()
+        .unwrap();
+    let store = network.app(OWNER).store.clone();
+    while store.read(|replica| replica.is_empty()) {
+        assert!(network.step(network.now + MINUTE));
+    }
+    network.crash(WRITER);
+    network.wait(DAY - 20 * MINUTE);
+    assert!(store.status().partial.is_some());
+    let mailboxes = network.app(OWNER).mailboxes.clone();
+    let erased = network.call(OWNER, async move { mailboxes.erase(false).await });
+    assert!(matches!(erased, Some(Err(EraseError::ValuesMissing))), "{erased:?}");
+    network.wait(40 * MINUTE);
+    assert!(store.status().partial.is_none());
 }
 
 /// Returns the bytes that were repeated for each interruption.
@@ -237,18 +268,25 @@ impl World {
     /// Cuts the line within so many bytes, changes the world, and mends the line.
     fn interrupt(&mut self, bytes_max: usize) -> Checked {
         let at = self.random.below(bytes_max);
-        self.network.devices[PHONE].line.bytes_left = Some(at);
+        let is_reload = self.random.chance(60);
+        let has_slow_disk = is_reload && !self.is_upload() && self.random.chance(50);
+        let stalls_at = self.transferred_bytes() + at;
+        self.network.devices[PHONE].line.bytes_left = (!has_slow_disk).then_some(at);
         if self.profile.transfer == Transfer::FromMailbox && self.random.chance(30) {
             self.run_for(3 * SECOND)?;
             self.cause_merge(OWNER);
         }
         self.log.push(format!("cut after {at}"));
-        self.run_for(10 * MINUTE)?;
+        if has_slow_disk {
+            self.stall_disk(stalls_at)?;
+        } else {
+            self.run_for(10 * MINUTE)?;
+        }
         self.network.set_online(PHONE, false);
-        let is_reload = self.random.chance(60);
         if is_reload {
             self.log.push("reload".into());
             self.network.crash(PHONE);
+            self.network.devices[PHONE].disk.set_stalled(false);
         }
         match self.random.below(5) {
             0 | 1 => self.cause_merge(OWNER),
@@ -273,6 +311,17 @@ impl World {
         Ok(())
     }
 
+    /// Stalls the disk after so many bytes, while the line goes on for some seconds.
+    fn stall_disk(&mut self, bytes: usize) -> Checked {
+        self.log.push("the disk stalls".into());
+        let end = self.network.now + 10 * MINUTE;
+        while self.transferred_bytes() < bytes && self.network.step(end) {
+            self.check()?;
+        }
+        self.network.devices[PHONE].disk.set_stalled(true);
+        self.run_for(4 * SECOND)
+    }
+
     /// Lets the transfer end, and returns its bytes.
     fn finish(&mut self) -> Checked<usize> {
         self.run_for(10 * MINUTE)?;
@@ -287,12 +336,16 @@ impl World {
                 return Err(format!("device {device} is not complete: {status:?}"));
             }
         }
+        Ok(self.transferred_bytes())
+    }
+
+    fn transferred_bytes(&self) -> usize {
         let line = self.network.devices[PHONE].line;
-        Ok(if self.is_upload() {
+        if self.is_upload() {
             line.uploaded
         } else {
             line.downloaded + line.from_members
-        })
+        }
     }
 
     /// Returns whether a device has the first transactions with their values.

@@ -6,7 +6,7 @@
 
 use std::{collections::HashSet, io, mem, ops::Range};
 
-use gossipstore_relay_protocol::mailbox::{FileId, NAMED_FILES_MAX};
+use gossipstore_relay_protocol::mailbox::{FileId, NAMED_FILES_MAX, inventory_digest};
 
 use super::Mailbox;
 use crate::{
@@ -52,6 +52,20 @@ impl Mailbox {
             fill_lengths(&self.table(shard)?, ids, positions, &mut lengths);
         }
         Ok(lengths)
+    }
+
+    /// Returns the digest of all files that are not garbage.
+    pub(in crate::mailboxes) fn inventory(&self) -> io::Result<[u8; 16]> {
+        let mut files = Vec::new();
+        for shard in 0..SHARDS {
+            let kept = self
+                .table(shard)?
+                .into_iter()
+                .filter(|file| file.garbage_since.is_none());
+            files.extend(kept.map(|file| (file.id, blob::intact_length(&file.data))));
+        }
+        files.sort_unstable();
+        Ok(inventory_digest(files.iter().map(|(id, length)| (&id[..], *length))))
     }
 
     /// Keeps these files, and returns the length of each. With `is_complete`, all others become
