@@ -66,6 +66,8 @@ pub(super) struct RelayCopy {
     merge: Option<Pending<Result<Option<Uploaded>, SyncError>>>,
     /// Whether the packs were checked for a merge since this member last added one.
     is_merged: bool,
+    /// Whether a merge has ended during a step, so that the list may still have the merged packs.
+    is_list_outdated: bool,
     /// Until when short merges wait, after this member and others have added packs.
     busy_until: Option<Timestamp>,
     /// Keeps the files up to date, from the first step on.
@@ -164,6 +166,7 @@ impl RelayCopy {
         };
         self.files
             .get_or_insert_with(|| Box::pin(FileSync::new(client.clone()).run()));
+        self.is_list_outdated &= step != Step::Read;
         let client = client.clone();
         let packs = self.packs.clone();
         let outcome = async move {
@@ -292,6 +295,7 @@ impl RelayCopy {
 
     fn start_merge(&mut self) {
         if let (Some(client), Some(packs), None, false) = (&self.client, &self.packs, &self.merge, self.is_merged)
+            && !self.is_list_outdated
             && client.is_writer()
         {
             let (client, packs) = (client.clone(), packs.clone());
@@ -314,6 +318,7 @@ impl RelayCopy {
             }
             (Ok(Some(_)), _) => {
                 self.is_merged = false;
+                self.is_list_outdated = true;
                 self.schedule.request(Step::Read, now + MERGE_READ_DELAY);
             }
             // The next visit tries again. Nothing waits for it.
