@@ -23,6 +23,9 @@ const STORE_NAME: &str = "store";
 /// The time in which members who are online are usually linked.
 const LINK_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
+/// The usual time from the connection to a relay to the first link.
+const DIAL_TIME: Duration = Duration::from_millis(500);
+
 /// The longest wait for the last upload.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -145,6 +148,10 @@ impl Member {
     pub(crate) async fn sync_after_write(&self) -> Result<()> {
         let unsent = |error| format!("the write may not have reached others; {error}");
         self.sync().await.map_err(unsent)?;
+        if self.timeout.is_some() {
+            // After a timeout, the members get the write when they next poll the mailbox.
+            let _ = tokio::time::timeout(LINK_GRACE_PERIOD, self.sync_with_online_members()).await;
+        }
         while let (Some(timeout), files @ FilesStatus { pending: 1.., .. }) = (self.timeout, self.store.status().files)
         {
             // Uploads get a second for each 100 KB, and have timeouts of their own.
@@ -187,6 +194,16 @@ impl Member {
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, mailboxes.flush()).await;
         }
         self.store.close().await;
+    }
+
+    /// Waits for the members who are online. The mailbox is often faster than the links to them.
+    async fn sync_with_online_members(&self) {
+        self.wait_until(|status| status.network != Network::Connecting).await;
+        let linked = self.wait_until(|status| !status.peers.is_empty());
+        if tokio::time::timeout(DIAL_TIME, linked).await.is_ok() {
+            self.wait_until(|status| status.peers.iter().all(|peer| peer.in_sync))
+                .await;
+        }
     }
 
     async fn wait_until(&self, condition: impl Fn(&Status) -> bool) {
