@@ -131,11 +131,11 @@ impl Incoming {
 
     /// Whether the session only fetches missing values, as far as is known, and brings no events.
     pub fn fetches_only(&self) -> bool {
-        self.stage.received() == 0 && self.remaining == 0 && !self.stage.missing().is_empty()
+        self.stage.received() == 0 && self.remaining == 0 && self.stage.missing().next().is_some()
     }
 
     /// Returns the dots of the entries whose missing values are still awaited.
-    pub fn missing(&self) -> &OrderedSet<Dot> {
+    pub fn missing(&self) -> impl Iterator<Item = &Dot> {
         self.stage.missing()
     }
 

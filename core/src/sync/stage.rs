@@ -18,6 +18,9 @@ pub const STAGE_BYTES_MAX: usize = 1024 * 1024 * 1024;
 /// The estimated memory of a staged event beyond its key and value, in bytes.
 pub(super) const STAGED_EVENT_BYTES: usize = 128;
 
+/// How many bytes of values are kept beyond the budget of a session: more than a sender's credit.
+const IN_FLIGHT_BYTES_MAX: usize = 1024 * 1024;
+
 /// The stage of one session.
 #[derive(Clone, Debug)]
 pub(super) struct Stage {
@@ -162,15 +165,18 @@ impl Stage {
                 spill.write(|writer| writer.push(&entry.as_ref()));
             }
             let Entry { value, deferred, .. } = entry;
-            let has_room = !value.is_evictable() || self.value_bytes + value.len() <= self.value_bytes_max;
-            if !*deferred && !has_room {
+            let excess = (self.value_bytes + value.len()).saturating_sub(self.value_bytes_max);
+            if !*deferred && value.is_evictable() && excess > 0 {
                 if let StoredValue::Evicted(content_id) = value {
                     // The value's length as the offset declines the value.
                     let (index, offset) = (self.next_value_index(), u64::from(content_id.length));
                     replies.push(Frame::Want { tag, index, offset }.encode());
                 }
-                *value = StoredValue::Evicted(value.content_id().into());
-                *deferred = true;
+                // A value that the sender sent before ENOUGH reached it need not come twice.
+                if value.loaded().is_none() || excess > self.value_bytes_max.min(IN_FLIGHT_BYTES_MAX) {
+                    *value = StoredValue::Evicted(value.content_id().into());
+                    *deferred = true;
+                }
                 if !self.has_sent_enough {
                     self.has_sent_enough = true;
                     replies.push(Frame::Enough(tag).encode());
@@ -296,8 +302,9 @@ impl Stage {
     }
 
     /// Returns the dots of the entries whose missing values are still awaited.
-    pub(super) fn missing(&self) -> &OrderedSet<Dot> {
-        &self.missing
+    pub(super) fn missing(&self) -> impl Iterator<Item = &Dot> {
+        let large = self.awaited.values().filter(|awaited| awaited.position.is_none());
+        self.missing.iter().chain(large.map(|awaited| &awaited.entry.dot))
     }
 
     /// Returns how many events between two vectors were described, in this session or in

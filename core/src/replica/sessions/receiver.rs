@@ -14,9 +14,6 @@ use crate::{
     wire::{AuthorTable, Base, Frame, Hello, HelloFlags, INCOMPLETE, Tag},
 };
 
-/// A session spills its stage whenever it has grown by this many bundles of a pack: 256 KiB.
-const BUNDLES_PER_SPILL: usize = 2;
-
 impl Replica {
     pub(super) fn open_session(&mut self, peer: Peer, now: Timestamp) {
         let declines_backlog = self.has_backlog_source(now);
@@ -83,7 +80,7 @@ impl Replica {
             sample_rate,
         );
         if self.config.spills {
-            incoming.spill(BUNDLES_PER_SPILL * self.config.bundle_bytes);
+            incoming.spill(self.config.bundle_bytes);
         }
         link.declines_backlog = declines_backlog;
         link.backlog_due_at = None;
