@@ -97,7 +97,7 @@ fn join(case: &Case) -> io::Result<()> {
         let frames = newcomer.deliver(&mut member)? + member.deliver(&mut newcomer)?;
         let wrote = newcomer.write(Maintenance::None)?;
         peak = peak.max(used_mib());
-        if keys_after.is_none() && !newcomer.replica.is_empty() {
+        if keys_after.is_none() && newcomer.replica.len() == case.entries {
             keys_after = Some(start.elapsed());
         }
         if frames == 0 && !wrote {

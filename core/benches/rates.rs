@@ -209,13 +209,13 @@ fn sessions(criterion: &mut Criterion<CpuTime>) {
             order: Order::Scattered,
             ring: Ring::Kept,
         };
-        let (mut changed, mut other) = case.replicas();
         group.throughput(Throughput::Elements(changes as u64));
         group.bench_function(format!("{changes} changes"), |bencher| {
             bencher.iter_custom(|iterations| {
                 let mut total = Duration::ZERO;
                 for _ in 0..iterations {
-                    case.writes().for_each(|write| changed.transact(vec![write]));
+                    // New replicas each time, because writes without a link add an author.
+                    let (mut changed, mut other) = case.replicas();
                     let start = ThreadTime::now();
                     sync(&mut changed, &mut other);
                     total += start.elapsed();

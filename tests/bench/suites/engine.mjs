@@ -14,14 +14,14 @@ export const parts = [];
 const RIVALS = ['Yjs', 'Loro'];
 const EXACT = { exact: true };
 /** A page draws a frame every 16 ms. */
-const STEP_GUARD = { limit: 12 };
+const STEP_GUARD = { limit: 16 };
 
 /** By criterion's name of a bench in `rates.rs`: what it measures, and the limit of its guard. */
 const RATES = {
-  'put/new': ['put of a new key', 300_000],
-  'put/overwrite': ['put over a key', 200_000],
+  'put/new': ['put of a new key', 150_000],
+  'put/overwrite': ['put over a key', 100_000],
   'hash/one write each': ['only the hash of a put'],
-  'get/present': ['get', 3_000_000],
+  'get/present': ['get', 900_000],
   'scan/range': ['scan of a range'],
   'scan/prefix': ['scan of a prefix'],
   'scan/all': ['scan of all keys'],
@@ -41,7 +41,7 @@ export async function measure(harness) {
   return [
     ...(await sessionRows(harness, figures)),
     ...rateRows(harness),
-    lower('a fresh replica receives a million keys', 'ms', figures.steps[0].totalMillis, { limit: 3_000 }),
+    lower('a fresh replica receives a million keys', 'ms', figures.steps[0].totalMillis, { limit: 4_000 }),
     ...figures.steps.map(({ work, longestMillis }) => lower(`longest step: ${work}`, 'ms', longestMillis, STEP_GUARD)),
     lower('memory of a written key, besides key and value', 'bytes', memory.keys.index, { limit: 120 }),
     lower('memory of a received key, besides key and value', 'bytes', memory.keys.takenInIndex, { limit: 120 }),

@@ -32,7 +32,7 @@ export async function measure(harness) {
   return rows;
 }
 
-async function photos(harness, newDevice, relay) {
+async function photos(harness, newDevice) {
   const count = harness.scale(200, 20);
   const writer = await newDevice();
   for (let first = 0; first < count; first += ALBUM_PHOTOS) {
@@ -44,15 +44,13 @@ async function photos(harness, newDevice, relay) {
     await writer.call('setTitle', `album ${first}`);
   }
   await writer.call('uploading');
-  const before = packsOf(relay);
-  const busy = await writer.call('setTitle', 'last');
+  const busy = await writer.call('setTitle', 'busy');
   if (busy.filesPending === 0) throw new Error('the photos were not under way');
-  const [smallBytes] = [...packsOf(relay)]
-    .filter(([name]) => !before.has(name))
-    .map(([, bytes]) => bytes)
-    .sort((a, b) => a - b);
   writer.line.bitsPerSecond = Number.POSITIVE_INFINITY;
   await writer.call('synced');
+  const before = writer.line.up;
+  await writer.call('setTitle', 'last');
+  const smallBytes = writer.line.up - before;
   await writer.close();
 
   const reader = await newDevice();
@@ -69,7 +67,7 @@ async function photos(harness, newDevice, relay) {
   await late.close();
   return [
     lower('photos: uploaded in all', 'MB', writer.line.up / 1e6, { limit: 440 }),
-    lower('photos: the pack of a small write', 'bytes', smallBytes, { limit: 4_000 }),
+    lower('photos: uploaded for a small write, with HTTP', 'bytes', smallBytes, { limit: 4_000 }),
     lower('photos: a small write reaches the mailbox, beside an album at 10 Mbit/s', 'ms', busy.ms),
     lower('photos: a new device that is alone has all keys after', 'KB', bytesForKeys / 1e3, { limit: 1_000 }),
     lower('photos: after 95 % are deleted, a new device reads the rest with', 'MB', late.line.down / 1e6, {
@@ -140,15 +138,19 @@ async function expiry(harness, newDevice, relay) {
     await devices[n].call('synced');
     await devices[n].call('uploaded');
   }
-  const before = sum(packsOf(relay).values());
+  const before = bytesIn(relay.folder);
   await Promise.all(devices.map((device) => device.call('emptied', count + 1, devices.length - 1)));
   // The keys are hidden now. The last ones are deleted up to 70 seconds later.
   await setTimeout(harness.scale(70_000, 0));
   const disks = await Promise.all(devices.map((device) => device.call('settledRecordBytes', harness.scale(10_000, 0))));
   for (const device of devices) await device.close();
+  // The relay's disk would not tell: it keeps replaced packs for a while.
+  const late = await newDevice();
+  await late.call('synced');
+  await late.close();
   return [
-    lower('100,000 keys with a `ttl`: the mailbox', 'KB', before / 1e3),
-    lower('when they have expired: the mailbox', 'KB', sum(packsOf(relay).values()) / 1e3, { limit: 4_000 }),
+    lower('100,000 keys with a `ttl`: the disk of the relay', 'KB', before / 1e3),
+    lower('when they have expired: a new device downloads', 'KB', late.line.down / 1e3, { limit: 4_000 }),
     lower('when they have expired: the largest of the five disks', 'KB', Math.max(...disks) / 1e3, { limit: 4_000 }),
   ];
 }
@@ -248,12 +250,8 @@ async function serveFile(harness, path) {
   return server.address().port;
 }
 
-/**
- * Returns the sizes of the packs that a relay lists. It keeps replaced ones for ten more minutes.
- */
-function packsOf({ folder }) {
-  const paths = readdirSync(folder, { recursive: true }).filter((path) => /-[0-9a-f]{32}-[0-9a-f]{32}$/.test(path));
-  return new Map(paths.map((path) => [path, statSync(join(folder, path), { throwIfNoEntry: false })?.size ?? 0]));
+function bytesIn(folder) {
+  return readdirSync(folder, { recursive: true })
+    .map((path) => statSync(join(folder, path), { throwIfNoEntry: false }))
+    .reduce((total, entry) => total + (entry?.isFile() ? entry.size : 0), 0);
 }
-
-const sum = (numbers) => [...numbers].reduce((total, number) => total + number, 0);

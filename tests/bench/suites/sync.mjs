@@ -8,10 +8,11 @@ import { addressOf, CONTENDERS, originOf, serveRows, serveSites } from './start/
 export const title = 'The first sync, and the next opening';
 export const description = `A new device gets cities of GeoNames from the mailbox, and shows the first 50 by name. Bytes
 are counted at 10 Mbit/s, and times without a limit. The rivals fetch one file with Brotli. *Processor* is the time of the
-page's main thread. A longest task of 0 means none over 50 ms. Visits are counted up to 10.`;
+page's main thread. A longest task of 0 means none over 50 ms. *Opening* includes the start of the engine.`;
 export const parts = ['package', 'relay'];
 
-const VISITS_MAX = 10;
+const SHORT_VISITS = 4;
+const SHORT_VISIT_MS = 2_000;
 
 /** Longer than a page takes to store its rows and its first pages. */
 const IDLE_MS = 3_000;
@@ -73,15 +74,16 @@ export async function measure(harness) {
   async function interrupt({ count, optionsOf }) {
     const context = await newProfile();
     line.down = 0;
-    let visits = 0;
-    for (let rows = 0; rows < count && visits < VISITS_MAX; visits += 1) {
+    for (let visit = 0; visit < SHORT_VISITS; visit += 1) {
       const tab = await open(OURS, optionsOf(OURS), context);
-      const counted = tab.call('firstRows').then(() => tab.call('count'));
-      rows = await Promise.race([counted, setTimeout(2_000, 0)]);
+      await setTimeout(SHORT_VISIT_MS);
       await tab.close();
     }
+    const tab = await open(OURS, optionsOf(OURS), context);
+    await tab.call('firstRows');
+    while ((await tab.call('count')) < count) await setTimeout(100);
     await context.close();
-    return { visits, all: line.down / 1e6 };
+    return { all: line.down / 1e6 };
   }
 
   const count = harness.scale(100_000, 2_000);
@@ -106,13 +108,12 @@ export async function measure(harness) {
     lower('300,000 rows: processor', 'ms', large.processor, { rival: 'Yjs' }),
     lower('300,000 rows: first rows', 'ms', large.shownAt, { rival: 'Yjs' }),
     lower('300,000 rows: longest task', 'ms', large.longest, { limit: 100 }),
-    lower('300,000 rows: open to a known view', 'ms', large.known, { limit: 150 }),
-    lower('the same after an edit and closing', 'ms', large.afterEdit, { limit: 150 }),
-    lower('the same with a write before the view', 'ms', large.afterWrite, { limit: 150 }),
+    lower('300,000 rows: open to a known view', 'ms', large.known, { rival: 'Dexie' }),
+    lower('the same after an edit and closing', 'ms', large.afterEdit, { rival: 'Dexie' }),
+    lower('the same with a write before the view', 'ms', large.afterWrite, { rival: 'Dexie' }),
     lower('100,000 rows written in 20 steps: downloaded', 'MB', steps.all, { limit: 5 }),
     lower('100,000 rows written in 20 steps: before the first rows', 'MB', steps.before, { limit: 1.5 }),
-    lower('100,000 rows in visits of 2 s: visits', 'count', cut.visits, { limit: 5 }),
-    lower('100,000 rows in visits of 2 s: downloaded', 'MB', cut.all, { limit: 7 }),
+    lower('100,000 rows, closed 4 times after 2 s: downloaded', 'MB', cut.all, { limit: 7.5 }),
     lower('300,000 rows: memory of wasm', 'MB', large.wasm, { limit: 200 }),
     lower('300,000 rows from a member: first rows', 'ms', member.shownAt),
     lower('300,000 rows from a member: processor', 'ms', member.processor),

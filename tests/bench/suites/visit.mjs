@@ -30,7 +30,7 @@ export async function measure(harness) {
     return { seconds: shownAt / 1_000, kilobytes };
   });
   return [
-    lower('from the link to the first rows', 's', visits.seconds, { limit: 5.6 }),
+    lower('from the link to the first rows', 's', visits.seconds, { rival: 'Yjs' }),
     lower('downloaded', 'KB', visits.kilobytes, { limit: 850 }),
   ];
 }

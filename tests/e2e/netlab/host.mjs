@@ -27,7 +27,9 @@ export class Host {
     writeFileSync(this.enter, `#!/bin/sh\nexec ip netns exec ${namespace} sh -c '${inside}' sh "$@"\n`, {
       mode: 0o755,
     });
-    this.run('ip link set lo up');
+    // With duplicate address detection, an address appears a second after its link is up. Chromium
+    // takes that for a new network, and aborts the page that it is loading.
+    this.run('ip link set lo up; echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad');
   }
 
   /** Runs a shell script to its end. Returns its output. */

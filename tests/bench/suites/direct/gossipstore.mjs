@@ -24,7 +24,7 @@ onChange('time/', ({ key, value }) => delays.set(key, wallClock() - value));
 
 export async function invite() {
   await until(() => milestones.relay);
-  return store.invite();
+  return store.invite({ uses: 100 });
 }
 
 /** Closes the store. Without that, others may notice the end of the tab only by a timeout. */
