@@ -153,6 +153,8 @@ pub enum Mutation {
     NoRotation,
     /// The pack key stays after an invitation has expired.
     ExpiryKeepsKey,
+    /// An upload resumes with its old key after a removal.
+    UploadOutlivesRemoval,
     /// A new key pack drops the keys that are in use.
     OldKeysDropped,
     /// A pack is listed although its key pack was replaced, and its key may be gone.

@@ -54,7 +54,13 @@ impl SyncError {
     /// Returns whether another member has changed the list of packs in the meantime.
     pub(super) fn is_conflict(&self) -> bool {
         matches!(self, Self::LogChanged)
+            || self.is_id_taken()
             || matches!(self, Self::HttpClient(error) if error.status == Some(STATUS_OUTDATED))
+    }
+
+    /// Returns whether the relay has this pack under another header: the status "Conflict".
+    pub(super) fn is_id_taken(&self) -> bool {
+        matches!(self, Self::HttpClient(error) if error.status == Some(409))
     }
 
     /// Returns whether the relay has refused the signer. It may know a newer log, or have lost its

@@ -3,7 +3,7 @@
 use gossipstore_core::{
     budget::Budget,
     files::CHUNK_BYTES,
-    mailbox::{Action, Listed, Listing, PackId, Packs, Part, Sealed, Spooled, Upload},
+    mailbox::{Action, Exclusions, Listed, Listing, PackId, Packs, Part, Sealed, Spooled, Upload},
     pack::{Recorded, Recorder},
     replica::Replica,
     roster::Roster,
@@ -163,6 +163,7 @@ impl Client {
     }
 
     async fn upload(&self, packs: &Packs, upload: Upload, mode: Mode) -> Result<Uploaded, SyncError> {
+        let exclusions = self.exclusions();
         let mut recorder = self.store.read(|replica| upload.record(replica));
         let mut spool = FileWriter::new(self.files()).ok().filter(|_| mode.may_spool);
         let step_bytes = self.store.read(|replica| replica.config().step_bytes());
@@ -207,7 +208,14 @@ impl Client {
         };
         spool.write(&bytes).await.map_err(|_| SyncError::Spool)?;
         let file = spool.finish().await.map_err(|_| SyncError::Spool)?;
-        let spooled = Spooled::new(file, self.relay.peer.to_bytes(), mode.is_merge, &upload, recorded);
+        let spooled = Spooled::new(
+            file,
+            self.relay.peer.to_bytes(),
+            mode.is_merge,
+            &upload,
+            recorded,
+            exclusions,
+        );
         self.save_spooled(&spooled).await?;
         spool.keep();
         self.send_spooled(packs, &spooled, upload).await
@@ -218,7 +226,11 @@ impl Client {
         let Some(spooled) = self.spooled(is_merge) else {
             return Ok(None);
         };
-        let Some(upload) = self.store.read(|replica| packs.resume(&spooled, replica.vector())) else {
+        let exclusions = self.exclusions();
+        let Some(upload) = self
+            .store
+            .read(|replica| packs.resume(&spooled, replica.vector(), exclusions))
+        else {
             return self.remove_spooled(&spooled).await.map(|()| None);
         };
 
@@ -226,6 +238,11 @@ impl Client {
             Err(SyncError::Spool) => Ok(None),
             uploaded => uploaded.map(Some),
         }
+    }
+
+    fn exclusions(&self) -> Exclusions {
+        self.store
+            .read_roster(|roster, now| Exclusions::of(roster.log(), roster.latest_seconds(now)))
     }
 
     async fn send_spooled(&self, packs: &Packs, spooled: &Spooled, upload: Upload) -> Result<Uploaded, SyncError> {
@@ -256,11 +273,9 @@ impl Client {
         };
         let sent = sent.await;
         // The relay deletes an upload that it has no room for.
-        if sent
-            .as_ref()
-            .err()
-            .is_none_or(|error| matches!(error, SyncError::Spool | SyncError::TooManyAuthors) || error.is_full())
-        {
+        if sent.as_ref().err().is_none_or(|error| {
+            matches!(error, SyncError::Spool | SyncError::TooManyAuthors) || error.is_full() || error.is_id_taken()
+        }) {
             self.remove_spooled(spooled).await?;
         }
         sent

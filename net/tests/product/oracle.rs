@@ -89,7 +89,12 @@ impl World {
             if person.has_joined && !person.was_demoted && matches!(status.access, Access::Removed | Access::Refused) {
                 self.report(Promise::Membership, format!("{device} is {:?}", status.access));
             }
-            if let Some(call) = self.first_missing(device, &person.vector) {
+            let mut kept = person.vector.clone();
+            // A reader that reloads gets its former writes back from the others.
+            if status.access == Access::Reader {
+                self.people.iter().for_each(|other| kept.merge(&other.vector));
+            }
+            if let Some(call) = self.first_missing(device, &kept) {
                 self.report(Promise::Durable, format!("{device} has lost its call {call}"));
             }
             for mailbox in &status.mailboxes {
@@ -131,6 +136,9 @@ impl World {
                     "{device}: {access:?}, {sync:?}, {pending} pending, rejected: {writes_rejected}, {files:?}, {mailboxes:?}"
                 );
                 self.report(Promise::Progress, details);
+            }
+            if let Some(call) = self.first_missing(device, &self.vector(device)) {
+                self.report(Promise::Durable, format!("{device} has not got its call {call} back"));
             }
             if let Some(call) = self
                 .first_missing(device, &self.vector(OWNER))
@@ -342,6 +350,15 @@ impl World {
     }
 
     fn check_values(&self, store: &Handle, now: &Time, name: &str) {
+        // A restore is several transactions, but one call in the history.
+        let vector = store.read(|replica| replica.vector().clone());
+        if self
+            .restores
+            .iter()
+            .any(|(before, last)| vector.get(&last.author) > *before && !vector.covers(last))
+        {
+            return;
+        }
         for cell in self.history.cells() {
             let promise = match cell {
                 Cell::Key(_) | Cell::Photo(_) => Promise::Values,

@@ -9,7 +9,7 @@ use futures::executor::block_on;
 use gossipstore_core::{
     causality::VersionVector,
     files::Reference,
-    id::MemberId,
+    id::{Dot, MemberId},
     mutation::{Mutated, Mutation},
     sim::Random,
     time::Timestamp,
@@ -94,6 +94,8 @@ pub struct World {
     /// The most that a clock has been ahead, in milliseconds.
     pub clock_lead: u64,
     pub has_restored: bool,
+    /// For each restore that wrote something: the count of its author before, and its last event.
+    pub restores: Vec<(u64, Dot)>,
     pub has_dropped_relay: bool,
     /// For each relay, whether a removal was made without it, or it has lost data since one.
     pub has_missed_removal: [bool; RELAYS],
@@ -143,6 +145,7 @@ impl World {
             backups: Vec::new(),
             clock_lead: 0,
             has_restored: false,
+            restores: Vec::new(),
             has_dropped_relay: false,
             has_missed_removal: [has_rekeys; RELAYS],
             has_rekeys,

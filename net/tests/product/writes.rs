@@ -223,6 +223,7 @@ impl World {
         let Some(dot) = store.read(Replica::last_event).filter(|dot| Some(*dot) != before) else {
             return;
         };
+        self.restores.push((known.get(&dot.author), dot));
         for cell in self.history.cells() {
             let effect = self.history.restore(cell, &known, &backup.vector, &now);
             self.record(device, dot, true, effect);

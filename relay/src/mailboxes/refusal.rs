@@ -36,6 +36,8 @@ pub(crate) enum Refusal {
     Gap { stored: u64 },
     /// The listing breaks a rule, because another member has changed the list.
     Conflict(&'static str),
+    /// The pack is listed, or just was, with another summary.
+    IdTaken,
     /// The mailbox has reached its maximum size, in bytes.
     MailboxFull { max: u64 },
     /// The files of the mailbox have reached their maximum size, in bytes.
@@ -90,6 +92,7 @@ impl Refusal {
             Self::NoCluster => StatusCode::NOT_FOUND,
             // See `STATUS_OUTDATED`.
             Self::NoSuchPack | Self::Gap { .. } | Self::Conflict(_) => StatusCode::RESET_CONTENT,
+            Self::IdTaken => StatusCode::CONFLICT,
             Self::TooLong => StatusCode::PAYLOAD_TOO_LARGE,
             Self::Busy | Self::OverQuota | Self::OverTraffic => StatusCode::TOO_MANY_REQUESTS,
             Self::MailboxFull { .. }
@@ -120,6 +123,7 @@ impl fmt::Display for Refusal {
             Self::NoSuchPack => write!(f, "the mailbox does not list this pack"),
             Self::BeyondEnd { length } => write!(f, "the pack has only {length} bytes"),
             Self::Gap { stored } => write!(f, "the next part must begin at byte {stored}"),
+            Self::IdTaken => write!(f, "the pack has another summary already; upload it with a new id"),
             Self::Conflict(rule) => write!(f, "{rule}; read the list again"),
             Self::MailboxFull { max } => write!(f, "the mailbox is full: it may have {} MiB", max / (1024 * 1024)),
             Self::FilesFull { max } => write!(

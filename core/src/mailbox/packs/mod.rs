@@ -19,7 +19,7 @@ use core::mem;
 use self::{late::LatePack, rotation::ListedKeys};
 pub use self::{
     rotation::Rotation,
-    spooled::Spooled,
+    spooled::{Exclusions, Spooled},
     upload::{Sealed, Upload},
 };
 use super::{KeyId, ListDigest, PackId, header, key_pack::PackKey};

@@ -5,7 +5,7 @@
 //! ```text
 //! note = 0, length, reference; length, relay; is a merge (1), id (16), key id (8), the counts that
 //!        it builds on, its vector, length of the index, hash (32), length before compression,
-//!        is self-contained (1)
+//!        is self-contained (1), exclusions (32)
 //! ```
 
 use alloc::{sync::Arc, vec::Vec};
@@ -14,6 +14,7 @@ use super::{KeyId, Pack, PackId, Packs, Upload};
 use crate::{
     causality::VersionVector,
     files::Reference,
+    membership::{Column, Log, Value},
     mutation::Mutation,
     pack::{PackRoot, Recorded},
     wire::{
@@ -24,6 +25,38 @@ use crate::{
 
 /// Tells this note from those of other files.
 const KIND: u8 = 0;
+
+/// A digest of the members, keys and invitations that may no longer read. They may have the key of
+/// an earlier pack. New members and invitations leave it as it is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Exclusions([u8; 32]);
+
+impl Exclusions {
+    /// Returns those of a log, at a time in seconds since 1970.
+    pub fn of(log: &Log, now: u64) -> Self {
+        let mut text = Vec::new();
+        for row in log.table().rows() {
+            // An admin's invitations end with its office.
+            let is_of_office = matches!(row.value.column(), Column::Admin | Column::Term);
+            if is_of_office || matches!(row.value, Value::Closed | Value::Banned) || log.table().removes(row.seat) {
+                text.put([row.seat.invitation.0, row.seat.member.0].as_flattened());
+                text.byte(row.value as u8);
+                text.varint(row.time);
+            }
+        }
+        for member in log.members() {
+            if member.role.is_none() || member.generation() > 1 {
+                text.put(&member.keys.encryption.0);
+                text.byte(member.role.is_none().into());
+            }
+        }
+        let spent = log.invitations().iter().filter(|invitation| !invitation.is_usable(now));
+        spent.for_each(|invitation| text.put(&invitation.id.0));
+        // A member can lose a contested seat.
+        log.waiting().for_each(|join| text.put(&join.id.0));
+        Self(blake3::hash(&text).into())
+    }
+}
 
 /// What the upload of a recorded pack needs beside its bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -39,11 +72,20 @@ pub struct Spooled {
     id: PackId,
     key: KeyId,
     since: Arc<VersionVector>,
+    /// Those of a moment at which its key was current.
+    exclusions: Exclusions,
 }
 
 impl Spooled {
     /// Describes the file with the bytes of an upload.
-    pub fn new(file: Reference, relay: Vec<u8>, is_merge: bool, upload: &Upload, recorded: Recorded) -> Self {
+    pub fn new(
+        file: Reference,
+        relay: Vec<u8>,
+        is_merge: bool,
+        upload: &Upload,
+        recorded: Recorded,
+        exclusions: Exclusions,
+    ) -> Self {
         Self {
             file,
             relay,
@@ -52,6 +94,7 @@ impl Spooled {
             id: upload.id,
             key: upload.key.id(),
             since: Arc::clone(&upload.since),
+            exclusions,
         }
     }
 
@@ -72,6 +115,7 @@ impl Spooled {
         note.put(&self.recorded.root.hash);
         note.varint(self.recorded.text_length);
         note.byte(self.recorded.is_self_contained.into());
+        note.put(&self.exclusions.0);
         note
     }
 
@@ -103,14 +147,18 @@ impl Spooled {
                 text_length: reader.varint().ok()?,
                 is_self_contained: reader.byte().ok()? == 1,
             },
+            exclusions: Exclusions(reader.array().ok()?),
         })
     }
 }
 
 impl Packs {
     /// Returns the upload of a spooled pack, for a replica with the vector `own`. `None` if the
-    /// mailbox has no use for it any more.
-    pub fn resume(&self, spooled: &Spooled, own: &VersionVector) -> Option<Upload> {
+    /// mailbox has no use for it any more, or if somebody who may have its key must no longer read.
+    pub fn resume(&self, spooled: &Spooled, own: &VersionVector, exclusions: Exclusions) -> Option<Upload> {
+        if exclusions != spooled.exclusions && !self.mutated.is(Mutation::UploadOutlivesRemoval) {
+            return None;
+        }
         let Spooled { since, recorded, .. } = spooled;
         // Its parent may have been merged into another pack.
         let may_move =
@@ -133,7 +181,6 @@ impl Packs {
             true => self.packs.iter().any(is_same),
             false => self.vector.dominates(&recorded.vector),
         };
-        // Its events are older than any removal since, so its key is good while the mailbox has it.
         (!is_done && self.key_pack_of(&upload).is_some()).then_some(upload)
     }
 }

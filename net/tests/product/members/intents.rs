@@ -368,15 +368,18 @@ pub(super) fn check_complete(before: &Log, log: &Log) -> Checked {
         check(log.contains(&last.sheet), "a handover counts without its sheet")?;
     }
     for admin in log.members().iter().filter(|member| member.granted == Role::Admin) {
-        let has_rows = |log: &Log| {
+        let sheets = |log: &Log| {
             let key = log
                 .member(&admin.identity)
                 .filter(|admin| admin.granted == Role::Admin)
                 .map(Member::credential);
             log.operations()
                 .iter()
-                .any(|sheet| sheet.is_sheet() && Some(sheet.credential()) == key)
+                .filter(|sheet| sheet.is_sheet() && Some(sheet.credential()) == key)
+                .cloned()
+                .collect::<Vec<_>>()
         };
+        let had_rows = sheets(before).iter().any(|sheet| before.is_decision(sheet));
         let names_sheet = admin
             .rekey
             .iter()
@@ -387,7 +390,7 @@ pub(super) fn check_complete(before: &Log, log: &Log) -> Checked {
             .iter()
             .any(|row| row.value >= Value::Key && row.seat.member == admin.credential().id());
         check(
-            !(names_sheet && has_rows(before)) || has_rows(log) || is_carried,
+            !(names_sheet && had_rows) || !sheets(log).is_empty() || is_carried,
             "a rekey counts without its sheet",
         )?;
     }

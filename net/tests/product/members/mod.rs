@@ -53,7 +53,7 @@ type Checked = Result<(), String>;
 type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
 
 /// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
-const BUGS: [(Mutation, u64); 61] = [
+const BUGS: [(Mutation, u64); 62] = [
     (Mutation::OfLog(LogBug::SignsOthersRows), 1),
     (Mutation::OfLog(LogBug::NewestSheetWins), 0),
     (Mutation::OfLog(LogBug::FormerAdminCounts), 0),
@@ -111,6 +111,7 @@ const BUGS: [(Mutation, u64); 61] = [
     (Mutation::PackHashUnchecked, 99),
     (Mutation::NoRotation, 6),
     (Mutation::ExpiryKeepsKey, 36),
+    (Mutation::UploadOutlivesRemoval, 3654),
     (Mutation::OldKeysDropped, 4),
     (Mutation::LockedPackReplaced, 79),
     (Mutation::LockedPackUnlisted, 1924),

@@ -121,11 +121,10 @@ impl World {
             .map(|pack| pack.key_ids()[0])
             .filter(|key| !key_pack.key_ids().contains(key))
         {
-            for other in self
-                .packs
-                .iter()
-                .filter(|other| matches!(other.contents, Contents::Keys(_)) && other.key_ids().contains(&later))
-            {
+            for other in self.packs.iter().filter(|other| {
+                matches!(other.contents, Contents::Keys(_) | Contents::Hostile(None))
+                    && other.key_ids().contains(&later)
+            }) {
                 keyring.read(
                     &other.listed(),
                     &other.bytes,

@@ -72,7 +72,7 @@ impl Mailbox {
                 && self.blobs.read(&pack.summary)? != listing.summary
             {
                 // The client would build on a header that nobody else has.
-                return Err(Refusal::Conflict("the pack has another summary already"));
+                return Err(Refusal::IdTaken);
             }
             // The client repeats a request whose answer was lost.
             return Ok(blob::length(&pack.data));
