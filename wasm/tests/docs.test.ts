@@ -2,11 +2,12 @@
  * The code blocks of the READMEs and the docs compile and run, in Node or in a page. A block whose
  * first line names a file, as in `// src/store.ts`, can be imported by the others of its page.
  */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { build, transformSync } from 'esbuild';
 import { afterAll, expect, it } from 'vitest';
 import { emptyTab } from './tabs.js';
@@ -49,10 +50,11 @@ it('has code blocks that compile', () => {
   expect([stdout, status]).toEqual(['', 0]);
 });
 
-it.each(blocks.filter(({ needsPage }) => !needsPage))('runs $name', ({ file, code }) => {
+it.each(blocks.filter(({ needsPage }) => !needsPage))('runs $name', async ({ file, code }) => {
   // A store of which the example does not dispose would keep the process alive.
   writeFileSync(`${file}.mjs`, `${transformSync(code, { loader: 'ts' }).code}\nprocess.exit(0);`);
-  execFileSync(process.execPath, [`${file}.mjs`], { cwd: folder, timeout: 30_000 });
+  // Vitest fails a file whose tests together block the event loop for a minute.
+  await promisify(execFile)(process.execPath, [`${file}.mjs`], { cwd: folder, timeout: 30_000 });
 });
 
 /** Runs a block in a new page, with the package as the page serves it. */

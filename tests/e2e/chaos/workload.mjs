@@ -236,8 +236,11 @@ export class Workload {
         };
         return { run: () => store.transaction(write) };
       }
-      case 'restore':
-        return { run: async () => store.restore(await backupOf(id), { keepNewKeys: true, fromOtherStore: true }) };
+      case 'restore': {
+        // The backup only adds a new key, so it does not depend on data that is still arriving.
+        const options = { keepNewKeys: true, fromOtherStore: true, allowPartial: true };
+        return { run: async () => store.restore(await backupOf(id), options) };
+      }
       case 'discard': {
         const key = `discarded/${id}`;
         return {

@@ -29,7 +29,8 @@ export class Host {
     });
     // With duplicate address detection, an address appears a second after its link is up. Chromium
     // takes that for a new network, and aborts the page that it is loading.
-    this.run('ip link set lo up; echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad');
+    this.run('[ ! -d /proc/sys/net/ipv6 ] || echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad');
+    this.run('ip link set lo up');
   }
 
   /** Runs a shell script to its end. Returns its output. */

@@ -91,12 +91,15 @@ async fn a_new_member_sees_all_keys_first_and_reads_wait_for_values() {
         .cache(Limits::new(None, Some(1024 * 1024)).unwrap());
     let (new, mut events) = Member::subscribed_with(options);
     let changes = next_changes(&mut events).await;
-    let missing = changes.iter().filter(|change| {
+    let lengths = changes.iter().filter_map(|change| {
         let value = change.current.as_ref().expect("nothing is deleted");
-        value.value.loaded().is_none()
+        Some(value.value.loaded()?.len())
     });
     assert_eq!(changes.len(), 256);
-    assert!(missing.count() > 200, "a session brings 1 MiB of 8");
+    assert!(
+        lengths.sum::<usize>() <= 2 << 20,
+        "the budget of 1 MiB, and the values in flight"
+    );
     let value = new.handle.get("key 255").await.unwrap().expect("the key is there");
     assert_eq!(&value[..], "255 ".repeat(8 * 1024).as_bytes());
     let exported = new.handle.export().await.unwrap();

@@ -390,7 +390,7 @@ pub(super) fn check_complete(before: &Log, log: &Log) -> Checked {
             .iter()
             .any(|row| row.value >= Value::Key && row.seat.member == admin.credential().id());
         check(
-            !(names_sheet && had_rows) || !sheets(log).is_empty() || is_carried,
+            !(names_sheet && had_rows && sheets(log).is_empty()) || is_carried,
             "a rekey counts without its sheet",
         )?;
     }
