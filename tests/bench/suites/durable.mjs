@@ -1,6 +1,7 @@
-import { mkdtempSync, readdirSync, statSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { folderBytes } from '../harness/folder-bytes.mjs';
 import { heapBytes } from '../harness/heap.mjs';
 import { higher, lower, OURS } from '../harness/rows.mjs';
 
@@ -41,7 +42,7 @@ export async function measure(harness) {
   };
   const measureSizes = async (tab, profile) => ({
     records: (await tab.call('settledRecordBytes', harness.scale(5_000, 0))) / 1e6,
-    files: databaseFileBytes(profile) / 1e6,
+    files: folderBytes(profile, /[\\/]IndexedDB[\\/]/) / 1e6,
   });
 
   const filled = await harness.rounds('all entries at once', 5, ALL, (name, round) => {
@@ -92,14 +93,4 @@ export async function measure(harness) {
     lower('records after 10 overwrites of each entry', 'MB', overwritten.records, { limit: 11.7 }),
     lower('files after 10 overwrites of each entry', 'MB', overwritten.files),
   ];
-}
-
-function databaseFileBytes(profile) {
-  let bytes = 0;
-  for (const path of readdirSync(profile, { recursive: true })) {
-    // The browser is running and may have removed the file in the meantime.
-    const stat = statSync(join(profile, path), { throwIfNoEntry: false });
-    if (/[\\/]IndexedDB[\\/]/.test(path) && stat?.isFile()) bytes += stat.size;
-  }
-  return bytes;
 }

@@ -41,7 +41,7 @@ export async function measure(harness) {
   return [
     ...(await sessionRows(harness, figures)),
     ...rateRows(harness),
-    lower('a fresh replica receives a million keys', 'ms', figures.steps[0].totalMillis, { limit: 4_000 }),
+    lower('a fresh replica receives a million keys', 'ms', figures.steps[0].totalMillis, { limit: 3_000 }),
     ...figures.steps.map(({ work, longestMillis }) => lower(`longest step: ${work}`, 'ms', longestMillis, STEP_GUARD)),
     lower('memory of a written key, besides key and value', 'bytes', memory.keys.index, { limit: 120 }),
     lower('memory of a received key, besides key and value', 'bytes', memory.keys.takenInIndex, { limit: 120 }),

@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { appendFileSync, createReadStream, createWriteStream, mkdtempSync, readdirSync, statSync } from 'node:fs';
+import { appendFileSync, createReadStream, createWriteStream, mkdtempSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout } from 'node:timers/promises';
 import { dim } from '../../../scripts/console.mjs';
+import { folderBytes } from '../harness/folder-bytes.mjs';
 import { heapBytes } from '../harness/heap.mjs';
 import { openLine } from '../harness/line.mjs';
 import { higher, lower, OURS } from '../harness/rows.mjs';
@@ -138,13 +139,13 @@ async function expiry(harness, newDevice, relay) {
     await devices[n].call('synced');
     await devices[n].call('uploaded');
   }
-  const before = bytesIn(relay.folder);
+  const before = folderBytes(relay.folder);
   await Promise.all(devices.map((device) => device.call('emptied', count + 1, devices.length - 1)));
   // The keys are hidden now. The last ones are deleted up to 70 seconds later.
   await setTimeout(harness.scale(70_000, 0));
   const disks = await Promise.all(devices.map((device) => device.call('settledRecordBytes', harness.scale(10_000, 0))));
   for (const device of devices) await device.close();
-  // The relay's disk would not tell: it keeps replaced packs for a while.
+  // The relay keeps replaced packs for ten minutes, so a download is measured instead of its disk.
   const late = await newDevice();
   await late.call('synced');
   await late.close();
@@ -248,10 +249,4 @@ async function serveFile(harness, path) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   harness.defer(() => server.close().closeAllConnections());
   return server.address().port;
-}
-
-function bytesIn(folder) {
-  return readdirSync(folder, { recursive: true })
-    .map((path) => statSync(join(folder, path), { throwIfNoEntry: false }))
-    .reduce((total, entry) => total + (entry?.isFile() ? entry.size : 0), 0);
 }

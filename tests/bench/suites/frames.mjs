@@ -5,7 +5,7 @@ export const description = `The processor time of the longest call of the engine
 expensive known input of each kind. The replica has 100,000 keys by 1,000 authors. A page draws a frame every 16 ms.`;
 export const parts = [];
 
-const LIMIT_MS = 16;
+const LIMIT_MS = 10;
 /** The cases that are known to take longer, and their limit: a long task. */
 const SLOW_CASES = /^END: 90,000 new authors|50,000 blocks|16 MiB|by its own page/;
 const SLOW_LIMIT_MS = 50;
