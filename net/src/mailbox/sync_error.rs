@@ -53,25 +53,33 @@ pub(super) enum SyncError {
 impl SyncError {
     /// Returns whether another member has changed the list of packs in the meantime.
     pub(super) fn is_conflict(&self) -> bool {
-        matches!(self, Self::LogChanged)
-            || self.is_id_taken()
-            || matches!(self, Self::HttpClient(error) if error.status == Some(STATUS_OUTDATED))
+        matches!(self, Self::LogChanged) || self.is_id_taken() || self.has_status(STATUS_OUTDATED)
     }
 
     /// Returns whether the relay has this pack under another header: the status "Conflict".
-    pub(super) fn is_id_taken(&self) -> bool {
-        matches!(self, Self::HttpClient(error) if error.status == Some(409))
+    fn is_id_taken(&self) -> bool {
+        self.has_status(409)
     }
 
     /// Returns whether the relay has refused the signer. It may know a newer log, or have lost its
     /// own.
     pub(super) fn is_forbidden(&self) -> bool {
-        matches!(self, Self::HttpClient(error) if error.status == Some(403))
+        self.has_status(403)
     }
 
     /// Returns whether the mailbox or its relay has no room: the status "Insufficient Storage".
     pub(super) fn is_full(&self) -> bool {
-        matches!(self, Self::HttpClient(error) if error.status == Some(507))
+        self.has_status(507)
+    }
+
+    /// Returns whether an upload that has failed with this error can be continued later. The relay
+    /// deletes an upload that it has no room for.
+    pub(super) fn is_resumable(&self) -> bool {
+        !(matches!(self, Self::Spool | Self::TooManyAuthors) || self.is_full() || self.is_id_taken())
+    }
+
+    fn has_status(&self, status: u16) -> bool {
+        matches!(self, Self::HttpClient(error) if error.status == Some(status))
     }
 }
 

@@ -3,7 +3,7 @@
 use gossipstore_core::{
     budget::Budget,
     files::CHUNK_BYTES,
-    mailbox::{Action, Exclusions, Listed, Listing, PackId, Packs, Part, Sealed, Spooled, Upload},
+    mailbox::{Action, Listed, Listing, PackId, Packs, Part, Sealed, Spooled, Upload},
     pack::{Recorded, Recorder},
     replica::Replica,
     roster::Roster,
@@ -163,7 +163,6 @@ impl Client {
     }
 
     async fn upload(&self, packs: &Packs, upload: Upload, mode: Mode) -> Result<Uploaded, SyncError> {
-        let exclusions = self.exclusions();
         let mut recorder = self.store.read(|replica| upload.record(replica));
         let mut spool = FileWriter::new(self.files()).ok().filter(|_| mode.may_spool);
         let step_bytes = self.store.read(|replica| replica.config().step_bytes());
@@ -208,13 +207,19 @@ impl Client {
         };
         spool.write(&bytes).await.map_err(|_| SyncError::Spool)?;
         let file = spool.finish().await.map_err(|_| SyncError::Spool)?;
+        let revocations = self.store.read_roster(|roster, now| {
+            let (log, seconds) = (roster.log(), roster.latest_seconds(now));
+            packs
+                .has_current_key(log, seconds)
+                .then(|| log.revocation_digest(seconds))
+        });
         let spooled = Spooled::new(
             file,
             self.relay.peer.to_bytes(),
             mode.is_merge,
             &upload,
             recorded,
-            exclusions,
+            revocations.ok_or(SyncError::LogChanged)?,
         );
         self.save_spooled(&spooled).await?;
         spool.keep();
@@ -226,10 +231,12 @@ impl Client {
         let Some(spooled) = self.spooled(is_merge) else {
             return Ok(None);
         };
-        let exclusions = self.exclusions();
+        let revocations = self
+            .store
+            .read_roster(|roster, now| roster.log().revocation_digest(roster.latest_seconds(now)));
         let Some(upload) = self
             .store
-            .read(|replica| packs.resume(&spooled, replica.vector(), exclusions))
+            .read(|replica| packs.resume(&spooled, replica.vector(), revocations))
         else {
             return self.remove_spooled(&spooled).await.map(|()| None);
         };
@@ -238,11 +245,6 @@ impl Client {
             Err(SyncError::Spool) => Ok(None),
             uploaded => uploaded.map(Some),
         }
-    }
-
-    fn exclusions(&self) -> Exclusions {
-        self.store
-            .read_roster(|roster, now| Exclusions::of(roster.log(), roster.latest_seconds(now)))
     }
 
     async fn send_spooled(&self, packs: &Packs, spooled: &Spooled, upload: Upload) -> Result<Uploaded, SyncError> {
@@ -272,10 +274,7 @@ impl Client {
                 .await
         };
         let sent = sent.await;
-        // The relay deletes an upload that it has no room for.
-        if sent.as_ref().err().is_none_or(|error| {
-            matches!(error, SyncError::Spool | SyncError::TooManyAuthors) || error.is_full() || error.is_id_taken()
-        }) {
+        if !sent.as_ref().is_err_and(SyncError::is_resumable) {
             self.remove_spooled(spooled).await?;
         }
         sent

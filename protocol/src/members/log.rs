@@ -7,11 +7,15 @@ use super::{
     Column, Credential, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role, Seat, Table,
     Value, bug::Bugs, evaluation::evaluate, groups::Groups, read_operations,
 };
-use crate::bytes::DecodeError;
+use crate::bytes::{DecodeError, Writer as _};
 
 /// Stands for a set of operations.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LogDigest(pub [u8; 16]);
+
+/// The result of [`Log::revocation_digest`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RevocationDigest(pub [u8; 32]);
 
 /// Whether the operations that name members count as part of a log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -354,6 +358,36 @@ impl Log {
                 .invitations
                 .iter()
                 .any(|invitation| self.invitation(&invitation.id).is_none())
+    }
+
+    /// Returns a digest that changes whenever a key or an invitation loses the right to read. It
+    /// serves callers that cannot keep an earlier log for [`Self::has_revoked`]. `now` is in seconds
+    /// since 1970.
+    ///
+    /// It also changes with a new admin and with a join that has to wait. It does not change with
+    /// a new invitation, or with a join that leaves its invitation usable.
+    pub fn revocation_digest(&self, now: u64) -> RevocationDigest {
+        let mut text = Vec::new();
+        for row in self.table.rows() {
+            // An admin's invitations end with its office.
+            let is_of_office = matches!(row.value.column(), Column::Admin | Column::Term);
+            if is_of_office || matches!(row.value, Value::Closed | Value::Banned) || self.table.removes(row.seat) {
+                text.put([row.seat.invitation.0, row.seat.member.0].as_flattened());
+                text.byte(row.value as u8);
+                text.varint(row.time);
+            }
+        }
+        for member in self.members() {
+            if member.role.is_none() || member.generation() > 1 {
+                text.put(&member.keys.encryption.0);
+                text.byte(member.role.is_none().into());
+            }
+        }
+        let spent = self.invitations.iter().filter(|invitation| !invitation.is_usable(now));
+        spent.for_each(|invitation| text.put(&invitation.id.0));
+        // A member can lose a contested seat.
+        self.waiting().for_each(|join| text.put(&join.id.0));
+        RevocationDigest(blake3::hash(&text).into())
     }
 
     /// Returns whether an admin has decided on a member since an earlier state of the log, even if

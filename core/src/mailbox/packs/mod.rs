@@ -19,7 +19,7 @@ use core::mem;
 use self::{late::LatePack, rotation::ListedKeys};
 pub use self::{
     rotation::Rotation,
-    spooled::{Exclusions, Spooled},
+    spooled::Spooled,
     upload::{Sealed, Upload},
 };
 use super::{KeyId, ListDigest, PackId, header, key_pack::PackKey};
@@ -50,7 +50,7 @@ pub struct Packs {
     packs: Vec<Pack>,
     /// The packs that nobody can use: they or their parents are invalid, or hold nothing.
     void: Vec<PackId>,
-    /// Those of them that former writers have signed, and so are no damage. Oldest first.
+    /// The unusable packs that former writers have signed. They do not count as damage. Oldest first.
     late: Vec<LatePack>,
     /// The valid packs that only others can read, each with its parent: those of a newer version,
     /// those whose keys this device lacks, and those that build on them.
@@ -88,7 +88,7 @@ pub struct Pack {
     key: PackKey,
 }
 
-/// What is known about the bytes of a pack.
+/// The known condition of the bytes of a pack.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Health {
     /// No member has found a fault.

@@ -5,7 +5,7 @@
 //! ```text
 //! note = 0, length, reference; length, relay; is a merge (1), id (16), key id (8), the counts that
 //!        it builds on, its vector, length of the index, hash (32), length before compression,
-//!        is self-contained (1), exclusions (32)
+//!        is self-contained (1), revocation digest (32)
 //! ```
 
 use alloc::{sync::Arc, vec::Vec};
@@ -14,7 +14,7 @@ use super::{KeyId, Pack, PackId, Packs, Upload};
 use crate::{
     causality::VersionVector,
     files::Reference,
-    membership::{Column, Log, Value},
+    membership::RevocationDigest,
     mutation::Mutation,
     pack::{PackRoot, Recorded},
     wire::{
@@ -23,57 +23,25 @@ use crate::{
     },
 };
 
-/// Tells this note from those of other files.
+/// Distinguishes this note from the notes of other files.
 const KIND: u8 = 0;
 
-/// A digest of the members, keys and invitations that may no longer read. They may have the key of
-/// an earlier pack. New members and invitations leave it as it is.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Exclusions([u8; 32]);
-
-impl Exclusions {
-    /// Returns those of a log, at a time in seconds since 1970.
-    pub fn of(log: &Log, now: u64) -> Self {
-        let mut text = Vec::new();
-        for row in log.table().rows() {
-            // An admin's invitations end with its office.
-            let is_of_office = matches!(row.value.column(), Column::Admin | Column::Term);
-            if is_of_office || matches!(row.value, Value::Closed | Value::Banned) || log.table().removes(row.seat) {
-                text.put([row.seat.invitation.0, row.seat.member.0].as_flattened());
-                text.byte(row.value as u8);
-                text.varint(row.time);
-            }
-        }
-        for member in log.members() {
-            if member.role.is_none() || member.generation() > 1 {
-                text.put(&member.keys.encryption.0);
-                text.byte(member.role.is_none().into());
-            }
-        }
-        let spent = log.invitations().iter().filter(|invitation| !invitation.is_usable(now));
-        spent.for_each(|invitation| text.put(&invitation.id.0));
-        // A member can lose a contested seat.
-        log.waiting().for_each(|join| text.put(&join.id.0));
-        Self(blake3::hash(&text).into())
-    }
-}
-
-/// What the upload of a recorded pack needs beside its bytes.
+/// The metadata of a recorded pack that waits for its upload.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Spooled {
     /// The file with its bytes.
     pub file: Reference,
     /// The peer id of its relay.
     pub relay: Vec<u8>,
-    /// Whether it takes the place of other packs.
+    /// Whether it replaces other packs.
     pub is_merge: bool,
     /// The result of its recorder.
     pub recorded: Recorded,
     id: PackId,
     key: KeyId,
     since: Arc<VersionVector>,
-    /// Those of a moment at which its key was current.
-    exclusions: Exclusions,
+    /// The digest at the time of recording, when the key of the pack was current.
+    revocations: RevocationDigest,
 }
 
 impl Spooled {
@@ -84,7 +52,7 @@ impl Spooled {
         is_merge: bool,
         upload: &Upload,
         recorded: Recorded,
-        exclusions: Exclusions,
+        revocations: RevocationDigest,
     ) -> Self {
         Self {
             file,
@@ -94,7 +62,7 @@ impl Spooled {
             id: upload.id,
             key: upload.key.id(),
             since: Arc::clone(&upload.since),
-            exclusions,
+            revocations,
         }
     }
 
@@ -115,7 +83,7 @@ impl Spooled {
         note.put(&self.recorded.root.hash);
         note.varint(self.recorded.text_length);
         note.byte(self.recorded.is_self_contained.into());
-        note.put(&self.exclusions.0);
+        note.put(&self.revocations.0);
         note
     }
 
@@ -147,16 +115,16 @@ impl Spooled {
                 text_length: reader.varint().ok()?,
                 is_self_contained: reader.byte().ok()? == 1,
             },
-            exclusions: Exclusions(reader.array().ok()?),
+            revocations: RevocationDigest(reader.array().ok()?),
         })
     }
 }
 
 impl Packs {
     /// Returns the upload of a spooled pack, for a replica with the vector `own`. `None` if the
-    /// mailbox has no use for it any more, or if somebody who may have its key must no longer read.
-    pub fn resume(&self, spooled: &Spooled, own: &VersionVector, exclusions: Exclusions) -> Option<Upload> {
-        if exclusions != spooled.exclusions && !self.mutated.is(Mutation::UploadOutlivesRemoval) {
+    /// mailbox no longer needs it, or if a holder of its key may have lost access.
+    pub fn resume(&self, spooled: &Spooled, own: &VersionVector, revocations: RevocationDigest) -> Option<Upload> {
+        if revocations != spooled.revocations && !self.mutated.is(Mutation::UploadOutlivesRemoval) {
             return None;
         }
         let Spooled { since, recorded, .. } = spooled;

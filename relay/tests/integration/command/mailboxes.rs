@@ -183,6 +183,18 @@ fn packs_in(answer: &[u8]) -> Vec<Listed<'_>> {
 }
 
 #[tokio::test]
+async fn the_id_of_a_pack_cannot_be_listed_with_another_summary() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    let mailbox = Mailbox::at(&relay, 1).await;
+    mailbox.put_whole(1, &[], &[1; 3 * PART_BYTES], b"first").await;
+    assert_eq!(mailbox.put(1, None, &[]).await, Err(Some(409)));
+    mailbox.put(2, None, &[1]).await.unwrap();
+    assert_eq!(mailbox.put(1, None, &[]).await, Err(Some(409)), "it is still readable");
+    assert_eq!(mailbox.list().await, [2]);
+}
+
+#[tokio::test]
 async fn the_parent_of_a_listed_pack_stays_listed() {
     let data = tempfile::tempdir().unwrap();
     let relay = RelayProcess::with_data(data.path(), &[]);
