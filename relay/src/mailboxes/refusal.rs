@@ -34,7 +34,7 @@ pub(crate) enum Refusal {
     BeyondEnd { length: u64 },
     /// The part does not continue at the end of the stored ones.
     Gap { stored: u64 },
-    /// The listing breaks a rule, because another member has changed the list.
+    /// The mailbox has changed, so the member has to plan its request again.
     Conflict(&'static str),
     /// The pack is listed, or just was, with another summary.
     IdTaken,

@@ -2,7 +2,7 @@
 
 use std::{fs, path::PathBuf, sync::Arc};
 
-use gossipstore_relay_protocol::mailbox::{AccessKey, FileId};
+use gossipstore_relay_protocol::mailbox::{AccessKey, FileId, PackId, Part};
 use libp2p::PeerId;
 use tempfile::TempDir;
 
@@ -66,6 +66,21 @@ impl Fixture {
 
     fn write(&self, id: FileId, offset: u64, bytes: &[u8]) -> Result<(), Refusal> {
         self.update(|mailbox| mailbox.write_file(id, offset, bytes, |_, _| Ok(())))
+    }
+
+    /// Sends one byte of a pack, which the quota answers with `admitted`. Returns the stored length.
+    fn put(&self, pack: u8, offset: u64, admitted: Result<(), Refusal>) -> Result<u64, Refusal> {
+        let part = Part {
+            id: PackId([pack; 16]),
+            offset,
+            listing: None,
+            bytes: &[0],
+        };
+        self.update(|mailbox| mailbox.put(&part, |_| admitted))
+    }
+
+    fn uploads(&self) -> Vec<u8> {
+        self.open().index().uploads.iter().map(|upload| upload.id[0]).collect()
     }
 
     fn read(&self, id: FileId) -> Vec<u8> {
@@ -219,4 +234,31 @@ fn the_sweep_keeps_the_objects_of_a_damaged_index() {
     fixture.sweep();
     fs::write(fixture.index_path(), backup).unwrap();
     assert_eq!(fixture.read(IDS[0]), b"kept");
+}
+
+#[test]
+fn only_idle_uploads_give_way_to_one_that_lacks_room() {
+    for full in [
+        || Refusal::MailboxFull { max: 0 },
+        || Refusal::SubjectFull { max: 0 },
+        || Refusal::RelayFull,
+    ] {
+        let mut fixture = Fixture::new();
+        for pack in 1..=3 {
+            fixture.now += 40;
+            fixture.put(pack, 0, Ok(())).unwrap();
+        }
+        assert!(matches!(fixture.put(3, 1, Err(full())), Err(Refusal::Conflict(_))));
+        assert_eq!(fixture.uploads(), [2, 3]);
+        assert_eq!(fixture.put(3, 1, Err(full())).unwrap_err().status(), 507);
+        assert_eq!(fixture.uploads(), [2]);
+    }
+}
+
+#[test]
+fn a_throttled_upload_resumes() {
+    let fixture = Fixture::new();
+    fixture.put(1, 0, Ok(())).unwrap();
+    fixture.put(1, 1, Err(Refusal::OverQuota)).unwrap_err();
+    assert_eq!(fixture.put(1, 1, Ok(())).unwrap(), 2);
 }

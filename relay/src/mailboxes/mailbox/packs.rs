@@ -19,6 +19,10 @@ const REPLACED_RETENTION: u64 = 10 * 60;
 /// resumes it.
 const UPLOAD_RETENTION: u64 = 24 * 60 * 60;
 
+/// Seconds without a new part after which an upload gives way to one that lacks room. Two running
+/// uploads must not delete each other.
+const UPLOAD_IDLE_AFTER: u64 = 60;
+
 /// Maximum number of unfinished uploads. The oldest one makes room for a new one. Members upload
 /// one pack at a time, and most packs in a single request.
 const UPLOADS_MAX: usize = 16;
@@ -71,7 +75,7 @@ impl Mailbox {
             if let Some(listing) = &part.listing
                 && self.blobs.read(&pack.summary)? != listing.summary
             {
-                // The client would build on a header that nobody else has.
+                // Otherwise the client would use the hash of an unlisted header for its next pack.
                 return Err(Refusal::IdTaken);
             }
             // The client repeats a request whose answer was lost.
@@ -92,9 +96,7 @@ impl Mailbox {
             _ => return Err(Refusal::Gap { stored }),
         };
         if let Err(refusal) = admit(self.growth(part, stored, &replaced)) {
-            // The rest would be refused, too.
-            self.drop_packs(|mailbox| &mut mailbox.index.uploads, |_, upload| upload.id == part.id.0);
-            return Err(refusal);
+            return Err(self.release_uploads(part, refusal));
         }
         let is_whole = stored == 0 && part.listing.is_some();
         let pack = Pack {
@@ -125,6 +127,26 @@ impl Mailbox {
             None => index.uploads.push(pack),
         }
         Ok(end)
+    }
+
+    /// Frees room after a part was refused: that of idle uploads, or else that of its own upload,
+    /// which cannot be completed. Returns the answer to the part.
+    fn release_uploads(&mut self, part: &Part<'_>, refusal: Refusal) -> Refusal {
+        let counts_uploads = match refusal {
+            Refusal::MailboxFull { .. } => part.listing.is_none(),
+            Refusal::SubjectFull { .. } | Refusal::RelayFull => true,
+            // A throttled upload continues later.
+            _ => return refusal,
+        };
+        let now = self.now;
+        let is_idle =
+            |upload: &Pack| upload.id != part.id.0 && now.saturating_sub(upload.modified) >= UPLOAD_IDLE_AFTER;
+        if counts_uploads && self.index.uploads.iter().any(is_idle) {
+            self.drop_packs(|mailbox| &mut mailbox.index.uploads, |_, upload| is_idle(upload));
+            return Refusal::Conflict("unfinished uploads were deleted to make room");
+        }
+        self.drop_packs(|mailbox| &mut mailbox.index.uploads, |_, upload| upload.id == part.id.0);
+        refusal
     }
 
     /// Deletes the uploads and the replaced packs that are too old or too many, or take more than
