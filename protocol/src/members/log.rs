@@ -361,8 +361,8 @@ impl Log {
     }
 
     /// Returns a digest that changes whenever a key or an invitation loses the right to read. It
-    /// serves callers that cannot keep an earlier log for [`Self::has_revoked`]. `now` is in seconds
-    /// since 1970.
+    /// serves callers that cannot keep an earlier log for [`Self::has_revoked`]. `now` is in
+    /// seconds since 1970.
     ///
     /// It also changes with a new admin and with a join that has to wait. It does not change with
     /// a new invitation, or with a join that leaves its invitation usable.

@@ -68,7 +68,7 @@ impl Fixture {
         self.update(|mailbox| mailbox.write_file(id, offset, bytes, |_, _| Ok(())))
     }
 
-    /// Sends one byte of a pack, which the quota answers with `admitted`. Returns the stored length.
+    /// Sends a byte of a pack, which the quota answers with `admitted`. Returns the stored length.
     fn put(&self, pack: u8, offset: u64, admitted: Result<(), Refusal>) -> Result<u64, Refusal> {
         let part = Part {
             id: PackId([pack; 16]),

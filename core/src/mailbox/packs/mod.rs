@@ -50,7 +50,7 @@ pub struct Packs {
     packs: Vec<Pack>,
     /// The packs that nobody can use: they or their parents are invalid, or hold nothing.
     void: Vec<PackId>,
-    /// The unusable packs that former writers have signed. They do not count as damage. Oldest first.
+    /// The unusable packs of former writers. They do not count as damage. Oldest first.
     late: Vec<LatePack>,
     /// The valid packs that only others can read, each with its parent: those of a newer version,
     /// those whose keys this device lacks, and those that build on them.
