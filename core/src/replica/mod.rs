@@ -401,5 +401,5 @@ fn empty_store(config: &Config, random: &mut Random) -> Store {
         config.values,
         config.mutated,
     )
-    .with_cuts(config.step_bytes())
+    .with_cuts(config.step_bytes(), config.tips_max)
 }

@@ -25,6 +25,10 @@ use crate::{
 /// receiver's disk, so a larger store is better sent as keys first, and values in their order.
 const INTERVALS_MAX: u64 = 128;
 
+/// A cut may fill one in this many parts of a frontier. The rest is for the readers of a pack,
+/// whose own tips are unknown.
+const FRONTIER_PARTS: usize = 4;
+
 /// A past state of a store.
 #[derive(Clone, Debug)]
 pub struct Cut {
@@ -39,6 +43,8 @@ pub struct Cut {
 pub(super) struct Cuts {
     /// By how many bytes the store grows from one cut to the next. With 0, there are none.
     interval: u64,
+    /// The most tips that a cut may leave in the frontier of its receiver.
+    tips_max: usize,
     /// Oldest first.
     steps: Vec<Step>,
     /// The vector of the last cut.
@@ -60,9 +66,11 @@ struct Step {
 }
 
 impl Store {
-    /// Makes a cut whenever the store has grown by so many bytes.
+    /// Makes a cut whenever the store has grown by `interval` bytes. `tips_max` is the longest
+    /// frontier that replicas accept.
     #[must_use]
-    pub fn with_cuts(mut self, interval: usize) -> Self {
+    pub fn with_cuts(mut self, interval: usize, tips_max: usize) -> Self {
+        self.cuts.tips_max = tips_max / FRONTIER_PARTS;
         self.cuts.interval = interval as u64;
         self
     }
@@ -79,11 +87,14 @@ impl Store {
                 .iter()
                 .take_while(|step| step.size <= size_max)
                 .count();
-        (steps[last].size + interval / 2 <= self.size()).then(|| Cut {
+        let cut = (steps[last].size + interval / 2 <= self.size()).then(|| Cut {
             vector: vector_of(&steps[..=last]).into(),
             frontier: steps[last].frontier.clone(),
             number: steps[last].number,
-        })
+        })?;
+        // No join event can shorten a past frontier, so a receiver would refuse the cut for ever.
+        let tips = cut.frontier.tips().len() + since.beyond(&cut.vector).count();
+        (tips <= self.cuts.tips_max).then_some(cut)
     }
 
     /// Returns whether the store still has all entries of a cut.
