@@ -71,6 +71,8 @@ function showPeople() {
   byId('people').replaceChildren(...store.presence.others.map(({ value }) => element('li', {}, value)));
 }
 
+addEventListener('error', ({ message }) => byId('errors').append(message));
+
 const store = await open();
 const rows = new Map();
 

@@ -71,11 +71,21 @@ class Person {
       }`,
       args,
     );
-    assert.ok(isMet, `timed out while waiting until ${description}; the page shows ${await this.text()}`);
+    if (!isMet) assert.fail(`timed out while waiting until ${description}: ${JSON.stringify(await this.#diagnose())}`);
   }
 
-  text() {
-    return this.#browser.run(() => document.querySelector('main').textContent);
+  /** Returns how far the page has come. WebKit's driver has no console log. */
+  #diagnose() {
+    return this.#browser.run(async () => {
+      const noAnswer = new Promise((resolve) => setTimeout(resolve, 2_000, 'no answer'));
+      return {
+        text: document.querySelector('main').textContent,
+        loaded: performance.getEntriesByType('resource').map(({ name }) => name),
+        locks: await Promise.race([navigator.locks.query(), noAnswer]),
+        databases: await Promise.race([indexedDB.databases(), noAnswer]),
+        status: window.gossipstore?.store.status,
+      };
+    });
   }
 
   async add(text) {
