@@ -25,8 +25,8 @@ use crate::{
 /// receiver's disk, so a larger store is better sent as keys first, and values in their order.
 const INTERVALS_MAX: u64 = 128;
 
-/// A cut may fill one in this many parts of a frontier. The rest is for the readers of a pack,
-/// whose own tips are unknown.
+/// Divides the frontier limit for cuts. That leaves headroom, because the writer of a pack does not
+/// know the tips of its readers.
 const FRONTIER_PARTS: usize = 4;
 
 /// A past state of a store.

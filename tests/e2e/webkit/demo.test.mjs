@@ -1,5 +1,5 @@
-// Safari's engine: what two people do with a list through the relay, as WebKitGTK has no WebRTC,
-// and what one does with the board without a network.
+// Tests a shared list and the offline board in Safari's engine. The list syncs through the relay,
+// because WebKitGTK has no WebRTC.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -40,7 +40,7 @@ class Relay {
   }
 }
 
-/** Somebody who has a page open in a browser of their own. */
+/** A user with one page in a separate browser. */
 class Person {
   #browser;
 
