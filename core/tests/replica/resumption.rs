@@ -8,7 +8,7 @@ use gossipstore_core::{
     wire::{AuthorTable, EventWriter, Frame, STAMP_ORIGIN},
 };
 
-use crate::support::{Driver, PEER, config, connect, deliver, disconnect, settle};
+use crate::support::{Driver, PEER, config, connect, deliver, disconnect, gossip, settle};
 
 fn filled(seed: u8, keys: usize) -> Driver {
     let mut driver = Driver::with(Config {
@@ -236,4 +236,30 @@ fn discards_a_stage_with_more_blocks_than_a_peer_accepts() {
     settle(&mut a, &mut b);
     assert_converged(&a, &b);
     assert_eq!(b.replica.len(), 10);
+}
+
+#[test]
+fn skips_a_cut_that_would_overfill_the_frontier_of_its_receiver() {
+    let with_five_tips = |seed| {
+        let mut driver = Driver::with(Config {
+            tips_max: 8,
+            bundle_bytes: 2_000,
+            ..config(seed)
+        });
+        for author in 1..=5 {
+            let mut other = Driver::new(seed + author);
+            other.set(&format!("tip {}", seed + author), &"x".repeat(1_700));
+            gossip(&mut other, &mut driver);
+        }
+        driver
+    };
+    let mut a = with_five_tips(10);
+    let mut b = with_five_tips(20);
+    for at in 0..20 {
+        a.set(&format!("key {at}"), &"y".repeat(1_700));
+    }
+    connect(&mut a, &mut b);
+    settle(&mut a, &mut b);
+    assert_converged(&a, &b);
+    assert_eq!(b.replica.len(), 30);
 }

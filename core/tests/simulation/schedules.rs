@@ -66,12 +66,6 @@ fn every_schedule_satisfies_the_oracle() {
     }
 }
 
-/// A false claim fills the frontier of a cut, and its receiver has concurrent tips.
-#[test]
-fn a_cut_with_a_full_frontier_does_not_block_a_sync() {
-    sim::run(8_588).unwrap_or_else(|violation| panic!("{violation}"));
-}
-
 #[test]
 fn the_same_seed_gives_the_same_bytes() {
     for seed in 0..50 {
