@@ -231,13 +231,11 @@ impl Client {
         let Some(spooled) = self.spooled(is_merge) else {
             return Ok(None);
         };
-        let revocations = self
-            .store
-            .read_roster(|roster, now| roster.log().revocation_digest(roster.latest_seconds(now)));
-        let Some(upload) = self
-            .store
-            .read(|replica| packs.resume(&spooled, replica.vector(), revocations))
-        else {
+        let resumed = self.store.read_with_roster(|replica, roster, now| {
+            let revocations = roster.log().revocation_digest(roster.latest_seconds(now));
+            packs.resume(&spooled, replica.vector(), revocations)
+        });
+        let Some(upload) = resumed else {
             return self.remove_spooled(&spooled).await.map(|()| None);
         };
 

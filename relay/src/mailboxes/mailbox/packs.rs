@@ -39,6 +39,11 @@ impl Pack {
     pub(super) fn size(&self) -> u64 {
         in_blocks(blob::length(&self.data) + blob::length(&self.summary))
     }
+
+    /// Returns the seconds since it was last modified.
+    fn age(&self, now: u64) -> u64 {
+        now.saturating_sub(self.modified)
+    }
 }
 
 impl Mailbox {
@@ -139,8 +144,7 @@ impl Mailbox {
             _ => return refusal,
         };
         let now = self.now;
-        let is_idle =
-            |upload: &Pack| upload.id != part.id.0 && now.saturating_sub(upload.modified) >= UPLOAD_IDLE_AFTER;
+        let is_idle = |upload: &Pack| upload.id != part.id.0 && upload.age(now) >= UPLOAD_IDLE_AFTER;
         if counts_uploads && self.index.uploads.iter().any(is_idle) {
             self.drop_packs(|mailbox| &mut mailbox.index.uploads, |_, upload| is_idle(upload));
             return Refusal::Conflict("unfinished uploads were deleted to make room");
@@ -153,17 +157,16 @@ impl Mailbox {
     /// `bytes_max`. A member that still wants a replaced pack reads the list again.
     pub(in crate::mailboxes) fn trim(&mut self, bytes_max: u64) {
         let now = self.now;
-        let is_older = |pack: &Pack, seconds| now.saturating_sub(pack.modified) >= seconds;
         self.drop_packs(
             |mailbox| &mut mailbox.index.uploads,
-            |newer, upload| newer >= UPLOADS_MAX || is_older(upload, UPLOAD_RETENTION),
+            |newer, upload| newer >= UPLOADS_MAX || upload.age(now) >= UPLOAD_RETENTION,
         );
         let mut bytes = 0;
         self.drop_packs(
             |mailbox| &mut mailbox.index.replaced,
             |newer, pack| {
                 bytes += pack.size();
-                newer >= PACKS_MAX || bytes > bytes_max || is_older(pack, REPLACED_RETENTION)
+                newer >= PACKS_MAX || bytes > bytes_max || pack.age(now) >= REPLACED_RETENTION
             },
         );
     }
