@@ -36,7 +36,8 @@ const ROWS = [
   ['silence after a new address, relayed', 's', 3, (lab) => recovery(lab, renumber, SYMMETRIC)],
   ['silence after a router was away for 5 s, direct', 's', 2, (lab) => recovery(lab, restart(5))],
   ['silence after a router was away for 20 s, relayed', 's', 2, (lab) => recovery(lab, restart(20), SYMMETRIC)],
-  ['20 MB to an empty tab', 's', 5, (lab) => firstSync(lab, lossyLines(0))],
+  // The line would allow 4 s. A resumable sync waits for the receiver's disk after 576 KiB.
+  ['20 MB to an empty tab', 's', 13, (lab) => firstSync(lab, lossyLines(0))],
   ['the same at 1 % loss', 's', 20, (lab) => firstSync(lab, lossyLines(1))],
   ['20 MB written while connected directly, at 1 % loss', 's', undefined, largeWrite],
   ['idle traffic of a member at the server, direct', 'KB/min', 10, (lab) => idleTraffic(lab)],
