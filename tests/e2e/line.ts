@@ -24,7 +24,7 @@ export class Line {
   readonly #server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#accept(client));
   readonly #connections = new Set<Connection>();
   #fault: { readonly kind: LineFault; readonly dice?: Dice | undefined } | undefined;
-  #opened = 0;
+  #webSockets = 0;
   #bytes = 0;
   #stallAt = Number.POSITIVE_INFINITY;
 
@@ -41,9 +41,9 @@ export class Line {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** How many connections were opened. */
-  get opened(): number {
-    return this.#opened;
+  /** How many WebSockets were opened. The first requests to a mailbox use plain HTTP. */
+  get webSockets(): number {
+    return this.#webSockets;
   }
 
   /** How many bytes were forwarded, in both directions together. */
@@ -89,7 +89,9 @@ export class Line {
       client.destroy();
       return;
     }
-    this.#opened += 1;
+    client.once('data', (request) => {
+      if (/^upgrade: websocket/im.test(String(request))) this.#webSockets += 1;
+    });
     const upstream = connect({ port: this.target, host: '127.0.0.1', allowHalfOpen: true, noDelay: true });
     const connection: Connection = { sockets: [client, upstream], isSilent: false };
     this.#connections.add(connection);

@@ -187,7 +187,9 @@ test('a backup of a large store does not move the lead to another tab', { tag: [
   }
   const bytes = await tabs[1].evaluate(async () => {
     const { store } = window.backup as NonNullable<typeof window.backup>;
-    for (let n = 0; n < 100; n += 1) await store.set(`value ${n}`, new Uint8Array(1_000_000).fill(n));
+    // Random, because a backup is compressed.
+    const part = () => crypto.getRandomValues(new Uint8Array(50_000));
+    for (let n = 0; n < 100; n += 1) await store.set(`value ${n}`, Array.from({ length: 20 }, part));
     return (await store.export()).size;
   });
   expect(bytes).toBeGreaterThan(100_000_000);
