@@ -156,12 +156,16 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
                 accepts_other_store: from_other_store,
                 began: None,
             };
-            let Restored { written, deleted } = store.restore(backup.snapshot()?, options).await?;
+            let Restored {
+                written,
+                deleted,
+                edited,
+            } = store.restore(backup.snapshot()?, options).await?;
             backup.add_files(store).await?;
             writeln!(
                 io::stdout(),
                 "{}",
-                serde_json::json!({ "written": written, "deleted": deleted })
+                serde_json::json!({ "written": written, "deleted": deleted, "unreverted": edited.len() })
             )?;
             member.sync_after_write().await?;
         }

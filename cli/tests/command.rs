@@ -262,9 +262,12 @@ async fn restore_writes_the_difference() {
     }
     assert_eq!(
         shell.run("restore backup --keep-new-keys", 0).await,
-        r#"{"deleted":0,"written":1}"#
+        r#"{"deleted":0,"unreverted":0,"written":1}"#
     );
-    assert_eq!(shell.run("restore backup", 0).await, r#"{"deleted":1,"written":0}"#);
+    assert_eq!(
+        shell.run("restore backup", 0).await,
+        r#"{"deleted":1,"unreverted":0,"written":0}"#
+    );
     assert_eq!(shell.run("get a", 0).await, "1");
 }
 

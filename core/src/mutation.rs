@@ -193,6 +193,8 @@ pub enum Mutation {
     RowExpiresInPart,
     /// The files of a former writer count as being on their way.
     FormerWriterKeepsSaving,
+    /// A refusal ends the wait for the first sync.
+    ArrivedWhenRefused,
     /// Entries stay hidden when a clock that was ahead is corrected.
     ClockKeepsJump,
 }

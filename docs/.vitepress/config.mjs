@@ -24,6 +24,7 @@ const SECTIONS = {
   },
   Guides: {
     'Model your data': 'guides/data',
+    'Describe your data': 'guides/types',
     'Queries and views': 'guides/queries',
     'Keys and transactions': 'guides/keys',
     Conflicts: 'guides/conflicts',

@@ -1,19 +1,24 @@
 // A shared task board.
-import { between, GossipStore, increment, type Row } from '@gossipstore/core';
-import { useField, useOthers, useRows } from '@gossipstore/core/react';
+import { between, defineCollection, defineSchema, GossipStore, increment, type Row, typed } from '@gossipstore/core';
+import { useField, useView } from '@gossipstore/core/react';
 import { type DragEvent, StrictMode, useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
 import { relays } from '../settings.js';
 
 const CARD = { title: '', notes: '', assignee: '', done: false, column: '', order: '', likes: 0 };
-const store = await GossipStore.openLink<unknown, string>(location, { name: 'tasks', relays });
-const cards = store.collection('cards', { defaults: CARD });
-const comments = store.collection<{ card: string; text: string }>('comments');
+const collections = {
+  cards: defineCollection(typed<typeof CARD>(), { defaults: CARD }),
+  comments: defineCollection(typed<{ card: string; text: string }>()),
+};
+const schema = defineSchema({ collections, presence: typed<string>() });
+const store = await GossipStore.openLink(location, { name: 'tasks', relays, schema });
+const cards = store.collection('cards');
+const comments = store.collection('comments');
 
 function Board() {
   const [name, setName] = useState('Guest');
   useEffect(() => store.presence.set(name), [name]);
-  const online = [name, ...useOthers(store).map(({ value }) => value)];
+  const online = [name, ...(useView(store.presence.others).data ?? []).map(({ value }) => value)];
   return (
     <StrictMode>
       <header>
@@ -29,7 +34,7 @@ function Board() {
 }
 
 function Column({ name }: { name: string }) {
-  const here = useRows(cards, { where: { column: name }, orderBy: 'order' });
+  const { data: here = [] } = useView(cards.view({ where: { column: name }, orderBy: 'order' }));
   const end = between(here.at(-1)?.order);
   const drop = (event: DragEvent, order: string) => {
     event.stopPropagation();
@@ -67,7 +72,7 @@ function Card({ card }: { card: Row<typeof CARD> }) {
       <textarea placeholder="Notes" {...useField(cards, card, 'notes')} />
       <input placeholder="Assignee" {...useField(cards, card, 'assignee')} />
       <ul>
-        {useRows(comments, { where: { card: id } }).map(({ id, text }) => (
+        {useView(comments.view({ where: { card: id } })).data?.map(({ id, text }) => (
           <li key={id}>{text}</li>
         ))}
       </ul>

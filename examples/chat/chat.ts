@@ -1,5 +1,5 @@
 // A chat with presence: it lists the people online, and marks those that are typing.
-import { GossipStore } from '@gossipstore/core';
+import { defineSchema, GossipStore, typed } from '@gossipstore/core';
 import { relays } from '../settings.js';
 
 /** The presence of one tab. */
@@ -12,11 +12,12 @@ const element = <T extends HTMLElement>(id: string) => document.getElementById(i
 const name = element<HTMLInputElement>('name');
 const text = element<HTMLInputElement>('text');
 
-const store = await GossipStore.openLink<unknown, Me>(location, { name: 'chat', relays });
+const schema = defineSchema({ presence: typed<Me>() });
+const store = await GossipStore.openLink(location, { name: 'chat', relays, schema });
 const messages = store.collection<{ from: string; text: string }>('messages');
 
 // Ids begin with the time, so the rows are in the order in which they were written.
-messages.view({ reverse: true, limit: 100 }).subscribe((rows) => {
+messages.view({ orderBy: '-id', limit: 100 }).subscribe((rows) => {
   const lines = rows.map(({ from, text }) => {
     const line = document.createElement('li');
     line.textContent = `${from}: ${text}`;
@@ -30,8 +31,8 @@ publish();
 name.oninput = publish;
 text.oninput = publish;
 
-store.presence.subscribe(() => {
-  const others = store.presence.others.map(({ value: { name, isTyping } }) => (isTyping ? `${name} is typing` : name));
+store.presence.others.subscribe((tabs) => {
+  const others = tabs.map(({ value: { name, isTyping } }) => (isTyping ? `${name} is typing` : name));
   element('others').textContent = others.length > 0 ? `Here: ${others.join(', ')}` : '';
 });
 

@@ -1,19 +1,22 @@
 // A rich document that several people edit with Tiptap.
-import { GossipStore } from '@gossipstore/core';
-import { GossipProvider } from '@gossipstore/core/yjs';
+import { defineCollection, defineSchema, GossipStore, typed } from '@gossipstore/core';
+import { yjs } from '@gossipstore/core/yjs';
 import { Editor } from '@tiptap/core';
 import Collaboration from '@tiptap/extension-collaboration';
 import CollaborationCaret from '@tiptap/extension-collaboration-caret';
 import StarterKit from '@tiptap/starter-kit';
-import { Doc } from 'yjs';
 import { relays } from '../settings.js';
 
 const element = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
 const name = element<HTMLInputElement>('name');
 
-const store = await GossipStore.openLink(location, { name: 'document', relays });
-const provider = new GossipProvider(store, 'page', new Doc());
-await provider.whenSynced;
+const schema = defineSchema({ collections: { pages: defineCollection(typed<object>(), { docs: { body: yjs } }) } });
+const store = await GossipStore.openLink(location, { name: 'document', relays, schema });
+const pages = store.collection('pages');
+await pages.insert({ id: 'main' }, { ifMissing: true });
+const page = await pages.get('main');
+if (!page) throw new Error('the page was deleted');
+const { doc, awareness } = await page.body.open();
 
 const user = () => ({ name: name.value, color: '#cc6600' });
 const editor = new Editor({
@@ -21,8 +24,8 @@ const editor = new Editor({
   extensions: [
     // Collaboration has its own history, which leaves the edits of others alone.
     StarterKit.configure({ undoRedo: false }),
-    Collaboration.configure({ document: provider.doc }),
-    CollaborationCaret.configure({ provider, user: user() }),
+    Collaboration.configure({ document: doc }),
+    CollaborationCaret.configure({ provider: { awareness }, user: user() }),
   ],
 });
 name.oninput = () => editor.commands.updateUser(user());

@@ -1,17 +1,21 @@
 // A text that several people edit with CodeMirror.
-import { GossipStore } from '@gossipstore/core';
-import { GossipProvider } from '@gossipstore/core/yjs';
+import { defineCollection, defineSchema, GossipStore, typed } from '@gossipstore/core';
+import { yjs } from '@gossipstore/core/yjs';
 import { basicSetup, EditorView } from 'codemirror';
 import { yCollab } from 'y-codemirror.next';
-import { Doc, UndoManager } from 'yjs';
+import { UndoManager } from 'yjs';
 import { relays } from '../settings.js';
 
 const element = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
 const name = element<HTMLInputElement>('name');
 
-const store = await GossipStore.openLink(location, { name: 'text', relays });
-const { doc, awareness, whenSynced } = new GossipProvider(store, 'page', new Doc());
-await whenSynced;
+const schema = defineSchema({ collections: { pages: defineCollection(typed<object>(), { docs: { body: yjs } }) } });
+const store = await GossipStore.openLink(location, { name: 'text', relays, schema });
+const pages = store.collection('pages');
+await pages.insert({ id: 'main' }, { ifMissing: true });
+const page = await pages.get('main');
+if (!page) throw new Error('the page was deleted');
+const { doc, awareness } = await page.body.open();
 
 const text = doc.getText();
 new EditorView({

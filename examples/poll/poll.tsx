@@ -1,15 +1,19 @@
 // A poll. Votes are counters, so votes of several people at the same time add up.
-import { GossipStore, increment } from '@gossipstore/core';
-import { useRows, useValue } from '@gossipstore/core/react';
+import { defineCollection, defineSchema, GossipStore, increment, typed } from '@gossipstore/core';
+import { useView } from '@gossipstore/core/react';
 import { createRoot } from 'react-dom/client';
 import { relays } from '../settings.js';
 
-const store = await GossipStore.openLink(location, { name: 'poll', relays });
-const options = store.collection('options', { defaults: { text: '', votes: 0 } });
+const schema = defineSchema({
+  collections: { options: defineCollection(typed<{ text: string; votes: number }>(), { defaults: { votes: 0 } }) },
+  keys: typed<{ question: string }>(),
+});
+const store = await GossipStore.openLink(location, { name: 'poll', relays, schema });
+const options = store.collection('options');
 
 function Poll() {
-  const question = useValue<string>(store, 'question') ?? '';
-  const rows = useRows(options);
+  const { data: question = '' } = useView(store.view('question'));
+  const { data: rows = [] } = useView(options.view());
   const all = rows.reduce((sum, { votes }) => sum + votes, 0);
   const add = (form: FormData) => void options.insert({ text: String(form.get('text')) });
   return (

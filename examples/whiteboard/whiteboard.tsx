@@ -17,7 +17,7 @@ function share(board: ExcalidrawImperativeAPI) {
     // A transaction, so that an arrow and its shape change together. It sends only what differs.
     void store.transaction((tx) => {
       for (const { version, versionNonce, updated, ...fields } of elements) {
-        if (sharedVersions.get(fields.id) !== version) tx.collection(shapes).upsert(fields.id, fields);
+        if (sharedVersions.get(fields.id) !== version) tx.collection('shapes').upsert(fields.id, fields);
         sharedVersions.set(fields.id, version);
       }
     });

@@ -7,6 +7,7 @@ use futures::future::try_join3;
 use gossipstore_core::{
     disk::StoredMembership,
     membership::{MEMBER_NAME_BYTES_MAX, Membership, Secret},
+    roster::Roster,
 };
 
 use crate::{
@@ -38,7 +39,7 @@ pub(crate) async fn load_or_create(
         let transaction = match &before {
             Some(before) if *before == resolved.membership => return Ok((resolved, false)),
             Some(_) => StoredMembership::replace(&resolved.membership),
-            None => StoredMembership::insert(&resolved.membership),
+            None => StoredMembership::insert(&resolved.membership, &resolved.roster),
         };
         match storage.write(Arc::new(transaction)).await {
             Ok(()) => return Ok((resolved, before.is_none())),
@@ -93,14 +94,18 @@ fn resolve(options: &Options, found: Option<StoredMembership>) -> Result<StoredM
                 name: options.name.clone(),
             });
         }
-        None => StoredMembership {
-            membership: options
-                .recovery
-                .clone()
-                .filter(fits)
-                .map_or_else(|| create(options), Ok)?,
-            roster: Vec::new(),
-        },
+        None => {
+            let recovered = options.recovery.clone().filter(fits);
+            let is_new = recovered.is_none() && options.secret.is_none() && options.invitation.is_none();
+            StoredMembership {
+                membership: recovered.map_or_else(|| create(options), Ok)?,
+                roster: if is_new {
+                    Roster::record_of_new_store()
+                } else {
+                    Vec::new()
+                },
+            }
+        }
     };
     let relays = &mut stored.membership.relays;
     if let Some(requested) = &options.relays {

@@ -219,6 +219,7 @@ impl Opening {
             store: self.store(),
             me: self.validated.roster.me(),
             access: self.validated.roster.access().into(),
+            has_arrived: self.validated.roster.has_arrived(),
             members: MemberList::of(&self.validated.roster, self.clock.now()),
             point_reader,
             totals,

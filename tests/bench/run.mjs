@@ -22,6 +22,7 @@ const NAMES = [
   'sync',
   'api',
   'rows',
+  'text',
   'durable',
   'files',
   'direct',

@@ -15,7 +15,7 @@ const varint = (n: number): number[] => (n < 128 ? [n] : [(n % 128) + 128, ...va
 
 /** Lets so many strangers join by an invitation, at the relay with this port. */
 export async function joinCrowd(invitation: string, count: number, port: number): Promise<void> {
-  const bytes = Buffer.from(invitation, 'base64url');
+  const bytes = Buffer.from(invitation.replace('#join=', ''), 'base64url');
   const content = bytes.subarray(bytes.readUInt8(1) < 128 ? 2 : 3);
   const store = content.subarray(32, 48);
   const inviter = content.subarray(49, 65);

@@ -100,7 +100,7 @@ export async function startWriting(
       while (running) {
         load.requested += 1;
         try {
-          await store.counter(`n/${name}`).increment();
+          await store.increment(`n/${name}`);
           load.counted += 1;
           onAck();
         } catch (error) {
@@ -164,7 +164,7 @@ export async function missingWrites(
         if (typeof value !== 'number' || value < min) problems.push(`${key}: ${value} instead of ${min} or more`);
       }
       for (const [key, { min, max }] of counters) {
-        const value = await store.counter(key).value();
+        const value = (await store.get<number>(key)) ?? 0;
         if (value < min || value > (max ?? Number.POSITIVE_INFINITY))
           problems.push(`${key}: ${value} instead of ${min} to ${max}`);
       }

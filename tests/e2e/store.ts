@@ -3,8 +3,8 @@ import type { GossipStore, Status } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
 
 /** Returns whether the page's tab leads or follows. */
-export function role(page: Page): Promise<Status['role']> {
-  return page.evaluate(() => (window.gossipstore as { store: GossipStore }).store.status.role);
+export function role(page: Page): Promise<Status['tab']> {
+  return page.evaluate(() => (window.gossipstore as { store: GossipStore }).store.status.tab);
 }
 
 export function get(page: Page, key: string): Promise<unknown> {

@@ -39,7 +39,7 @@ impl Failure {
     /// Makes the failure for a context that no store has returned.
     pub(crate) fn invalid_context() -> Self {
         Self {
-            code: "InvalidContext",
+            code: "InvalidOptions",
             message: "the context was not returned by getSiblings; pass it on unchanged".into(),
         }
     }
@@ -59,20 +59,23 @@ pub(crate) fn storage_code(failure: &StorageFailure) -> &'static str {
 impl From<CommandError> for Failure {
     fn from(error: CommandError) -> Self {
         let code = match &error {
-            CommandError::KeyEmpty => "KeyEmpty",
-            CommandError::KeyTooLong { .. } => "KeyTooLong",
-            CommandError::KeyReserved | CommandError::InvalidName => "InvalidKey",
-            CommandError::ValueTooLarge { .. } | CommandError::RowTooLarge { .. } => "ValueTooLarge",
+            CommandError::KeyEmpty
+            | CommandError::KeyTooLong { .. }
+            | CommandError::KeyReserved
+            | CommandError::InvalidName => "InvalidKey",
+            CommandError::ValueTooLarge { .. }
+            | CommandError::RowTooLarge { .. }
+            | CommandError::TransactionTooLarge { .. }
+            | CommandError::CounterOverflow { .. } => "TooLarge",
+            CommandError::RowExists { .. } => "RowExists",
             CommandError::Malformed => "ValueCorrupt",
             CommandError::NoSuchRow { .. } => "NoSuchRow",
             CommandError::WrongType { .. } => "InvalidRow",
             CommandError::UndoValueLost => "ValueLost",
-            CommandError::TransactionTooLarge { .. } => "TransactionTooLarge",
-            CommandError::TooManyAuthors => "TooManyAuthors",
-            CommandError::ReadOnly => "ReadOnly",
+            CommandError::TooManyAuthors => "LimitReached",
+            CommandError::ReadOnly => "NotAllowed",
             CommandError::Removed => "Removed",
             CommandError::NotACounter { .. } | CommandError::NotAnInteger { .. } => "NotACounter",
-            CommandError::CounterOverflow { .. } => "CounterOverflow",
             CommandError::Changed { .. } => "TransactionConflict",
             CommandError::NotDurable(failure) | CommandError::StorageFails(failure) => storage_code(failure),
             _ => return Self::internal(error),
@@ -142,11 +145,11 @@ impl From<StoreError> for Failure {
                 message: error.to_string(),
             },
             StoreError::PresenceTooLarge { .. } | StoreError::FileTooLarge => Self {
-                code: "ValueTooLarge",
+                code: "TooLarge",
                 message: error.to_string(),
             },
             StoreError::MergeFailed => Self {
-                code: "ImportFailed",
+                code: "SyncFailed",
                 message: error.to_string(),
             },
             _ => Self::internal(error),
@@ -158,7 +161,7 @@ impl From<ImportError> for Failure {
     fn from(error: ImportError) -> Self {
         let code = match error {
             ImportError::File(_) | ImportError::OtherStore => "InvalidFile",
-            ImportError::System { .. } => "RandomUnavailable",
+            ImportError::System { .. } => "EngineUnavailable",
             ImportError::Store(error) => return error.into(),
             _ => return Self::internal(error),
         };
@@ -184,8 +187,9 @@ impl From<MembersError> for Failure {
             MembersError::Refused(
                 MemberError::NoSuchMember | MemberError::NotPresent | MemberError::NoSuchInvitation,
             ) => "NoSuchMember",
-            MembersError::Refused(MemberError::TooManyMembers | MemberError::TooManyAdmins) => "TooManyMembers",
-            MembersError::Refused(MemberError::LogFull) => "LogFull",
+            MembersError::Refused(MemberError::TooManyMembers | MemberError::TooManyAdmins | MemberError::LogFull) => {
+                "LimitReached"
+            }
             MembersError::Refused(_) | MembersError::RelaysFixed => "InvalidOptions",
             MembersError::MailboxUnreachable | MembersError::NoWriterLinked => "MailboxUnreachable",
             MembersError::UnsavedWrites => "UnsavedWrites",
@@ -223,13 +227,15 @@ impl From<StorageError> for Failure {
 impl From<OpenError> for Failure {
     fn from(error: OpenError) -> Self {
         let code = match error {
-            OpenError::EmptyName | OpenError::MemberNameTooLong | OpenError::TooManyRelays { .. } => "InvalidOptions",
-            OpenError::InvalidRelayAddress { .. } => "InvalidRelayAddress",
+            OpenError::EmptyName
+            | OpenError::MemberNameTooLong
+            | OpenError::TooManyRelays { .. }
+            | OpenError::InvalidRelayAddress { .. } => "InvalidOptions",
             OpenError::Unreadable { .. } | OpenError::Unreachable(_) => "StorageUnreadable",
             OpenError::NameTaken { .. } => "NameTaken",
             OpenError::StorageUnavailable(StorageError::Full { .. }) => "QuotaExceeded",
             OpenError::StorageUnavailable(_) => "StorageRefused",
-            OpenError::System { .. } => "RandomUnavailable",
+            OpenError::System { .. } => "EngineUnavailable",
             _ => return Self::internal(error),
         };
         Self {

@@ -133,7 +133,7 @@ pub(crate) async fn from_node(
             let message = format!(
                 "{place} had too many concurrent values, and the oldest {values} were dropped; resolve conflicts sooner, or let each member write a place of its own"
             );
-            failure("SiblingsDropped", message)
+            failure("LimitReached", message)
         }
         NodeEvent::StatusChanged => EngineEvent::StatusChanged,
         NodeEvent::MembersChanged => EngineEvent::Members {
@@ -157,7 +157,7 @@ pub(crate) async fn from_node(
             let message = format!(
                 "a session with peer {peer} failed; nothing was lost, and it is retried automatically: {error}"
             );
-            failure("SessionFailed", message)
+            failure("SyncFailed", message)
         }
         NodeEvent::Fenced => failure(
             "Superseded",

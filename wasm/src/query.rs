@@ -18,8 +18,8 @@ use crate::convert::{Bytes, InputBytes};
 pub(crate) struct RowQueryRequest {
     collection: String,
     /// The stored names of the fields, each with its encoded default.
-    #[tsify(type = "readonly (readonly [field: string, fallback: Uint8Array | undefined])[]")]
-    columns: Vec<(String, Option<InputBytes>)>,
+    #[tsify(type = "readonly (readonly [field: string, fallback: Uint8Array | undefined, isDescending: boolean])[]")]
+    columns: Vec<(String, Option<InputBytes>, bool)>,
     /// The first position of the range.
     from: String,
     /// The first position after the range.
@@ -63,6 +63,10 @@ pub(crate) enum EncodedRow {
         #[serde(skip_serializing_if = "Vec::is_empty")]
         #[tsify(optional)]
         conflicts: Vec<EncodedFieldValue>,
+        /// The fields with documents, each with its version.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        #[tsify(optional, type = "[field: string, version: string][]")]
+        documents: Vec<(Key, String)>,
         /// Set for the updates that a delete has left.
         #[serde(skip_serializing_if = "Option::is_none")]
         #[tsify(optional)]
@@ -88,9 +92,10 @@ pub(crate) struct EncodedFieldValue {
 impl From<RowQueryRequest> for Query {
     fn from(request: RowQueryRequest) -> Self {
         let bytes = |position: String| position.chars().map(|byte| byte as u8).collect();
-        let column = |(field, default): (String, Option<InputBytes>)| Column {
+        let column = |(field, default, is_descending): (String, Option<InputBytes>, bool)| Column {
             field: field.into(),
             default: default.map(|default| default.0),
+            is_descending,
         };
         Self {
             collection: request.collection.into(),
@@ -143,6 +148,7 @@ impl EncodedRow {
                 by: row.updated_by.to_string(),
                 version: row.version.encode(),
                 conflicts: row.conflicts.into_iter().flat_map(values).collect(),
+                documents: row.documents.into_iter().map(|one| (one.field, one.version)).collect(),
                 is_deleted: row.is_deleted.then_some(true),
             },
             Err(problem) => Self::Unreadable {

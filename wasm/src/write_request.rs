@@ -5,7 +5,8 @@ use std::time::Duration;
 use gossipstore_core::{
     causality::counter,
     replica::{
-        CommandError, Context, Expected, FieldChange, FieldOperation, Operation, RowAction, Seen, Write, WriteBatch,
+        CommandError, Compaction, Context, DocumentEdit, Expected, FieldChange, FieldOperation, NewRow, Operation,
+        RowAction, Seen, Write, WriteBatch,
     },
     rows::{RowKey, RowVersion},
     time::Timestamp,
@@ -51,8 +52,12 @@ pub(crate) enum WriteOperation {
     Puts(PackedPuts),
     /// Key and amount.
     Add(String, f64),
-    /// Collection, id, the encoded fields and time to live in milliseconds.
-    Insert(String, String, InputBytes, Option<f64>),
+    /// Collection, id, the encoded fields, time to live in milliseconds, whether an existing row is
+    /// no error, and updates of documents with their fields.
+    Insert(String, String, InputBytes, Option<f64>, bool, Vec<(String, InputBytes)>),
+    /// Collection, id, field and an update of its document. Then perhaps a compaction: a merged
+    /// update, and the ids of those that it replaces.
+    Append(String, String, String, InputBytes, Option<(InputBytes, Vec<String>)>),
     Update(String, String, Vec<EncodedChange>),
     Upsert(String, String, Vec<EncodedChange>),
     /// Collection, id and the version that the caller has seen.
@@ -165,8 +170,29 @@ impl WriteOperation {
                 amount: convert::integer(amount)?,
             }),
             Self::Undo(records) => Operation::Undo(records.into_iter().map(|record| record.0).collect()),
-            Self::Insert(collection, id, fields, ttl) => {
-                expiring(ttl, row(collection, id, RowAction::Insert(fields.0))?)
+            Self::Insert(collection, id, InputBytes(fields), ttl, if_missing, updates) => {
+                let updates = updates
+                    .into_iter()
+                    .map(|(field, update)| (field.into(), update.0))
+                    .collect();
+                let new = NewRow {
+                    fields,
+                    updates,
+                    if_missing,
+                };
+                expiring(ttl, row(collection, id, RowAction::Insert(new))?)
+            }
+            Self::Append(collection, id, field, InputBytes(update), compaction) => {
+                let compaction = compaction.map(|(InputBytes(merged), ids)| Compaction {
+                    merged,
+                    replaces: ids.into_iter().map(Into::into).collect(),
+                });
+                let edit = DocumentEdit {
+                    field: field.into(),
+                    update,
+                    compaction,
+                };
+                row(collection, id, RowAction::Append(edit.into()))?
             }
             Self::Update(collection, id, all) => row(collection, id, RowAction::Update(changes(all)?))?,
             Self::Upsert(collection, id, all) => row(collection, id, RowAction::Upsert(changes(all)?))?,
@@ -228,7 +254,7 @@ fn expiring(ttl_ms: Option<f64>, operation: Operation) -> Operation {
     }
 }
 
-fn row_key(collection: &str, id: &str) -> Result<RowKey, Failure> {
+pub(crate) fn row_key(collection: &str, id: &str) -> Result<RowKey, Failure> {
     Ok(RowKey::new(collection, id).ok_or(CommandError::InvalidName)?)
 }
 

@@ -2,26 +2,26 @@
  * Backups: a store exported to a file. Importing it merges all of its data with the store, and an
  * invalid file changes nothing.
  */
-import { GossipStore, increment, type StoredFile } from '@gossipstore/core';
+import { defineCollection, increment, type StoredFile, typed } from '@gossipstore/core';
 import { vector } from '@gossipstore/core/inspect';
 import { describe, expect, it } from 'vitest';
 import { skipTime } from './cards.js';
-import { collect, conflict, failure, meet, member, open } from './store.js';
+import { collect, conflict, failure, imported, meet, member, open, withRows } from './store.js';
 
 it('restores entries, counters and conflicts under another name', async () => {
   const store = await open();
   await store.setMany(Array.from({ length: 3_000 }, (_, n) => [`k${n}`, { n }]));
   await store.set('large', new Uint8Array(200_000).fill(7));
-  await store.counter('likes').increment(3);
+  await store.increment('likes', 3);
   await conflict(store, 'both', 'one', 'other');
   const file = await store.export();
   expect(file).toBeInstanceOf(Blob);
 
-  const copy = await GossipStore.import('a copy', file);
+  const copy = await imported('a copy', file);
   expect(await collect(copy.entries())).toEqual(await collect(store.entries()));
   expect((await copy.getSiblings('both')).values).toHaveLength(2);
-  await copy.counter('likes').increment();
-  expect(await copy.counter('likes').value()).toBe(4);
+  await copy.increment('likes');
+  expect(await copy.get('likes')).toBe(4);
   await copy.close();
 });
 
@@ -33,26 +33,26 @@ it('merges with existing data and does not bring back deleted entries', async ()
   await store.delete('deleted');
   await store.set('later', 2);
   await store.close();
-  const other = await GossipStore.import('another', file, { relays: [] });
+  const other = await imported('another', file, { relays: [] });
   await other.set('later still', 3);
   const both = await other.export();
   await other.close();
-  const merged = await GossipStore.import('merged again', both);
+  const merged = await imported('merged again', both);
   expect(await collect(merged.keys())).toEqual(['deleted', 'kept', 'later still']);
   await merged.close();
 });
 
 it('rejects an invalid file and leaves the store unchanged', async () => {
   const file = new Uint8Array(await (await (await open()).export()).arrayBuffer());
-  await failure('InvalidFile', () => GossipStore.import('x', new Uint8Array([1, 2, 3])));
-  await failure('InvalidFile', () => GossipStore.import('x', file.subarray(0, -1)));
+  await failure('InvalidFile', () => imported('x', new Uint8Array([1, 2, 3])));
+  await failure('InvalidFile', () => imported('x', file.subarray(0, -1)));
   await failure('InvalidFile', () =>
-    GossipStore.import(
+    imported(
       'x',
       file.map((byte, i) => (i === 40 ? byte ^ 1 : byte)),
     ),
   );
-  await failure('InvalidOptions', () => GossipStore.import('x', 'file' as unknown as Blob));
+  await failure('InvalidOptions', () => imported('x', 'file' as unknown as Blob));
   const store = await open(undefined, 'x');
   expect(store.size).toBe(0);
 });
@@ -62,28 +62,27 @@ describe('restore', () => {
     const [ada, ben] = [await member(), await member()];
     const cards = ada.collection('cards');
     await ada.setMany(Array.from({ length: 5_000 }, (_, n) => [`k${n}`, n]));
-    await ada.counter('visits').increment(3);
+    await ada.increment('visits', 3);
     await cards.upsert('r', { title: 'old', likes: increment(2) });
     const backup = await ada.export();
     const view = cards.row('r');
-    await Promise.all([
-      ada.set('k1', 'changed'),
-      ada.delete('k2'),
-      ada.set('new', 1),
-      ada.counter('visits').increment(),
-    ]);
+    await Promise.all([ada.set('k1', 'changed'), ada.delete('k2'), ada.set('new', 1), ada.increment('visits')]);
     await cards.update('r', { title: 'new', likes: increment(1), done: true });
     await meet(ada, ben);
     await ben.set('k3', 'concurrent');
     const events = async () => (await vector(ada)).reduce((sum, { n }) => sum + n, 0);
     const before = await events();
     const [restored, later] = await Promise.all([ada.restore(backup), ada.get('k1')]);
-    expect([restored, later, (await events()) - before < 12]).toEqual([{ written: 4, deleted: 1 }, 1, true]);
+    expect([restored, later, (await events()) - before < 12]).toEqual([
+      { written: 4, deleted: 1, unreverted: 0 },
+      1,
+      true,
+    ]);
     expect([view.current?.title, view.current?.likes, view.current?.done]).toEqual(['old', 2, undefined]);
     await meet(ada, ben);
     expect(await ben.getMany(['k1', 'k2', 'k3', 'new', 'visits'])).toEqual([1, 2, 'concurrent', undefined, 3]);
     await ada.set('new', 2);
-    expect(await ada.restore(backup, { keepNewKeys: true })).toEqual({ written: 1, deleted: 0 });
+    expect(await ada.restore(backup, { keepNewKeys: true })).toEqual({ written: 1, deleted: 0, unreverted: 0 });
   });
 
   it('brings files back, and changes nothing if one is damaged', async () => {
@@ -112,17 +111,17 @@ describe('restore', () => {
 it('refuses to restore the backup of another store, unless it is empty', async () => {
   const [other, store, empty] = [await open(), await open(), await open()];
   await other.set('unrelated', 1);
-  await store.collection('rows').insertMany([['a', {}]]);
+  await store.collection('rows').insertMany([{ id: 'a' }]);
   const backup = await other.export();
   for (const keepNewKeys of [false, true]) await failure('InvalidFile', () => store.restore(backup, { keepNewKeys }));
-  expect(await empty.restore(backup)).toEqual({ written: 1, deleted: 0 });
-  expect(await store.restore(backup, { fromOtherStore: true })).toEqual({ written: 1, deleted: 1 });
+  expect(await empty.restore(backup)).toEqual({ written: 1, deleted: 0, unreverted: 0 });
+  expect(await store.restore(backup, { fromOtherStore: true })).toEqual({ written: 1, deleted: 1, unreverted: 0 });
 });
 
 it('counts once if a backup is restored before the first sync', async () => {
   const [ada, ben] = [await member(), await member()];
-  await ada.counter('visits').increment(5);
-  expect(await ben.restore(await ada.export())).toEqual({ written: 1, deleted: 0 });
+  await ada.increment('visits', 5);
+  expect(await ben.restore(await ada.export())).toEqual({ written: 1, deleted: 0, unreverted: 0 });
   await meet(ada, ben);
   expect([await ada.get('visits'), await ben.get('visits')]).toEqual([5, 5]);
 });
@@ -134,14 +133,14 @@ it.each([
   [5, true],
 ])('takes back the count of a field that the backup lacks (default %s, set since: %s)', async (n, isSet) => {
   const [ada, ben] = [await member(), await member()];
-  const rows = ben.collection<{ n?: number }>('rows', { defaults: n === undefined ? {} : { n } });
-  await rows.insertMany([['r', {}]]);
+  const { rows } = await withRows(ben, defineCollection(typed<{ n?: number | undefined }>(), { defaults: { n } }));
+  await rows.insertMany([{ id: 'r' }]);
   const backup = await ben.export();
   await rows.update('r', { n: increment(1_000) });
   if (isSet) await rows.update('r', { n: 4 });
   await meet(ada, ben);
   await ada.restore(backup);
-  expect(await ada.restore(backup)).toEqual({ written: 0, deleted: 0 });
+  expect(await ada.restore(backup)).toEqual({ written: 0, deleted: 0, unreverted: 0 });
   await rows.update('r', { n: increment(1) });
   await meet(ada, ben);
   expect((await rows.get('r'))?.n).toBe((n ?? 0) + 1);
@@ -150,7 +149,7 @@ it.each([
 it('forgets the undo steps from before a restore', async () => {
   const store = await member();
   const rows = store.collection('rows');
-  rows.insert({ text: 'kept' }, 'r');
+  rows.insert({ id: 'r', text: 'kept' });
   await store.restore(await store.export());
   expect(store.canUndo).toBe(false);
   await store.undo();
@@ -159,8 +158,8 @@ it('forgets the undo steps from before a restore', async () => {
 
 it('restores the default of a field that was incremented and then set', async () => {
   const store = await member();
-  const rows = store.collection<{ n?: number }>('rows', { defaults: { n: 10 } });
-  await rows.insertMany([['r', {}]]);
+  const { rows } = await withRows(store, defineCollection(typed<{ n?: number }>(), { defaults: { n: 10 } }));
+  await rows.insertMany([{ id: 'r' }]);
   const backup = await store.export();
   await rows.update('r', { n: increment(7) });
   await rows.update('r', { n: 4 });
@@ -170,11 +169,11 @@ it('restores the default of a field that was incremented and then set', async ()
 
 it('restores each entry of a row with its own expiry', async () => {
   const [ada, ben] = [await member(), await member()];
-  await ada.collection('rows').insert({ text: 'permanent' }, { id: 'a' });
-  await ben.collection('rows').insert({ text: 'x'.repeat(300) }, { id: 'a', ttl: 3_600_000 });
+  await ada.collection('rows').insert({ id: 'a', text: 'permanent' });
+  await ben.collection('rows').insert({ id: 'a', text: 'x'.repeat(300) }, { ttl: 3_600_000 });
   await meet(ada, ben);
   const backup = await ada.export();
-  await ada.clear();
+  await ada.clear({ everywhere: true });
   expect([await ada.restore(backup), await ada.restore(backup)].map(({ written }) => written)).toEqual([1, 0]);
 });
 
@@ -218,11 +217,11 @@ it('gives restored rows their times back', async () => {
 it.each([9, increment(2)])('brings back nothing of an expired row with the same id (%o)', async (n) => {
   const store = await member();
   const rows = store.collection<{ n: number; text?: string }>('rows');
-  await rows.insertMany([['r', { n: 3 }]]);
+  await rows.insertMany([{ id: 'r', n: 3 }]);
   const [backup, row] = [await store.export(), await rows.get('r')];
   await rows.delete('r');
   await skipTime();
-  rows.insert({ n: 1 }, { id: 'r', ttl: 60_000 });
+  rows.insert({ id: 'r', n: 1 }, { ttl: 60_000 });
   await rows.update('r', { n, text: 'expired' });
   await skipTime(61_000);
   await store.restore(backup);

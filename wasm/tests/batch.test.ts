@@ -65,7 +65,7 @@ describe('splitting into transactions', () => {
 });
 
 it('writes and deletes thousands of entries from any iterable, where the last of equal keys wins', async () => {
-  const store = await open<number>();
+  const store = await open();
   function* entries(): Generator<[string, number]> {
     for (let n = 0; n < 5_000; n++) yield [`k${n}`, n];
     yield ['k0', -1];
@@ -87,15 +87,15 @@ function keysUpTo(count: number): Set<string> {
 }
 
 it('stores nothing if any entry is invalid', async () => {
-  const store = await open<unknown>();
+  const store = await open();
   const entries: [string, unknown][] = Array.from({ length: 3_000 }, (_, n) => [`k${n}`, n]);
-  await failure('KeyEmpty', () => store.setMany([...entries, ['', 1]]));
+  await failure('InvalidKey', () => store.setMany([...entries, ['', 1]]));
   await failure('ValueNotStorable', () => store.setMany([...entries, ['k', () => {}]]));
   expect(store.size).toBe(0);
 });
 
 it('reports progress until all writes are done', async () => {
-  const store = await open<string>();
+  const store = await open();
   const progress: [number, number][] = [];
   const entries = Array.from({ length: 200 }, (_, n): [string, string] => [`k${n}`, 'x'.repeat(1_000)]);
   await store.setMany(entries, { onProgress: (done, total) => progress.push([done, total]) });
@@ -105,7 +105,7 @@ it('reports progress until all writes are done', async () => {
 });
 
 it('stops after the current transaction when the signal aborts, and keeps finished ones', async () => {
-  const store = await open<string>();
+  const store = await open();
   const controller = new AbortController();
   const reason = new Error('enough');
   const entries = Array.from({ length: 2_000 }, (_, n): [string, string] => [`k${n}`, 'x'.repeat(1_000)]);
@@ -120,7 +120,7 @@ it('stops after the current transaction when the signal aborts, and keeps finish
 });
 
 it('does not block the page', async () => {
-  const store = await open<number>();
+  const store = await open();
   let ticks = 0;
   let running = true;
   const count = () => {
@@ -133,7 +133,7 @@ it('does not block the page', async () => {
   expect(ticks).toBeGreaterThan(2);
 });
 
-it.each<[string, (store: GossipStore<never>) => unknown, RegExp]>([
+it.each<[string, (store: GossipStore) => unknown, RegExp]>([
   ['setMany(null)', (store) => store.setMany(null as never), /setMany: expected entries.*not null/],
   ['setMany of a string', (store) => store.setMany('ab' as never), /expected entries.*not of type string/],
   [
@@ -150,15 +150,15 @@ it.each<[string, (store: GossipStore<never>) => unknown, RegExp]>([
   ['deleteMany of a string', (store) => store.deleteMany('milk'), /deleteMany: expected keys.*not of type string/],
   ['deleteMany(null)', (store) => store.deleteMany(null as never), /not null/],
 ])('rejects %s with a clear message and changes nothing', async (_, call, message) => {
-  const store = await open<string>();
+  const store = await open();
   await store.setMany(Array.from('milk', (key) => [key, key]));
-  const error = await failure('InvalidOptions', () => call(store as unknown as GossipStore<never>));
+  const error = await failure('InvalidOptions', () => call(store as unknown as GossipStore));
   expect(error.message).toMatch(message);
   expect(store.size).toBe(4);
 });
 
 it('validates its options', async () => {
-  const store = await open<number>();
+  const store = await open();
   await failure('InvalidOptions', () => store.setMany([], { onProgress: 'yes' as unknown as () => void }));
   await failure('InvalidOptions', () => store.deleteMany([], { sginal: 1 } as object));
 });

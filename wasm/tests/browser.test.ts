@@ -100,10 +100,10 @@ it('fetches the wasm once, when the first store is opened', async () => {
 
   const read = await page.evaluate(async () => {
     const { GossipStore } = (globalThis as unknown as { core: typeof Core }).core;
-    const [one, two] = await Promise.all([GossipStore.open<Map<string, Date>>('one'), GossipStore.open('two')]);
+    const [one, two] = await Promise.all([GossipStore.open('one'), GossipStore.open('two')]);
     await one.set('k', new Map([['date', new Date(0)]]));
     await two.setMany(Array.from({ length: 2_000 }, (_, n) => [`k${n}`, n]));
-    const found = (await one.get('k'))?.get('date')?.getTime();
+    const found = (await one.get<Map<string, Date>>('k'))?.get('date')?.getTime();
     const sizes = [one.size, two.size];
     await Promise.all([one.close(), two.close()]);
     return [found, ...sizes];
@@ -115,7 +115,7 @@ it('fetches the wasm once, when the first store is opened', async () => {
 it('explains how to serve a missing wasm file, and retries at the next open', async () => {
   await visit();
   wasmStatus = 404;
-  expect(await attempt()).toMatch(/^WasmNotFound: .*answered 404\. Remedy: serve gossipstore_bg\.wasm/);
+  expect(await attempt()).toMatch(/^EngineUnavailable: .*answered 404\. Remedy: serve gossipstore_bg\.wasm/);
   wasmStatus = 200;
   expect(await attempt()).toBe('opened');
 });
@@ -123,7 +123,7 @@ it('explains how to serve a missing wasm file, and retries at the next open', as
 it("explains how to allow wasm in the page's Content Security Policy", async () => {
   policy = "default-src 'self'; script-src 'self' 'unsafe-inline'";
   await visit();
-  expect(await attempt()).toMatch(/^WasmBlocked: .*'wasm-unsafe-eval' to script-src/);
+  expect(await attempt()).toMatch(/^EngineUnavailable: .*'wasm-unsafe-eval' to script-src/);
   policy += " 'wasm-unsafe-eval'";
   await visit();
   expect(await attempt()).toBe('opened');
@@ -318,7 +318,7 @@ it('names the `wasm` option if a classic script cannot determine its own URL', a
   });
   await page.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}/elsewhere/empty`);
   await page.addScriptTag({ content: outputFiles[0]?.text as string });
-  expect(await attempt()).toMatch(/^WasmNotFound: .*open\(name, \{ wasm: url \}\)/);
+  expect(await attempt()).toMatch(/^EngineUnavailable: .*open\(name, \{ wasm: url \}\)/);
   const opened = page.evaluate("core.GossipStore.open('x', { wasm: '/elsewhere/engine' }).then((store) => store.name)");
   expect(await opened).toBe('x');
 });
@@ -330,7 +330,7 @@ it('joins a store under a name with a part of its id, and finds it there again',
     const invitations: string[] = [];
     for (const byte of [1, 2, 1]) {
       const other = await GossipStore.open('list', { secret: new Uint8Array(32).fill(byte), storage: 'memory' });
-      invitations.push(await other.invite({ withoutRelays: true }));
+      invitations.push(await other.link({ withoutRelays: true }));
       await other.close();
     }
     await (await GossipStore.open('list', { relays: [] })).close();
@@ -387,19 +387,20 @@ it('accepts arguments from another frame', async () => {
       typeof globalThis;
     const secret = other.Uint8Array.from({ length: 32 }, (_, n) => n);
     const wasm = await other.fetch('/elsewhere/engine');
-    const store = await GossipStore.open<unknown>('x', { relays: [], secret, wasm });
+    const store = await GossipStore.open('x', { relays: [], secret, wasm });
     const value = new other.Map([['at', new other.Date(5)]]);
     await store.set('k', value, { context: other.Uint8Array.from((await store.getSiblings('k')).context) });
     const controller = new other.AbortController();
     const change = store.changes({ signal: controller.signal }).next();
     controller.abort(7);
     const file = new other.File([await store.export()], 'x.gossipstore');
-    const copy = await GossipStore.import<Map<string, Date>>('y', file, { relays: [] });
+    const copy = await GossipStore.open('y', { relays: [] });
+    await copy.import(file);
     return {
       instance: [secret, wasm, value, controller.signal, file].map((argument) => argument instanceof Object),
       aborted: await change.catch((reason) => reason),
-      copied: (await copy.get('k'))?.get('at')?.getTime(),
-      invitation: typeof (await store.invite({ expires: new other.Date(Date.now() + 60_000), withoutRelays: true })),
+      copied: (await copy.get<Map<string, Date>>('k'))?.get('at')?.getTime(),
+      invitation: typeof (await store.link({ ttl: 60_000, withoutRelays: true })),
     };
   });
   expect(taken).toEqual({ instance: [false, false, false, false, false], aborted: 7, copied: 5, invitation: 'string' });
@@ -407,8 +408,9 @@ it('accepts arguments from another frame', async () => {
 
 it('measures images, audio and files in a cache', async () => {
   await visit();
+  await page.evaluate(`import('/lru-cache.js').then((lru) => void Object.assign(globalThis, { lru }))`);
   const sizes = await page.evaluate(async () => {
-    const { heapSize, LRUCache } = (globalThis as unknown as { core: typeof Core }).core;
+    const { heapSize, LRUCache } = (globalThis as unknown as { lru: typeof import('@gossipstore/core/lru') }).lru;
     const canvas = Object.assign(document.createElement('canvas'), { width: 100, height: 50 });
     const bitmap = await createImageBitmap(canvas);
     const frame = new VideoFrame(canvas, { timestamp: 0 });

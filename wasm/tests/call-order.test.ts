@@ -1,13 +1,13 @@
 /** Calls that are not awaited take effect as if each had been awaited. */
-import { GossipStore } from '@gossipstore/core';
+import type { GossipStore } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { seededRandom, seeds } from './random.js';
-import { member, temporaryFolder } from './store.js';
+import { imported, member, temporaryFolder } from './store.js';
 
 type Model = Map<string, number[]>;
 
 /** Makes a call, applies it to the model, and returns its promise and the result that is right. */
-type Call = (store: GossipStore<number[]>, model: Model, key: string, n: number) => [Promise<unknown>, unknown?];
+type Call = (store: GossipStore, model: Model, key: string, n: number) => [Promise<unknown>, unknown?];
 
 const append =
   (n: number) =>
@@ -36,7 +36,7 @@ describe.each(['memory', 'a folder'])('in %s', (place) => {
   it.each(seeds(10))('random calls give the results of a map (seed %i)', async (seed) => {
     const random = seededRandom(seed);
     const below = (end: number) => Math.floor(random() * end);
-    const store = await member<number[]>(place === 'memory' ? {} : { storage: { directory: temporaryFolder() } });
+    const store = await member(place === 'memory' ? {} : { storage: { directory: temporaryFolder() } });
     const view = store.view({ prefix: 'k' });
     const model: Model = new Map();
     const calls: ReturnType<Call>[] = [];
@@ -51,7 +51,7 @@ describe.each(['memory', 'a folder'])('in %s', (place) => {
 });
 
 it('stores a value as it was at the call, also behind an update', async () => {
-  const store = await member<number[]>();
+  const store = await member();
   const list = [1];
   const calls = [store.update('a', () => [0]), store.set('b', list), store.setMany([['c', list]])];
   list.push(2);
@@ -62,8 +62,8 @@ it('stores a value as it was at the call, also behind an update', async () => {
 it('exports the store as it was at the call', async () => {
   const store = await member();
   await store.set('k', 'old');
-  const [file] = await Promise.all([store.export(), store.clear(), store.close()]);
-  await using copy = await GossipStore.import('copy', file, { storage: 'memory', relays: [] });
+  const [file] = await Promise.all([store.export(), store.clear({ everywhere: true }), store.close()]);
+  await using copy = await imported('copy', file, { storage: 'memory', relays: [] });
   expect(await copy.toArray()).toEqual([['k', 'old']]);
 });
 
@@ -72,6 +72,6 @@ it('returns a whole array although a later call deletes its keys', async () => {
   await store.setMany(Array.from({ length: 600 }, (_, n) => [`k${n}`, n]));
   const entries = store.toArray();
   await store.has('k1');
-  await store.clear();
+  await store.clear({ everywhere: true });
   expect(await entries).toHaveLength(600);
 });

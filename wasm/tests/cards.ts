@@ -1,5 +1,13 @@
 /** A collection of cards on members that meet, for the tests of rows. */
-import type { Collection, CollectionOptions, GossipStore, Row } from '@gossipstore/core';
+import {
+  type Collection,
+  defineCollection,
+  defineSchema,
+  type GossipStore,
+  type Row,
+  type Schema,
+  typed,
+} from '@gossipstore/core';
 import { onTestFinished, vi } from 'vitest';
 import type { LocalHost } from '../ts/engine/local-host.js';
 import { openStores } from '../ts/openings/registry.js';
@@ -17,19 +25,20 @@ export interface Card {
 
 export interface Member {
   readonly store: GossipStore;
-  readonly cards: Collection<Card>;
+  readonly cards: Collection<Card, Partial<Card>>;
 }
 
-export async function person(options?: CollectionOptions<Card>): Promise<Member> {
-  const store = await member();
-  return { store, cards: store.collection<Card>('cards', options) };
+export async function person(options?: { defaults: Partial<Card> }): Promise<Member> {
+  const schema = options && defineSchema({ collections: { cards: defineCollection(typed<Card>(), options as never) } });
+  const store: GossipStore = await member<Schema>({ schema });
+  return { store, cards: store.collection('cards') as never };
 }
 
 /** Returns two members who both have the card `r`, and a function that lets them meet. */
-export async function two(fields: Partial<Card> = { title: 'milk' }, options?: CollectionOptions<Card>) {
+export async function two(fields: Partial<Card> = { title: 'milk' }, options?: { defaults: Partial<Card> }) {
   const [ada, ben] = [await person(options), await person(options)];
   const sync = () => meet(ada.store, ben.store);
-  await ada.cards.insertMany([['r', fields]]);
+  await ada.cards.insertMany([{ id: 'r', ...fields }]);
   await sync();
   return { ada, ben, sync };
 }
@@ -50,7 +59,7 @@ export async function siblings({ cards }: Member, field: keyof Card): Promise<un
 }
 
 /** Returns the host that passes the calls of a store to its engine. */
-export function engineOf({ me }: GossipStore): LocalHost {
+export function engineOf({ me }: { me: string }): LocalHost {
   return [...openStores().values()].find(({ host }) => host.state?.opened.me === me)?.host.local as LocalHost;
 }
 

@@ -20,7 +20,7 @@ async function take<V>(changes: AsyncIterator<Change<V>>, count: number): Promis
 }
 
 it('reports the new and the previous value of each change after the call', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.set('before', 0);
   const changes = store.changes();
   const received = take(changes, 4);
@@ -37,14 +37,14 @@ it('reports the new and the previous value of each change after the call', async
 });
 
 it('reports to each consumer only the changes under its prefix', async () => {
-  const store = await open<number>();
+  const store = await open();
   const [a, ab, all] = [store.changes({ prefix: 'a' }), store.changes({ prefix: 'ab' }), store.changes()];
   await store.setMany([
     ['a', 1],
     ['ab', 2],
     ['b', 3],
   ]);
-  const keys = async (changes: AsyncIterator<Change<number>>, count: number) =>
+  const keys = async (changes: AsyncIterator<Change>, count: number) =>
     (await take(changes, count)).map(({ key }) => key).sort();
   expect(await keys(a, 2)).toEqual(['a', 'ab']);
   expect(await keys(ab, 1)).toEqual(['ab']);
@@ -57,7 +57,7 @@ it('reports to each consumer only the changes under its prefix', async () => {
 });
 
 it('gives a slow consumer only the newest change of each key', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.set('gone', 0);
   const changes = store.changes();
   for (let n = 0; n < 100; n++) await store.set('a', n);
@@ -75,7 +75,7 @@ it('gives a slow consumer only the newest change of each key', async () => {
 });
 
 it('ends when the loop is left or the store is closed, and throws when aborted', async () => {
-  const store = await open<number>();
+  const store = await open();
   for await (const { key } of left(store.changes(), () => store.set('a', 1))) {
     expect(key).toBe('a');
     break;

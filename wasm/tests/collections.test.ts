@@ -1,8 +1,8 @@
 /** Writes of rows: how they merge, their order, and what is refused. */
-import { add, assign, GossipStore, increment, type Row, remove } from '@gossipstore/core';
+import { add, assign, increment, type Row, remove } from '@gossipstore/core';
 import { describe, expect, it, vi } from 'vitest';
 import { type Card, card, engineOf, fieldsOf, person, siblings, skipTime, two } from './cards.js';
-import { collect, errorsOf, failure, meet, member, temporaryFolder } from './store.js';
+import { collect, errorsOf, failure, imported, meet, member, temporaryFolder } from './store.js';
 
 describe('concurrent changes', () => {
   it('of different fields, counters, sets and objects all stay', async () => {
@@ -14,7 +14,7 @@ describe('concurrent changes', () => {
     });
     await ada.cards.update('r', { title: 'oat', likes: increment(2), tags: add('c'), style: assign({ x: 2 }) });
     await ben.cards.update('r', { done: true, tags: remove('a'), style: assign({ y: undefined, z: 3 }) });
-    await ben.cards.counter('r', 'likes').decrement();
+    await ben.cards.update('r', { likes: increment(-1) });
     await sync();
     for (const one of [ada, ben]) {
       expect(await card(one)).toEqual({
@@ -70,17 +70,17 @@ describe('concurrent changes', () => {
         [{ id: 'r', deleted: true, fields: { notes } }],
       ]);
     }
-    await failure('NoSuchRow', () => ada.cards.counter('r', 'likes').increment());
-    ada.cards.insert({ title: 'again' }, 'r');
+    await failure('NoSuchRow', () => ada.cards.update('r', { likes: increment() }));
+    ada.cards.insert({ id: 'r', title: 'again' });
     expect(await card(ada)).toEqual({ title: 'again', notes: 'an hour of writing' });
   });
 
   it('win over the values of an insert', async () => {
     const [ada, ben] = [await person(), await person()];
-    ada.cards.insert({ title: 'Inbox' }, 'r');
+    ada.cards.insert({ id: 'r', title: 'Inbox' });
     await ada.cards.update('r', { title: 'Mine' });
     await skipTime();
-    ben.cards.insert({ title: 'Inbox' }, 'r');
+    ben.cards.insert({ id: 'r', title: 'Inbox' });
     await meet(ada.store, ben.store);
     expect([await card(ben), await ben.cards.conflicts()]).toEqual([{ title: 'Mine' }, []]);
   });
@@ -92,15 +92,15 @@ describe('concurrent changes', () => {
     const before = await ada.store.export();
     const numbers = Array.from({ length: 200 }, (_, n) => n);
     for (const n of numbers) {
-      await using other = await GossipStore.import('other', before, options);
+      await using other = await imported('other', before, options);
       await other.collection('cards').update('r', { [`field ${n}`]: n, title: `${n}` });
-      await (await GossipStore.import(ada.store.name, await other.export(), options)).close();
+      await ada.store.import(await other.export());
     }
     expect(await card(ada)).toMatchObject(Object.fromEntries(numbers.map((n) => [`field ${n}`, n])));
     await expect.poll(() => siblings(ada, 'title')).toHaveLength(16);
     await expect
       .poll(() => errors.at(-1))
-      .toMatchObject({ code: 'SiblingsDropped', message: expect.stringContaining('title') });
+      .toMatchObject({ code: 'LimitReached', message: expect.stringContaining('title') });
   });
 
   it('name the last writer, also after one whose clock is ahead, and also for a removal', async () => {
@@ -121,7 +121,7 @@ describe.each(['with a subscriber', 'with a view', 'without a view'])('calls tha
     const ada = await person();
     if (mode === 'with a subscriber') ada.cards.view().subscribe(() => {});
     if (mode !== 'without a view') await ada.cards.view().ready;
-    ada.cards.insert({ title: 'a', likes: 0 }, 'r');
+    ada.cards.insert({ id: 'r', title: 'a', likes: 0 });
     return { ada, cards: ada.cards };
   }
 
@@ -185,18 +185,17 @@ it('never replaces a stored row by an insert, also while the store is loading', 
   await first.close();
   const settings = (await member(options, 'settings')).collection('settings');
   const view = settings.row('main');
-  settings.insert({ theme: 'light' }, 'main');
+  settings.insert({ id: 'main', theme: 'light' }, { ifMissing: true });
   expect(fieldsOf(await settings.get('main'))).toEqual({ theme: 'dark', name: 'Ada' });
   expect(fieldsOf(await view.ready)).toEqual({ theme: 'dark', name: 'Ada' });
 });
 
 it('counts from the value of the field, and sets a counter like any field', async () => {
   const { ada } = await two({ likes: 10 });
-  const likes = ada.cards.counter('r', 'likes');
-  await likes.decrement();
-  expect(await likes.value()).toBe(9);
+  await ada.cards.update('r', { likes: increment(-1) });
+  expect(await card(ada)).toEqual({ likes: 9 });
   await ada.cards.update('r', { likes: 50 });
-  expect(await likes.value()).toBe(50);
+  expect(await card(ada)).toEqual({ likes: 50 });
 });
 
 it('keeps rows and plain keys apart', async () => {
@@ -208,17 +207,17 @@ it('keeps rows and plain keys apart', async () => {
     1,
   ]);
   await expect(ada.store.set('\0cards\0r', 1)).rejects.toThrow(/U\+0000/);
-  await ada.store.clear();
+  await ada.store.clear({ everywhere: true });
   expect(await ada.cards.count()).toBe(0);
 });
 
 it('stores any name of a field, an empty row, and a copy of a row', async () => {
   const { cards } = await person();
   const odd = JSON.parse('{ "__proto__": 1, "constructor": 2, "a/b": 3, "é🙂": 4 }');
-  cards.insert({}, 'a/b');
+  cards.insert({ id: 'a/b' });
   await cards.update('a/b', odd);
   await cards.update('a/b', (row) => ({ ...row, done: true }));
-  cards.insert({ ...(await cards.get('a/b')) }, 'copy');
+  cards.insert({ ...(await cards.get('a/b')), id: 'copy' });
   const expected = Object.entries({ ...odd, done: true }).sort();
   for (const row of await cards.find()) expect(Object.entries(fieldsOf(row) as object).sort()).toEqual(expected);
 });
@@ -229,15 +228,14 @@ it('writes rows of several collections and keys in one transaction, or none of t
   const lists = store.collection<{ count: number }>('lists');
   const move = (hasFailed: boolean) =>
     store.transaction(async (tx) => {
-      tx.set('last', (await tx.collection(cards).get('r'))?.title);
-      tx.collection(cards).delete('r');
-      void tx.collection(lists).upsert('done', { count: increment(1) });
-      if (hasFailed) void tx.collection(cards).update('r', { done: true });
+      tx.set('last', (await tx.collection('cards').get('r'))?.title);
+      tx.collection('cards').delete('r');
+      void tx.collection('lists').upsert('done', { count: increment(1) });
+      if (hasFailed) void tx.collection('cards').update('r', { done: true });
     });
   const state = async () => [await store.get('last'), await cards.count(), (await lists.get('done'))?.count];
   await failure('NoSuchRow', () => move(true));
   await failure('InvalidOptions', () => store.transaction(() => cards.delete('r')));
-  await failure('InvalidOptions', async () => (await member()).transaction((tx) => tx.collection(cards)));
   expect(await state()).toEqual([undefined, 1, undefined]);
   await move(false);
   expect(await state()).toEqual(['milk', 0, 1]);
@@ -257,7 +255,7 @@ it('writes many rows with progress, checks them first, and goes on after a missi
 });
 
 it.each<[string, (cards: Awaited<ReturnType<typeof person>>['cards']) => unknown]>([
-  ['an empty id', (cards) => cards.insert({}, '')],
+  ['an empty id', (cards) => cards.insert({ id: '' })],
   ['an id with U+0000', (cards) => cards.get('a\0')],
   ['an id that is a number', (cards) => cards.delete(1 as never)],
   ['an unknown option', (cards) => cards.insert({}, { key: 'a' } as never)],
@@ -276,7 +274,7 @@ it.each(['chosen', 'default'])('an upsert of the %s value wins over a later seed
   const { ada, ben, sync } = await two({}, { defaults: { title: 'default' } });
   await ada.cards.upsert('settings', { title });
   await skipTime();
-  await ben.cards.insertMany([['settings', { title: 'seed', done: true }]]);
+  await ben.cards.insertMany([{ id: 'settings', title: 'seed', done: true }]);
   await sync();
   const row = await ben.cards.get('settings');
   expect([row?.title, row?.done, row?.conflicts]).toEqual([title, true, {}]);

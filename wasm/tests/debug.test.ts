@@ -99,6 +99,6 @@ it('refuses the file of another engine, names its own, and opens at the next att
   const refusal = await page.evaluate(() =>
     GossipStore.open('notes').catch(({ code, message }) => `${code} ${message}`),
   );
-  expect(refusal).toMatch(/^WasmNotFound .*another engine.*needs gossipstore_debug\.wasm/);
+  expect(refusal).toMatch(/^EngineUnavailable .*another engine.*needs gossipstore_debug\.wasm/);
   expect(await page.evaluate(write)).toBe('a private value');
 });

@@ -14,7 +14,9 @@ import { NOTHING_REFUSED } from './store.js';
 const ADDRESS = '/ip4/127.0.0.1/tcp/1/ws/p2p/x';
 
 const CONNECTED: Status = {
-  role: 'leader',
+  tab: 'leader',
+  arrived: true,
+  outdated: false,
   access: 'admin',
   network: 'relayed',
   peers: [{ id: 'peer', by: 'member', role: 'writer', path: 'relayed', inSync: false, bytesIn: 1, bytesOut: 2 }],
@@ -32,7 +34,9 @@ function offlineEvent(reason: string): HostEvent {
   return {
     event: 'status',
     status: {
-      role: 'leader',
+      tab: 'leader',
+      arrived: true,
+      outdated: false,
       access: 'admin',
       network: 'offline',
       peers: [],

@@ -1,11 +1,13 @@
 /** Stores in a directory, for Node processes. */
+
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { GossipStore } from '@gossipstore/core';
+import { rescue as rescueStore } from '@gossipstore/core/inspect';
 import { connect } from '@gossipstore/core/testing';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { failure, meet, member, open, temporaryFolder } from './store.js';
+import { failure, imported, meet, member, open, temporaryFolder } from './store.js';
 
 let directory: string;
 
@@ -31,13 +33,13 @@ function visit(): string {
 
 it('keeps the data from process to process, also if the store is not closed', async () => {
   expect([visit(), visit()]).toEqual(['1', '2']);
-  const store = await open<unknown>({ relays: [], storage: { directory } }, 'a/b');
+  const store = await open({ relays: [], storage: { directory } }, 'a/b');
   expect(await store.get('visits')).toBe(2);
   expect(store.status.storage).toMatchObject({ kind: 'file' });
   const large = Buffer.alloc(3_000_000, 7);
   await store.set('large', large);
   await store.close();
-  const again = await open<unknown>({ relays: [], storage: { directory } }, 'a/b');
+  const again = await open({ relays: [], storage: { directory } }, 'a/b');
   expect(large.equals((await again.get('large')) as Uint8Array)).toBe(true);
 });
 
@@ -71,7 +73,7 @@ it.each(HOSTILE_NAMES)('keeps a store named %j in a folder of its own, and delet
   writeFileSync(join(directory, '20261224.log'), 'of the application');
   await (await open({ relays: [], storage }, 'other')).close();
   const stranger = await open({ relays: [], storage: 'memory' }, name);
-  const invitation = await stranger.invite({ withoutRelays: true });
+  const invitation = await stranger.link({ withoutRelays: true });
   for (const opening of [() => GossipStore.join(invitation, { storage }), () => open({ relays: [], storage }, name)]) {
     const store = await opening();
     expect(readdirSync(storage.directory)).toHaveLength(2);
@@ -140,12 +142,12 @@ describe('a folder that is restored from a backup with unsent writes', () => {
 
   it('counts each increment once, and keeps the later writes of all copies', async () => {
     const [ada, ben] = [await openCopy('original'), await member()];
-    await ada.counter('k').increment(5);
+    await ada.increment('k', 5);
     await ada.close();
     for (const name of ['one', 'two']) copy(name);
     for (const name of ['original', 'one', 'two']) {
       const store = await openCopy(name);
-      await store.counter('k').increment(100);
+      await store.increment('k', 100);
       await meet(store, ben);
       await store.close();
     }
@@ -239,7 +241,7 @@ describe('a damaged folder', () => {
       .filter((name) => pattern.test(name))
       .map((name) => join(directory, 'notes', name));
   const data = () => pathsOf(/\.(ldb|log)$/).map((path) => [path, readFileSync(path)]);
-  const rescue = () => GossipStore.rescue('notes', { storage: { directory } });
+  const rescue = () => rescueStore('notes', { storage: { directory } });
 
   beforeEach(async () => {
     for (let n = 0; n < 7; n += 1) {
@@ -261,7 +263,7 @@ describe('a damaged folder', () => {
       expect(error.message).toContain('`rescue`');
       const rescued = await rescue();
       expect([rescued?.leftOut, data()]).toEqual([[], before]);
-      const copy = await GossipStore.import('copy', rescued?.file as Blob, options());
+      const copy = await imported('copy', rescued?.file as Blob, options());
       expect(await Promise.all([0, 1, 2].map((n) => copy.get(`key ${n}`)))).toEqual([6, 4, 5]);
       await copy.close();
     });
@@ -296,7 +298,7 @@ describe('a damaged folder', () => {
 });
 
 it('rescues nothing of a store that is not there', async () => {
-  expect(await GossipStore.rescue('notes', { storage: { directory } })).toBeUndefined();
+  expect(await rescueStore('notes', { storage: { directory } })).toBeUndefined();
   expect(readdirSync(directory)).toEqual([]);
 });
 
@@ -304,12 +306,12 @@ it('keeps its relays when a link names others', async () => {
   const storage = { directory };
   const relays = ['ws://127.0.0.1:2'];
   const own = await GossipStore.open('notes', { storage, relays });
-  const other = await GossipStore.join(await own.invite(), {
+  const other = await GossipStore.join(await own.link(), {
     name: 'notes',
     storage: 'memory',
     relays: ['ws://127.0.0.1:3'],
   });
-  const link = await other.invite();
+  const link = await other.link();
   await Promise.all([own.close(), other.close()]);
   const again = await GossipStore.join(link, { storage });
   expect([again.name, again.status.relays.map(({ address }) => address)]).toEqual(['notes', relays]);

@@ -23,8 +23,8 @@ it('sets, gets, has, deletes and clears', async () => {
     ['a', 1],
     ['b', 2],
   ]);
-  await store.clear();
-  await store.clear();
+  await store.clear({ everywhere: true });
+  await store.clear({ everywhere: true });
   expect(await store.getMany(['a', 'b'])).toEqual([undefined, undefined]);
 });
 
@@ -36,12 +36,12 @@ it('updates the size when a write is done', async () => {
   expect(store.size).toBe(2_001);
   await store.deleteMany(['a', 'k0', 'absent']);
   expect(store.size).toBe(1_999);
-  await store.clear();
+  await store.clear({ everywhere: true });
   expect(store.size).toBe(0);
 });
 
 it('runs calls in the order in which they are made, awaited or not', async () => {
-  const store = await open<number>();
+  const store = await open();
   const seen = [];
   const done: Promise<unknown>[] = [];
   for (let n = 0; n < 5; n++) {
@@ -59,12 +59,12 @@ it('runs calls in the order in which they are made, awaited or not', async () =>
 });
 
 it('copies values, so that later changes do not affect the store', async () => {
-  const store = await open<{ qty: number }>();
+  const store = await open();
   const value = { qty: 1 };
   const done = store.set('k', value);
   value.qty = 2;
   await done;
-  const first = await store.get('k');
+  const first = await store.get<{ qty: number }>('k');
   expect(first).toEqual({ qty: 1 });
   if (first) first.qty = 3;
   expect(await store.get('k')).toEqual({ qty: 1 });
@@ -72,16 +72,16 @@ it('copies values, so that later changes do not affect the store', async () => {
 
 describe('keys', () => {
   it('may contain any valid characters, up to 1,024 bytes of UTF-8', async () => {
-    const store = await open<number>();
+    const store = await open();
     const keys = ['a', ' ', 'a\0', 'é'.repeat(512), '𝄞'.repeat(256), 'x'.repeat(1_024), '\uffff', '__proto__'];
     await store.setMany(keys.map((key, n) => [key, n]));
     expect(await store.getMany(keys)).toEqual(keys.map((_, n) => n));
   });
 
   it.each([
-    ['KeyEmpty', ''],
-    ['KeyTooLong', 'x'.repeat(1_025)],
-    ['KeyTooLong', 'é'.repeat(513)],
+    ['InvalidKey', ''],
+    ['InvalidKey', 'x'.repeat(1_025)],
+    ['InvalidKey', 'é'.repeat(513)],
     ['InvalidKey', '\ud800'],
     ['InvalidKey', 'a\udc00b'],
     ['InvalidKey', 7],
@@ -135,7 +135,7 @@ describe('values', () => {
     // The test runner's own comparison takes minutes for this many numbers.
     const read = (await store.get<Uint8Array>('k')) ?? new Uint8Array();
     expect(Buffer.compare(read, large)).toBe(0);
-    await failure('ValueTooLarge', () => store.set('k', new Uint8Array(16 * 1024 * 1024)));
+    await failure('TooLarge', () => store.set('k', new Uint8Array(16 * 1024 * 1024)));
     expect((await store.get<Uint8Array>('k'))?.length).toBe(large.length);
   });
 });
@@ -144,14 +144,14 @@ describe('options of a write', () => {
   it('are validated', async () => {
     const store = await open();
     await failure('InvalidOptions', () => store.set('k', 1, { contxt: 1 } as object));
-    await failure('InvalidContext', () => store.set('k', 1, { context: 'x' as unknown as Uint8Array }));
-    await failure('InvalidContext', () => store.set('k', 1, { context: new Uint8Array([0xff, 0xff, 0xff]) }));
-    await failure('InvalidContext', () => store.delete('k', { context: new Uint8Array([0xff, 0xff, 0xff]) }));
+    await failure('InvalidOptions', () => store.set('k', 1, { context: 'x' as unknown as Uint8Array }));
+    await failure('InvalidOptions', () => store.set('k', 1, { context: new Uint8Array([0xff, 0xff, 0xff]) }));
+    await failure('InvalidOptions', () => store.delete('k', { context: new Uint8Array([0xff, 0xff, 0xff]) }));
     expect(store.size).toBe(0);
   });
 
   it('accept a context from another realm', async () => {
-    const store = await open<number>();
+    const store = await open();
     await conflict(store, 'k', 1, 2);
     const { context } = await store.getSiblings('k');
     const foreign = runInNewContext('(bytes) => Uint8Array.from(bytes)')(context);

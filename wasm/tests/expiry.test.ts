@@ -38,14 +38,14 @@ it('hides values of every kind of write, on all members, unless they are renewed
 
 it('lets a row expire as a whole, and frees its id', async () => {
   const cards = (await open()).collection('cards');
-  cards.insert({ title: 'a', long: 'x'.repeat(300) }, { id: 'r', ttl: HOUR_MS });
+  cards.insert({ id: 'r', title: 'a', long: 'x'.repeat(300) }, { ttl: HOUR_MS });
   await cards.insertMany([{ id: 's' }], { ttl: HOUR_MS });
   await cards.update('r', { done: true });
   expect(await cards.expiresAt('r')).toBeGreaterThan(Date.now());
   skip(2 * HOUR_MS);
   expect([await cards.find(), await cards.count(), await cards.conflicts()]).toEqual([[], 0, []]);
   await failure('NoSuchRow', () => cards.update('r', { done: false }));
-  cards.insert({ title: 'b' }, 'r');
+  cards.insert({ id: 'r', title: 'b' });
   expect(Object.keys((await cards.get('r')) ?? {})).toEqual(['title', 'id', 'updatedAt', 'updatedBy', 'conflicts']);
 });
 

@@ -14,7 +14,7 @@ async function listen(page: Page): Promise<void> {
     globalThis.heard = [];
     const changes = stores.list?.changes({ prefix: 'k' }) ?? [];
     void (async () => {
-      for await (const { key, value } of changes) heard.push([key, value]);
+      for await (const { key, value } of changes) heard.push([key, value as number]);
     })();
     await stores.list?.get('k');
   });
@@ -23,7 +23,7 @@ async function listen(page: Page): Promise<void> {
 it('stores the cause of a write that a tab makes before its leader ends', async () => {
   const [first, second] = [await tab(), await tab()];
   await second.evaluate(async () => {
-    const store = stores.list as GossipStore<number>;
+    const store = stores.list as GossipStore;
     const question = store.view('question');
     await question.ready;
     question.subscribe((value) => {
@@ -32,7 +32,7 @@ it('stores the cause of a write that a tab makes before its leader ends', async 
   });
   const dialogOpened = first.waitForEvent('dialog');
   await first.evaluate(async () => {
-    const store = stores.list as GossipStore<number | Uint8Array>;
+    const store = stores.list as GossipStore;
     const changes = store.changes({ prefix: 'question' });
     void changes.next().then(() => alert('nothing runs until the tab is closed'));
     setTimeout(async () => {
@@ -113,7 +113,7 @@ it('does not go back to the state of a replaced leader that runs again', async (
 it('keeps showing the writes that a leader answers while it closes', async () => {
   const [first, second] = [await tab(), await tab()];
   await second.evaluate(async () => {
-    const store = stores.list as GossipStore<number>;
+    const store = stores.list as GossipStore;
     const view = store.view({ prefix: 'k' });
     await view.ready;
     let highest = 0;
@@ -136,11 +136,11 @@ it('goes on with updates that views show, when the leader ends', async () => {
   const pages = [await tab(), await tab(), await tab(), await tab(), await tab()];
   const last = pages.pop() as Page;
   const counted = last.evaluate(async () => {
-    const store = stores.list as GossipStore<number>;
+    const store = stores.list as GossipStore;
     const view = store.view({ prefix: '' });
     let updates = 0;
     await view.ready;
-    for (; !view.current.has('stop'); updates += 1) await store.update('n', (n = 0) => n + 1);
+    for (; !view.current.has('stop'); updates += 1) await store.update<number>('n', (n = 0) => n + 1);
     return updates;
   });
   for (const page of pages) {
@@ -157,7 +157,7 @@ it('ends a restore, and later writes under a view, if the leader ends while the 
   // The next leader counts its revisions from 0, and does not reach those of this one.
   for (let n = 0; n < 10; n += 1) await set(first, 'k', n);
   await second.evaluate(async () => {
-    const store = stores.list as GossipStore<number>;
+    const store = stores.list as GossipStore;
     const source = await core.GossipStore.open('source', { storage: 'memory', relays: [] });
     await source.set('file', new Blob(['x']));
     const backup = await source.export();
@@ -184,9 +184,9 @@ it('keeps the writes of another tab during a restore that the next leader has to
   const [first, second] = [await tab(), await tab()];
   await set(first, 'k', 1);
   await second.evaluate(async () => {
-    const store = stores.list as GossipStore<number>;
+    const store = stores.list as GossipStore;
     const backup = await store.export();
-    await store.clear();
+    await store.clear({ everywhere: true });
     await new Promise<void>((onWithheld) => {
       const { postMessage } = BroadcastChannel.prototype;
       BroadcastChannel.prototype.postMessage = function (message) {
@@ -255,7 +255,7 @@ it('keeps the refusals and the undo step of writes whose answers the lock has ov
     };
     held = [];
     const writes = [
-      store.transaction((tx) => void tx.collection(rows).update('row', { n: 1 })),
+      store.transaction((tx) => void tx.collection('rows').update('row', { n: 1 })),
       rows.update('missing', { n: 2 }),
       rows.upsert('row', { n: 3 }),
     ];

@@ -1,6 +1,6 @@
 /** Files as values and fields. Their way through mailboxes is tested in `net` and `tests/e2e`. */
 import { readFileSync } from 'node:fs';
-import { assign, GossipStore, StoredFile } from '@gossipstore/core';
+import { assign, defineCollection, defineSchema, GossipStore, type StoredFile, typed } from '@gossipstore/core';
 import { connect, createNetwork } from '@gossipstore/core/testing';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -96,7 +96,7 @@ it('gives readable files in views, changes, siblings, iterators and transactions
     (await ben.getSiblings('a')).values[0]?.value,
     (await ben.getMany(['a']))[0],
     (await ben.toArray())[0]?.[1],
-    (await collect(ben.values()))[0],
+    (await collect(ben.entries()))[0]?.[1],
     await ben.transaction((tx) => tx.get('a')),
   ] as StoredFile[];
   expect(await Promise.all(files.map((file) => file.text()))).toEqual(files.map(() => 'text'));
@@ -113,7 +113,7 @@ describe('while a file is being added', () => {
       read: store.get<StoredFile>('a').then((file) => expect(file?.name).toBe('a.jpg')),
     };
     const shown = view.current;
-    cards.insert({ photo: file }, 'r');
+    cards.insert({ id: 'r', photo: file });
     const later = [store.set('a', 'later'), cards.update('r', { title: 'later' })];
     for (const [name, call] of Object.entries(calls)) void call.then(() => order.push(name));
     await Promise.all([store.set('b', 1), cards.upsert('s', {}), store.get('b')]);
@@ -139,13 +139,18 @@ describe('while a file is being added', () => {
 
 it('takes files as fields and by `assign`, with a schema, conflicts and undo', async () => {
   const schema = z.object({
-    photo: z.instanceof(StoredFile as never as typeof File).optional(),
+    photo: z.file().max(5).optional(),
     more: z.any().optional(),
   });
   const [ada, ben] = [await member(), await member()];
   type Card = { photo?: StoredFile; more?: Record<string, StoredFile> };
-  const cards = ada.collection<Card>('cards', { schema: schema as never });
-  cards.insert({ photo: new Blob(['first']) }, 'r');
+  const checked = await open(
+    { storage: 'memory', schema: defineSchema({ collections: { cards: defineCollection(schema) } }) },
+    ada.name,
+  );
+  const cards = checked.collection('cards');
+  await failure('InvalidRow', () => cards.insert({ photo: new Blob(['too long']) }));
+  cards.insert({ id: 'r', photo: new Blob(['first']) });
   await cards.update('r', { more: assign({ a: new Blob(['a']), b: new Blob(['b']) }) });
   await connect(ada, ben).then(async (separate) => {
     await Promise.all([ada.synced(), ben.synced()]);
@@ -172,9 +177,9 @@ it('refuses a file where the engine would not find it', async () => {
     () => store.set('a', { file: photo() }),
     () => store.setMany([['a', [photo()]]]),
     () => cards.insert({ all: [photo()] }),
-    () => cards.update('r', { all: { a: photo() } }),
+    () => cards.update('r', { all: { a: { b: photo() } } }),
     () => cards.update('r', { all: assign({ a: [photo()] }) }),
-    () => store.collection('other', { defaults: { photo: photo() } }),
+    () => defineCollection(typed<{ photo: Blob }>(), { defaults: { photo: photo() } }),
     () => store.presence.set(photo()),
     () => store.set('a', new File([], 'n'.repeat(301))),
   ]) {

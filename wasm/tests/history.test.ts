@@ -31,7 +31,7 @@ describe('of plain keys', () => {
       tx.set('b', { n: 2 });
     });
     await skipTime(400);
-    await store.counter('n').increment(5);
+    await store.increment('n', 5);
     await skipTime(400);
     await store.delete('a');
     await store.undo();
@@ -61,11 +61,11 @@ describe('of plain keys', () => {
     const { store } = await person();
     const view = store.view('k');
     view.subscribe(() => {});
-    await store.counter('k').increment(5);
+    await store.increment('k', 5);
     await skipTime();
     await store.delete('k');
     await store.undo();
-    await store.counter('k').increment();
+    await store.increment('k');
     expect(view.current).toBe(6);
   });
 });
@@ -76,7 +76,7 @@ describe('of rows', () => {
     const { cards, store } = ada;
     const states = [await card(ada)];
     for (const step of [
-      () => cards.insert({ any: new Date(1), tags: new Set(['a']), style: { x: 1 }, likes: 0 }, 'r'),
+      () => cards.insert({ id: 'r', any: new Date(1), tags: new Set(['a']), style: { x: 1 }, likes: 0 }),
       () => cards.update('r', { any: new Map([[1n, Uint8Array.of(2)]]), likes: increment(3), tags: add('b') }),
       () => cards.update('r', ({ likes }) => ({ likes: likes * 2, tags: remove('a'), style: assign({ y: 2 }) })),
       () => cards.update('r', { any: undefined, tags: new Set([1]), style: undefined }),
@@ -104,7 +104,7 @@ describe('of rows', () => {
 
   it('keeps an inserted row that another member has changed', async () => {
     const { ada, ben, sync } = await two();
-    ada.cards.insert({ title: 'Plan' }, 'new');
+    ada.cards.insert({ id: 'new', title: 'Plan' });
     await sync();
     await ben.cards.update('new', { notes: 'an hour of writing' });
     await sync();
@@ -149,9 +149,9 @@ describe('of rows', () => {
 
   it('leaves the row of another member that has the id of an own, deleted one', async () => {
     const { ada, ben, sync } = await two();
-    ada.cards.insert({ title: 'Ada' }, 'new');
+    ada.cards.insert({ id: 'new', title: 'Ada' });
     await ada.cards.delete('new');
-    ben.cards.insert({ title: 'Ben' }, 'new');
+    ben.cards.insert({ id: 'new', title: 'Ben' });
     await sync();
     await ada.store.undo();
     expect(await ada.cards.get('new')).toMatchObject({ title: 'Ben' });
@@ -163,7 +163,7 @@ it('shows the default again after undoing any three sets, removals and increment
   const changes = [7, undefined, increment(1)];
   const orders = changes.flatMap((a) => changes.flatMap((b) => changes.map((c) => [a, b, c])));
   for (const [n, order] of orders.entries()) {
-    await cards.insertMany([[`${n}`, {}]]);
+    await cards.insertMany([{ id: `${n}` }]);
     for (const likes of order) {
       await skipTime();
       await cards.update(`${n}`, { likes } as never);
@@ -177,7 +177,7 @@ it('undoes and redoes an upsert of a row that another member has seeded', async 
   const [ada, ben] = [await member(), await member()];
   const rows = ada.collection('rows');
   await rows.upsert('settings', { theme: 'dark' });
-  await ben.collection('rows').insertMany([['settings', { theme: 'light' }]]);
+  await ben.collection('rows').insertMany([{ id: 'settings', theme: 'light' }]);
   await meet(ada, ben);
   await ada.undo();
   expect(await rows.get('settings')).toMatchObject({ theme: 'light' });
@@ -190,7 +190,7 @@ describe('of a delete whose id was used again', () => {
     const [ada, ben] = [await member(), await member()];
     type Row = { n: number; tags: Set<string>; text?: string };
     const [adas, bens] = [ada.collection<Row>('rows'), ben.collection<Row>('rows')];
-    adas.insert({ n: 1, tags: new Set() }, 'r');
+    adas.insert({ id: 'r', n: 1, tags: new Set() });
     await adas.update('r', { n: increment(5), tags: add('old') });
     await skipTime();
     await adas.delete('r');
@@ -213,7 +213,7 @@ describe('of a delete whose id was used again', () => {
 
   it('brings back nothing of a row that has expired', async () => {
     const { bens, undo } = await deleted();
-    bens.insert({ n: 0, tags: new Set() }, { id: 'r', ttl: 60_000 });
+    bens.insert({ id: 'r', n: 0, tags: new Set() }, { ttl: 60_000 });
     await bens.update('r', { n: 9, text: 'expired' });
     expect(await undo()).toEqual([6, new Set(['old']), undefined]);
   });

@@ -1,28 +1,23 @@
 /** The React hooks, with the real React in StrictMode. */
+
 import { resolveObjectURL } from 'node:buffer';
-import type { Collection, FieldSibling, StoredFile } from '@gossipstore/core';
-import {
-  type FieldProps,
-  useField,
-  useFileUrl,
-  useOthers,
-  useRow,
-  useRows,
-  useStatus,
-  useValue,
-} from '@gossipstore/core/react';
+import type { Collection, Sibling, StoredFile } from '@gossipstore/core';
+import { type FieldProps, useDoc, useField, useFileUrl, useStatus, useStore, useView } from '@gossipstore/core/react';
+import { connect } from '@gossipstore/core/testing';
+import type { OpenDoc } from '@gossipstore/core/yjs';
 import { type ReactElement, StrictMode } from 'react';
 import { renderToString } from 'react-dom/server';
 // @ts-expect-error it has no types
 import { act, create } from 'react-test-renderer';
 import { describe, expect, it } from 'vitest';
+import { schema } from './notes.js';
 import { meet, member, open } from './store.js';
 
 Object.assign(globalThis, { IS_REACT_ACT_ENVIRONMENT: true });
 
 interface Item {
   text: string;
-  done: boolean;
+  done?: boolean;
 }
 
 async function render(element: ReactElement): Promise<{
@@ -39,19 +34,19 @@ async function render(element: ReactElement): Promise<{
 }
 
 it('renders rows, values, status and others, and follows each change', async () => {
-  const store = await open<unknown>({ relays: [], storage: 'memory' });
-  const items: Collection<Item> = store.collection<Item>('items', { defaults: { done: false } });
+  const store = await open({ relays: [], storage: 'memory' });
+  const items: Collection<Item> = store.collection<Item>('items');
   let renders = 0;
   function List() {
     renders += 1;
-    const rows = useRows(items, { where: { done: false }, orderBy: 'text' });
-    return `${useValue<string>(store, 'title')}: ${rows.map(({ text }) => text)} ${useOthers(store).length} ${useStatus(store).peers.length}`;
+    const { data: rows = [] } = useView(items.view({ where: { done: null }, orderBy: 'text' }));
+    return `${useView(store.view<string>('title')).data}: ${rows.map(({ text }) => text)} ${useView(store.presence.others).data?.length} ${useStatus(store).peers.length}`;
   }
   const list = await render(<List />);
   expect(list.toJSON()).toBe('undefined:  0 0');
   let milk = '';
   await act(async () => {
-    milk = items.insert({ text: 'milk' });
+    milk = items.insert({ text: 'milk' }).id;
     items.insert({ text: 'bread' });
     await store.set('title', 'Shopping');
   });
@@ -65,20 +60,20 @@ it('renders rows, values, status and others, and follows each change', async () 
 });
 
 it('renders nothing of the store on the server and in hydration, even if it is loaded', async () => {
-  const store = await open<unknown>({ relays: [], storage: 'memory' });
+  const store = await open({ relays: [], storage: 'memory' });
   const items: Collection<Item> = store.collection<Item>('items');
   items.insert({ text: 'milk', done: false });
   await store.set('title', 'Shopping');
   await Promise.all([items.view().ready, store.view('title').ready]);
-  const List = () => `${useValue(store, 'title')} ${useRows(items).length}`;
-  expect(renderToString(<List />)).toBe('undefined 0');
+  const List = () => `${useView(store.view('title')).data} ${useView(items.view()).loading}`;
+  expect(renderToString(<List />)).toBe('undefined true');
 });
 
-it('throws instead of rendering for ever if each render makes a new collection', async () => {
+it('throws instead of rendering for ever if each render makes a new filter', async () => {
   const store = await member();
   store.collection('items').insert({});
-  const List = () => `${useRows(store.collection('items', { upgrade: () => ({}) })).length}`;
-  await expect(render(<List />)).rejects.toThrow(/outside the component/);
+  const List = () => `${useView(store.collection('items').view({ filter: () => true })).loading}`;
+  await expect(render(<List />)).rejects.toThrow(/useMemo/);
 });
 
 it('renders one URL for each file, and revokes it', async () => {
@@ -86,7 +81,7 @@ it('renders one URL for each file, and revokes it', async () => {
   const urls = new Set<string>();
   let onUrl = () => {};
   function Photo() {
-    const { url } = useFileUrl(useValue<StoredFile>(store, 'photo'));
+    const { url } = useFileUrl(useView(store.view<StoredFile>('photo')).data);
     if (url && !urls.has(url) && urls.add(url)) onUrl();
     return url ?? 'none';
   }
@@ -101,6 +96,85 @@ it('renders one URL for each file, and revokes it', async () => {
   expect([...urls].map(resolveObjectURL)).toEqual([undefined, undefined]);
 });
 
+/** Lets React render until it shows a text. */
+const shows = (rendered: { toJSON(): unknown }, text: string) =>
+  expect
+    .poll(async () => {
+      await act(async () => {});
+      return rendered.toJSON();
+    })
+    .toBe(text);
+
+it('opens a store once for each key, and closes it after its last component', async () => {
+  const opened: Awaited<ReturnType<typeof open>>[] = [];
+  const openNamed = async (name: string) => {
+    const store = await open({ storage: 'memory' }, name);
+    opened.push(store);
+    await store.set('title', name);
+    return store;
+  };
+  function Titles({ names }: { names: string[] }) {
+    const stores = useStore(names, (name) => openNamed(name));
+    return useView(stores.map(({ data }) => data?.view('title')))
+      .map(({ data }, i) => data ?? stores[i]?.error?.code)
+      .join();
+  }
+  const titles = await render(<Titles names={['a', 'b', '']} />);
+  await shows(titles, 'a,b,InvalidOptions');
+  await act(async () =>
+    titles.update(
+      <StrictMode>
+        <Titles names={['b']} />
+      </StrictMode>,
+    ),
+  );
+  await expect.poll(() => opened[0]?.has('title').catch(({ code }) => code)).toBe('Closed');
+  expect([titles.toJSON(), opened.length, await opened[1]?.has('title')]).toEqual(['b', 2, true]);
+  await act(async () => titles.unmount());
+});
+
+it('is loading, and never empty, until the store has arrived', async () => {
+  const ada = await member();
+  const ben = await member({ relays: ['ws://127.0.0.1:1'] });
+  await ada.collection('items').insert({});
+  const rendered = new Set<unknown>();
+  function Counts() {
+    const counts = useView([ben.collection('items').view(), ben.collection('none').view()]).map(
+      ({ data }) => data?.length,
+    );
+    rendered.add(counts[0]);
+    return counts.join();
+  }
+  const counts = await render(<Counts />);
+  await act(() => ben.collection('items').view().ready);
+  expect(counts.toJSON()).toBe(',');
+  await act(() => connect(ada, ben));
+  await shows(counts, '1,0');
+  expect([...rendered]).toEqual([undefined, 1]);
+});
+
+it('keeps a document open through edits, and opens it again when its row returns', async () => {
+  const store = await member({ schema });
+  const notes = store.collection('notes');
+  await notes.insertMany([{ id: 'r' }]);
+  const opened: OpenDoc[] = [];
+  function Body() {
+    const { data } = useDoc(useView(notes.row('r')).data?.body);
+    if (data && !opened.includes(data)) opened.push(data);
+    return data ? `${opened.length} ${data.doc.getText()}` : 'none';
+  }
+  const body = await render(<Body />);
+  await shows(body, '1 ');
+  opened[0]?.doc.getText().insert(0, 'milk');
+  await shows(body, '1 milk');
+  await act(() => notes.delete('r'));
+  await expect.poll(() => opened[0]?.signal.aborted).toBe(true);
+  await act(() => store.undo());
+  await shows(body, '2 milk');
+  await act(async () => body.unmount());
+  await expect.poll(() => opened[1]?.signal.aborted).toBe(true);
+});
+
 describe('useField', () => {
   async function editor() {
     const [ada, ben] = [await member(), await member()];
@@ -110,7 +184,7 @@ describe('useField', () => {
       { id: 'b', text: 'bread' },
     ]);
     await Promise.all([items.view().ready, meet(ada, ben)]);
-    const Input = ({ id }: { id: string }) => <input {...useField(items, useRow(items, id), 'text')} />;
+    const Input = ({ id }: { id: string }) => <input {...useField(items, useView(items.row(id)).data, 'text')} />;
     const { root, update } = await render(<Input id="a" />);
     const props = () => root.findByType('input').props as FieldProps;
     return {
@@ -140,7 +214,7 @@ describe('useField', () => {
     await type('milk, 2 l');
     await act(async () => props().onBlur());
     const row = await act(() => items.get('a'));
-    expect(row.conflicts.text.map(({ value }: FieldSibling) => value).sort()).toEqual(['cheese', 'milk, 2 l']);
+    expect(row.conflicts.text.map(({ value }: Sibling) => value).sort()).toEqual(['cheese', 'milk, 2 l']);
     expect(props().value).toBe(row.text);
   });
 
@@ -167,9 +241,7 @@ describe('useField', () => {
     await act(() => items.update('a', { text: '' }));
     expect(props().value).toBe('');
     await type('draft');
-    await act(() =>
-      ada.transaction((tx) => tx.collection(ada.collection<Item>('items', {})).update('a', { text: 'sent' })),
-    );
+    await act(() => ada.transaction((tx) => tx.collection('items').update('a', { text: 'sent' })));
     expect(props().value).toBe('sent');
   });
 });

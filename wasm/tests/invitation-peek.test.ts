@@ -6,7 +6,7 @@ import { peekInvitation } from '../ts/membership/invitation-peek.js';
 it.for([false, true])('agrees with the engine, and throws for no prefix (public: %s)', async (isPublic) => {
   const relays = ['ws://127.0.0.1:1', `ws://127.0.0.1:2/${'path'.repeat(40)}`];
   await using store = await GossipStore.open('Grüße', { storage: 'memory', relays });
-  const text = await store.invite({ public: isPublic });
+  const text = (await store.link({ public: isPublic })).replace('#join=', '');
   expect(peekInvitation(text)).toEqual({ relays, isPublic });
   for (let length = 0; length < text.length; length += 1) peekInvitation(text.slice(0, length));
 });

@@ -22,12 +22,13 @@ afterEach(async () => {
 
 test('joining by an invitation opens the same store', async () => {
   const ann = await kept(GossipStore.open('list', { ...memory, relays: [] }));
-  const invitation = await ann.invite({ withoutRelays: true });
+  const invitation = await ann.link({ withoutRelays: true });
   const ben = await kept(GossipStore.join(invitation, { ...memory, name: 'list of Ann' }));
   expect([ben.name, ben.id]).toEqual(['list of Ann', ann.id]);
   expect(ann.id).toMatch(/^[0-9a-f]{32}$/);
   // A newcomer passes on its own invitation. That contains the name that they gave the store.
-  expect(await GossipStore.readInvitation(await ben.invite({ withoutRelays: true }))).toEqual({
+  expect(await GossipStore.readInvitation(await ben.link({ withoutRelays: true }))).toEqual({
+    id: ann.id,
     name: 'list of Ann',
     relays: [],
     role: 'writer',
@@ -43,9 +44,10 @@ test('two stores opened without an invitation are different stores', async () =>
 
 test('an invitation is short and contains its relays and its role', async () => {
   const store = await kept(GossipStore.open('shopping', { ...memory, relays: [RELAY] }));
-  const invitation = await store.invite({ role: 'reader' });
-  expect(invitation).toMatch(/^[\w-]{150,270}$/);
+  const invitation = await store.link({ role: 'reader' });
+  expect(invitation).toMatch(/^#join=[\w-]{150,270}$/);
   expect(await GossipStore.readInvitation(invitation)).toEqual({
+    id: expect.stringMatching(/^[0-9a-f]{32}$/),
     name: 'shopping',
     relays: [RELAY],
     role: 'reader',
@@ -55,9 +57,9 @@ test('an invitation is short and contains its relays and its role', async () => 
 
 test('a store without relays creates invitations only on explicit request', async () => {
   const store = await kept(GossipStore.open('list', memory));
-  const { message } = await failure('NoRelay', () => store.invite());
+  const { message } = await failure('InvalidOptions', () => store.link());
   expect(message).toContain('open it with `relays`');
-  await failure('InvalidOptions', () => store.invite({ withoutRelays: 1 } as object));
+  await failure('InvalidOptions', () => store.link({ withoutRelays: 1 } as object));
 });
 
 test('a secret opens another store for each name', async () => {
@@ -72,16 +74,16 @@ test('a secret opens another store for each name', async () => {
 
 test('reports what is wrong with an invitation', async () => {
   const store = await kept(GossipStore.open('list', memory));
-  const invitation = await store.invite({ withoutRelays: true });
+  const invitation = await store.link({ withoutRelays: true });
   const join = (text: string) => GossipStore.join(text, { ...memory, name: 'another' });
   expect((await failure('InvalidInvitation', () => join(''))).message).toContain('empty');
   expect((await failure('InvalidInvitation', () => join(invitation.slice(0, -3)))).message).toContain('cut off');
   expect((await failure('InvalidInvitation', () => join(`${invitation}A`))).message).toContain('characters');
-  expect((await failure('InvalidInvitation', () => join(`https://${invitation}`))).message).toContain(':');
+  expect((await failure('InvalidInvitation', () => join(`https://${invitation.slice(6)}`))).message).toContain(':');
 
   await failure('InvalidOptions', () => join(7 as unknown as string));
   await failure('InvalidOptions', () => GossipStore.join(invitation, { secret: 1 } as object));
-  await failure('InvalidOptions', () => store.invite({ expires: new Date(0), withoutRelays: true }));
-  await failure('InvalidOptions', () => store.invite({ expires: new Date(Number.NaN) }));
+  await failure('InvalidOptions', () => store.link({ ttl: 0, withoutRelays: true }));
+  await failure('InvalidOptions', () => store.link({ ttl: Number.NaN }));
   await failure('InvalidOptions', () => GossipStore.open('short', { ...memory, secret: new Uint8Array(31) }));
 });

@@ -15,7 +15,9 @@ import { write } from './requests.js';
 import { NOTHING_REFUSED } from './store.js';
 
 const STATUS: Status = {
-  role: 'leader',
+  tab: 'leader',
+  arrived: true,
+  outdated: false,
   access: 'admin',
   network: 'offline',
   peers: [],

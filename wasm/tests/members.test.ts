@@ -1,10 +1,8 @@
 /** Members, roles and invitations, as an application uses them. */
 import { type ErrorCode, GossipStore, type MemberRole } from '@gossipstore/core';
 import { addMember, connect, createNetwork } from '@gossipstore/core/testing';
-import { GossipProvider } from '@gossipstore/core/yjs';
 import { expect, it, onTestFinished } from 'vitest';
-import { Doc } from 'yjs';
-import { errorsOf, failure, meet, open, temporaryFolder } from './store.js';
+import { errorsOf, failure, imported, meet, open, temporaryFolder } from './store.js';
 
 let joined = 0;
 
@@ -15,7 +13,7 @@ function closing(store: GossipStore): GossipStore {
   return store;
 }
 
-const add = async (...args: Parameters<typeof addMember<unknown, unknown>>) => closing(await addMember(...args));
+const add = async (...args: Parameters<typeof addMember>) => closing(await addMember(...args));
 
 const join = async (invitation: string, options = {}) =>
   closing(await GossipStore.join(invitation, { name: `joined ${++joined}`, storage: 'memory', ...options }));
@@ -56,28 +54,28 @@ it('refuses every kind of write of a reader, and shows none of them', async () =
     () => ben.set('file', new Blob(['bytes'])),
     () => ben.setMany([['other', 2]]),
     () => ben.delete('key'),
-    () => ben.clear(),
-    () => ben.counter('count').increment(),
+    () => ben.clear({ everywhere: true }),
+    () => ben.increment('count'),
     () => ben.transaction((tx) => tx.set('key', 2)),
     () => cards.update('a', { title: 'tea' }),
     () => cards.insertMany([{ title: 'tea' }]),
     () => cards.delete('a'),
-    () => GossipStore.import(ben.name, backup, { storage: 'memory' }),
+    () => imported(ben.name, backup, { storage: 'memory' }),
     () => ben.restore(backup),
   ]) {
-    await failure('ReadOnly', write);
+    await failure('NotAllowed', write);
   }
-  await failure('NotAllowed', () => ben.invite({ role: 'reader', withoutRelays: true }));
+  await failure('NotAllowed', () => ben.link({ role: 'reader', withoutRelays: true }));
   await failure('NotAllowed', () => ben.members.remove(ada.me));
   expect([...view.current, await cards.find()]).toMatchObject([['key', 1], [{ title: 'milk' }]]);
   expect(ben.status).toMatchObject({ access: 'reader', pending: 0, sync: 'saved' });
   ben.presence.set('here');
-  await expect.poll(() => ada.presence.others).toMatchObject([{ by: ben.me, value: 'here' }]);
+  await expect.poll(() => ada.presence.others.current).toMatchObject([{ by: ben.me, value: 'here' }]);
 });
 
 it('tells a removed member, which keeps its data and its late writes until it is invited again', async () => {
   const [ada, storage] = [await owner(), { directory: temporaryFolder() }];
-  let ben = await join(await ada.invite({ withoutRelays: true }), { name: 'ben', storage });
+  let ben = await join(await ada.link({ withoutRelays: true }), { name: 'ben', storage });
   const separate = await connect(ada, ben);
   await Promise.all([ada.set('before', 1), untilAccess(ben, 'writer')]);
   await ada.synced();
@@ -91,7 +89,7 @@ it('tells a removed member, which keeps its data and its late writes until it is
   expect([ben.size, await ada.has('late')]).toEqual([2, false]);
 
   await ben.close();
-  ben = await join(await ada.invite({ withoutRelays: true }), { name: 'ben', storage });
+  ben = await join(await ada.link({ withoutRelays: true }), { name: 'ben', storage });
   await connect(ada, ben);
   await ben.synced();
   expect([ben.status.access, ben.size, await ada.get('late')]).toEqual(['writer', 3, 1]);
@@ -101,8 +99,8 @@ it('lets a newcomer wait whose invitation is used up, and refuses one whose invi
   const ada = await owner();
   await ada.set('key', 1);
   const [once, revoked] = [
-    await ada.invite({ uses: 1, withoutRelays: true }),
-    await ada.invite({ role: 'reader', withoutRelays: true }),
+    await ada.link({ uses: 1, withoutRelays: true }),
+    await ada.link({ role: 'reader', withoutRelays: true }),
   ];
   const invitations = [...ada.members.invitations].sort((a, b) => Number(a.uses) - Number(b.uses));
   expect(invitations).toMatchObject([
@@ -115,8 +113,8 @@ it('lets a newcomer wait whose invitation is used up, and refuses one whose invi
   await connect(ada, first);
   await first.synced();
   for (const [invitation, code] of [
-    [once, 'InvitationUsedUp'],
-    [revoked, 'InvitationRevoked'],
+    [once, 'InvitationEnded'],
+    [revoked, 'InvitationEnded'],
   ] as const) {
     const late = await join(invitation);
     await connect(ada, late);
@@ -128,8 +126,8 @@ it('lets a newcomer wait whose invitation is used up, and refuses one whose invi
 
 it('returns the same default invitation again, and one secret is one member', async () => {
   const ada = await owner();
-  const invitation = await ada.invite({ withoutRelays: true });
-  expect(await ada.invite({ withoutRelays: true })).toBe(invitation);
+  const invitation = await ada.link({ withoutRelays: true });
+  expect(await ada.link({ withoutRelays: true })).toBe(invitation);
   const secret = crypto.getRandomValues(new Uint8Array(32));
   const [phone, laptop] = [await join(invitation, { secret }), await join(invitation, { secret })];
   await Promise.all([connect(ada, phone), connect(ada, laptop)]);
@@ -139,7 +137,7 @@ it('returns the same default invitation again, and one secret is one member', as
 
 it('names what is wrong with a call', async () => {
   const ada = await owner();
-  const invite = (options: object) => () => ada.invite({ withoutRelays: true, ...options });
+  const invite = (options: object) => () => ada.link({ withoutRelays: true, ...options });
   const calls: [ErrorCode, () => unknown][] = [
     ['InvalidOptions', invite({ role: 'boss' })],
     ['InvalidOptions', invite({ role: 'admin', uses: 2 })],
@@ -150,7 +148,7 @@ it('names what is wrong with a call', async () => {
     ['NoSuchMember', () => ada.members.remove('nobody')],
     ['InvalidOptions', () => ada.members.remove([1] as never)],
     ['InvalidOptions', () => ada.setRelays([])],
-    ['InvalidRelayAddress', () => ada.setRelays(['nowhere'])],
+    ['InvalidOptions', () => ada.setRelays(['nowhere'])],
     ['NotAllowed', () => ada.members.leave()],
     ['NotAllowed', () => ada.members.handOver(ada.me)],
     ['NoSuchMember', () => ada.members.revoke('nothing')],
@@ -158,23 +156,6 @@ it('names what is wrong with a call', async () => {
   ];
   for (const [code, call] of calls) await failure(code, call);
   expect(ada.members.invitations).toEqual([]);
-});
-
-it('lets a reader follow a Yjs document that a writer deletes', async () => {
-  const ada = await owner();
-  const [ben, doc, copy] = [await add(ada, { role: 'reader' }), new Doc(), new Doc()];
-  const [errors, writing, reading] = [
-    errorsOf(ben),
-    new GossipProvider(ada, 'text', doc),
-    new GossipProvider(ben, 'text', copy),
-  ];
-  doc.getText().insert(0, 'hello');
-  await expect.poll(() => copy.getText().toString()).toBe('hello');
-  await writing.destroy();
-  await ada.clear();
-  await expect.poll(() => ben.size).toBe(0);
-  await reading.destroy();
-  expect(errors).toEqual([]);
 });
 
 it('takes back what a reader alone has from a removed writer', async () => {
@@ -223,7 +204,9 @@ it.each([1, 2, 3, 4, 5, 6])('roles and data follow a model under random calls (s
       pick(stores),
       pick(['reader', 'writer', 'admin', 'reader', 'writer', 'admin', 'removed'] as const),
     ];
-    const refusal = ({ reader: 'ReadOnly', removed: 'Removed' } as Record<string, string>)[roles.get(store) as string];
+    const refusal = ({ reader: 'NotAllowed', removed: 'Removed' } as Record<string, string>)[
+      roles.get(store) as string
+    ];
     const writes = [`${step} a`, `${step} b`].map((key) => [key, outcome(store.set(key, step))] as const);
     for (const [key, written] of writes) {
       expect(await written).toBe(refusal ?? 'done');
@@ -258,7 +241,7 @@ it('lets only an admin accept stranded writes', async () => {
 
 it('without mailboxes, a removal needs a writer, and a forced one lets unknown newcomers wait', async () => {
   const ada = await owner();
-  const invitation = await ada.invite({ withoutRelays: true });
+  const invitation = await ada.link({ withoutRelays: true });
   const [ben, cat, dan] = [await join(invitation), await join(invitation), await join(invitation)];
   await meet(ada, cat);
   await meet(ada, ben);
@@ -308,7 +291,7 @@ it('lets a member leave once its writes have a copy, and come back only by an ad
   await expect.poll(() => ada.members.left).toMatchObject([{ id: ben.me, role: 'left' }]);
   expect([await ada.get('last'), ada.members.current.length]).toEqual([1, 1]);
 
-  await join(await ada.invite({ role: 'reader', withoutRelays: true }), { name: ben.name });
+  await join(await ada.link({ role: 'reader', withoutRelays: true }), { name: ben.name });
   await untilAccess(ben, 'waiting');
   await ada.members.setRole(ben.me, 'reader');
   await untilAccess(ben, 'reader');
@@ -333,7 +316,7 @@ it('keeps its links and its name when a member gets new keys', async () => {
 it('opens the store that is here, whatever name a link gives it', async () => {
   const storage = { directory: temporaryFolder() };
   const ada = await owner({ storage });
-  const mallory = await join(await ada.invite({ withoutRelays: true }), { name: 'holiday photos' });
-  const opened = closing(await GossipStore.join(await mallory.invite({ withoutRelays: true }), { storage }));
+  const mallory = await join(await ada.link({ withoutRelays: true }), { name: 'holiday photos' });
+  const opened = closing(await GossipStore.join(await mallory.link({ withoutRelays: true }), { storage }));
   expect([opened.name, opened.me]).toEqual([ada.name, ada.me]);
 });

@@ -1,10 +1,10 @@
 /** `createNetwork`: real replicas on a virtual clock. */
 import { between, type GossipStore, increment } from '@gossipstore/core';
 import { dots, type TracedMessage, trace, vector } from '@gossipstore/core/inspect';
-import { createNetwork, type Network, type NetworkOptions } from '@gossipstore/core/testing';
+import { createNetwork, type Network } from '@gossipstore/core/testing';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 
-async function open(options: NetworkOptions = { seed: 1 }) {
+async function open(options: Parameters<typeof createNetwork>[0] = { seed: 1 }) {
   const network = createNetwork(options);
   onTestFinished(() => network.close());
   return { network, ada: await network.add('ada'), ben: await network.add('ben'), cy: await network.add('cy') };
@@ -74,10 +74,10 @@ describe('a simulated network', () => {
     const { network, ada, ben, cy } = await open();
     for (const store of [ben, cy]) store.presence.set(store.name);
     await network.settle();
-    expect(ada.presence.others).toHaveLength(2);
+    expect(ada.presence.others.current).toHaveLength(2);
     await Promise.all([ben.disconnect(), cy.close(), ada.set('k', 1)]);
     await network.advance(31_000);
-    expect([ada.presence.others, ada.status.peers, await ben.get('k')]).toEqual([[], [], undefined]);
+    expect([ada.presence.others.current, ada.status.peers, await ben.get('k')]).toEqual([[], [], undefined]);
     await ben.reconnect();
     await ben.synced();
     expect(await ben.get('k')).toBe(1);
@@ -119,12 +119,12 @@ async function record(seed: number): Promise<string> {
   const stores = Object.values(named);
   const log: unknown[] = [];
   const act = async (store: GossipStore) => {
-    const cards = store.collection('cards', { defaults: { order: '', likes: 0 } });
+    const cards = store.collection<{ order: string; likes?: number }>('cards');
     const view = cards.view({ orderBy: 'order', limit: 5 });
     view.subscribe((rows) => log.push([network.now, store.name, rows]));
     trace(store, (message) => log.push(message));
     store.addEventListener('status', ({ status }) => log.push(status));
-    store.presence.subscribe(() => log.push(store.presence.others));
+    store.presence.others.subscribe(() => log.push(store.presence.others.current));
     for (let n = 0; n < 20; n += 1) {
       await network.sleep(network.random() * 500);
       const id = view.current[0]?.id ?? '';
@@ -170,7 +170,7 @@ describe('a seed', () => {
 
   it('finds a read-then-write bug within 100 seeds, and replays it', async () => {
     const buggy = async (store: GossipStore) => store.set('sold', ((await store.get<number>('sold')) ?? 0) + 1);
-    const correct = (store: GossipStore) => store.counter('sold').increment();
+    const correct = (store: GossipStore) => store.increment('sold');
     const failing: number[] = [];
     for (let seed = 0; seed < 100; seed += 1) {
       if ((await sell(createNetwork({ seed }), buggy)) !== 2) failing.push(seed);

@@ -14,7 +14,7 @@ it('opens a store with a name and nothing else', async () => {
   expect(store.name).toBe('groceries');
   expect(store.size).toBe(0);
   expect(store.status).toMatchObject({
-    role: 'leader',
+    tab: 'leader',
     network: 'offline',
     peers: [],
     storage: { kind: 'memory', persisted: false, usedBytes: 0 },
@@ -30,7 +30,7 @@ it('accepts limits for values in memory, but never evicts values that are not st
     cache: { maxItems: 10_000, maxMemoryBytes: 32 * 1024 * 1024 },
   });
   await store.close();
-  const small = await open<number>({ cache: { maxItems: 1 } });
+  const small = await open({ cache: { maxItems: 1 } });
   await small.setMany([
     ['a', 1],
     ['b', 2],
@@ -114,7 +114,7 @@ it.each([
   '/ip4/127.0.0.1/tcp/9091/ws/p2p/nobody',
   '',
 ])('rejects the relay address %j and names it', async (address) => {
-  const error = await failure('InvalidRelayAddress', () => GossipStore.open('x', { relays: [address] }));
+  const error = await failure('InvalidOptions', () => GossipStore.open('x', { relays: [address] }));
   expect(error.message).toContain(address);
   // The failed attempt leaves nothing behind.
   await open({}, 'x');
@@ -128,11 +128,11 @@ it('shares an open store within the page, even between two copies of the package
     const copy: { GossipStore: typeof GossipStore } = await import(pathToFileURL(join(folder, 'index.js')).href);
     expect(copy.GossipStore).not.toBe(GossipStore);
 
-    const [one, two] = await Promise.all([GossipStore.open<number>(name), GossipStore.open<number>(name)]);
+    const [one, two] = await Promise.all([GossipStore.open(name), GossipStore.open(name)]);
     await one.set('k', 1);
-    const three = await copy.GossipStore.open<number>(name);
+    const three = await copy.GossipStore.open(name);
     expect([await two.get('k'), await three.get('k'), three.size, three.id]).toEqual([1, 1, 1, one.id]);
-    expect(three.presence).toBe(one.presence);
+    expect(three.presence.id).toBe(one.presence.id);
 
     const changes = collect(one.changes());
     await one.close();
@@ -143,7 +143,7 @@ it('shares an open store within the page, even between two copies of the package
     expect(await three.get('k')).toBe(1);
     await three.close();
     // The data was only in memory, so it is gone.
-    const reopened = await open<number>({}, name);
+    const reopened = await open({}, name);
     expect(reopened.size).toBe(0);
   } finally {
     rmSync(folder, { recursive: true });
@@ -152,17 +152,17 @@ it('shares an open store within the page, even between two copies of the package
 
 it('waits for a store that is closing, and closes one whose opening was not awaited', async () => {
   const name = 'hot reload';
-  const first = await GossipStore.open<number>(name);
+  const first = await GossipStore.open(name);
   await first.set('k', 1);
   void first.close();
-  const second = await GossipStore.open<number>(name);
+  const second = await GossipStore.open(name);
   expect(second.size).toBe(0);
   await second.close();
 
   // React does this in StrictMode: it sets an effect up, cleans it up and sets it up again at once.
-  const opening = GossipStore.open<number>(name);
+  const opening = GossipStore.open(name);
   const taken = opening.then((store) => store.close());
-  const again = await GossipStore.open<number>(name);
+  const again = await GossipStore.open(name);
   await taken;
   await again.set('k', 1);
   expect(await again.get('k')).toBe(1);
@@ -170,7 +170,7 @@ it('waits for a store that is closing, and closes one whose opening was not awai
 });
 
 it('reports to each handle of a store the changes that it watches', async () => {
-  const [one, two] = [await open<number>({}, 'watched'), await open<number>({}, 'watched')];
+  const [one, two] = [await open({}, 'watched'), await open({}, 'watched')];
   const [ones, twos] = [one.changes({ prefix: 'a' }), two.changes({ prefix: 'b' })];
   await one.set('a', 1);
   await two.set('b', 2);
@@ -192,14 +192,14 @@ it('rejects another store under the name of an open one', async () => {
 });
 
 it('separates stores with different names', async () => {
-  const [one, two] = await Promise.all([open<string>(), open<string>()]);
+  const [one, two] = await Promise.all([open(), open()]);
   await one.set('k', 'one');
   await two.set('k', 'two');
   expect([await one.get('k'), await two.get('k')]).toEqual(['one', 'two']);
 });
 
 it('fails every call after `close`, except `close` itself', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.set('k', 1);
   const closing = store.close();
   const calls: (() => unknown)[] = [
@@ -207,7 +207,7 @@ it('fails every call after `close`, except `close` itself', async () => {
     () => store.get('k'),
     () => store.has('k'),
     () => store.delete('k'),
-    () => store.clear(),
+    () => store.clear({ everywhere: true }),
     () => store.setMany([['k', 2]]),
     () => store.getMany(['k']),
     () => store.deleteMany(['k']),
@@ -224,7 +224,7 @@ it('fails every call after `close`, except `close` itself', async () => {
 });
 
 it('completes calls made before `close`', async () => {
-  const store = await open<number>();
+  const store = await open();
   const written = store.set('k', 1);
   await store.close();
   await written;

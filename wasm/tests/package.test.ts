@@ -36,7 +36,7 @@ it('has no side effects when it is imported', () => {
     const exported = Object.keys(await import('${pathToFileURL(join(built, 'index.js'))}')).sort().join(' ');
     console.log(exported, before === Object.getOwnPropertyNames(globalThis).join(), process.getActiveResourcesInfo().length);`;
   const exported =
-    'ConflictEvent GossipStore GossipStoreError LRUCache StatusEvent StoreErrorEvent StoredFile SyncProgressEvent UnreadableValue add assign between heapSize increment remove';
+    'GossipStore GossipStoreError LRUCache StoredFile UnreadableValue add assign between defineCollection defineSchema increment remove typed';
   expect(node(script)).toMatch(new RegExp(`^${exported} true \\d$`));
 });
 
@@ -97,8 +97,8 @@ it.each(['es2022,dom', 'es2020,dom', 'es2022,webworker', 'esnext,dom'])(
     writeFileSync(
       app,
       `import { GossipStore, LRUCache } from '${join(built, 'index.js')}';
-      const store = await GossipStore.open<number>('x');
-      for await (const [key, value] of store.entries()) new LRUCache<string, number>({ maxItems: 1 }).set(key, value);
+      const store = await GossipStore.open('x');
+      for await (const [key, value] of store.entries<number>()) new LRUCache<string, number>({ maxItems: 1 }).set(key, value);
       export {};`,
     );
     const tsc = fileURLToPath(new URL('../../node_modules/.bin/tsc', import.meta.url));
@@ -126,8 +126,8 @@ it('explains what to do if the wasm is missing or wrong, and retries at the next
     cpSync('${moved}', '${wasm}');
     console.log(await attempt());`;
   const [missing, wrong, present] = node(script).split('\n');
-  expect(missing).toMatch(/^WasmNotFound .*gossipstore_bg\.wasm: the file cannot be read\. Remedy: serve/);
-  expect(wrong).toMatch(/^WasmNotFound .*not this version's file/);
+  expect(missing).toMatch(/^EngineUnavailable .*gossipstore_bg\.wasm: the file cannot be read\. Remedy: serve/);
+  expect(wrong).toMatch(/^EngineUnavailable .*not this version's file/);
   expect(present).toBe('opened');
 });
 
@@ -167,7 +167,10 @@ describe('over HTTP', () => {
     ['/page', 'the server answered with a page'],
   ])('explains why %s is not the engine', async (path, message) => {
     const attempt = findWasm(new URL(path, origin));
-    await expect(attempt).rejects.toMatchObject({ code: 'WasmNotFound', message: expect.stringContaining(message) });
+    await expect(attempt).rejects.toMatchObject({
+      code: 'EngineUnavailable',
+      message: expect.stringContaining(message),
+    });
   });
 
   it('treats an Electron window as a page, although it has a file URL and Node', async () => {
@@ -184,6 +187,6 @@ describe('over HTTP', () => {
 
   it('reports a failed request', async () => {
     const attempt = findWasm(new URL('http://127.0.0.1:1/nobody'));
-    await expect(attempt).rejects.toMatchObject({ code: 'WasmNotFound', cause: expect.anything() });
+    await expect(attempt).rejects.toMatchObject({ code: 'EngineUnavailable', cause: expect.anything() });
   });
 });

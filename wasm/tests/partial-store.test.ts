@@ -21,7 +21,7 @@ async function interrupt() {
   view.subscribe(({ length }) => lengths.add(length));
   await ada.transaction((tx) => {
     for (const key of KEYS) tx.set(key, 'y'.repeat(100_000));
-    const rows = tx.collection(ada.collection<Note>('notes'));
+    const rows = tx.collection<Note>('notes');
     for (let rank = 0; rank < ROWS; rank += 1) rows.insert({ rank, text: 'x'.repeat(10_000) });
   });
   const separate = await connect(ada, ben);

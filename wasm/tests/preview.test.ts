@@ -6,7 +6,7 @@ import { member, temporaryFolder } from './store.js';
 type Store = Awaited<ReturnType<typeof member>>;
 type Row = { likes: number; notes?: string };
 
-const QUERY = { orderBy: 'likes', reverse: true, limit: 5 } as const;
+const QUERY = { orderBy: '-likes', limit: 5 } as const;
 const cardsOf = (store: Store) => store.collection<Row>('cards');
 const open = (directory: string) => member({ storage: { directory } }, 'large');
 

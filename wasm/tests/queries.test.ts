@@ -1,6 +1,6 @@
 /** Queries and views of rows: their order, their ranges, and what they hold and report. */
 import { readFileSync } from 'node:fs';
-import { increment, type RowQuery } from '@gossipstore/core';
+import { increment, type Query } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { decodeValue } from '../ts/codec/codec.js';
 import { sortKey } from '../ts/collections/sort-key.js';
@@ -26,20 +26,23 @@ it('sorts all values in one order, in a view that places them and in the engine,
   const rows = lettered([...values, '', 'Z', 'a', '\uffff', '🙂', [1], { valueOf: 0, toString: 0 }]);
   const view = cards.view({ orderBy: 'any' });
   await view.ready;
-  for (const { id, any } of rows.toReversed()) cards.insert({ any }, id);
+  for (const { id, any } of rows.toReversed()) cards.insert({ id, any });
   expect([ids(view.current), ids(await cards.find({ orderBy: 'any' }))]).toEqual([ids(rows), ids(rows)]);
-  expect(ids(await cards.find({ orderBy: 'any', reverse: true }))).toEqual(ids(rows.toReversed()));
+  expect(ids(await cards.find({ orderBy: '-any' }))).toEqual(ids(rows.toReversed()));
 });
 
-it.each<[RowQuery<Card>['where'], string]>([
+it.each<[Query<Card>['where'], string]>([
   [{ any: 5n }, 'a'],
   [{ any: 5 }, 'b'],
   [{ any: new Set(['x']) }, 'c'],
   [{ any: { aa: 1, b: 2 } }, 'e'],
   [{ any: new Date(7) }, 'f'],
   [{ any: null }, 'gh'],
-  [{ any: undefined, done: false }, 'gh'],
+  [{ any: null, done: false }, 'gh'],
   [{ done: true }, ''],
+  [{ any: { has: 'y' } }, 'd'],
+  [{ any: { gt: 4, lte: 5n } }, 'ab'],
+  [{ id: { startsWith: 'c' } }, 'c'],
   [{ id: { gt: 'b', lte: 'd' } }, 'cd'],
 ])('selects by %o', async (where, expected) => {
   const { cards } = await person({ defaults: { done: false } });
@@ -55,6 +58,18 @@ it.each<[RowQuery<Card>['where'], string]>([
   ]);
 });
 
+it.each([
+  ['sv', 'cbda'],
+  ['de', 'cabd'],
+  [undefined, 'bdca'],
+])('sorts names for the locale %s', async (locale, expected) => {
+  const { cards } = await person();
+  await cards.insertMany(lettered(['Ärna', 'Ben', 'ada', 'Zoe']));
+  const query = { orderBy: 'any', locale, limit: 3 } as const;
+  const page = await cards.view(query).ready;
+  expect(ids([...page, ...(await cards.find({ ...query, after: page.at(-1) }))])).toBe(expected);
+});
+
 it('pages through a range, also after a row that has been deleted', async () => {
   const { cards } = await person();
   await cards.insertMany(lettered([1, 2, 2, 2, 3, 4]));
@@ -62,21 +77,22 @@ it('pages through a range, also after a row that has been deleted', async () => 
   const page = await cards.find(query);
   await cards.delete('c');
   const next = await cards.find({ ...query, after: page.at(-1) });
-  const back = await cards.find({ ...query, after: next.at(-1), reverse: true, filter: ({ id }) => id !== 'd' });
+  const back = await cards.find({ ...query, after: next.at(-1), orderBy: '-any', filter: ({ id }) => id !== 'd' });
   expect([page, next, back].map(ids)).toEqual(['bc', 'de', 'b']);
 });
 
 it.each([
   { where: () => true },
+  { where: { likes: undefined } },
   { where: { likes: { $gt: 2 } } },
-  { where: { likes: { gt: 2 } } },
+  { where: { title: { startsWith: 2 } } },
   { where: { likes: { gt: 2, ne: 3 } }, orderBy: 'likes' },
   { where: { notes: 'x'.repeat(2_000) } },
-  { orderBy: ['likes'] },
+  { orderBy: [1] },
   { order: 'likes' },
   { limit: -1 },
   { limit: Number.NaN },
-  { reverse: 'yes' },
+  { locale: 'no language' },
   { after: 'r' },
   { after: { id: 'r' }, orderBy: 'any' },
   { after: { id: 'r', any: new Date(0).toJSON() }, orderBy: 'any' },
@@ -97,7 +113,7 @@ describe('a view', () => {
       cards.view({ where: { done: true } }),
     ];
     await Promise.all([open.ready, done.ready]);
-    for (const title of 'bac') cards.insert({ title }, title);
+    for (const title of 'bac') cards.insert({ id: title, title });
     const before = open.current;
     const changed = cards.update('b', { title: 'd', likes: increment(1) });
     const after = open.current;
@@ -113,7 +129,7 @@ describe('a view', () => {
 
   it('tells subscribers what has changed, and nothing about rows beyond its limit', async () => {
     const { cards } = await person();
-    await cards.insertMany(Array.from({ length: 100 }, (_, likes) => [`${likes},`, { likes }] as const));
+    await cards.insertMany(Array.from({ length: 100 }, (_, likes) => ({ id: `${likes},`, likes })));
     const view = cards.view({ orderBy: 'likes', limit: 2, count: true });
     await view.ready;
     const calls: unknown[] = [];
@@ -131,10 +147,9 @@ describe('a view', () => {
 
   it('decodes little more than its result', async () => {
     const seen = new Set<string>();
-    const upgrade = ({ id }: { id: string }) => seen.add(id) && {};
-    const { cards } = await person({ upgrade });
+    const { cards } = await person();
     await cards.insertMany(Array.from({ length: 3_000 }, (_, likes) => ({ likes })));
-    const view = cards.view({ orderBy: 'likes', reverse: true, limit: 10 });
+    const view = cards.view({ orderBy: '-likes', limit: 10, filter: ({ id }) => seen.add(id) });
     expect([(await view.ready)[0]?.likes, view.hasMore, seen.size]).toEqual([2_999, true, 10 + 16]);
   });
 
@@ -168,14 +183,12 @@ describe('a view', () => {
     expect(shown).toEqual([1, 2]);
   });
 
-  it('leaves out only the row for which a filter or `upgrade` throws', async () => {
-    const { store, cards } = await person({
-      upgrade: ({ any }) => ({ notes: any === 1 ? JSON.parse('{') : '' }),
-    });
+  it('leaves out only the row for which a filter throws', async () => {
+    const { store, cards } = await person();
     const errors = errorsOf(store);
     await cards.insertMany(lettered([1, { valueOf: 0, toString: 0 }, 'text']));
-    expect(ids(await cards.view({ filter: ({ any }) => `${any}` }).ready)).toBe('c');
-    expect(new Set(errors.map(({ code }) => code))).toEqual(new Set(['InvalidRow', 'InvalidOptions']));
+    expect(ids(await cards.view({ filter: ({ any }) => `${any}` }).ready)).toBe('ac');
+    expect(new Set(errors.map(({ code }) => code))).toEqual(new Set(['InvalidOptions']));
   });
 
   it.each([
@@ -192,7 +205,7 @@ describe('a view', () => {
     await Promise.all(views.map(({ ready }) => ready));
     await cards.insertMany(lettered([new Float64Array(1), new Map()]));
     // As a member with another program could write it.
-    const operations = [{ insert: ['cards', 'hostile', fromHex(`a163616e79${value}`), undefined] }] as never;
+    const operations = [{ insert: ['cards', 'hostile', fromHex(`a163616e79${value}`), undefined, false, []] }] as never;
     await engineOf(store).call({ call: 'write', operations, isAtomic: true, isUndoable: false, time: 0 });
     const found = [await cards.find(), await cards.find({ orderBy: 'any', limit: 2 })];
     for (const rows of [...found, ...views.map(({ current }) => current)]) expect(ids(rows)).toBe('ab');

@@ -30,11 +30,10 @@ function model(keys: readonly string[], range: Range): string[] {
   return (reverse ? inside.reverse() : inside).slice(0, limit);
 }
 
-async function check(store: GossipStore<string>, keys: readonly string[], range: Range): Promise<void> {
+async function check(store: GossipStore, keys: readonly string[], range: Range): Promise<void> {
   const expected = model(keys, range);
   const label = JSON.stringify(range);
   expect(await collect(store.keys(range)), label).toEqual(expected);
-  expect(await collect(store.values(range)), label).toEqual(expected.map((key) => `value of ${key}`));
   expect(await collect(store.entries(range)), label).toEqual(expected.map((key) => [key, `value of ${key}`]));
 }
 
@@ -48,7 +47,7 @@ it.each(seeds(3))('returns the same as a sorted and filtered array (GOSSIPSTORE_
   const random = seededRandom(seed);
   const draw = (below: number) => Math.floor(random() * below);
   const text = (longest: number) => Array.from({ length: draw(longest + 1) }, () => ALPHABET[draw(6)]).join('');
-  const store = await open<string>();
+  const store = await open();
   const keys = [...new Set(Array.from({ length: 700 }, () => text(6)))].filter((key) => key !== '');
   await store.setMany(keys.map((key) => [key, `value of ${key}`]));
   expect(store.size).toBe(keys.length);
@@ -68,12 +67,12 @@ it.each(seeds(3))('returns the same as a sorted and filtered array (GOSSIPSTORE_
 });
 
 it('the store itself iterates over all entries, and Infinity means no limit', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.setMany([
     ['b', 2],
     ['a', 1],
   ]);
-  expect(await collect(store)).toEqual([
+  expect(await collect(store.entries())).toEqual([
     ['a', 1],
     ['b', 2],
   ]);
@@ -90,7 +89,7 @@ it.each([
   [1_000, { limit: 700 }],
   [1_000, { reverse: true, limit: 700 }],
 ])('visits %i keys once each while a loop over %j adds and deletes keys', async (count, range) => {
-  const store = await open<number>();
+  const store = await open();
   const keys = numbered(count);
   await store.setMany(keys.map((key, n) => [key, n]));
   const seen: string[] = [];
@@ -108,7 +107,7 @@ it.each([
 });
 
 it('visits overwritten keys, but not deleted ones', async () => {
-  const store = await open<number>();
+  const store = await open();
   const keys = numbered(600);
   await store.setMany(keys.map((key) => [key, 0]));
   const seen: [string, number][] = [];
@@ -120,18 +119,18 @@ it('visits overwritten keys, but not deleted ones', async () => {
       await store.set('0501', 1);
       await store.set('0502', 1);
     }
-    seen.push([key, value]);
+    seen.push([key, value as number]);
   }
   const gone = ['0001', '0002', '0500', '0501'];
   expect(seen).toEqual(keys.filter((key) => !gone.includes(key)).map((key) => [key, key === '0502' ? 1 : 0]));
   for await (const key of store.keys()) {
     expect(key).toBe('0000');
-    await store.clear();
+    await store.clear({ everywhere: true });
   }
 });
 
 it('ends an iteration over conflicts although the loop creates more of them', async () => {
-  const store = await open<number>();
+  const store = await open();
   for (const key of numbered(300)) await conflict(store, key, 1, 2);
   let seen = 0;
   for await (const key of store.conflicts()) {
@@ -142,7 +141,7 @@ it('ends an iteration over conflicts although the loop creates more of them', as
 });
 
 it('throws the reason of an aborted signal, before the first item and between two items', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.setMany([
     ['a', 1],
     ['b', 2],
@@ -168,7 +167,7 @@ it.each([
   ['a'],
 ])('rejects %j when called, not when iterated', async (range) => {
   const store = await open();
-  for (const read of ['entries', 'keys', 'values', 'conflicts'] as const) {
+  for (const read of ['entries', 'keys', 'conflicts'] as const) {
     await failure('InvalidOptions', () => store[read](range as Range));
   }
 });

@@ -10,12 +10,12 @@ import { expect, it } from 'vitest';
 Object.assign(globalThis, { IS_REACT_ACT_ENVIRONMENT: true });
 
 it('opens a store in an effect and closes it when the component unmounts', async () => {
-  const openings: Promise<GossipStore<number>>[] = [];
+  const openings: Promise<GossipStore>[] = [];
   const closings: Promise<void>[] = [];
   function List() {
     const [size, setSize] = useState() as [number | undefined, (size: number) => void];
     useEffect(() => {
-      const opening = GossipStore.open<number>('list', { relays: [] });
+      const opening = GossipStore.open('list', { relays: [] });
       openings.push(opening);
       opening.then((store) => setSize(store.size));
       return () => {

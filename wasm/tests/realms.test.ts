@@ -6,7 +6,6 @@ import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
 import { bytesOf } from '../ts/built-in.js';
 import { checkFile, checkSignal } from '../ts/check.js';
-import { checkInvite } from '../ts/membership/invitation.js';
 import { checkOpen } from '../ts/options.js';
 
 /**
@@ -38,14 +37,6 @@ it('copies a secret into its own array', () => {
   const copy = checkOpen('x', { secret: pooled }).secret;
   pooled.fill(0);
   expect(copy?.[31]).toBe(31);
-});
-
-it('accepts the expiry date of an invitation', () => {
-  const expires = runInNewContext('new Date(Date.now() + 60000)');
-  expect(checkInvite({ expires }, 1)).toEqual({
-    invite: [undefined, undefined, Math.ceil(expires.getTime() / 1_000), false],
-  });
-  expect(() => checkInvite({ expires: runInNewContext('new Date(NaN)') }, 1)).toThrow(/not a valid Date/);
 });
 
 it('accepts an abort signal', () => {

@@ -3,7 +3,7 @@ import { GossipStore } from '@gossipstore/core';
 import { connect } from '@gossipstore/core/testing';
 import { ClassicLevel } from 'classic-level';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { failure, meet, member, temporaryFolder } from './store.js';
+import { failure, imported, meet, member, temporaryFolder } from './store.js';
 
 async function connectedPair(): Promise<[ada: GossipStore, ben: GossipStore]> {
   const [ada, ben] = [await member(), await member()];
@@ -62,7 +62,7 @@ describe('the status', () => {
 
   it('counts a write from the moment of its call', async () => {
     const [ada] = await connectedPair();
-    for (const write of [() => ada.set('k', 1), () => ada.update('k', () => 2), () => ada.counter('n').increment()]) {
+    for (const write of [() => ada.set('k', 1), () => ada.update('k', () => 2), () => ada.increment('n')]) {
       expect(indicator(ada)).toEqual(['saved', 0]);
       void write();
       expect(indicator(ada)).toEqual(['saving', 1]);
@@ -99,7 +99,7 @@ describe('`forget`', () => {
   it('refuses while imported data exists only here', async () => {
     const source = await member();
     await source.set('k', 1);
-    await using store = await GossipStore.import('imported', await source.export(), { storage: 'memory', relays: [] });
+    await using store = await imported('imported', await source.export(), { storage: 'memory', relays: [] });
     await failure('UnsavedWrites', () => store.forget());
   });
 

@@ -141,7 +141,7 @@ describe('a write that is being prepared', () => {
 
 describe('a store', () => {
   it('sends writes alone if they have a condition or replace certain values only', async () => {
-    const store = await open<number>();
+    const store = await open();
     const { context } = await store.getSiblings('a');
     const calls = vi.spyOn(engineOf(store), 'call');
     const replace = (key: string) => store.transaction(async (tx) => tx.set(key, (await tx.get(key)) ?? 0));
@@ -151,16 +151,12 @@ describe('a store', () => {
 
   it('lets an addition fail alone', async () => {
     const store = await open();
-    await Promise.all([
-      store.set('a', 'x'),
-      failure('NotACounter', () => store.counter('a').increment()),
-      store.set('b', 1),
-    ]);
+    await Promise.all([store.set('a', 'x'), failure('NotACounter', () => store.increment('a')), store.set('b', 1)]);
     expect(await store.getMany(['a', 'b'])).toEqual(['x', 1]);
   });
 
   it('reports the last value that a key got in one turn', async () => {
-    const store = await open<number>();
+    const store = await open();
     const changes = store.changes();
     await Promise.all([store.set('a', 1), store.set('b', 2), store.set('a', 3)]);
     expect(await store.get('a')).toBe(3);
@@ -172,7 +168,7 @@ describe('a store', () => {
   });
 
   it('keeps keys of any characters apart', async () => {
-    const store = await open<number>();
+    const store = await open();
     const keys = ['a', 'é', '\u{1F600}', '日本', 'a\0', 'é\u{1F600}b', 'z'];
     await Promise.all(keys.map((key, i) => store.set(key, i)));
     expect(await store.getMany(keys)).toEqual(keys.map((_, i) => i));
@@ -182,7 +178,7 @@ describe('a store', () => {
   });
 
   it('has the bytes that a value had when it was set', async () => {
-    const store = await open<Uint8Array>();
+    const store = await open();
     const value = Uint8Array.of(1, 2);
     const done = store.set('a', value);
     value[0] = 9;

@@ -1,45 +1,48 @@
 /** The options of a collection: defaults, schemas, renamed and computed fields. */
-import { add, increment } from '@gossipstore/core';
+import { add, defineCollection, defineSchema, increment, typed } from '@gossipstore/core';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { fieldsOf, skipTime } from './cards.js';
-import { errorsOf, failure, meet, member, temporaryFolder } from './store.js';
+import { errorsOf, failure, meet, member, temporaryFolder, withRows } from './store.js';
 
 it('gives defaults to functions, operators, queries and schemas', async () => {
   const store = await member();
-  store.collection('rows').insert({}, 'old');
+  store.collection('rows').insert({ id: 'old' });
   const schema = z.object({
     visits: z.number(),
     likes: z.number(),
     list: z.array(z.string()),
     tags: z.set(z.string()),
   });
-  const rows = store.collection('rows', { schema, defaults: { visits: 0, likes: 5, list: [], tags: new Set(['a']) } });
+  const { rows } = await withRows(
+    store,
+    defineCollection(schema, { defaults: { visits: 0, likes: 5, list: [], tags: new Set(['a']) } }),
+  );
   expect(await rows.count({ where: { likes: 5 } })).toBe(1);
   await rows.update('old', ({ visits, list }) => ({ visits: visits + 1, list: [...list, 'x'] }));
   await rows.update('old', { likes: increment(1), tags: add('b') });
   expect(fieldsOf(await rows.get('old'))).toEqual({ visits: 1, likes: 6, list: ['x'], tags: new Set(['a', 'b']) });
-  const fresh = await rows.get(rows.insert({}));
-  expect(() => fresh?.list.push('y')).toThrow(TypeError);
-  fresh?.tags.add('z');
-  expect((await rows.get(rows.insert({})))?.tags).toEqual(new Set(['a']));
+  const fresh = await rows.get(rows.insert({}).id);
+  expect(() => Array.prototype.push.call(fresh?.list, 'y')).toThrow(TypeError);
+  Set.prototype.add.call(fresh?.tags, 'z');
+  expect((await rows.get(rows.insert({}).id))?.tags).toEqual(new Set(['a']));
 });
 
 it.each([
   ['multiplies', z.number().transform((n) => n * 100), 5],
   ['changes the type', z.string().transform((text) => new Date(text)), '2026-01-01'],
 ])('refuses a write whose schema %s', async (_, type, value) => {
-  const rows = (await member()).collection('rows', { schema: z.object({ value: type }) });
+  const { rows } = await withRows(await member(), defineCollection(z.object({ value: type })));
   await failure('InvalidRow', () => rows.insert({ value } as never));
   await failure('InvalidRow', () => rows.upsert('r', { value } as never));
   expect(await rows.count()).toBe(0);
 });
 
 it('stores the output of a schema, and undoes that', async () => {
-  const store = await member();
-  const rows = store.collection('rows', {
-    schema: z.object({ text: z.string().trim(), at: z.coerce.date().optional() }),
-  });
+  const { store, rows } = await withRows(
+    await member(),
+    defineCollection(z.object({ text: z.string().trim(), at: z.coerce.date().optional() })),
+  );
   await rows.upsert('r', { text: ' a' });
   await skipTime();
   await rows.update('r', { text: 'b ', at: 0 as never });
@@ -50,16 +53,20 @@ it('stores the output of a schema, and undoes that', async () => {
 
 it('keeps the fields and properties that an older schema does not know', async () => {
   const store = await member();
-  const newer = store.collection('rows', {});
+  const newer = store.collection('rows');
   const stored = { name: 'a', snooze: 1, style: { color: 'red', font: 'serif' } };
-  await newer.insertMany([['r', stored]]);
-  const older = store.collection('rows', {
-    schema: z.object({ name: z.string(), style: z.object({ color: z.string() }) }),
-  });
-  await older.update('r', (row) => ({ ...row, name: 'b', style: { ...row.style, color: 'blue' }, title: 'new' }));
+  await newer.insertMany([{ id: 'r', ...stored }]);
+  const { store: olderStore, rows: older } = await withRows(
+    store,
+    defineCollection(z.object({ name: z.string(), style: z.object({ color: z.string() }) })),
+  );
+  await older.update(
+    'r',
+    (row) => ({ ...row, name: 'b', style: { ...row.style, color: 'blue' }, title: 'new' }) as typeof row,
+  );
   await skipTime();
   await older.delete('r');
-  await store.undo();
+  await olderStore.undo();
   expect(fieldsOf(await newer.get('r'))).toEqual({
     name: 'b',
     snooze: 1,
@@ -70,28 +77,34 @@ it('keeps the fields and properties that an older schema does not know', async (
 
 it('leaves out and reports a row that does not fit, until an update repairs it', async () => {
   const store = await member();
-  const errors = errorsOf(store);
   await store.collection('rows').insertMany([
-    ['bad', { title: 1 }],
-    ['good', { title: 'milk' }],
+    { id: 'bad', title: 1 },
+    { id: 'good', title: 'milk' },
   ]);
-  const rows = store.collection('rows', { schema: z.object({ title: z.string(), done: z.boolean().default(false) }) });
+  const { store: strict, rows } = await withRows(
+    store,
+    defineCollection(z.object({ title: z.string(), done: z.boolean().default(false) })),
+  );
+  const errors = errorsOf(strict);
   const view = rows.view({ limit: 1 });
   expect([(await view.ready).map(fieldsOf), await rows.count()]).toEqual([[{ title: 'milk', done: false }], 1]);
   expect(errors).toMatchObject([{ code: 'InvalidRow', message: expect.stringContaining('title') }]);
-  await failure('InvalidRow', () => rows.update('good', { title: undefined }));
+  await failure('InvalidRow', () => rows.update('good', { title: undefined } as never));
   await rows.update('bad', { title: 'mended' });
   expect(view.current).toMatchObject([{ id: 'bad' }]);
 });
 
 it('lets an old and a new version of an app share rows with a renamed and a computed field', async () => {
   const store = await member();
-  const older = store.collection<{ text: string; name: string }>('rows', {});
-  const newer = store.collection<{ title: string; names: string[] }>('rows', {
-    storedAs: { title: 'text' },
-    upgrade: (row) => ({ names: row.names ?? [row.name] }),
-  });
-  older.insert({ text: 'old', name: 'Ada' }, 'r');
+  const older = store.collection<{ text: string; name: string }>('rows');
+  const { rows: newer } = await withRows(
+    store,
+    defineCollection(typed<{ title: string; names: string[] }>(), {
+      storedAs: { title: 'text' },
+      upgrade: { names: { name: (name: string) => [name] } },
+    }),
+  );
+  older.insert({ id: 'r', text: 'old', name: 'Ada' });
   expect(await newer.find({ where: { title: 'old' } })).toMatchObject([{ title: 'old', names: ['Ada'] }]);
   await newer.update('r', { title: 'new' });
   expect(fieldsOf(await older.get('r'))).toEqual({ text: 'new', name: 'Ada' });
@@ -100,28 +113,27 @@ it('lets an old and a new version of an app share rows with a renamed and a comp
 
 it.each([
   { default: {} },
-  { schema: {} },
+  { docs: { body: {} } },
   { indexes: ['done'] },
-  { upgrade: {} },
+  { upgrade: { tags: { tag: 1 } } },
+  { upgrade: { tags: { tags: String } } },
   { storedAs: { a: 'c', b: 'c' } },
   { defaults: { id: 1 } },
-])('refuses the options %j, also for a collection that is in use', async (options) => {
-  const store = await member();
-  store.collection('rows');
-  await failure('InvalidOptions', () => store.collection('rows', options as never));
+])('refuses the options %j', async (options) => {
+  await failure('InvalidOptions', () => defineCollection(typed<object>(), options as never));
 });
 
 it('puts stripped properties back into their own items, also if the schema sorts or changes them', async () => {
   const person = z.object({ name: z.string().trim(), admin: z.boolean().optional() });
   const sorted = z.array(person).transform((all) => all.toSorted((a, b) => a.name.localeCompare(b.name)));
   const store = await member();
-  const rows = store.collection('rows', { schema: z.object({ sorted, trimmed: z.array(person) }) });
+  const { rows } = await withRows(store, defineCollection(z.object({ sorted, trimmed: z.array(person) })));
   const [zoe, ben] = [
     { name: 'Zoe', admin: true, age: 1 },
     { name: 'Ben', age: 2 },
   ];
-  await store.collection('rows', {}).insertMany([['unsorted', { sorted: [zoe, ben], trimmed: [] }]]);
-  rows.insert({ sorted: [zoe, ben], trimmed: [{ ...zoe, name: 'Zoe ' }, ben] }, 'written');
+  await store.collection('rows').insertMany([{ id: 'unsorted', sorted: [zoe, ben], trimmed: [] }]);
+  rows.insert({ id: 'written', sorted: [zoe, ben], trimmed: [{ ...zoe, name: 'Zoe ' }, ben] });
   expect((await rows.find()).map(fieldsOf)).toEqual([
     { sorted: [zoe, ben], trimmed: [] },
     { sorted: [ben, zoe], trimmed: [zoe, ben] },
@@ -130,9 +142,9 @@ it('puts stripped properties back into their own items, also if the schema sorts
 
 it('stores no value that the schema turns into `undefined`', async () => {
   const age = z.preprocess((value) => (value === '' ? undefined : value), z.number().optional());
-  const rows = (await member()).collection('rows', { schema: z.object({ age }) });
-  rows.insert({ age: '' as never }, 'inserted');
-  rows.insert({ age: 1 }, 'updated');
+  const { rows } = await withRows(await member(), defineCollection(z.object({ age })));
+  rows.insert({ id: 'inserted', age: '' as never });
+  rows.insert({ id: 'updated', age: 1 });
   await rows.update('updated', { age: '' as never });
   expect((await rows.find()).map(fieldsOf)).toStrictEqual([{}, {}]);
 });
@@ -140,8 +152,8 @@ it('stores no value that the schema turns into `undefined`', async () => {
 it('lets the fields of an upsert win over those that the schema fills into a concurrent one', async () => {
   const schema = z.object({ theme: z.string().default('light'), size: z.number().default(14) });
   const [ada, ben] = [await member(), await member()];
-  await ada.collection('rows', { schema }).upsert('r', { theme: 'dark' });
-  await ben.collection('rows', { schema }).upsert('r', { size: 20 });
+  await (await withRows(ada, defineCollection(schema))).rows.upsert('r', { theme: 'dark' });
+  await (await withRows(ben, defineCollection(schema))).rows.upsert('r', { size: 20 });
   await meet(ada, ben);
   const rows = ada.collection('rows');
   expect([fieldsOf(await rows.get('r')), await rows.conflicts()]).toEqual([{ theme: 'dark', size: 20 }, []]);
@@ -149,9 +161,13 @@ it('lets the fields of an upsert win over those that the schema fills into a con
 
 it('keeps a transaction without `await` in its place, although the schema makes it read', async () => {
   const options = { storage: { directory: temporaryFolder() } };
-  const store = await member(options, 'ordered');
-  const rows = store.collection('rows', { schema: z.object({ text: z.string() }) });
-  const write = (id: string, text: string) => store.transaction((tx) => void tx.collection(rows).upsert(id, { text }));
+  const store = await member(
+    { ...options, schema: defineSchema({ collections: { rows: defineCollection(z.object({ text: z.string() })) } }) },
+    'ordered',
+  );
+  const rows = store.collection('rows');
+  const write = (id: string, text: string) =>
+    store.transaction((tx) => void tx.collection('rows').upsert(id, { text }));
   await Promise.all([write('a', 'first'), rows.update('a', { text: 'second' }), write('b', 'last'), store.close()]);
   expect(await (await member(options, 'ordered')).collection('rows').find()).toMatchObject([
     { text: 'second' },

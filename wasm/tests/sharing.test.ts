@@ -17,7 +17,7 @@ it('makes links that open the same store, and opens the own one without an invit
   expect(own.name).toBe('mine');
   await own.close();
   const alone = await open({ ...MEMORY, relays: [] });
-  await failure('NoRelay', () => alone.link({ page: 'https://example.org/' }));
+  await failure('InvalidOptions', () => alone.link({ page: 'https://example.org/' }));
   await failure('InvalidOptions', () => alone.link());
   await failure('InvalidOptions', () => GossipStore.openLink('no address', { name: 'mine' }));
 });
@@ -43,7 +43,7 @@ describe('a link', () => {
   it('does not let a stranger choose the name that the application opens', async () => {
     const storage = { directory: temporaryFolder() };
     const stranger = await open({ ...MEMORY, relays: [] }, 'diary');
-    await (await GossipStore.join(await stranger.invite({ withoutRelays: true }), { storage })).close();
+    await (await GossipStore.join(await stranger.link({ withoutRelays: true }), { storage })).close();
     expect((await open({ storage, relays: [] }, 'diary')).id).not.toBe(stranger.id);
   });
 
@@ -75,11 +75,11 @@ describe('a link', () => {
 });
 
 it('writes updates that are not awaited before the store is closed', async () => {
-  const other = await open<number>(MEMORY, 'closing');
-  const store = await open<number>(MEMORY, 'closing');
+  const other = await open(MEMORY, 'closing');
+  const store = await open(MEMORY, 'closing');
   void store.update<number>('n', (n = 0) => n + 1);
   const cards = store.collection<{ title: string }>('cards');
-  const id = cards.insert({ title: 'a' });
+  const { id } = cards.insert({ title: 'a' });
   void cards.update(id, { title: 'b' });
   await store.close();
   expect(await other.get('n')).toBe(1);

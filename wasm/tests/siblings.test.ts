@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { collect, conflict, open } from './store.js';
 
 it('returns all siblings with their authors and times, the winner first', async () => {
-  const store = await open<string>();
+  const store = await open();
   const before = Date.now();
   await conflict(store, 'k', 'first', 'second');
   const { values } = await store.getSiblings('k');
@@ -18,7 +18,7 @@ it('returns all siblings with their authors and times, the winner first', async 
 });
 
 it('a write with the context resolves a conflict, and `conflicts` lists the remaining ones', async () => {
-  const store = await open<string>();
+  const store = await open();
   await store.set('calm', 'x');
   for (const key of ['b', 'a', 'c/1']) await conflict(store, key, 'first', 'second');
   expect(await collect(store.conflicts())).toEqual(['a', 'b', 'c/1']);
@@ -35,7 +35,7 @@ it('a write with the context resolves a conflict, and `conflicts` lists the rema
 });
 
 it('keeps values that the context does not cover', async () => {
-  const store = await open<string>();
+  const store = await open();
   await store.set('k', 'old');
   const { context } = await store.getSiblings('k');
   await store.set('k', 'unseen');
@@ -44,7 +44,7 @@ it('keeps values that the context does not cover', async () => {
 });
 
 it('a context works after a structured clone', async () => {
-  const store = await open<string>();
+  const store = await open();
   await conflict(store, 'k', 'first', 'second');
   const { context } = structuredClone(await store.getSiblings('k'));
   await store.set('k', 'merged', { context });
@@ -52,7 +52,7 @@ it('a context works after a structured clone', async () => {
 });
 
 it('returns no values, but a context, for a missing key', async () => {
-  const store = await open<string>();
+  const store = await open();
   const { values, context } = await store.getSiblings('k');
   expect(values).toEqual([]);
   await store.set('k', 'x', { context });
@@ -60,7 +60,7 @@ it('returns no values, but a context, for a missing key', async () => {
 });
 
 it('reports a conflict with an event', async () => {
-  const store = await open<string>();
+  const store = await open();
   const keys: string[] = [];
   store.addEventListener('conflict', ({ key }) => keys.push(key));
   await store.set('calm', 'x');
@@ -69,13 +69,13 @@ it('reports a conflict with an event', async () => {
 });
 
 it('returns an unreadable value beside the others, and keeps its bytes when it is chosen', async () => {
-  const store = await open<unknown>();
+  const store = await open();
   const bytes = new Uint8Array([0xff, 0x00, 0x01]);
   const unreadable = new UnreadableValue(bytes, new Error('made up') as never);
   await store.set('a', 'fine');
   await store.set('b', unreadable);
   await store.set('c', 'fine');
-  const [, found] = await collect(store.values());
+  const found = (await store.toArray())[1]?.[1];
   expect(found).toBeInstanceOf(UnreadableValue);
   expect(found).toMatchObject({ bytes, error: { code: 'ValueCorrupt' } });
   const { values, context } = await store.getSiblings('b');

@@ -7,7 +7,7 @@ import { open } from './store.js';
 const UNREACHABLE_RELAY = '/ip4/127.0.0.1/tcp/1/ws/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN';
 
 it('reports why a relay is unreachable, and works without it', async () => {
-  const store = await open<number>({ relays: [UNREACHABLE_RELAY] });
+  const store = await open({ relays: [UNREACHABLE_RELAY] });
   await store.set('k', 1);
   await new Promise<void>((resolve) => {
     const check = () => {
@@ -22,7 +22,7 @@ it('reports why a relay is unreachable, and works without it', async () => {
 });
 
 it('reports once that a closed store is offline, and why its relays are not connected', async () => {
-  const store = await open<number>({ relays: [UNREACHABLE_RELAY] });
+  const store = await open({ relays: [UNREACHABLE_RELAY] });
   await store.set('k', 1);
   const before = store.status;
   const statuses: Status[] = [];
@@ -46,7 +46,7 @@ it('reports once that a closed store is offline, and why its relays are not conn
 });
 
 it('counts the stored bytes, and reports each new status with an event', async () => {
-  const store = await open<Uint8Array>();
+  const store = await open();
   const grown = new Promise<number>((resolve) => {
     store.addEventListener('status', ({ status }) => {
       expect(store.status).toBe(status);
@@ -58,7 +58,7 @@ it('counts the stored bytes, and reports each new status with an event', async (
 });
 
 it('supports listener objects, the option `once`, and removing listeners', async () => {
-  const store = await open<number>();
+  const store = await open();
   let calls = 0;
   const listener = { handleEvent: () => calls++ };
   store.addEventListener('status', listener, { once: true });

@@ -4,13 +4,22 @@
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type ErrorCode, GossipStore, GossipStoreError, type OpenOptions, type Refusals } from '@gossipstore/core';
+import {
+  type CollectionSchema,
+  defineSchema,
+  type ErrorCode,
+  GossipStore,
+  GossipStoreError,
+  type OpenOptions,
+  type Schema,
+  type Status,
+} from '@gossipstore/core';
 import { connect } from '@gossipstore/core/testing';
 import { afterEach, expect } from 'vitest';
 import { openAsOwner } from './common-store.js';
 
 /** The `refused` counters of a new store. */
-export const NOTHING_REFUSED: Refusals = {
+export const NOTHING_REFUSED: Status['refused'] = {
   connections: 0,
   unauthenticated: 0,
   streams: 0,
@@ -24,7 +33,10 @@ export const NOTHING_REFUSED: Refusals = {
   referrals: 0,
 };
 
-const opened: GossipStore<never>[] = [];
+// biome-ignore lint/suspicious/noExplicitAny: only `any` fits stores of all schemas.
+type AnyStore = GossipStore<any>;
+
+const opened: AnyStore[] = [];
 const folders: string[] = [];
 let names = 0;
 
@@ -34,21 +46,44 @@ afterEach(async () => {
 });
 
 /** Opens a store that no other test uses. It stays on this device unless `options` name relays. */
-export async function open<V = unknown>(options?: OpenOptions, name = `store ${names++}`): Promise<GossipStore<V>> {
-  const store = await GossipStore.open<V>(name, options);
-  opened.push(store as unknown as GossipStore<never>);
+export async function open<S extends Schema = Schema>(
+  options?: OpenOptions<S>,
+  name = `store ${names++}`,
+): Promise<GossipStore<S>> {
+  const store = await GossipStore.open(name, options);
+  opened.push(store);
   return store;
 }
 
 /** Opens a replica of one common store, which only `connect` or `meet` joins to others. */
-export async function member<V = unknown>(options?: OpenOptions, name = `store ${names++}`): Promise<GossipStore<V>> {
-  const store = await openAsOwner<V>(name, { storage: 'memory', ...options });
-  opened.push(store as unknown as GossipStore<never>);
+export async function member<S extends Schema = Schema>(
+  options?: OpenOptions<S>,
+  name = `store ${names++}`,
+): Promise<GossipStore<S>> {
+  const store = await openAsOwner(name, { storage: 'memory', ...options });
+  opened.push(store);
   return store;
 }
 
+/** Opens a store, and merges a backup into it. */
+export async function imported(
+  name: string,
+  backup: Blob | Uint8Array | ArrayBuffer,
+  options?: OpenOptions,
+): Promise<GossipStore> {
+  const store = await open(options, name);
+  await store.import(backup);
+  return store;
+}
+
+/** Opens a store in memory once more, as an app with this collection `rows` does. */
+export async function withRows<T, New>({ name }: AnyStore, rows: CollectionSchema<T, New>) {
+  const store = await open({ storage: 'memory', schema: defineSchema({ collections: { rows } }) }, name);
+  return { store, rows: store.collection('rows') };
+}
+
 /** Connects two members until they are in sync. */
-export async function meet<V>(one: GossipStore<V>, other: GossipStore<V>): Promise<void> {
+export async function meet(one: AnyStore, other: AnyStore): Promise<void> {
   const separate = await connect(one, other);
   await Promise.all([one.synced(), other.synced()]);
   separate();
@@ -62,7 +97,7 @@ export function temporaryFolder(): string {
 }
 
 /** Returns a list that collects the store's `error` events. */
-export function errorsOf<V>(store: GossipStore<V>): GossipStoreError[] {
+export function errorsOf(store: AnyStore): GossipStoreError[] {
   const errors: GossipStoreError[] = [];
   store.addEventListener('error', ({ error }) => errors.push(error));
   return errors;
@@ -90,7 +125,7 @@ export async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
 }
 
 /** Creates two concurrent values of a key, like two members who write independently. */
-export async function conflict<V>(store: GossipStore<V>, key: string, first: V, second: V): Promise<void> {
+export async function conflict<V>(store: AnyStore, key: string, first: V, second: V): Promise<void> {
   const { context } = await store.getSiblings(key);
   await store.set(key, first, { context });
   await store.set(key, second, { context });

@@ -42,7 +42,8 @@ beforeEach(() => {
         watched = request.prefixes;
         return Promise.resolve();
       }
-      const argument = 'key' in request ? request.key : 'id' in request ? `${request.id} ${request.value}` : '';
+      const argument =
+        'key' in request ? request.key : request.call === 'present' ? `${request.id} ${request.value}` : '';
       calls.push(`${request.call} ${argument}`);
       return new Promise((resolve) => replies.push(() => resolve(request.call)));
     },

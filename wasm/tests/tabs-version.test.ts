@@ -16,6 +16,7 @@ const HASHES: Record<number, string> = {
   19: 'a6d5808ffde62136',
   20: 'c5908df67bfbf1e5',
   21: 'a261d9b060a21209',
+  22: '6677d3995372227c',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -8,7 +8,7 @@ it('sums up concurrent increments by transactions in several tabs', async () => 
   const pages = [await tab(), await tab(), await tab()];
   const counted = pages.map((page) =>
     page.evaluate(async () => {
-      const increment = async (tx: Transaction<number>) => tx.set('n', ((await tx.get('n')) ?? 0) + 1);
+      const increment = async (tx: Transaction) => tx.set('n', ((await tx.get<number>('n')) ?? 0) + 1);
       await Promise.all(Array.from({ length: 50 }, () => stores.list?.transaction(increment)));
     }),
   );
@@ -23,7 +23,7 @@ it('rejects one of two conflicting transactions in different tabs', async () => 
     page.evaluate(() =>
       stores.list
         ?.transaction(async (tx) => {
-          const a = (await tx.get('a')) ?? 0;
+          const a = (await tx.get<number>('a')) ?? 0;
           if (a < 80) return 'too little';
           tx.set('a', a - 80);
           return 'moved';
@@ -39,7 +39,7 @@ it('loses no increment when the leader is closed in the middle', async () => {
   const [first, ...others] = pages as [Page, ...Page[]];
   const counted = others.map((page) =>
     page.evaluate(async () => {
-      const increment = async (tx: Transaction<number>) => tx.set('n', ((await tx.get('n')) ?? 0) + 1);
+      const increment = async (tx: Transaction) => tx.set('n', ((await tx.get<number>('n')) ?? 0) + 1);
       for (let n = 0; n < 50; n++) await stores.list?.transaction(increment);
     }),
   );
@@ -165,7 +165,7 @@ it('keeps the relays of a store when an invitation names others', async () => {
     '/ip4/127.0.0.1/tcp/2/ws/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN',
   ];
   const page = await tab('list', { relays: [old] });
-  const invitation = (await page.evaluate(() => stores.list?.invite())) ?? '';
+  const invitation = (await page.evaluate(() => stores.list?.link())) ?? '';
   await page.evaluate(() => stores.list?.close());
   await open(page, 'list', { relays: [chosen] });
   await page.evaluate(() => stores.list?.close());

@@ -11,7 +11,7 @@ import { serve } from '../../scripts/serve.mjs';
 declare global {
   var core: typeof Core;
   /** The open stores of the tab, by name. */
-  var stores: Record<string, GossipStore<number>>;
+  var stores: Record<string, GossipStore>;
   var errors: string[];
 }
 
@@ -23,7 +23,7 @@ const PAGE = `<!doctype html><title>test</title><script type="module">
 /** The worker opens a store, and answers each message with its role. */
 const WORKER = `import { GossipStore } from '/index.js';
   const opened = GossipStore.open('list', { relays: [] });
-  onmessage = async () => postMessage((await opened).status.role);
+  onmessage = async () => postMessage((await opened).status.tab);
   opened.then(() => postMessage('open'));`;
 
 let site: { origin: string; close(): Promise<void> };
@@ -75,7 +75,7 @@ export async function tab(name = 'list', options: OpenOptions = { relays: [] }):
 export async function open(page: Page, name: string, options: OpenOptions = { relays: [] }): Promise<void> {
   await page.evaluate(
     async ({ name, options }) => {
-      const store = await core.GossipStore.open<number>(name, options);
+      const store = await core.GossipStore.open(name, options);
       store.addEventListener('error', ({ error }) => errors.push(error.code));
       stores[name] = store;
     },
@@ -84,12 +84,12 @@ export async function open(page: Page, name: string, options: OpenOptions = { re
 }
 
 export const get = (page: Page, key: string, name = 'list') =>
-  page.evaluate(async ({ key, name }) => stores[name]?.get(key), { key, name });
+  page.evaluate(async ({ key, name }) => stores[name]?.get<number>(key), { key, name });
 
 export const set = (page: Page, key: string, value: number) =>
   page.evaluate(async ({ key, value }) => stores.list?.set(key, value), { key, value });
 
-export const role = (page: Page) => page.evaluate(() => stores.list?.status.role);
+export const role = (page: Page) => page.evaluate(() => stores.list?.status.tab);
 
 /** Blocks a tab, so that nothing runs in it. Returns a function that lets it run again. */
 export async function freeze(page: Page): Promise<() => Promise<void>> {

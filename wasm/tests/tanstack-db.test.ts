@@ -13,8 +13,8 @@ it('joins collections, and writes to both sides are seen on the other', async ()
   const store = await open({ relays: [], storage: 'memory' });
   const rows = store.collection<Todo>('todos');
   const names = store.collection<{ name: string }>('lists');
-  const home = names.insert({ name: 'Home' });
-  const milk = rows.insert({ text: 'milk', list: home });
+  const { id: home } = names.insert({ name: 'Home' });
+  const { id: milk } = rows.insert({ text: 'milk', list: home });
   const todos = createCollection(gossipCollectionOptions(rows));
   const lists = createCollection(gossipCollectionOptions(names));
   const counted = createLiveQueryCollection({
@@ -59,5 +59,5 @@ it('copies an item, applies mutations of one turn in their order, and reports a 
     [],
   ]);
   const refused = todos.insert({ id: 'long', text: 'x'.repeat(2 ** 24 + 1), list: 'home' });
-  await expect(refused.isPersisted.promise).rejects.toMatchObject({ code: 'ValueTooLarge' });
+  await expect(refused.isPersisted.promise).rejects.toMatchObject({ code: 'TooLarge' });
 });

@@ -5,8 +5,8 @@ import { expect, it } from 'vitest';
 import { member, open, temporaryFolder } from './store.js';
 
 it('lets two people work together, apart and together again', async () => {
-  const ada = await member<string>({}, 'ada');
-  const ben = await member<string>({}, 'ben');
+  const ada = await member({}, 'ada');
+  const ben = await member({}, 'ben');
   await ada.set('before', 'ada');
   ada.presence.set('Ada');
   const disconnect = await connect(ada, ben);
@@ -17,7 +17,7 @@ it('lets two people work together, apart and together again', async () => {
   const changes = ben.changes();
   await ada.set('live', '1');
   expect((await changes.next()).value).toMatchObject({ key: 'live', value: '1', by: ada.me });
-  expect([...ben.presence.others].map(({ value }) => value)).toEqual(['Ada']);
+  expect([...ben.presence.others.current].map(({ value }) => value)).toEqual(['Ada']);
 
   disconnect();
   disconnect();
@@ -60,7 +60,9 @@ it.each(['chain', 'ring'])('forwards writes and presences along a %s', async (sh
   await Promise.all(stores.map((store) => store.synced()));
   const changes = last.changes();
   const present = new Promise<void>((resolve) =>
-    last.presence.subscribe(() => last.presence.others.some(({ value }) => value === 'Ada') && resolve()),
+    last.presence.others.subscribe(
+      () => last.presence.others.current.some(({ value }) => value === 'Ada') && resolve(),
+    ),
   );
   first.presence.set('Ada');
   await first.set('k', 1);

@@ -7,7 +7,7 @@ import { expect, it } from 'vitest';
 import { collect, conflict, failure, open } from './store.js';
 
 it('writes everything at once and resolves with the result of the callback', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.set('old', 0);
   const changes = store.changes();
   const result = await store.transaction((tx) => {
@@ -33,10 +33,10 @@ it('writes everything at once and resolves with the result of the callback', asy
 });
 
 it('is not visible before it ends', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.transaction(async (tx) => {
     tx.set('a', 1);
-    expect(await store.get('a')).toBeUndefined();
+    expect(await store.get<number>('a')).toBeUndefined();
     tx.set('b', 1);
     expect(store.size).toBe(0);
   });
@@ -44,13 +44,13 @@ it('is not visible before it ends', async () => {
 });
 
 it('reads its own writes, and other keys from the store', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.setMany([
     ['a', 1],
     ['b', 2],
   ]);
   await store.transaction(async (tx) => {
-    expect([await tx.get('a'), await tx.has('a'), await tx.get('c')]).toEqual([1, true, undefined]);
+    expect([await tx.get<number>('a'), await tx.has('a'), await tx.get('c')]).toEqual([1, true, undefined]);
     tx.set('a', 10);
     tx.delete('b');
     tx.set('c', 30);
@@ -63,7 +63,7 @@ it.each([
   ['throws', () => { throw new Error('no'); }], // biome-ignore format: one line a case
   ['rejects', () => Promise.reject(new Error('no'))],
 ])('writes nothing if the callback %s', async (_, fail) => {
-  const store = await open<number>();
+  const store = await open();
   const attempt = store.transaction((tx) => {
     tx.set('a', 1);
     return fail();
@@ -73,50 +73,50 @@ it.each([
 });
 
 it('accepts a callback that writes nothing', async () => {
-  const store = await open<number>();
+  const store = await open();
   expect(await store.transaction(() => 7)).toBe(7);
 });
 
 it('loses none of ten concurrent increments', async () => {
-  const store = await open<number>();
-  const increment = () => store.transaction(async (tx) => tx.set('votes', ((await tx.get('votes')) ?? 0) + 1));
+  const store = await open();
+  const increment = () => store.transaction(async (tx) => tx.set('votes', ((await tx.get<number>('votes')) ?? 0) + 1));
   await Promise.all(Array.from({ length: 10 }, increment));
   expect((await store.getSiblings('votes')).values.map(({ value }) => value)).toEqual([10]);
 });
 
 it('loses none of hundreds of concurrent increments', async () => {
-  const store = await open<number>();
-  const increment = () => store.transaction(async (tx) => tx.set('votes', ((await tx.get('votes')) ?? 0) + 1));
+  const store = await open();
+  const increment = () => store.transaction(async (tx) => tx.set('votes', ((await tx.get<number>('votes')) ?? 0) + 1));
   await Promise.all(Array.from({ length: 500 }, increment));
-  expect(await store.get('votes')).toBe(500);
+  expect(await store.get<number>('votes')).toBe(500);
 });
 
 it('rejects one of two concurrent transfers that together exceed the balance', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.set('a', 100);
   const move = (amount: number) =>
     store.transaction(async (tx) => {
-      const [a = 0, b = 0] = [await tx.get('a'), await tx.get('b')];
+      const [a = 0, b = 0] = [await tx.get<number>('a'), await tx.get<number>('b')];
       if (a < amount) throw new Error('too little');
       tx.set('a', a - amount);
       tx.set('b', b + amount);
     });
   const results = await Promise.allSettled([move(80), move(80)]);
   expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
-  expect(await store.getMany(['a', 'b'])).toEqual([20, 80]);
+  expect(await store.getMany<number>(['a', 'b'])).toEqual([20, 80]);
 });
 
-it.each<[string, (store: GossipStore<number>) => Promise<unknown>]>([
+it.each<[string, (store: GossipStore) => Promise<unknown>]>([
   ['set', (store) => store.set('read', 5)],
   ['set to the same value', (store) => store.set('read', 1)],
   ['deleted', (store) => store.delete('read')],
-  ['cleared', (store) => store.clear()],
+  ['cleared', (store) => store.clear({ everywhere: true })],
   ['written with others', (store) => store.setMany([['read', 5]])],
   ['written by a transaction', (store) => store.transaction((tx) => tx.set('read', 5))],
   ['no longer missing', (store) => store.set('missing', 5)],
-  ['counted', (store) => store.counter('counter').increment()],
+  ['counted', (store) => store.increment('counter')],
 ])('runs again if a key that it has read is %s in the meantime', async (_, change) => {
-  const store = await open<number>();
+  const store = await open();
   await store.set('read', 1);
   const reads: (number | undefined)[][] = [];
   await store.transaction(async (tx) => {
@@ -125,26 +125,26 @@ it.each<[string, (store: GossipStore<number>) => Promise<unknown>]>([
     tx.set('written', reads.length);
   });
   expect(reads.length).toBe(2);
-  expect(reads[1]).toEqual(await store.getMany(['read', 'missing', 'counter']));
+  expect(reads[1]).toEqual(await store.getMany<number>(['read', 'missing', 'counter']));
   expect(await store.get('written')).toBe(2);
 });
 
 it('does not run again for keys that it has not read', async () => {
-  const store = await open<number>();
+  const store = await open();
   let runs = 0;
   await store.transaction(async (tx) => {
     runs += 1;
-    await tx.get('a');
+    await tx.get<number>('a');
     await store.set('b', 1);
     tx.set('b', 2);
   });
-  expect([runs, await store.get('b')]).toEqual([1, 2]);
+  expect([runs, await store.get<number>('b')]).toEqual([1, 2]);
 });
 
 it('ends with a consistent snapshot, even if the callback only reads or fails', async () => {
-  const store = await open<number>();
+  const store = await open();
   const move = async () => {
-    const [a = 0, b = 0] = await store.getMany(['a', 'b']);
+    const [a = 0, b = 0] = await store.getMany<number>(['a', 'b']);
     await store.setMany([
       ['a', a - 1],
       ['b', b + 1],
@@ -155,14 +155,14 @@ it('ends with a consistent snapshot, even if the callback only reads or fails', 
     ['b', 0],
   ]);
   let runs = 0;
-  const sum = async (tx: Transaction<number>) => {
+  const sum = async (tx: Transaction) => {
     runs += 1;
-    const a = (await tx.get('a')) ?? 0;
+    const a = (await tx.get<number>('a')) ?? 0;
     if (runs % 2 === 1) await move();
-    return a + ((await tx.get('b')) ?? 0);
+    return a + ((await tx.get<number>('b')) ?? 0);
   };
   expect(await store.transaction(sum)).toBe(100);
-  const fail = async (tx: Transaction<number>) => {
+  const fail = async (tx: Transaction) => {
     throw new Error(`the sum is ${await sum(tx)}`);
   };
   await expect(store.transaction(fail)).rejects.toThrow('the sum is 100');
@@ -170,12 +170,12 @@ it('ends with a consistent snapshot, even if the callback only reads or fails', 
 });
 
 it('fails and writes nothing if the callback changes a key that it has read through the store', async () => {
-  const store = await open<number>();
+  const store = await open();
   let runs = 0;
   const error = await failure('TransactionConflict', () =>
     store.transaction(async (tx) => {
       runs += 1;
-      await store.set('count', ((await tx.get('count')) ?? 0) + 1);
+      await store.set('count', ((await tx.get<number>('count')) ?? 0) + 1);
       tx.set('other', 1);
     }),
   );
@@ -184,8 +184,8 @@ it('fails and writes nothing if the callback changes a key that it has read thro
 });
 
 it('may contain another transaction or a slow call without blocking others', async () => {
-  const store = await open<number>();
-  const increment = async (tx: Transaction<number>) => tx.set('n', ((await tx.get('n')) ?? 0) + 1);
+  const store = await open();
+  const increment = async (tx: Transaction) => tx.set('n', ((await tx.get<number>('n')) ?? 0) + 1);
   let go = () => {};
   const slow = new Promise<void>((resolve) => {
     go = resolve;
@@ -199,18 +199,18 @@ it('may contain another transaction or a slow call without blocking others', asy
   await Promise.all([store.transaction(increment), store.transaction(increment), store.set('m', 1)]);
   go();
   await outer;
-  expect(await store.getMany(['n', 'outer'])).toEqual([4, 1]);
+  expect(await store.getMany<number>(['n', 'outer'])).toEqual([4, 1]);
 });
 
 it('commits at once if the callback is synchronous', async () => {
-  const store = await open<number>();
+  const store = await open();
   const written = store.transaction((tx) => tx.set('a', 1));
-  expect(await store.get('a')).toBe(1);
+  expect(await store.get<number>('a')).toBe(1);
   await written;
 });
 
 it('supersedes the current values of a key that it has not read', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.set('count', 1);
   await store.transaction(async (tx) => {
     await store.set('count', 100);
@@ -220,7 +220,7 @@ it('supersedes the current values of a key that it has not read', async () => {
 });
 
 it('reads and deletes a key that has siblings', async () => {
-  const store = await open<number>();
+  const store = await open();
   for (const key of ['a', 'b', 'c', 'd', 'e', 'f']) {
     await conflict(store, key, 1, 2);
     let runs = 0;
@@ -234,21 +234,21 @@ it('reads and deletes a key that has siblings', async () => {
 });
 
 it('fails if it is used after its callback has ended', async () => {
-  const store = await open<number>();
+  const store = await open();
   const late = await store.transaction((tx) => ({ tx }));
-  await failure('TransactionEnded', () => late.tx.set('a', 1));
-  await failure('TransactionEnded', () => late.tx.delete('a'));
-  await failure('TransactionEnded', () => late.tx.get('a'));
-  await failure('TransactionEnded', () => late.tx.has('a'));
+  await failure('InvalidOptions', () => late.tx.set('a', 1));
+  await failure('InvalidOptions', () => late.tx.delete('a'));
+  await failure('InvalidOptions', () => late.tx.get<number>('a'));
+  await failure('InvalidOptions', () => late.tx.has('a'));
 });
 
 it('rejects too many writes in one transaction, and stores none of them', async () => {
-  const store = await open<number>();
+  const store = await open();
   const attempt = () =>
     store.transaction((tx) => {
       for (let n = 0; n <= 65_536; n++) tx.set(String(n), n);
     });
-  await failure('TransactionTooLarge', attempt);
+  await failure('TooLarge', attempt);
   expect(store.size).toBe(0);
 });
 

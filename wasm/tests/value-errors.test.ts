@@ -143,7 +143,7 @@ describe('values that are too large', () => {
     const bytes = encodeValue(fits);
     expect(bytes.length).toBe(VALUE_BYTES_MAX);
     expect(Buffer.compare(decodeValue(bytes) as Uint8Array, fits)).toBe(0);
-    expect(failure(() => encodeValue(new Uint8Array(fits.length + 1))).code).toBe('ValueTooLarge');
+    expect(failure(() => encodeValue(new Uint8Array(fits.length + 1))).code).toBe('TooLarge');
     expect(hex(encodeValue(1))).toBe('01');
   });
 
@@ -169,7 +169,7 @@ describe('values that are too large', () => {
     ],
   ])('%s', (_name, make) => {
     const { code, message } = failure(() => encodeValue(make()));
-    expect(code).toBe('ValueTooLarge');
+    expect(code).toBe('TooLarge');
     expect(message).toContain('16 MiB');
   });
 });

@@ -5,7 +5,7 @@ import { meet, member, temporaryFolder } from './store.js';
 it.each(['this', 'another'])(
   'updates all views before it notifies one, for a transaction of %s member',
   async (who) => {
-    const [ada, ben] = [await member<number>(), await member<number>()];
+    const [ada, ben] = [await member(), await member()];
     const writer = who === 'this' ? ben : ada;
     const move = async (amount: number) => {
       await writer.transaction((tx) => {
@@ -41,7 +41,7 @@ it('shows a transaction as a whole in a first sync whose values arrive later', a
 });
 
 it('never shows the write of a transaction that is repeated without it', async () => {
-  const store = await member<number>();
+  const store = await member();
   await store.set('stock', 1);
   const order = store.view('order');
   await order.ready;
@@ -55,7 +55,7 @@ it('never shows the write of a transaction that is repeated without it', async (
 });
 
 it('withdraws a transaction that has failed from all views at once', async () => {
-  const store = await member<number>();
+  const store = await member();
   const views = [store.view('a'), store.view('b')];
   await Promise.all(views.map(({ ready }) => ready));
   const shown = new Set<string>();
@@ -64,7 +64,7 @@ it('withdraws a transaction that has failed from all views at once', async () =>
     tx.set('a', 1);
     tx.set('b', 1, { context: Uint8Array.of(255) });
   });
-  await expect(failed).rejects.toMatchObject({ code: 'InvalidContext' });
+  await expect(failed).rejects.toMatchObject({ code: 'InvalidOptions' });
   await expect.poll(() => views[1]?.current).toBeUndefined();
   expect(shown).toEqual(new Set([',', '1,1']));
 });

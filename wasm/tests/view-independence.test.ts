@@ -55,7 +55,7 @@ describe.each(MODES)('with %s,', (mode) => {
 
   it('puts, deletes and additions of one turn apply in order', async () => {
     const { store } = (await inConflict(mode)).ada;
-    const add = (key: string) => store.counter(key).increment(2);
+    const add = (key: string) => store.increment(key, 2);
     const calls = [store.set('a', 1), add('a'), add('b'), store.set('b', 'put'), add('c'), store.delete('c'), add('c')];
     expect(await codesOf(calls)).toEqual(calls.map((_, i) => (i === 1 ? 'NotACounter' : undefined)));
     expect(await store.getMany(['a', 'b', 'c'])).toEqual([1, 'put', 2]);
@@ -71,7 +71,7 @@ describe.each(MODES)('with %s,', (mode) => {
       cards.update('r', { title: increment(1) as never }),
       store.set('b', 1),
     ]);
-    expect(codes).toEqual([undefined, 'ValueTooLarge', 'InvalidContext', 'NoSuchRow', 'NotACounter', undefined]);
+    expect(codes).toEqual([undefined, 'TooLarge', 'InvalidOptions', 'NoSuchRow', 'NotACounter', undefined]);
     expect(await store.getMany(['a', 'b'])).toEqual([1, 1]);
   });
 

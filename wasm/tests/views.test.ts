@@ -7,7 +7,7 @@ import type { Cell } from '../ts/views/window.js';
 import { open } from './store.js';
 
 it('has the writes of this tab when the call returns, in key order', async () => {
-  const store = await open<number>();
+  const store = await open();
   await store.set('k/old', 0);
   const view = store.view<number>({ prefix: 'k/' });
   expect([view.loaded, view.current.size]).toEqual([false, 0]);
@@ -18,17 +18,17 @@ it('has the writes of this tab when the call returns, in key order', async () =>
     ['k/b', 2],
   ]);
   await Promise.all(done);
-  await store.counter('k/n').increment(5);
+  await store.increment('k/n', 5);
   await store.transaction((tx) => tx.set('k/b', 3));
   await store.setMany([['k/c', 4]]);
   expect([...view.current.values()]).toEqual([1, 3, 4, 5]);
-  const cleared = store.clear();
+  const cleared = store.clear({ everywhere: true });
   expect(view.current.size).toBe(0);
   await cleared;
 });
 
 it('returns the same objects until they change', async () => {
-  const store = await open<{ n: number }>();
+  const store = await open();
   await store.setMany(Array.from({ length: 5_000 }, (_, n) => [String(n), { n }] as const));
   const view = store.view<{ n: number }>({ prefix: '' });
   expect(store.view({ prefix: '' })).toBe(view);
@@ -45,7 +45,7 @@ it('returns the same objects until they change', async () => {
 });
 
 it('calls subscribers at once and after each change, but not for changes elsewhere', async () => {
-  const store = await open<number>();
+  const store = await open();
   const view = store.view<number>('k');
   await view.ready;
   const seen: (number | undefined)[] = [];
@@ -60,11 +60,11 @@ it('calls subscribers at once and after each change, but not for changes elsewhe
 });
 
 it('shows the stored value again if a write fails', async () => {
-  const store = await open<unknown>();
+  const store = await open();
   await store.set('k', 'text');
   const view = store.view('k');
   await view.ready;
-  const failing = store.counter('k').increment();
+  const failing = store.increment('k');
   await expect(failing).rejects.toMatchObject({ code: 'NotACounter' });
   expect(view.current).toBe('text');
 });
@@ -86,7 +86,7 @@ it('makes keys that sort between two others', () => {
 
 it('removes the patches of earlier writes with those of a later one, unless that has failed', () => {
   const type = { changesIn: () => undefined, reuse: (_: Cell, after: Cell) => after };
-  const table = new Table<Cell>(type, new Views(0, undefined as never, () => {}));
+  const table = new Table<Cell>(type, new Views(0, undefined as never, undefined as never, () => {}));
   const write = () => table.patch('key', () => ({ id: 'key' }));
   write();
   write()(false);

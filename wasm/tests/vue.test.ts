@@ -7,14 +7,13 @@ it.each([
   ['reactive', reactive],
   ['readonly', readonly],
 ])('works in %s state as outside it', async (_name, wrap) => {
-  const store = await open<unknown>();
+  const store = await open();
   const changes = store.changes();
-  const state = wrap({ store, changes, likes: store.counter('likes'), presence: store.presence });
-  await state.likes.increment(2);
-  expect(await state.likes.value()).toBe(2);
+  const state = wrap({ store, changes, presence: store.presence });
+  await state.store.increment('likes', 2);
   state.presence.set({ name: 'Ada' });
   expect(state.presence.value).toEqual({ name: 'Ada' });
-  expect(state.presence.others).toEqual([]);
+  expect(state.presence.others.current).toEqual([]);
   expect(await state.store.get('likes')).toBe(2);
   expect((await state.changes.next()).value).toMatchObject({ key: 'likes', value: 2 });
   await state.store.transaction(async (tx) => {
@@ -25,7 +24,7 @@ it.each([
 });
 
 it('accepts siblings and a context that were kept in reactive state', async () => {
-  const store = await open<unknown>();
+  const store = await open();
   await conflict(store, 'k', { a: 1 }, { a: 2 });
   const state = reactive({ siblings: await store.getSiblings('k') });
   await store.set('k', state.siblings.values[0]?.value, { context: state.siblings.context });

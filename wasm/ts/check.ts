@@ -14,7 +14,7 @@ export function checkKey(key: unknown, limits: Limits): string {
   if (typeof key !== 'string') {
     throw new GossipStoreError('InvalidKey', `the key is of type ${typeof key}; keys are strings`);
   }
-  if (key === '') throw new GossipStoreError('KeyEmpty', 'the key is empty; use a non-empty string');
+  if (key === '') throw new GossipStoreError('InvalidKey', 'the key is empty; use a non-empty string');
   if (key.charCodeAt(0) === 0) {
     throw new GossipStoreError('InvalidKey', 'keys that begin with U+0000 hold rows; use another first character');
   }
@@ -27,7 +27,7 @@ export function checkKey(key: unknown, limits: Limits): string {
     const bytes = encoder.encode(key).length;
     if (bytes > limits.keyBytes) {
       const message = `the key has ${bytes} bytes of UTF-8; at most ${limits.keyBytes} are allowed`;
-      throw new GossipStoreError('KeyTooLong', message);
+      throw new GossipStoreError('InvalidKey', message);
     }
   }
   return key;
@@ -121,7 +121,7 @@ export function checkEntry<V>(
 export function checkTtl(method: string, ttl: unknown): number | undefined {
   if (ttl === undefined || ttl === Number.POSITIVE_INFINITY) return undefined;
   if (typeof ttl === 'number' && ttl > 0) return Math.min(Math.ceil(ttl), Number.MAX_SAFE_INTEGER);
-  throw invalidOptions(method, '`ttl` must be a number of milliseconds above 0; leave it out for a value that stays');
+  throw invalidOptions(method, '`ttl` must be a number of milliseconds above 0, or `Infinity`');
 }
 
 /** Returns a backup as a `Blob`. */

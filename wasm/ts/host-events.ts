@@ -1,3 +1,4 @@
+import { CLOSED, toError } from './engine/failure.js';
 import { eventsOf, StoreErrorEvent, type StoreEventTarget } from './events.js';
 import type { Internals } from './internals.js';
 import { accessErrors, memberErrors } from './membership/access.js';
@@ -8,7 +9,7 @@ const ERRORS_KEPT = 100;
 
 /** Passes the events of an opening's host to its parts, and then to the application. */
 export function dispatchHostEvents(target: StoreEventTarget, internals: Internals, members: Members): void {
-  const { host, status, views, streams, collections, errors, environment, reportError } = internals;
+  const { host, status, views, streams, collections, documents, arrival, errors, environment, reportError } = internals;
   target.addEventListener('error', ({ error }) => {
     if (errors.push({ at: environment.now(), error }) > ERRORS_KEPT) errors.shift();
   });
@@ -29,7 +30,7 @@ export function dispatchHostEvents(target: StoreEventTarget, internals: Internal
       reportAccess();
     }
     if (event.event === 'reopened') collections.onReopened();
-    for (const consumer of [views, streams]) {
+    for (const consumer of [views, streams, documents]) {
       try {
         consumer.onHostEvent(event);
       } catch (error) {
@@ -38,13 +39,20 @@ export function dispatchHostEvents(target: StoreEventTarget, internals: Internal
     }
     if (event.event === 'status') {
       status.report(event.status);
+      arrival.onStatus(event.status);
       reportAccess();
     }
     // Another opening of this page may have deleted the store.
-    if (host.hasEnded) views.end();
+    if (host.hasEnded) {
+      views.end();
+      // Deferred, because the error that says why follows the last status.
+      if (event.event === 'error') documents.end(toError(event.failure));
+      else queueMicrotask(() => documents.end(toError(CLOSED)));
+    }
     for (const domEvent of eventsOf(event)) {
       // The engine has stopped, or the store was deleted: no more changes will come.
-      const isFatal = domEvent instanceof StoreErrorEvent && ['Internal', 'Forgotten'].includes(domEvent.error.code);
+      const isFatal =
+        domEvent instanceof StoreErrorEvent && ['Internal', 'Forgotten', 'Outdated'].includes(domEvent.error.code);
       if (isFatal) streams.fail(domEvent.error);
       target.dispatchEvent(domEvent);
     }

@@ -3,5 +3,5 @@
  *
  * Importing it has no side effects: the engine is fetched when the first store is opened.
  */
-export { type EvictionReason, heapSize, LRUCache, type LRUCacheOptions } from './lru-cache.js';
+export { LRUCache, type LRUCacheOptions } from './lru-cache.js';
 export * from './replicated-store.js';

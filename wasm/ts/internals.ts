@@ -3,7 +3,9 @@
  * so they reach the store's code only through these objects.
  */
 
+import type { Collection } from './collections/collection.js';
 import { Collections } from './collections/collections.js';
+import { Documents } from './documents/documents.js';
 import { SYSTEM } from './engine/environment.js';
 import { toError, toFailure } from './engine/failure.js';
 import type { Simulation } from './engine/host.js';
@@ -11,14 +13,19 @@ import { StatusTracker } from './engine/status-tracker.js';
 import type { GossipStoreError } from './errors.js';
 import { StatusEvent, StoreErrorEvent } from './events.js';
 import { Files } from './files/files.js';
+import type { Members } from './membership/members.js';
 import type { AcquiredStore } from './openings/open-stores.js';
 import { ChangeStreams } from './operations/changes.js';
 import { PendingWrites } from './operations/pending-writes.js';
+import { presenceOf } from './operations/presence.js';
 import { RangeReader } from './operations/range.js';
 import { Transactions } from './operations/transactions.js';
 import { Updates } from './operations/updates.js';
 import { WatchedPrefixes } from './operations/watched-prefixes.js';
 import { type Access, type Commit, Writer } from './operations/writer.js';
+import type { SchemaDefinition } from './schema.js';
+import type { Schema } from './schema-types.js';
+import { Arrival } from './views/arrival.js';
 import { KeyViews } from './views/key-views.js';
 import { Views } from './views/views.js';
 
@@ -27,12 +34,15 @@ export type Internals = Readonly<ReturnType<typeof assemble>>;
 /** Creates the parts. `target` gets the events `status` and `error`. */
 export function assemble(
   name: string,
+  schema: Schema | undefined,
   acquired: AcquiredStore,
   simulation: Simulation | undefined,
-  target: EventTarget,
+  target: EventTarget & { readonly members: Members },
 ) {
   const { host, shared, state, place } = acquired;
   const { scheduler } = host;
+  const definition = (schema ?? {}) as SchemaDefinition;
+  const presence = presenceOf(acquired.presence, definition.presence);
   const { limits, me } = state.opened;
   const environment = simulation?.environment ?? SYSTEM;
   const reportError = (error: unknown) => void target.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
@@ -40,10 +50,28 @@ export function assemble(
   const status = new StatusTracker(state.status, (status) => target.dispatchEvent(new StatusEvent(status)));
   const pending = new PendingWrites(status);
   const watched = new WatchedPrefixes((prefixes) => host.watch(prefixes));
-  const views = new Views(state.revision, watched, reportError);
+  const arrival: Arrival = new Arrival(
+    state.status,
+    async () => views.isEmpty || writer.commit({ writes: [], reads: {} }),
+  );
+  const views = new Views(state.revision, watched, arrival, reportError);
   const keyViews = new KeyViews(views, scheduler, files);
   const ranges = new RangeReader((request) => scheduler.call(request));
-  const base = { me, limits, environment, scheduler, files, status, pending, views, keyViews, ranges, reportError };
+  const collection = (name: string): Collection => collections.get(name);
+  const base = {
+    collection,
+    me,
+    limits,
+    environment,
+    scheduler,
+    files,
+    status,
+    pending,
+    views,
+    keyViews,
+    ranges,
+    reportError,
+  };
 
   const writer = new Writer(base);
   const updates = new Updates({ ...base, writer });
@@ -60,7 +88,17 @@ export function assemble(
       void pending.add(scheduler.exclusive(hold));
     });
   const transactions = new Transactions(base, { read: (request) => scheduler.call(request), commit }, exclusive);
-  const collections = new Collections({ ...base, writer, updates, isInTransaction: () => transactions.isInCallback });
+  const documents = new Documents({
+    ...base,
+    writer,
+    watched,
+    presences: acquired.presence,
+    nameOf: (member) => target.members.get(member)?.name,
+  });
+  const collections = new Collections(
+    { ...base, writer, updates, documents, isInTransaction: () => transactions.isInCallback },
+    definition,
+  );
   const isShared = state.status.storage.kind === 'indexeddb';
   const streams = new ChangeStreams(
     watched,
@@ -68,6 +106,18 @@ export function assemble(
   );
   /** The errors of the last `error` events, the oldest first. */
   const errors: { readonly at: number; readonly error: GossipStoreError }[] = [];
-  const opening = { host, shared, state, place, simulation };
-  return { ...base, ...opening, watched, writer, updates, transactions, collections, streams, errors };
+  const opening = { schema, presence, host, shared, state, place, simulation };
+  return {
+    ...base,
+    ...opening,
+    watched,
+    writer,
+    updates,
+    transactions,
+    collections,
+    documents,
+    arrival,
+    streams,
+    errors,
+  };
 }

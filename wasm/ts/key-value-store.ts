@@ -8,12 +8,13 @@ import {
   checkOptions,
   checkText,
   checkTtl,
+  invalidOptions,
 } from './check.js';
 import { fromBytes, toBytes, toSink } from './codec/payload.js';
+import { increment } from './collections/operators.js';
 import { put } from './engine/operation.js';
 import { StoreEventTarget } from './events.js';
 import { asFile } from './files/attachments.js';
-import type { Storable } from './files/stored-file.js';
 import type { ValueBytes } from './gossipstore.js';
 import type { Internals } from './internals.js';
 import {
@@ -25,7 +26,6 @@ import {
   KeySplitter,
   writeBatch,
 } from './operations/batch.js';
-import { Counter } from './operations/counter.js';
 import { checkRange, type Range } from './operations/range.js';
 import {
   checkContext,
@@ -37,11 +37,16 @@ import {
   type WriteOptions,
 } from './operations/siblings.js';
 import type { Transaction } from './operations/transaction.js';
+import type { Entry, IfUntyped, Key, KeysOf, Schema, ValueOf, ValueUnder } from './schema-types.js';
+import type { Read, Written } from './value-types.js';
 import type { KeyQuery } from './views/key-views.js';
 import type { ListView, View } from './views/view.js';
 
+/** A view of plain keys with their values. */
+type EntriesView<V> = ListView<ReadonlyMap<string, V>, [key: string, value: V]>;
+
 /** The methods of `GossipStore` for plain keys. */
-export abstract class KeyValueStore<V> extends StoreEventTarget {
+export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
   /** @internal */
   readonly internals: Internals;
 
@@ -65,7 +70,7 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
    * Sets the value of a key. Resolves when the write is durable on this device; it is sent to peers
    * at the same time. A `Blob` or `File` is stored as a file, and read as a `StoredFile`.
    */
-  set(key: string, value: Storable<V>, options?: SetOptions): Promise<void> {
+  set<K extends Key<S>>(key: K, value: NoInfer<Written<ValueOf<S, K>>>, options?: SetOptions): Promise<void> {
     // Not an `async` function, because that would make one more promise for each write.
     try {
       return this.internals.writer.write(put(this.#checkKey(key), toBytes(value, 0), options && checkSet(options)));
@@ -78,7 +83,9 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
    * Returns the value of a key, or `undefined`. Of concurrent values it returns the winner: the
    * latest by its writer's clock, the same on every replica.
    */
-  async get<T = V>(key: string): Promise<T | undefined> {
+  get<T = unknown>(key: IfUntyped<KeysOf<S>>): Promise<T | undefined>;
+  get<K extends Key<S>>(key: K): Promise<Read<ValueOf<S, K>> | undefined>;
+  async get<T>(key: never): Promise<T | undefined> {
     const [bytes] = await this.internals.scheduler.call({ call: 'get', keys: [this.#checkKey(key)] });
     return fromBytes<T>(bytes, this.internals.files);
   }
@@ -87,12 +94,12 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
    * Returns when the value of a key expires, in milliseconds since 1970. `undefined` if it does
    * not, or if there is none.
    */
-  async expiresAt(key: string): Promise<number | undefined> {
+  async expiresAt(key: Key<S>): Promise<number | undefined> {
     return this.internals.scheduler.call({ call: 'expiry', key: this.#checkKey(key) });
   }
 
   /** Returns whether the key has a value. */
-  async has(key: string): Promise<boolean> {
+  async has(key: Key<S>): Promise<boolean> {
     return this.internals.scheduler.call({ call: 'has', key: this.#checkKey(key) });
   }
 
@@ -100,7 +107,7 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
    * Deletes a key. Resolves when that is durable on this device. Does nothing if the key has no
    * value.
    */
-  async delete(key: string, options?: WriteOptions): Promise<void> {
+  async delete(key: Key<S>, options?: WriteOptions): Promise<void> {
     this.#checkKey(key);
     const deleted = this.internals.writer.write(
       put(key, undefined, options && { context: checkContext('delete', options) }),
@@ -110,22 +117,30 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
   }
 
   /**
-   * Returns the counter under a key. Concurrent increments by several replicas add up. Nothing is
-   * written before the first `increment` or `decrement`.
+   * Adds an integer to the counter under a key, which starts at 0; a negative one subtracts.
+   * Concurrent increments add up, and `get` returns the sum. `set` and `delete` replace those that
+   * this device has seen. Rejects with `NotACounter` if the key holds a value of `set`, and with
+   * `TooLarge` if this device's own total would exceed 64 bits.
    */
-  counter(key: string): Counter {
-    const keys = [this.#checkKey(key)];
-    return new Counter(key, {
-      add: (amount) => this.internals.writer.write({ add: [key, amount] }),
-      read: async () => (await this.internals.scheduler.call({ call: 'get', keys }))[0],
-    });
+  async increment<K extends Key<S>>(
+    key: K & NoInfer<number extends ValueOf<S, K> ? unknown : { 'the key holds no number': never }>,
+    by = 1,
+  ): Promise<void> {
+    await this.internals.writer.write({ add: [this.#checkKey(key), increment(by).argument] });
   }
 
   /**
    * Deletes every key and row, on all replicas (`forget` affects this device alone). Concurrent
    * writes of peers survive.
    */
-  async clear(): Promise<void> {
+  async clear(options: { everywhere: true }): Promise<void> {
+    if (checkOptions('clear', options, ['everywhere']).everywhere !== true) {
+      throw invalidOptions(
+        'clear',
+        'this deletes the data of all members; pass `{ everywhere: true }`, or call `forget`',
+      );
+    }
+    this.internals.pending.flush();
     this.internals.ranges.skip(undefined);
     await this.internals.writer.clear();
   }
@@ -136,14 +151,11 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
    * (`transaction` is). Later calls wait for it, and views show one above 300 KB as it is stored.
    * A `Blob` is read only in its turn, so one that cannot be read fails alone.
    */
-  async setMany(
-    entries: Iterable<readonly [key: string, value: Storable<V>]>,
-    options?: ExpiringBatchOptions,
-  ): Promise<void> {
+  async setMany(entries: Iterable<Entry<S>>, options?: ExpiringBatchOptions): Promise<void> {
     checkIterable('setMany', 'entries, each an array of a key and a value', entries);
     const batch = checkExpiringBatch('setMany', options);
     await this.#writeMany(entries, batch, (entry, index, values) => {
-      const [key, value] = checkEntry('setMany', entry, index);
+      const [key, value] = checkEntry('setMany', entry as [string, unknown], index);
       const checked = this.#checkKey(key);
       if (asFile(value)) return put(checked, toBytes(value, 0), batch);
       toSink(value, values);
@@ -152,7 +164,7 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
   }
 
   /** Deletes many keys, in batches as `setMany` does. */
-  async deleteMany(keys: Iterable<string>, options?: BatchOptions): Promise<void> {
+  async deleteMany(keys: Iterable<Key<S>>, options?: BatchOptions): Promise<void> {
     checkIterable('deleteMany', 'keys', keys);
     const deleted: string[] = [];
     await this.#writeMany(keys, checkBatch('deleteMany', options), (key, _, values) => {
@@ -164,7 +176,9 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
   }
 
   /** Returns the values of these keys, in the same order, all read at one moment. */
-  async getMany<T = V>(keys: Iterable<string>): Promise<(T | undefined)[]> {
+  getMany<T = unknown>(keys: Iterable<IfUntyped<KeysOf<S>>>): Promise<(T | undefined)[]>;
+  getMany<K extends Key<S>>(keys: Iterable<K>): Promise<(Read<ValueOf<S, K>> | undefined)[]>;
+  async getMany<T>(keys: Iterable<never>): Promise<(T | undefined)[]> {
     const checked = Array.from(checkIterable('getMany', 'keys', keys), (key) => this.#checkKey(key));
     const values = await this.internals.scheduler.call({ call: 'get', keys: checked });
     return values.map((bytes) => fromBytes<T>(bytes, this.internals.files));
@@ -174,7 +188,9 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
    * Returns all concurrent values of a key and their context. For a key without a value the list is
    * empty, and its context can be used for writing, too.
    */
-  async getSiblings<T = V>(key: string): Promise<Siblings<T>> {
+  getSiblings<T = unknown>(key: IfUntyped<KeysOf<S>>): Promise<Siblings<T>>;
+  getSiblings<K extends Key<S>>(key: K): Promise<Siblings<Read<ValueOf<S, K>>>>;
+  async getSiblings<T>(key: never): Promise<Siblings<T>> {
     this.#checkKey(key);
     return decodeSiblings<T>(await this.internals.scheduler.call({ call: 'siblings', key }), this.internals.files);
   }
@@ -184,11 +200,15 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
    * value. It is read synchronously, for rendering: `view.current` includes the writes of this tab
    * as soon as the call returns. Calls with equal arguments return the same view.
    */
-  view<T = V>(query: KeyQuery): ListView<ReadonlyMap<string, T>, [key: string, value: T]>;
-  view<T = V>(key: string): View<T | undefined>;
-  view<T = V>(target: string | KeyQuery): View<T | undefined> | View<ReadonlyMap<string, T>> {
+  view<T = unknown>(key: IfUntyped<KeysOf<S>>): View<T | undefined>;
+  view<T = unknown>(query: IfUntyped<KeysOf<S>, KeyQuery>): EntriesView<T>;
+  view<Prefix extends string = ''>(
+    query: KeyQuery & { prefix?: Prefix | undefined },
+  ): EntriesView<ValueUnder<S, Prefix>>;
+  view<K extends Key<S>>(key: K): View<Read<ValueOf<S, K>> | undefined>;
+  view<T>(target: unknown): unknown {
     if (typeof target === 'string') return this.internals.keyViews.value<T>(this.#checkKey(target));
-    const { prefix, reverse, limit } = checkOptions('view', target, ['prefix', 'reverse', 'limit']);
+    const { prefix, reverse, limit } = checkOptions('view', target as KeyQuery, ['prefix', 'reverse', 'limit']);
     const text = checkText('view', 'prefix', prefix) ?? '';
     return this.internals.keyViews.entries<T>(text, checkFlag('view', 'reverse', reverse), checkLimit('view', limit));
   }
@@ -198,11 +218,17 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
    * `undefined` deletes the key. As in a transaction, `change` is run again if the key has changed
    * meanwhile. Later calls wait for it.
    */
-  async update<T = V>(
-    key: string,
+  update<T = unknown>(
+    key: IfUntyped<KeysOf<S>>,
     change: (value: T | undefined) => T | undefined,
     options?: ExpiryOptions,
-  ): Promise<void> {
+  ): Promise<void>;
+  update<K extends Key<S>>(
+    key: K,
+    change: (value: Read<ValueOf<S, K>> | undefined) => Written<ValueOf<S, K>> | undefined,
+    options?: ExpiryOptions,
+  ): Promise<void>;
+  async update<T>(key: never, change: (value: T | undefined) => T | undefined, options?: ExpiryOptions): Promise<void> {
     const ttl = checkTtl('update', checkOptions('update', options, ['ttl']).ttl);
     checkFunction('update', 'change', change);
     this.#checkKey(key);
@@ -220,7 +246,14 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
    * are added meanwhile. Entries are read in pages of up to 256 keys, so a value may be as old as
    * the first of its page.
    */
-  entries<T = V>(range?: Range): AsyncGenerator<[key: string, value: T], undefined, undefined> {
+  entries<T = unknown>(
+    this: IfUntyped<KeysOf<S>, unknown>,
+    range?: Range,
+  ): AsyncGenerator<[key: string, value: T], undefined, undefined>;
+  entries<Prefix extends string = ''>(
+    range?: Range & { prefix?: Prefix | undefined },
+  ): AsyncGenerator<[key: string, value: ValueUnder<S, Prefix>], undefined, undefined>;
+  entries<T>(range?: Range): AsyncGenerator<[key: string, value: T], undefined, undefined> {
     return this.internals.ranges.read(checkRange('entries', range), { values: true }, (key, bytes) => [
       key,
       fromBytes<T>(bytes as ValueBytes, this.internals.files),
@@ -228,7 +261,11 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
   }
 
   /** Returns the entries of a range as an array in key order. */
-  async toArray<T = V>(range?: Range): Promise<[key: string, value: T][]> {
+  toArray<T = unknown>(this: IfUntyped<KeysOf<S>, unknown>, range?: Range): Promise<[key: string, value: T][]>;
+  toArray<Prefix extends string = ''>(
+    range?: Range & { prefix?: Prefix | undefined },
+  ): Promise<[key: string, value: ValueUnder<S, Prefix>][]>;
+  async toArray<T>(range?: Range): Promise<[key: string, value: T][]> {
     const checked = checkRange('toArray', range);
     const entries: [key: string, value: T][] = [];
     const iterator = this.internals.ranges.read(checked, { values: true, bulk: true }, (key, bytes) => {
@@ -243,20 +280,9 @@ export abstract class KeyValueStore<V> extends StoreEventTarget {
     return this.internals.ranges.read(checkRange('keys', range), { values: false }, (key) => key);
   }
 
-  /** Iterates over the values of a range in key order, as `entries` does. */
-  values<T = V>(range?: Range): AsyncGenerator<T, undefined, undefined> {
-    return this.internals.ranges.read(checkRange('values', range), { values: true }, (_, bytes) =>
-      fromBytes<T>(bytes as ValueBytes, this.internals.files),
-    );
-  }
-
   /** Iterates over the keys of a range that have more than one value, as `entries` does. */
   conflicts(range?: Range): AsyncGenerator<string, undefined, undefined> {
     return this.internals.ranges.read(checkRange('conflicts', range), { values: false, conflicts: true }, (key) => key);
-  }
-
-  [Symbol.asyncIterator](): AsyncGenerator<[key: string, value: V], undefined, undefined> {
-    return this.entries();
   }
 
   async #writeMany<T>(items: Iterable<T>, options: ExpiringBatchOptions, encodeItem: EncodeItem<T>): Promise<void> {

@@ -1,8 +1,9 @@
 /** The options with which a store is opened, and their checks. */
-import { bytesOf } from './built-in.js';
+import { bytesOf, classOf } from './built-in.js';
 import { checkOptions, checkText, invalidOptions } from './check.js';
 import { locateWasm, type WasmSource } from './engine/wasm-source.js';
 import { checkLimits } from './lru/limits.js';
+import type { Schema } from './schema-types.js';
 
 /**
  * Limits on the values that a store holds in memory. The same rules as for the limits of
@@ -28,7 +29,9 @@ export interface EngineOptions {
 /** Where a store is kept. */
 export type StorageOption = 'indexeddb' | 'memory' | { readonly directory: string };
 
-export interface OpenOptions extends EngineOptions {
+export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
+  /** A result of `defineSchema`. It applies to this opening, and is not stored or sent. */
+  schema?: S | undefined;
   /**
    * URLs of the relays through which members find each other, such as `ws://192.168.1.20:9091`. Use
    * two or three in production. A page on https needs `wss://`, except for relays on this device. A
@@ -109,6 +112,7 @@ export interface ForgetOptions extends EngineOptions, Pick<OpenOptions, 'storage
 
 /** The names of the options of `open`. */
 export const OPEN_OPTIONS = [
+  'schema',
   'secret',
   'memberName',
   'relays',
@@ -140,7 +144,12 @@ export interface IceServer {
   credential?: string | undefined;
 }
 
-export interface CheckedOptions {
+export interface CheckedOptions extends EngineSettings {
+  readonly schema: Schema | undefined;
+}
+
+/** The checked options that concern the engine. */
+interface EngineSettings {
   readonly name: string;
   readonly secret: Uint8Array | undefined;
   readonly memberName: string | undefined;
@@ -217,6 +226,7 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
   if (ice !== undefined && !Array.isArray(ice)) throw invalidOptions('open', '`ice` is not an array of servers');
   return {
     name: checked,
+    schema: checkSchema(options?.schema),
     secret: secretBytes?.slice(),
     memberName: checkMemberName('open', memberName),
     relays: relays && [...relays],
@@ -261,6 +271,11 @@ function checkIce(server: IceServer): CheckedIceServer {
   return { urls: [...urlList], username, credential };
 }
 
+function checkSchema(schema: Schema | undefined): Schema | undefined {
+  if (schema === undefined || classOf(schema) === 'Schema') return schema;
+  throw invalidOptions('open', '`schema` must be a result of `defineSchema`');
+}
+
 function checkFiles(files: NonNullable<OpenOptions['files']>): number {
   if (files === 'all') return Number.POSITIVE_INFINITY;
   const { maxBytes } =
@@ -283,4 +298,4 @@ function checkCache(cache: CacheOptions | undefined): CacheOptions {
 export const SHARED_OPTIONS = ['relays', 'ice', 'cache', 'files', 'mailbox', 'referrals', 'connection'] as const;
 
 /** Options of one tab; `undefined`: the tab has not set this one. */
-export type SharedOptions = Partial<Pick<CheckedOptions, (typeof SHARED_OPTIONS)[number]>>;
+export type SharedOptions = Partial<Pick<EngineSettings, (typeof SHARED_OPTIONS)[number]>>;

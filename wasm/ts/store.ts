@@ -5,10 +5,10 @@
  */
 
 import { asyncDispose } from './built-in.js';
-import { checkFile, checkFlag, checkFunction, checkOptions } from './check.js';
+import { checkFile, checkFlag, checkFunction, checkOptions, invalidOptions } from './check.js';
 import { seedOrderKeys } from './collections/between.js';
 import type { Collection } from './collections/collection.js';
-import type { CollectionOptions } from './collections/row-format.js';
+import { revertDocuments } from './documents/revert.js';
 import { CLOSED, toError, toFailure } from './engine/failure.js';
 import type { Simulation } from './engine/host.js';
 import { whenIdle } from './engine/tasks.js';
@@ -19,18 +19,20 @@ import {
   checkExport,
   checkRestore,
   type ExportOptions,
+  type Restored,
   type RestoreOptions,
   readBackup,
   writeBackup,
 } from './files/backup.js';
-import type { MemberChange, Restored, Status } from './gossipstore.js';
+import { checkRead, type ReadOptions } from './files/stored-file.js';
+import type { MemberChange, Status } from './gossipstore.js';
 import { dispatchHostEvents } from './host-events.js';
 import { assemble } from './internals.js';
 import { KeyValueStore } from './key-value-store.js';
 import {
+  checkInvitation,
   checkInvite,
   type Invitation,
-  type InviteOptions,
   type JoinOptions,
   readInvitation,
 } from './membership/invitation.js';
@@ -43,9 +45,10 @@ import type { Presence } from './operations/presence.js';
 import { checkSynced, type SyncedOptions, untilSynced } from './operations/synced.js';
 import type { Transaction } from './operations/transaction.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type ForgetOptions, type OpenOptions } from './options.js';
+import type { CollectionsOf, FieldsOf, IfUntyped, InputOf, KeysOf, Schema, ValueUnder } from './schema-types.js';
 import { forget } from './storage/forget.js';
 import { type ListedStore, type ListOptions, list } from './storage/list.js';
-import { type Rescued, rescue } from './storage/rescue.js';
+import { rescue } from './storage/rescue.js';
 import { type UploadOptions, type UploadResult, upload } from './storage/upload.js';
 
 /**
@@ -56,14 +59,14 @@ import { type UploadOptions, type UploadResult, upload } from './storage/upload.
  * that was not awaited. An `async` transaction is the exception: it takes effect at its commit.
  * And while a file is being added, later calls pass it unless they concern its key or row.
  */
-export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
+export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   #closing: Promise<void> | undefined;
 
   /** The members, with their names and roles, and the open invitations. */
   readonly members: Members;
 
   /** The open tabs of the store, here and on other devices, and the value that each publishes. */
-  readonly presence: Presence<P>;
+  readonly presence: Presence<S['~types']['presence']>;
 
   /** The store's name in this browser. */
   readonly name: string;
@@ -73,30 +76,30 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
 
   /**
    * The id of this device's member: 11 characters, the same on all devices with its `secret`.
-   * Others see it as `by` in changes, siblings, rows and presences. Only a writer with modified
-   * software could imitate it, and not in presences.
+   * It holds for this store only. Others see it as `by` in changes, siblings, rows and presences.
+   * Only a writer with modified software could imitate it, and not in presences.
    */
   readonly me: string;
 
-  private constructor({ name }: CheckedOptions, acquired: AcquiredStore, simulation?: Simulation) {
-    super((target) => assemble(name, acquired, simulation, target));
+  private constructor({ name, schema }: CheckedOptions, acquired: AcquiredStore, simulation?: Simulation) {
+    super((target) => assemble(name, schema, acquired, simulation, target as GossipStore));
     const { store, me, members } = acquired.state.opened;
     this.name = name;
     this.id = store;
     this.me = me;
-    this.presence = acquired.presence as Presence<P>;
+    this.presence = this.internals.presence;
     this.members = new Members(members, (change) => this.#changeMembers(change));
     dispatchHostEvents(this, this.internals, this.members);
   }
 
   /**
-   * Opens the store of this name in this browser, or creates it. Others become members by `invite`
+   * Opens the store of this name in this browser, or creates it. Others become members by `link`
    * and `join`. The first call in a page fetches and starts the engine.
    *
    * It may be called again while the store is open, opening or closing: all openings of a name in a
    * page share one store. Close each of them; the store itself closes with the last.
    */
-  static async open<V = unknown, P = unknown>(name: string, options?: OpenOptions): Promise<GossipStore<V, P>> {
+  static async open<S extends Schema = Schema>(name: string, options?: OpenOptions<S>): Promise<GossipStore<S>> {
     return GossipStore.#open(checkOpen(name, options));
   }
 
@@ -111,7 +114,7 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
    * event, and `synced` rejects with it. Joining again is harmless, and changes something only for
    * a higher role.
    */
-  static async join<V = unknown, P = unknown>(invitation: string, options?: JoinOptions): Promise<GossipStore<V, P>> {
+  static async join<S extends Schema = Schema>(invitation: string, options?: JoinOptions<S>): Promise<GossipStore<S>> {
     return join(invitation, options, true, (checked) => GossipStore.#open(checked));
   }
 
@@ -124,11 +127,20 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
    * in everybody who sees it. The field `store` takes its place; on other devices, such an address
    * rejects with `NoSuchStore`. The page is reloaded when another link is pasted into its address.
    */
-  static async openLink<V = unknown, P = unknown>(
+  static openLink<S extends Schema = Schema>(
     link: string | { readonly href: string },
-    options: OpenLinkOptions,
-  ): Promise<GossipStore<V, P>> {
-    return openLink(link, options, (checked) => GossipStore.#open<V, P>(checked));
+    options: OpenLinkOptions<S> & { name: string },
+  ): Promise<GossipStore<S>>;
+  /** Without a `name`, an address that leads to no store opens none. */
+  static openLink<S extends Schema = Schema>(
+    link: string | { readonly href: string },
+    options?: OpenLinkOptions<S>,
+  ): Promise<GossipStore<S> | undefined>;
+  static async openLink<S extends Schema>(
+    link: string | { readonly href: string },
+    options?: OpenLinkOptions<S>,
+  ): Promise<GossipStore<S> | undefined> {
+    return openLink(link, options, (checked) => GossipStore.#open<S>(checked));
   }
 
   /**
@@ -175,52 +187,31 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
 
   /** @internal What a simulated network needs of this bundle. */
   static readonly simulation = {
-    open: <V, P>(name: string, options: OpenOptions, invitation: string | undefined, simulation: Simulation) =>
-      GossipStore.#open<V, P>({ ...checkOpen(name, options), invitation }, simulation),
+    open: <S extends Schema>(
+      name: string,
+      options: OpenOptions<S>,
+      invitation: string | undefined,
+      simulation: Simulation,
+    ) =>
+      GossipStore.#open<S>(
+        { ...checkOpen(name, options), invitation: invitation && checkInvitation('join', invitation) },
+        simulation,
+      ),
     seedOrderKeys,
     whenIdle,
   };
 
-  static async #open<V, P>(checked: CheckedOptions, simulation?: Simulation): Promise<GossipStore<V, P>> {
+  static async #open<S extends Schema>(checked: CheckedOptions, simulation?: Simulation): Promise<GossipStore<S>> {
     try {
       const acquired = await (simulation ? acquireSimulated(checked, simulation) : acquire(checked));
-      return new GossipStore<V, P>(checked, acquired, simulation);
+      return new GossipStore<S>(checked, acquired, simulation);
     } catch (error) {
       throw toError(toFailure(error));
     }
   }
 
-  /**
-   * Opens a store and merges a file that `export` has made, as if a peer had sent it: entries that
-   * were deleted here after the export stay deleted. With a new name it creates a copy. If the file
-   * cannot be read, the store is closed again.
-   */
-  static async import<V = unknown, P = unknown>(
-    name: string,
-    file: Blob | ArrayBuffer | Uint8Array,
-    options?: OpenOptions,
-  ): Promise<GossipStore<V, P>> {
-    const backup = await readBackup(checkFile('import', file));
-    const store = await GossipStore.open<V, P>(name, options);
-    try {
-      await applyBackup(backup, store.internals.files, {}, (snapshot) =>
-        store.internals.scheduler.call({ call: 'import', snapshot }),
-      );
-      return store;
-    } catch (error) {
-      await store.close();
-      throw error;
-    }
-  }
-
-  /**
-   * Saves the readable part of a store that `open` rejects with `StorageUnreadable`, as a file for
-   * `import`. The result lists the parts that are missing; the store itself is not changed.
-   * Resolves with `undefined` if nothing is stored under the name.
-   */
-  static rescue(name: string, options?: ListOptions): Promise<Rescued | undefined> {
-    return rescue(name, options);
-  }
+  /** @internal For `/inspect`, which has no engine of its own. */
+  static readonly rescue = rescue;
 
   /**
    * Where the data is stored, which members are connected, and why something does not work. A new
@@ -232,25 +223,18 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
   }
 
   /**
-   * Returns an invitation, a text of about 200 characters for the fragment of a link. It works once
-   * a relay or a member has learned of it, which `synced` waits for.
+   * Returns a link with an invitation: the address of this page, or of another one that calls
+   * `openLink`. Without a page, as in Node, it is only the fragment, which `join` takes, too. It
+   * works once a relay or a member has learned of it, which `synced` waits for.
    *
    * Without options it is for writers, and the same one is returned for some days. Other members
    * than admins get the one that they came by, while that is open, and `NotAllowed` otherwise.
-   * Rejects with `NoRelay` for a store without relays, because its members could not find each
-   * other.
-   */
-  async invite(options?: InviteOptions): Promise<string> {
-    return this.#changeMembers(checkInvite(options, this.status.relays.length));
-  }
-
-  /**
-   * Returns a link with an invitation: the address of this page, or of another one that calls
-   * `openLink`. Otherwise as `invite`.
+   * Rejects with `InvalidOptions` for a store without relays, because its members could not find
+   * each other.
    */
   async link(options?: LinkOptions): Promise<string> {
     const { page, invite } = checkLink(options);
-    return toLink(page, await this.invite(invite));
+    return toLink(page, await this.#changeMembers(checkInvite(invite, this.status, this.internals.environment.now())));
   }
 
   /**
@@ -265,11 +249,17 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
 
   /**
    * Returns the collection of this name: rows whose fields merge one by one. Rows are apart from
-   * plain keys. Calls with equal options, and the same `schema` and `upgrade`, return the same
-   * object, and a call without options returns the latest one.
+   * plain keys. Each call returns the same object. If the schema has `collections`, other names
+   * throw `InvalidOptions`.
    */
-  collection<T extends object = Record<string, unknown>>(name: string, options?: CollectionOptions<T>): Collection<T> {
-    return this.internals.collections.get(name, options);
+  collection<T extends object = Record<string, unknown>>(name: IfUntyped<CollectionsOf<S>>): Collection<T>;
+  collection<Name extends keyof CollectionsOf<S>>(
+    name: Name,
+  ): Collection<FieldsOf<CollectionsOf<S>[Name]>, InputOf<CollectionsOf<S>[Name]>>;
+  collection(name: never, options?: unknown): unknown {
+    if (typeof options === 'object')
+      throw invalidOptions('collection', 'options belong into `defineCollection`, for the `schema` of `open`');
+    return this.internals.collections.get(name);
   }
 
   /**
@@ -283,10 +273,11 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
    * the callback must be safe to repeat. An `async` callback takes effect, and is shown in
    * views, when it is committed. `synced` waits for it, so do not await that inside the callback.
    */
-  async transaction<T>(work: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
+  async transaction<T>(work: (tx: Transaction<S>) => T | PromiseLike<T>): Promise<T> {
     const { pending, transactions, views } = this.internals;
     checkFunction('transaction', 'work', work);
-    const result = await pending.addTransaction(transactions.run(work));
+    pending.flush();
+    const result = await pending.addTransaction(transactions.run<T>(work as never));
     await views.settled();
     return result;
   }
@@ -299,11 +290,13 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
    * durable.
    */
   async undo(): Promise<void> {
+    this.internals.pending.flush();
     await this.internals.pending.add(this.internals.writer.reverse('undo'));
   }
 
   /** Repeats the changes that `undo` has last undone. */
   async redo(): Promise<void> {
+    this.internals.pending.flush();
     await this.internals.pending.add(this.internals.writer.reverse('redo'));
   }
 
@@ -319,7 +312,7 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
 
   /**
    * Exports the whole replica, including conflicts and files, as a backup for `restore` or
-   * `GossipStore.import`. Files that this device lacks are fetched; progress counts their bytes.
+   * `import`. Files that this device lacks are fetched; progress counts their bytes.
    */
   async export(options?: ExportOptions): Promise<Blob> {
     const { pending, scheduler, files } = this.internals;
@@ -330,7 +323,22 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
       if (!checked.allowPartial) checkComplete('export', await scheduler.callNow({ call: 'status' }));
       return scheduler.callNow({ call: 'export' });
     });
+    this.internals.documents.onExported();
     return writeBackup(exported, files, checked);
+  }
+
+  /**
+   * Merges a backup, as if a peer had sent it: entries that were deleted here after the export stay
+   * deleted. In a new store, that makes a copy. Rejects with `InvalidFile` if it is damaged.
+   * Progress counts the bytes of files, and `signal` ends it only until they are added.
+   */
+  async import(backup: Blob | ArrayBuffer | Uint8Array, options?: ReadOptions): Promise<void> {
+    const { scheduler, files, pending, views } = this.internals;
+    const blob = checkFile('import', backup);
+    const checked = checkRead('import', options);
+    const apply = async (snapshot: Uint8Array) => views.expect(await scheduler.callNow({ call: 'import', snapshot }));
+    await pending.add(scheduler.exclusive(async () => applyBackup(await readBackup(blob), files, checked, apply)));
+    await this.#shown();
   }
 
   /**
@@ -353,12 +361,12 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
       views.expect(revision);
       // An earlier step would change or delete restored rows.
       await writer.history.forget();
-      return restored;
+      return revertDocuments(restored, this.internals);
     };
     const restore = async () => applyBackup(await readBackup(blob), files, rest, apply);
     pending.flush();
     const restored = await pending.add(scheduler.exclusive(restore));
-    await views.settled();
+    await this.#shown();
     return restored;
   }
 
@@ -367,7 +375,14 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
    * the signal aborts or the store is closed. If the consumer is slower than the changes, it gets
    * the latest value of each key and not every step.
    */
-  changes<T = V>(options?: ChangesOptions): AsyncIterableIterator<Change<T>, undefined, undefined> {
+  changes<T = unknown>(
+    this: IfUntyped<KeysOf<S>, unknown>,
+    options?: ChangesOptions,
+  ): AsyncIterableIterator<Change<T>, undefined, undefined>;
+  changes<Prefix extends string = ''>(
+    options?: ChangesOptions & { prefix?: Prefix | undefined },
+  ): AsyncIterableIterator<Change<ValueUnder<S, Prefix>>, undefined, undefined>;
+  changes<T>(options?: ChangesOptions): AsyncIterableIterator<Change<T>, undefined, undefined> {
     const { prefix, signal } = checkChanges(options);
     if (this.#closing) throw toError(CLOSED);
     return this.internals.streams.open<T>(prefix, signal, this.internals.files);
@@ -378,12 +393,14 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
    * has. While no writer is linked, a mailbox counts, unless `peers` asks for a number of writers.
    * That includes the writes of all earlier calls, awaited or not. If there are mailboxes, one
    * must also have the files of this device. Views then show what has arrived.
-   * Rejects if this member was removed, waits for an admin, or its invitation was refused.
+   * Rejects if this member was removed, waits for an admin, or its invitation was refused; and
+   * with the error of an edit to a document that cannot be stored.
    */
   async synced(options?: SyncedOptions): Promise<void> {
-    const { pending, simulation, scheduler, host, views, writer } = this.internals;
+    const { pending, simulation, scheduler, host, views, writer, documents } = this.internals;
     const checked = checkSynced(options);
     await pending.allSettled(checked.signal);
+    await documents.save();
     // Adding a file is real work, for which a simulated network does not wait.
     if (simulation) await scheduler.call({ call: 'status' });
     const synced = untilSynced(checked, {
@@ -391,6 +408,7 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
       subscribe: (listener) => host.subscribe(listener),
     });
     await (simulation?.run(synced) ?? synced);
+    await documents.refresh();
     if (views.isEmpty) return;
     // The reply to an empty transaction has the revision that includes the received changes.
     await writer.commit({ writes: [], reads: {} });
@@ -431,6 +449,8 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
     const { discard } = checkOptions('forget', options, ['discard']);
     const settled = !discard && pending.allSettled();
     if (settled) await settled;
+    const saved = !discard && this.internals.documents.save();
+    if (saved) await saved;
     // A write between the check and the deletion would be lost.
     await scheduler.exclusive(async () => forget(this.name, place, discard));
   }
@@ -438,7 +458,7 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
   /**
    * Closes the store: disconnects it from the network and frees its memory. If this page has opened
    * the store more than once, only this opening and its `changes` end. Calling it again is
-   * harmless.
+   * harmless. If an edit to a document cannot be stored, it closes and rejects with that error.
    */
   close(): Promise<void> {
     this.internals.pending.flush();
@@ -451,16 +471,13 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
     this.internals.reportError(error);
   }
 
-  /**
-   * @internal Calls `write` at the end of this turn, or before `close`. The status,
-   * `synced` and `forget` count it from now on. It must not reject.
-   */
-  deferWrite(write: () => Promise<unknown> | undefined): void {
-    this.internals.pending.defer(write);
-  }
-
   [asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Waits until views and open documents show all replies so far. */
+  async #shown(): Promise<void> {
+    await Promise.all([this.internals.views.settled(), this.internals.documents.refresh()]);
   }
 
   #changeMembers(change: MemberChange): Promise<string> {
@@ -468,11 +485,14 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
   }
 
   async #close(): Promise<void> {
-    const { streams, pending, views, scheduler, files } = this.internals;
+    const { streams, pending, views, scheduler, files, documents } = this.internals;
     streams.end();
     const settled = pending.operationsSettled();
     if (settled) await settled;
+    const saved = documents.save();
+    if (saved) await Promise.allSettled([saved]);
     views.end();
+    documents.end(toError(CLOSED));
     try {
       await scheduler.write(() => scheduler.callNow({ call: 'close' }));
     } catch (error) {
@@ -481,5 +501,6 @@ export class GossipStore<V = unknown, P = unknown> extends KeyValueStore<V> {
     } finally {
       files.end();
     }
+    await saved;
   }
 }

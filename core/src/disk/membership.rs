@@ -51,11 +51,13 @@ impl StoredMembership {
 
     /// Returns a transaction that writes a membership if there is none. It fails if another process
     /// has written one meanwhile.
-    pub fn insert(membership: &Membership) -> Transaction {
-        Transaction {
-            guard: Some(Key::Membership.bytes()),
-            ..Self::replace(membership)
+    pub fn insert(membership: &Membership, roster: &[u8]) -> Transaction {
+        let mut transaction = Self::replace(membership);
+        transaction.guard = Some(Key::Membership.bytes());
+        if !roster.is_empty() {
+            transaction.put(Key::Roster, roster.into());
         }
+        transaction
     }
 
     /// Returns a transaction that writes a membership in place of an existing one.
@@ -93,8 +95,8 @@ mod tests {
         let mut records = OrderedMap::new();
         assert_eq!(read(&records), Ok(None));
         let (first, second) = (membership(&["/dns4/a", ""]), membership(&[]));
-        assert!(StoredMembership::insert(&first).apply(&mut records));
-        assert!(!StoredMembership::insert(&second).apply(&mut records));
+        assert!(StoredMembership::insert(&first, &[]).apply(&mut records));
+        assert!(!StoredMembership::insert(&second, &[]).apply(&mut records));
         assert_eq!(read(&records), Ok(Some(first)));
         assert!(StoredMembership::replace(&second).apply(&mut records));
         assert_eq!(read(&records), Ok(Some(second)));

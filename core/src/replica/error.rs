@@ -40,6 +40,11 @@ pub enum CommandError {
         /// The row.
         row: RowKey,
     },
+    /// An insert of a row that exists. Nothing was changed.
+    RowExists {
+        /// The row.
+        row: RowKey,
+    },
     /// A change of items in a field that holds another type of value. Nothing was changed.
     WrongType {
         /// The name of the field.
@@ -117,6 +122,12 @@ impl fmt::Display for CommandError {
             Self::KeyReserved => write!(f, "keys that begin with U+0000 hold rows; use another first character"),
             Self::InvalidName => write!(f, "the name of a field is empty or contains U+0000; use another name"),
             Self::Malformed => write!(f, "a value is not canonical CBOR of the type that its place needs"),
+            Self::RowExists { row } => write!(
+                f,
+                "{} has a row {} already; leave the id out, change that row by upsert, or delete it first",
+                row.collection(),
+                row.id()
+            ),
             Self::NoSuchRow { row } => write!(
                 f,
                 "{} has no row {}; it was deleted, or never inserted: use upsert to create it",

@@ -87,9 +87,10 @@ pub use self::{
     opener::{Opened, Opener, OpeningError},
     reads::Item,
     replay::Replay,
-    restore::{Restore, Restored},
+    restore::{EditedDocument, Restore, Restored},
     write_batch::{
-        CausalView, Expected, FieldChange, FieldOperation, Operation, Outcome, RowAction, Seen, Write, WriteBatch,
+        CausalView, Compaction, DocumentEdit, Expected, FieldChange, FieldOperation, NewRow, Operation, Outcome,
+        RowAction, Seen, Write, WriteBatch,
     },
 };
 use crate::{

@@ -6,13 +6,13 @@ use alloc::{sync::Arc, vec::Vec};
 
 use super::{
     Operation, Replica, WriteBatch,
-    write_batch::{reads_same, restored_time},
+    write_batch::{is_later_update, reads_same, restored_time},
 };
 use crate::{
-    causality::{Entry, Key, VersionVector, counter},
+    causality::{Entry, Key, Value, VersionVector, counter},
     mutation::{Mutated, Mutation},
     ordered::{self, OrderedMap},
-    rows::{self, Fields, Part, Place, RowKey, Subtotal},
+    rows::{self, DocumentVersion, Fields, Part, Place, RowKey, Subtotal},
     store::{Scan, Store},
 };
 
@@ -33,12 +33,30 @@ pub struct Restore {
 }
 
 /// How many plain keys and rows a restore has changed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Restored {
     /// Those that it has put back.
     pub written: u64,
     /// Those that it has deleted, because the backup lacks them.
     pub deleted: u64,
+    /// The documents that still have later edits. Only a caller that knows their format can
+    /// revert these, by another update.
+    pub edited: Vec<EditedDocument>,
+}
+
+/// A document with updates that the backup lacks.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct EditedDocument {
+    /// The row.
+    pub row: RowKey,
+    /// The name of the field.
+    pub field: Key,
+    /// The updates of the backup.
+    pub backup: Vec<Value>,
+    /// The ids of the other updates that the store had when the restore began.
+    pub later: Vec<Key>,
+    /// Whether [`Restored::written`] includes the row.
+    pub is_counted: bool,
 }
 
 impl Restore {
@@ -73,7 +91,7 @@ impl Restore {
 
     /// Returns what the batches so far change.
     pub fn restored(&self) -> Restored {
-        self.restored
+        self.restored.clone()
     }
 
     /// Compares the next keys. Returns the batches that make them equal, in any order, or `None`
@@ -94,14 +112,27 @@ impl Restore {
             };
             let row = RowKey::of(first);
             let unit = row.as_ref().map_or(first, RowKey::head).clone();
-            let present = unit_of(store, &unit, row.as_ref());
+            let mut present = unit_of(store, &unit, row.as_ref());
             let wanted = self.wanted(store, &unit, &present);
             self.next = row.as_ref().map_or_else(|| [&unit, "\0"].concat(), RowKey::end).into();
             count += 1 + present.len() + wanted.len();
             bytes += rows::stored_size(&wanted);
             let exists = |entries: &[Entry]| entries.first().is_some_and(|entry| entry.key == unit);
             let is_kept = !exists(&wanted) && self.keeps_new;
-            if is_kept || reads_same(&present, &wanted) {
+            let is_later = |entry: &mut Entry| {
+                row.as_ref()
+                    .is_some_and(|row| is_later_update(row, &entry.key, &wanted))
+            };
+            let later = Vec::from_iter(
+                present
+                    .extract_if(.., is_later)
+                    .filter(|entry| self.seen.covers(&entry.dot)),
+            );
+            let is_same = reads_same(&present, &wanted);
+            if let Some(row) = &row {
+                self.list_edited(row, &wanted, &later, !is_same);
+            }
+            if is_kept || is_same {
                 continue;
             }
             let is_seen = present.iter().all(|entry| self.seen.covers(&entry.dot));
@@ -111,6 +142,21 @@ impl Restore {
             operations.push(Operation::Rewrite(unit, wanted, Arc::clone(&self.seen)));
         }
         (count > 0).then(|| by_time.into_values().map(WriteBatch::atomic).collect())
+    }
+
+    fn list_edited(&mut self, row: &RowKey, wanted: &[Entry], later: &[Entry], is_counted: bool) {
+        for DocumentVersion { field, .. } in rows::documents_in(row, later) {
+            let updates = |entries| rows::updates_in(row, &field, entries).into_iter();
+            self.restored.edited.push(EditedDocument {
+                row: row.clone(),
+                backup: updates(wanted)
+                    .filter_map(|(_, entry)| entry.value.loaded().cloned())
+                    .collect(),
+                later: updates(later).map(|(id, _)| id).collect(),
+                field,
+                is_counted,
+            });
+        }
     }
 
     /// Returns the entries that make a plain key or a row read like the backup.

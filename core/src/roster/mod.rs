@@ -262,6 +262,25 @@ impl Roster {
         self.update_access(now);
     }
 
+    /// Returns the first record of a store whose secret this device has just drawn.
+    pub fn record_of_new_store() -> Vec<u8> {
+        let record = Record {
+            has_arrived: true,
+            ..Record::default()
+        };
+        record.encode()
+    }
+
+    /// Returns whether this device has created the store, or has ever completed a sync of it.
+    pub fn has_arrived(&self) -> bool {
+        self.record.has_arrived
+    }
+
+    /// Records a complete sync with a writer or a mailbox.
+    pub fn on_arrived(&mut self) {
+        self.update_record(&|record| record.has_arrived = true);
+    }
+
     /// Handles [`Event::Agreed`](crate::replica::Event::Agreed).
     pub fn on_agreed(&mut self) {
         self.update_record(&|record| record.may_need_reload = false);

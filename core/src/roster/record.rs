@@ -28,6 +28,8 @@ pub(super) struct Record {
     /// both.
     pub(super) had_seat: bool,
     pub(super) is_removed: bool,
+    /// See [`Roster::has_arrived`](super::Roster::has_arrived).
+    pub(super) has_arrived: bool,
     /// How often a writer has lost its right.
     pub(super) writer_removals: u64,
     /// The tickets of the own seats, and then the last one that was given.
@@ -46,6 +48,7 @@ impl Record {
             self.is_ticket_spent,
             self.had_seat,
             self.is_removed,
+            self.has_arrived,
         ];
         let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
         out.varint(self.writer_removals);
@@ -70,6 +73,7 @@ impl Record {
             is_ticket_spent: flags & 4 != 0,
             had_seat: flags & 8 != 0,
             is_removed: flags & 16 != 0,
+            has_arrived: flags & 32 != 0,
             writer_removals: reader.varint()?,
             ..Self::default()
         };

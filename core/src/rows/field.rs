@@ -191,7 +191,7 @@ impl<'a> Field<'a> {
                 _ if siblings.iter().all(is_marker) => continue,
                 Part::Property(_) => cbor::EMPTY_MAP,
                 Part::Text(_) | Part::Number(_) => cbor::EMPTY_SET,
-                Part::Whole | Part::Unknown => continue,
+                Part::Whole | Part::Update(_) | Part::Unknown => continue,
             };
             let entry = &siblings[0];
             implied = Some(Candidate { value, entry });

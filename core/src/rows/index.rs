@@ -258,7 +258,12 @@ fn sort_keys(store: &Store, columns: &[Column], row: &RowKey, entries: &[Entry])
     let fields = Fields::new(row, entries, store.mutated());
     let latest = || fields.latest().ok_or(Unreadable::Malformed);
     let mut keys = Vec::with_capacity(64);
-    for Column { field, default } in columns {
+    for Column {
+        field,
+        default,
+        is_descending,
+    } in columns
+    {
         let value = match field.as_str() {
             "id" => Some(cbor::encode_text(row.id()).into()),
             "updatedAt" => Some(counter::encode(latest()?.hlc.timestamp().0 as i64).to_vec().into()),
@@ -268,7 +273,11 @@ fn sort_keys(store: &Store, columns: &[Column], row: &RowKey, entries: &[Entry])
         let default = default
             .as_deref()
             .filter(|_| !store.mutated().is(Mutation::DefaultsNotIndexed));
+        let start = keys.len();
         write_sort_key(value.as_deref().or(default), &mut keys);
+        if *is_descending {
+            keys[start..].iter_mut().for_each(|byte| *byte = !*byte);
+        }
     }
     Ok(keys)
 }

@@ -8,6 +8,7 @@
 //! ·collection·id·field·e text      a text in a set
 //! ·collection·id·field·n hex       a number in a set, by its encoding
 //! ·collection·id·field·+ author    an author's subtotal
+//! ·collection·id·field·u hash      an update of a document
 //! ·collection·id·                  carries only a timestamp
 //! ```
 
@@ -102,6 +103,18 @@ impl RowKey {
         self.below(field, "+", &BASE64URL_NOPAD.encode(&author.0))
     }
 
+    pub(crate) fn update(&self, field: &str, id: &str) -> Key {
+        self.below(field, "u", id)
+    }
+
+    /// Returns the field and the id, if one of the row's keys holds an update of a document.
+    pub(crate) fn update_of<'a>(&self, key: &'a str) -> Option<(&'a str, &'a str)> {
+        match self.place(key) {
+            Place::Field(field, Part::Update(id)) => Some((field, id)),
+            _ => None,
+        }
+    }
+
     /// Returns the key of an item by its encoded name. `None` if the name has a wrong type.
     pub(crate) fn item(&self, field: &str, item: Item, name: &[u8]) -> Option<Key> {
         Some(match (item, cbor::text(name)) {
@@ -129,6 +142,7 @@ impl RowKey {
             Some(("p", name)) => Part::Property(name),
             Some(("e", text)) => Part::Text(text),
             Some(("n", hex)) => Part::Number(hex),
+            Some(("u", id)) => Part::Update(id),
             _ => Part::Unknown,
         };
         Place::Field(field, part)
@@ -152,6 +166,7 @@ pub(crate) enum Part<'a> {
     Property(&'a str),
     Text(&'a str),
     Number(&'a str),
+    Update(&'a str),
     /// Left for later versions.
     Unknown,
 }

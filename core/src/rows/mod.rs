@@ -8,6 +8,7 @@
 //! whatever its entries hold.
 
 pub(crate) mod cbor;
+mod document;
 mod entries;
 mod field;
 mod index;
@@ -19,6 +20,8 @@ mod sort_key;
 mod subtotal;
 mod version;
 
+pub use document::{Document, DocumentVersion};
+pub(crate) use document::{documents_in, update_key, updates_in};
 pub use entries::{Loaded, ROW_BYTES_MAX, ValueSource};
 pub(crate) use entries::{entries_of, live_entries, rank_order, siblings_in, stale_updates, stored_size};
 pub(crate) use field::{Field, Fields, SAFE_INTEGER_MAX, Shape, is_marker, items_of};

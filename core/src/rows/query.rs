@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     causality::{Entry, Key, Value},
+    limits::KEY_BYTES_MAX,
     store::{Scan, Store},
 };
 
@@ -50,6 +51,8 @@ pub struct Column {
     pub field: Key,
     /// The CBOR value of rows that lack the field.
     pub default: Option<Value>,
+    /// Whether greater values come first. All bytes of the sort key are inverted then.
+    pub is_descending: bool,
 }
 
 /// What a query returns.
@@ -99,6 +102,15 @@ impl Query {
         let key_at = |position: &[u8]| match position {
             [u8::MAX, ..] => None,
             [id @ .., 0] => Some([&prefix[..], &String::from_utf8_lossy(id), "\x01"].concat()),
+            // The end of a prefix. No id contains the byte 255, and none is this long.
+            [id @ .., u8::MAX] => Some(
+                [
+                    &prefix[..],
+                    &String::from_utf8_lossy(id),
+                    &"\u{10ffff}".repeat(KEY_BYTES_MAX / 4),
+                ]
+                .concat(),
+            ),
             id => Some([&prefix[..], &String::from_utf8_lossy(id)].concat()),
         };
         let (from, until) = (key_at(&self.from), key_at(&self.until));
@@ -138,10 +150,10 @@ impl Query {
             count += 1;
             bytes = bytes.saturating_add(stored_size(&entries));
             // All pending values of the page are requested at once.
-            is_complete &= load(&mut entries, |_| true, source);
+            is_complete &= load(&mut entries, |entry| key.update_of(&entry.key).is_none(), source);
             let row = is_complete.then(|| Row::merge(store, &key, &entries));
             let is_selected = |row: &Result<Row, _>| {
-                self.selection != Selection::Conflicts || !row.as_ref().is_ok_and(|row| row.conflicts.is_empty())
+                self.selection != Selection::Conflicts || !row.as_ref().is_ok_and(|row| !row.has_conflict())
             };
             page.rows.extend(row.filter(is_selected).map(|row| (key, row)));
         }

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::{
-    Fields, ROW_BYTES_MAX, RowKey, RowVersion, ValueSource, cbor,
+    DocumentVersion, Fields, ROW_BYTES_MAX, RowKey, RowVersion, ValueSource, cbor, documents_in,
     entries::{STORED_BYTES_MAX, load},
     entries_of, stored_size,
 };
@@ -22,6 +22,8 @@ pub struct Row {
     pub fields: Value,
     /// The fields with several concurrent values. Of a deleted row, all fields.
     pub conflicts: Vec<Conflict>,
+    /// The fields that have updates of a document. Reading the row does not load these.
+    pub documents: Vec<DocumentVersion>,
     /// Whether the row was deleted, and only updates that were concurrent with that are left.
     pub is_deleted: bool,
     /// The time of the latest entry, by its writer's clock.
@@ -71,7 +73,12 @@ impl Row {
         if !key.exists(&entries, store.mutated()) {
             return Some(Ok(None));
         }
-        load(&mut entries, |_| true, source).then(|| Self::merge(store, key, &entries).map(Some))
+        load(&mut entries, |entry| key.update_of(&entry.key).is_none(), source)
+            .then(|| Self::merge(store, key, &entries).map(Some))
+    }
+
+    pub(super) fn has_conflict(&self) -> bool {
+        !self.conflicts.is_empty() || self.is_deleted && !self.documents.is_empty()
     }
 
     /// Merges the entries of a row, whose values are loaded as far as they can be.
@@ -93,6 +100,7 @@ impl Row {
         Ok(Self {
             fields: merged,
             conflicts,
+            documents: documents_in(key, fields.later),
             is_deleted: fields.heads.is_empty(),
             updated_at: latest.hlc.timestamp(),
             updated_by: latest.dot.author.member(),

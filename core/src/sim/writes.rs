@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     replica::{
-        Command, CommandId, FieldChange, FieldOperation, Input, Key, Operation, RowAction, Seen, Value, Write,
+        Command, CommandId, FieldChange, FieldOperation, Input, Key, NewRow, Operation, RowAction, Seen, Value, Write,
         WriteBatch,
     },
     rows::{RowKey, cbor},
@@ -126,7 +126,9 @@ impl World<'_> {
             }])
         };
         let action = match self.random.below(12) {
-            0..3 => RowAction::Insert(cbor::encode_map(&[(&cbor::encode_text("title"), &title)]).into()),
+            0..3 => RowAction::Insert(NewRow::if_missing(
+                cbor::encode_map(&[(&cbor::encode_text("title"), &title)]).into(),
+            )),
             3..7 => RowAction::Update(change("title", FieldOperation::Set(title.into()))),
             7 => RowAction::Upsert(change("title", FieldOperation::Set(title.into()))),
             8 => RowAction::Update(change("likes", FieldOperation::Increment(1))),
@@ -165,6 +167,7 @@ fn describe(operation: &Operation) -> String {
             format!("update the {} of row {}", changes[0].field, row.id())
         }
         Operation::Row(row, RowAction::Upsert(_)) => format!("upsert row {}", row.id()),
+        Operation::Row(row, RowAction::Append(_)) => format!("edit a document of row {}", row.id()),
         Operation::Row(row, RowAction::Delete(_)) => format!("delete row {}", row.id()),
         Operation::Expiring(ttl, operation) => format!("{} for {ttl:?}", describe(operation)),
         Operation::Undo(_) => "undo".into(),

@@ -10,7 +10,7 @@ use crate::{
     golden::{self, Vectors, hex},
     support::{
         Driver,
-        rows::{Cbor, UNDEFINED, encode, insert, object, read, set, set_of, update, write},
+        rows::{Cbor, UNDEFINED, append, encode, insert, object, read, set, set_of, update, write},
     },
 };
 
@@ -36,6 +36,7 @@ fn the_entries_of_a_row_never_change() {
         ),
         update("r", "likes", FieldOperation::Increment(300)),
         set("r", "likes", 7),
+        append("r", b"update", None),
     ];
     calls.into_iter().for_each(|call| drop(write(&mut driver, [call])));
     let entries = driver.replica.store().entries(&Scan::default());

@@ -7,6 +7,7 @@ mod crowded;
 mod deferred;
 mod descents;
 mod divergence;
+mod documents;
 mod eviction;
 mod files;
 mod forks;

@@ -46,7 +46,12 @@ fn query(driver: &Driver, query: &Query) -> Page {
 fn by_title() -> Query {
     let (field, default) = ("title".into(), None);
     Query {
-        columns: [Column { field, default }].into(),
+        columns: [Column {
+            field,
+            default,
+            is_descending: false,
+        }]
+        .into(),
         ..Query::all("cards")
     }
 }

@@ -3,8 +3,8 @@
 pub use ciborium::Value as Cbor;
 use gossipstore_core::{
     replica::{
-        Command, CommandError, Event, FieldChange, FieldOperation, Operation, Outcome, RowAction, Seen, Value,
-        WriteBatch,
+        Command, CommandError, Compaction, DocumentEdit, Event, FieldChange, FieldOperation, Key, NewRow, Operation,
+        Outcome, RowAction, Seen, Value, WriteBatch,
     },
     rows::{Loaded, Row, RowKey},
 };
@@ -54,7 +54,7 @@ pub fn key(id: &str) -> RowKey {
 }
 
 pub fn insert(id: &str, fields: &Cbor) -> Operation {
-    Operation::Row(key(id), RowAction::Insert(encode(fields)))
+    Operation::Row(key(id), RowAction::Insert(NewRow::if_missing(encode(fields))))
 }
 
 pub fn change(field: &str, operation: FieldOperation) -> FieldChange {
@@ -110,4 +110,17 @@ pub fn values_of(row: &Row, field: &str) -> Vec<Cbor> {
         Some(conflict) => conflict.values.iter().map(|one| decode(&one.value)).collect(),
         None => Vec::from_iter(item_of(&decode(&row.fields), field)),
     }
+}
+
+/// Adds an update to the document `body`, or a compaction in the place of other updates.
+pub fn append(id: &str, update: &[u8], replaces: Option<Vec<Key>>) -> Operation {
+    let edit = DocumentEdit {
+        field: "body".into(),
+        update: update.into(),
+        compaction: replaces.map(|replaces| Compaction {
+            merged: b"merged"[..].into(),
+            replaces,
+        }),
+    };
+    Operation::Row(key(id), RowAction::Append(edit.into()))
 }

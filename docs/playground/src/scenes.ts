@@ -144,7 +144,7 @@ export function scenesOf(layout: Layout): Record<string, Scene> {
             ['like', far],
           ],
           outcome: 'Each author writes only its own subtotal, and reads the sum.',
-          code: "await ada.counter('likes')\n  .increment()",
+          code: "await ada.increment('likes')",
         },
         meet(
           'counter',

@@ -109,7 +109,7 @@ export class World {
         });
       }
       case 'like':
-        return this.#write(action[1], 'likes', 'likes +1', (store) => store.counter('likes').increment());
+        return this.#write(action[1], 'likes', 'likes +1', (store) => store.increment('likes'));
       case 'fill': {
         const [, person, count] = action;
         const entries = Array.from({ length: count }, (_, n) => [`item/${n}`, `value ${n} of ${count}`] as const);

@@ -171,7 +171,12 @@ impl Handle {
                 }
                 yield_now.wait().await;
             }
-            Ok(restored.unwrap_or(restore.restored()))
+            let mut result = restore.restored();
+            if let Some(before_merge) = restored {
+                result.written = before_merge.written;
+                result.deleted = before_merge.deleted;
+            }
+            Ok(result)
         }
     }
 }

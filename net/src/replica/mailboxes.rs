@@ -112,6 +112,8 @@ impl SharedReplica {
         let mut state = self.lock();
         if state.phase == Phase::Open && state.relays.mailboxes != mailboxes {
             state.relays.mailboxes = mailboxes;
+            state.drain_roster();
+            self.node.wake();
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
@@ -239,6 +241,13 @@ impl State {
             status
         };
         self.relays.mailboxes.iter().map(status).collect()
+    }
+
+    /// Returns whether a mailbox was read, and none that works is still unread.
+    pub(super) fn has_read_mailboxes(&self) -> bool {
+        let mut mailboxes = self.relays.mailboxes.iter();
+        mailboxes.clone().any(|mailbox| mailbox.stored.is_some())
+            && mailboxes.all(|mailbox| mailbox.stored.is_some() || mailbox.error.is_some())
     }
 
     /// Returns whether a connected mailbox holds all events of this device.

@@ -178,6 +178,7 @@ impl State {
     }
 
     pub(super) fn drain_roster(&mut self) {
+        self.notice_arrival();
         while let Some(output) = self.roster.poll_output() {
             match output {
                 RosterOutput::Feed(input) => {

@@ -15,7 +15,7 @@ use crate::{
     member_list::MemberRole,
     replica::events::NodeEvent,
     status,
-    status::{PeerPath, PeerStatus, Refusals, Status, StorageStatus, SyncState, TabRole},
+    status::{Access, PeerPath, PeerStatus, Refusals, Status, StorageStatus, SyncState, TabRole},
 };
 
 /// The facts about the path to a peer.
@@ -94,6 +94,25 @@ impl SharedReplica {
 }
 
 impl State {
+    /// Tells the roster when the first sync with a writer or with the mailboxes is complete.
+    pub(super) fn notice_arrival(&mut self) {
+        if self.roster.has_arrived() || self.replica.backlog().is_some() || self.relays.status().is_empty() {
+            return;
+        }
+        let is_writer = |peer: &&Peer| {
+            self.roster
+                .peer_role(**peer)
+                .is_some_and(|role| MemberRole::from(role) >= MemberRole::Writer)
+        };
+        let mut writers = self.links.peers().keys().filter(is_writer);
+        let is_synced = writers.any(|peer| self.replica.in_sync(*peer) == Some(true)) || self.has_read_mailboxes();
+        let is_mistaken =
+            self.replica.config().mutated.is(Mutation::ArrivedWhenRefused) && self.roster.refusal().is_some();
+        if is_synced && Access::from(self.roster.access()).is_reader() || is_mistaken {
+            self.roster.on_arrived();
+        }
+    }
+
     pub(super) fn status(&self) -> Status {
         let responsive = self
             .links
@@ -107,7 +126,9 @@ impl State {
         let status = Status {
             sync: SyncState::Checking,
             partial: self.replica.backlog().map(Into::into),
-            role: TabRole::Leader,
+            arrived: self.roster.has_arrived() || self.relays.status().is_empty(),
+            outdated: false,
+            tab: TabRole::Leader,
             access: self.roster.access().into(),
             invitation_refused: self.roster.refusal().map(Into::into),
             writes_rejected: (self.has_rejected_writes && !self.has_mailbox_with_own_writes() || has_rejected_files)

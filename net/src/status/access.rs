@@ -45,6 +45,11 @@ pub enum InvitationRefusal {
 }
 
 impl Access {
+    /// Returns whether others send data to this device.
+    pub fn is_reader(self) -> bool {
+        self == Self::Reader || self.is_writer()
+    }
+
     /// Returns whether others accept the writes of this device.
     pub fn is_writer(self) -> bool {
         matches!(self, Self::Writer | Self::Admin)

@@ -27,15 +27,22 @@ pub struct Status {
     /// some exists only here, and nobody can be reached. `blocked`: some exists only here, and the
     /// disk or the mailboxes refuse it; see `storage.problem`, `mailboxes` and `files.problem`.
     pub sync: SyncState,
+    /// Whether this device has created the store, or has ever completed a sync with a writer or a
+    /// mailbox. Until then an empty result says nothing, and `sync` is never `saved`. Always true
+    /// without relays.
+    pub arrived: bool,
+    /// Whether a newer version was seen: a tab with a newer package has taken the store over, or a
+    /// row was written with an `upgrade` that this schema lacks. Ask the user to reload.
+    pub outdated: bool,
     /// Set during a first sync or a long catch-up, also after a reload without a network. The store
     /// then shows an earlier state: whole transactions, each with all that came before it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partial: Option<SyncProgress>,
     /// Whether this tab runs the engine (`leader`) or another tab of the browser profile does.
-    pub role: TabRole,
+    pub tab: TabRole,
     /// What this device may do: the role of its member, or else `joining` (no relay or member has
-    /// accepted it yet; writes stay here until then), `refused` (its invitation lets nobody in) or
-    /// `removed`.
+    /// accepted it yet; writes stay here until then), `waiting` (for an admin), `refused` (its
+    /// invitation lets nobody in), `left` or `removed`.
     pub access: Access,
     /// Why the last invitation was of no use. A member keeps its role then.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -409,7 +416,12 @@ impl Status {
             state => state == MailboxState::Saving,
         };
         let sync = if is_copied && self.files.pending == 0 {
-            SyncState::Saved
+            match self.network {
+                _ if self.arrived => SyncState::Saved,
+                Network::Offline => SyncState::Offline,
+                _ if self.access.is_reader() || self.access == Access::Joining => SyncState::Checking,
+                _ => SyncState::Offline,
+            }
         } else if self.writes_rejected || is_copied && self.files.problem.is_some() {
             SyncState::Blocked
         } else if !is_copied && writers.any(|peer| !peer.unresponsive) || reachable.clone().any(is_saving) {

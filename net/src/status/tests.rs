@@ -53,7 +53,9 @@ fn serializes_with_the_names_of_the_typescript_api() {
     let status = Status {
         partial: None,
         sync: SyncState::Saved,
-        role: TabRole::Leader,
+        tab: TabRole::Leader,
+        arrived: true,
+        outdated: false,
         access: Access::Admin,
         invitation_refused: None,
         writes_rejected: false,
@@ -94,7 +96,7 @@ fn serializes_with_the_names_of_the_typescript_api() {
         serde_json::to_value(&status).unwrap(),
         serde_json::json!({
             "sync": "saved",
-            "role": "leader", "access": "admin",
+            "tab": "leader", "arrived": true, "outdated": false, "access": "admin",
             "network": "direct",
             "peers": [{ "id": "p", "by": "m", "role": "reader", "path": "direct", "relayedBecause": null, "rttMs": null, "inSync": true, "bytesIn": 1, "bytesOut": 2 }],
             "storage": { "kind": "memory", "persisted": false, "usedBytes": 3, "problem": null, "quotaBytes": null },

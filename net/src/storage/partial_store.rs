@@ -23,6 +23,7 @@ pub struct PartialStore {
     pub(crate) store: StoreId,
     pub(crate) me: MemberId,
     pub(crate) access: Access,
+    pub(crate) has_arrived: bool,
     pub(crate) members: MemberList,
     pub(crate) point_reader: PointReader,
     pub(crate) totals: Totals,
@@ -97,7 +98,9 @@ impl PartialStore {
         let status = Status {
             sync: SyncState::Checking,
             partial: self.backlog.map(Into::into),
-            role: TabRole::Leader,
+            arrived: self.has_arrived || self.relays.is_empty(),
+            outdated: false,
+            tab: TabRole::Leader,
             access: self.access,
             invitation_refused: None,
             writes_rejected: false,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ciborium::Value as Cbor;
 use gossipstore_core::{
     files::Reference,
-    replica::{FieldChange, FieldOperation, Key, Operation, Replica, RowAction, Seen, Value, Write},
+    replica::{FieldChange, FieldOperation, Key, NewRow, Operation, Replica, RowAction, Seen, Value, Write},
     rows::{Loaded, Row, RowKey},
 };
 
@@ -64,7 +64,7 @@ impl Cell {
             (_, Some(row)) => self.update(FieldOperation::Set(value), Seen::Version(row.version)),
             (_, None) => Operation::Row(
                 self.row(),
-                RowAction::Insert(encode(vec![(FIELD.into(), decode(&value))])),
+                RowAction::Insert(NewRow::if_missing(encode(vec![(FIELD.into(), decode(&value))]))),
             ),
         }
     }

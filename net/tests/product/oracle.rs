@@ -434,6 +434,9 @@ impl World {
                 && are_saved
                 && !status.writes_rejected;
         }
+        if status.access == Access::Removed && !status.arrived && status.pending == 0 {
+            return status.sync == SyncState::Offline;
+        }
         let has_reason = status.writes_rejected || status.access != Access::Reader;
         status.sync == SyncState::Saved || status.sync == SyncState::Blocked && has_reason
     }

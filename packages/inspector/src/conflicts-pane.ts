@@ -1,5 +1,5 @@
 // Concurrent values, side by side.
-import type { FieldSibling } from '@gossipstore/core';
+import type { Sibling } from '@gossipstore/core';
 import { type Dot, dots, storedRows } from '@gossipstore/core/inspect';
 import { html, nothing } from 'lit';
 import { show, time } from './format.js';
@@ -11,7 +11,7 @@ export const CONFLICTS_MAX = 50;
 
 interface Conflict {
   readonly place: string;
-  readonly versions: readonly FieldSibling[];
+  readonly versions: readonly Sibling[];
   readonly dots: readonly Dot[];
   /** Whether these are updates of a row that was deleted at the same time. */
   readonly isDeleted?: boolean;

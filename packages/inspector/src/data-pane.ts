@@ -184,7 +184,7 @@ export class DataPane implements Pane {
     try {
       // A counter reads like a number, and `set` would turn it into one.
       if (Number.isInteger(before.value) && Number.isInteger(fields.value))
-        return await store.counter(id).increment(Number(fields.value) - Number(before.value));
+        return await store.increment(id, Number(fields.value) - Number(before.value));
     } catch (error) {
       if ((error as GossipStoreError).code !== 'NotACounter') throw error;
     }

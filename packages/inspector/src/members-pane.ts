@@ -1,5 +1,5 @@
 // The members, the newcomers that wait, the open invitations, and the move to other relays.
-import type { Member, MemberRole, OpenInvitation, WaitingMember } from '@gossipstore/core';
+import type { Member, MemberRole, Members } from '@gossipstore/core';
 import { html, nothing } from 'lit';
 import { type Pane, type Shell, table, textOf } from './pane.js';
 import type { Session } from './session.js';
@@ -93,7 +93,7 @@ export class MembersPane implements Pane {
     </tr>`;
   }
 
-  #waiting({ id, invitation }: WaitingMember, isAdmin: boolean) {
+  #waiting({ id, invitation }: Members['waiting'][number], isAdmin: boolean) {
     const { members } = this.#session.store;
     const { confirm } = this.#shell;
     const actions = html`${confirm('Accept', `Let ${id} read?`, () => members.setRole(id, 'reader'))}
@@ -105,7 +105,7 @@ export class MembersPane implements Pane {
     </tr>`;
   }
 
-  #invitation({ id, role, by, uses, used, expires, expired }: OpenInvitation, isAdmin: boolean) {
+  #invitation({ id, role, by, uses, used, expires, expired }: Members['invitations'][number], isAdmin: boolean) {
     const { members } = this.#session.store;
     const end = expires === undefined ? 'never' : new Date(expires).toLocaleString();
     return html`<tr>

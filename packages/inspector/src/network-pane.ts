@@ -1,5 +1,5 @@
 // This tab, its peers, its relays and their mailboxes.
-import type { PeerStatus, Status } from '@gossipstore/core';
+import type { Status } from '@gossipstore/core';
 import { type Dot, vector } from '@gossipstore/core/inspect';
 import { html, nothing, svg } from 'lit';
 import { bytes, hostOf, plural, show } from './format.js';
@@ -30,7 +30,16 @@ export class NetworkPane implements Pane {
     const { status, presence } = store;
     const nameOf = (by: string | undefined) => this.#session.nameOf(by);
     const reconnect = () => store.disconnect().then(() => store.reconnect());
-    const peer = ({ by, path, rttMs, inSync, unresponsive, bytesIn, bytesOut, relayedBecause }: PeerStatus) => html`<tr>
+    const peer = ({
+      by,
+      path,
+      rttMs,
+      inSync,
+      unresponsive,
+      bytesIn,
+      bytesOut,
+      relayedBecause,
+    }: Status['peers'][number]) => html`<tr>
       <th scope="row">${nameOf(by)}</th>
       <td class="wrap">${PATHS[path]} ${relayedBecause ? html`<p class="waiting">${relayedBecause}</p>` : nothing}</td>
       <td>${rttMs === undefined ? '' : `${rttMs} ms`}</td>
@@ -53,7 +62,7 @@ export class NetworkPane implements Pane {
       <h3>Presence</h3>
       ${table(
         ['device', 'value'],
-        presence.others
+        presence.others.current
           .slice(0, AUTHORS_MAX)
           .map(({ by, value }) => html`<tr><th scope="row">${nameOf(by)}</th><td>${show(value)}</td></tr>`),
         'No other tab publishes a presence.',
@@ -73,7 +82,7 @@ export class NetworkPane implements Pane {
   }
 
   /** The tables say the same, so screen readers skip this. */
-  #graph({ peers, relays, role }: Status) {
+  #graph({ peers, relays, tab }: Status) {
     const left = relays
       .slice(0, DRAWN_MAX)
       .map(({ address, state }) => ({ text: hostOf(address), kind: state === 'connected' ? 'good' : 'fault' }));
@@ -88,6 +97,6 @@ export class NetworkPane implements Pane {
         const y = height / 2 + 40 * (index - (nodes.length - 1) / 2);
         return svg`<g class=${kind}><path d="M260 ${height / 2}L${x} ${y}" />${node(x, y, text)}</g>`;
       });
-    return html`<svg class="graph" viewBox="0 0 520 ${height}" aria-hidden="true">${side(75, left)}${side(445, right)}${node(260, height / 2, `this tab (${role})`)}</svg>`;
+    return html`<svg class="graph" viewBox="0 0 520 ${height}" aria-hidden="true">${side(75, left)}${side(445, right)}${node(260, height / 2, `this tab (${tab})`)}</svg>`;
   }
 }

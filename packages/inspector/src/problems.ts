@@ -25,8 +25,7 @@ export function problemsOf(store: Store, since: number): Problem[] {
       .map(({ error }) => [error.code, error]),
   );
   // The status says these, for as long as they last.
-  for (const code of ['SessionFailed', 'MailboxUnreachable', 'QuotaExceeded', 'NotDurable'] as const)
-    errors.delete(code);
+  for (const code of ['SyncFailed', 'MailboxUnreachable', 'QuotaExceeded', 'NotDurable'] as const) errors.delete(code);
   return [
     ...(errors.has('Forgotten') ? [] : lastingProblems(store.status)),
     ...Array.from(errors.values(), ({ code, message }) => {
@@ -88,12 +87,12 @@ function* lastingProblems({ relays, mailboxes, storage, files, disconnected }: S
 
 /** Returns a report for a bug tracker. It has only numbers, flags and fixed words. */
 export function report(store: Store): string {
-  const { sync, role, network, disconnected, pending, refused, storage, files, peers, relays, mailboxes } =
+  const { sync, arrived, tab, network, disconnected, pending, refused, storage, files, peers, relays, mailboxes } =
     store.status;
   const { problem, lost, ...numbers } = storage;
   const facts = {
     browser: navigator.userAgent,
-    status: { sync, role, network, disconnected, pending, refused },
+    status: { sync, arrived, tab, network, disconnected, pending, refused },
     keys: store.size,
     storage: { ...numbers, hasProblem: problem !== undefined, wasLost: lost !== undefined },
     files: { ...files, problem: undefined, hasProblem: files.problem !== undefined },

@@ -80,7 +80,7 @@ export class Session {
     const stops = [
       observe(this.store, names, (changes) => this.#onChanges(changes)),
       trace(this.store, (message) => this.#onMessage(message)),
-      this.store.presence.subscribe(this.#onChange),
+      this.store.presence.others.subscribe(this.#onChange),
       this.store.members.subscribe(this.#onChange),
     ];
     this.#stopRecording = () => {
@@ -91,7 +91,7 @@ export class Session {
   /** Opens another member in memory. A tab that does not lead reaches it through the relays. */
   async openPeer(): Promise<Store> {
     const { store } = this;
-    const isLeader = store.status.role === 'leader';
+    const isLeader = store.status.tab === 'leader';
     if (!isLeader && store.status.relays.length === 0)
       throw new Error('without a relay, a peer can be added only in the leading tab; close the other tabs');
     const options = {
@@ -102,7 +102,7 @@ export class Session {
     } as const;
     // An admin leaves no open invitation behind.
     const uses = store.status.access === 'admin' ? 1 : undefined;
-    const peer = await GossipStore.join(await store.invite({ uses, withoutRelays: true }), {
+    const peer = await GossipStore.join(await store.link({ uses, withoutRelays: true }), {
       ...options,
       memberName: options.name,
     });
@@ -110,8 +110,10 @@ export class Session {
     return peer;
   }
 
-  static openExport(file: File): Promise<Store> {
-    return GossipStore.import(`${file.name} (${++opened})`, file, { storage: 'memory', relays: [] });
+  static async openExport(file: File): Promise<Store> {
+    const store = await GossipStore.open(`${file.name} (${++opened})`, { storage: 'memory', relays: [] });
+    await store.import(file).catch((error) => store.close().then(() => Promise.reject(error)));
+    return store;
   }
 
   close(): void {

@@ -17,14 +17,14 @@ export class StoragePane implements Pane {
   render() {
     const { store, kind } = this.#session;
     const { run, confirm, add } = this.#shell;
-    const { storage, role, pending, files } = store.status;
+    const { storage, tab, pending, files } = store.status;
     const facts = {
       'Kept in': storage.kind,
       'Keys and values': bytes(storage.usedBytes),
       Files: bytes(files.bytes),
       Quota: storage.quotaBytes === undefined ? 'unknown' : bytes(storage.quotaBytes),
       'Safe from eviction': storage.persisted ? 'yes' : 'no',
-      'This tab': role,
+      'This tab': tab,
       'Writes not stored yet': storage.unsaved ?? 0,
       'Writes without a copy elsewhere': pending,
       'Files without a copy elsewhere': files.pending && `${files.pending} (${bytes(files.pendingBytes)})`,

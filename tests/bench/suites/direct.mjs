@@ -19,7 +19,7 @@ export async function measure(harness) {
     const url = `${origins[OURS]}?${new URLSearchParams({ relay, storage })}`;
     const tab = await harness.openTab(url);
     const invitation = await tab.call('invite');
-    return { ...tab, join: () => harness.openTab(`${url}#${invitation}`) };
+    return { ...tab, join: () => harness.openTab(invitation) };
   };
   /** Connects two tabs of a contender directly, and calls `work` with them. */
   const withPair = async (name, work, storage = 'memory') => {

@@ -25,7 +25,7 @@ export async function measure(harness) {
     ids.push(member.me);
     await member.close();
   }
-  const link = await owner.invite({ public: true });
+  const link = await owner.link({ public: true });
   await owner.synced();
 
   const times = [];

@@ -4,7 +4,7 @@ import { connect } from '@gossipstore/core/testing';
 import { expect, test } from '@playwright/test';
 import { check } from './checker.ts';
 import type { Entry, Invocation, OperationKind, State } from './history.ts';
-import { Workload } from './workload.mjs';
+import { schema, Workload } from './workload.mjs';
 
 const history: Entry[] = [];
 const states: State[] = [];
@@ -83,9 +83,9 @@ test.describe.configure({ mode: 'default' });
 
 test.beforeAll(async () => {
   const secret = crypto.getRandomValues(new Uint8Array(32));
-  const options = { secret, storage: 'memory', relays: [] } as const;
+  const options = { schema, secret, storage: 'memory', relays: [] } as const;
   const ada = await GossipStore.open('ada', options);
-  const ben = await GossipStore.join(await ada.invite({ withoutRelays: true }), { ...options, name: 'ben' });
+  const ben = await GossipStore.join(await ada.link({ withoutRelays: true }), { ...options, name: 'ben' });
   const stores = [ada, ben] as const;
   await connect(...stores);
   const log = (entries: Entry[]) => history.push(...entries);

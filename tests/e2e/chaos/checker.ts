@@ -7,7 +7,7 @@ type Operation = Invocation & { isAcknowledged: boolean };
 
 /** The only errors that faults may cause: a leader that was replaced, and a broken connection. */
 const EXPECTED_REJECTION = 'Superseded';
-const EXPECTED_ERROR = 'SessionFailed';
+const EXPECTED_ERROR = 'SyncFailed';
 
 export function check(history: readonly Entry[], states: readonly State[]): Violation[] {
   const [first] = states as [State];

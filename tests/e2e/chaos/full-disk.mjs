@@ -53,7 +53,7 @@ async function withUndo() {
     free();
     while (store.status.storage.problem) await once(store, 'status');
   };
-  await rows.insertMany([['a', { n: 0 }]]);
+  await rows.insertMany([{ id: 'a', n: 0 }]);
   await rows.update('a', { n: 1 });
   await whileFull(
     () => store.set('large', randomBytes(SIZES[1])),
@@ -72,7 +72,7 @@ async function withUndo() {
 async function inReplicate() {
   const store = await GossipStore.open('s', { relays: [relay], storage: 'memory' });
   const file = `--file=${join(directory, 'replica')}`;
-  const replica = spawn(program, ['replicate', await store.invite(), file], { timeout: 90_000 });
+  const replica = spawn(program, ['replicate', await store.link(), file], { timeout: 90_000 });
   let log = '';
   replica.stderr.on('data', (text) => (log += text));
   await store.synced({ peers: 1 });

@@ -2,7 +2,7 @@
 // uncaught error ends it, as it would end an application.
 import { appendFileSync } from 'node:fs';
 import { GossipStore } from '@gossipstore/core';
-import { Workload } from './workload.mjs';
+import { schema, Workload } from './workload.mjs';
 
 const { directory, relays, cache, historyFile, clockSkewMs, ...settings } = JSON.parse(process.argv[2]);
 
@@ -14,7 +14,7 @@ process.on('disconnect', () => process.exit());
 
 const log = (entries) => appendFileSync(historyFile, entries.map((entry) => `${JSON.stringify(entry)}\n`).join(''));
 const secret = new Uint8Array(32).fill(7);
-const store = await GossipStore.open('chaos', { secret, storage: { directory }, relays, cache });
+const store = await GossipStore.open('chaos', { schema, secret, storage: { directory }, relays, cache });
 const workload = await Workload.start(store, settings, log, { storage: { directory }, relays });
 
 if (skewMs > 0) await workload.beforeClockAhead();

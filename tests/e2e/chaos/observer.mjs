@@ -30,7 +30,7 @@ export class Observer {
     this.#log = log;
     this.views = Object.fromEntries(PREFIXES.map((prefix) => [prefix, store.view({ prefix })]));
     this.rows = store.collection('rows');
-    this.latestRows = this.rows.view({ orderBy: 'updatedAt', reverse: true, limit: LATEST_ROWS });
+    this.latestRows = this.rows.view({ orderBy: '-updatedAt', limit: LATEST_ROWS });
     store.addEventListener('error', ({ error }) => this.#logError(error));
     this.ready = this.#start();
   }

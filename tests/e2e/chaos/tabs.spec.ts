@@ -98,7 +98,7 @@ class Profile {
   /** Returns the leader in three of four cases. */
   async pickTab(): Promise<Tab> {
     const { dice } = this.world.run;
-    const roles = await Promise.all(this.tabs.map(({ page }) => page.evaluate(() => window.workload.status().role)));
+    const roles = await Promise.all(this.tabs.map(({ page }) => page.evaluate(() => window.workload.status().tab)));
     const anyTab = dice.pick(this.tabs);
     return (dice.chance(0.75) && this.tabs[roles.indexOf('leader')]) || anyTab;
   }

@@ -1,8 +1,16 @@
 // The random operations of one member or tab, in Node and in a page. Each is logged before it
 // starts and again when it has ended. `history.ts` describes the log and the keys.
-import { add, assign, GossipStore, increment, StoredFile } from '@gossipstore/core';
-import { GossipProvider } from '@gossipstore/core/yjs';
-import { Doc } from 'yjs';
+import {
+  add,
+  assign,
+  defineCollection,
+  defineSchema,
+  GossipStore,
+  increment,
+  StoredFile,
+  typed,
+} from '@gossipstore/core';
+import { yjs } from '@gossipstore/core/yjs';
 import { Dice } from '../../../scripts/random.mjs';
 import { Neighbours } from './neighbours.mjs';
 import { LATEST_ROWS, Observer } from './observer.mjs';
@@ -39,6 +47,10 @@ const KINDS = [
 
 const NEIGHBOUR_PAUSE_MS = 700;
 
+export const schema = defineSchema({
+  collections: { rows: defineCollection(typed()), pages: defineCollection(typed(), { docs: { body: yjs } }) },
+});
+
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 export class Workload {
@@ -47,7 +59,8 @@ export class Workload {
   #settings;
   #dice;
   #observer;
-  #provider;
+  /** The shared document. It stays open through all faults, once its row is here. */
+  #document;
   #neighbours;
   #operations = 0;
   #disturbances = 0;
@@ -57,7 +70,7 @@ export class Workload {
   #loops = [];
 
   /**
-   * @param {import('@gossipstore/core').GossipStore} store
+   * @param {import('@gossipstore/core').GossipStore<typeof schema>} store
    * @param {import('./history.ts').WorkloadSettings} settings
    * @param {(entries: import('./history.ts').Entry[]) => unknown} log
    * @param {import('@gossipstore/core').OpenOptions} [options] those of further stores
@@ -65,7 +78,7 @@ export class Workload {
   static async start(store, settings, log, options) {
     const workload = new Workload(store, settings, log);
     workload.#neighbours = options && new Neighbours(options, new Dice(settings.seed + 1));
-    await Promise.all([workload.#observer.ready, workload.#provider.whenSynced]);
+    await workload.#observer.ready;
     return workload;
   }
 
@@ -76,7 +89,6 @@ export class Workload {
     this.#dice = new Dice(settings.seed);
     this.#additions = settings.firstAddition;
     this.#observer = new Observer(store, settings.actor, log);
-    this.#provider = new GossipProvider(store, 'doc', new Doc());
   }
 
   run() {
@@ -154,7 +166,7 @@ export class Workload {
       mirror: summarize(mirror),
       rows: Object.fromEntries(all.map(({ id, tags, ...fields }) => [id, { ...fields, tags: [...(tags ?? [])] }])),
       latestRows: { shown: idsOf(latestRows.current), sorted: idsOf(sorted.slice(0, LATEST_ROWS)) },
-      tokens: this.#provider.doc.getArray('tokens').toArray(),
+      tokens: (await this.#tokens())?.toArray() ?? [],
     };
   }
 
@@ -200,7 +212,7 @@ export class Workload {
         const key = `counter/${Math.floor(n / 4)}`;
         const digit = slot * 4 + (n % 4);
         if (kind === 'like') return { key, digit, run: () => rows.upsert(key, { sum: increment(4 ** digit) }) };
-        return { key, digit, run: () => store.counter(key).increment(4 ** digit) };
+        return { key, digit, run: () => store.increment(key, 4 ** digit) };
       }
       case 'transact': {
         const keys = [`part/${id}/0`, `part/${id}/1`, `part/${id}/2`, 'left/', 'right/'];
@@ -226,7 +238,13 @@ export class Workload {
         return { key, run: () => Promise.all(changes.map((change) => rows.upsert(key, change))) };
       }
       case 'insert':
-        return { run: () => rows.update(rows.insert({ n: 1 }, `inserted/${id}`), ({ n }) => ({ n: n + 1 })) };
+        return {
+          run: () =>
+            Promise.all([
+              rows.insert({ id: `inserted/${id}`, n: 1 }),
+              rows.update(`inserted/${id}`, ({ n }) => ({ n: n + 1 })),
+            ]),
+        };
       case 'attach':
         return { run: () => store.set(`file/${id}`, fileOf(id, dice.chance(0.1) ? 1_200_000 : 2_000)) };
       case 'expire': {
@@ -251,9 +269,17 @@ export class Workload {
     }
   }
 
+  async #tokens() {
+    const opened = this.#document ?? (await (await this.#store.collection('pages').get('page'))?.body.open());
+    this.#document ??= opened;
+    if (opened !== this.#document) await opened?.close();
+    return this.#document?.doc.getArray('tokens');
+  }
+
   /** An edit has no promise of its own. Calls take effect in order, so a later write stands in. */
   async #type(id) {
-    const tokens = this.#provider.doc.getArray('tokens');
+    if (!this.#document) await this.#store.collection('pages').insert({ id: 'page' }, { ifMissing: true });
+    const tokens = await this.#tokens();
     tokens.insert(this.#dice.below(tokens.length + 1), [id]);
     await undefined;
     await this.#store.set(`typed/${this.#settings.slot}`, id);

@@ -7,7 +7,7 @@ const storage = { directory: 'data' };
 const ada = await GossipStore.open('ada', { relays: [process.env.RELAY], storage });
 await ada.collection('cards').upsert('trip', { title: 'Lisbon', at: new Date(0) });
 await ada.synced();
-const ben = await GossipStore.join(await ada.invite(), { name: 'ben', storage: 'memory' });
+const ben = await GossipStore.join(await ada.link(), { name: 'ben', storage: 'memory' });
 await ben.synced({ peers: 1 });
 await ben.collection('cards').update('trip', { likes: 1 });
 await ben.synced({ peers: 1 });

@@ -28,7 +28,7 @@ export async function openPair(network, { routers = [{}, {}], options, site, bro
     Tab.launch(network, computer, { site, browser }),
   ]);
   await ada.open(storeOptions);
-  const invitation = await ada.page.evaluate(() => window.gossipstore.store.invite());
+  const invitation = await ada.page.evaluate(() => window.gossipstore.store.link());
   await before?.(ada, ben);
   return { ada, ben, router, computer, openedAt: await ben.open({ ...storeOptions, invitation }) };
 }

@@ -1,6 +1,7 @@
 // The page that the browser tests of the engine drive: a list of plain keys under `item/`. Its
 // address is `#join=INVITATION`, or `#list=NAME` with an optional `&relay=ADDRESS`.
-import { GossipStore } from '@gossipstore/core';
+import { defineCollection, defineSchema, GossipStore } from '@gossipstore/core';
+import { rescue } from '@gossipstore/core/inspect';
 import { inviteRepeatably } from './repeatable-invitation.js';
 
 /** More entries are stored, but not shown. */
@@ -68,7 +69,7 @@ function showStatus({ status: { network, peers, storage } }) {
 }
 
 function showPeople() {
-  byId('people').replaceChildren(...store.presence.others.map(({ value }) => element('li', {}, value)));
+  byId('people').replaceChildren(...store.presence.others.current.map(({ value }) => element('li', {}, value)));
 }
 
 addEventListener('error', ({ message }) => byId('errors').append(message));
@@ -91,7 +92,7 @@ onEnter(byId('new-text'), (text) => {
 });
 
 store.presence.set('Somebody');
-store.presence.subscribe(showPeople);
+store.presence.others.subscribe(showPeople);
 showPeople();
 onEnter(byId('own-name'), store.presence.set);
 
@@ -103,4 +104,12 @@ showStatus(store);
 addEventListener('pagehide', () => void store.close());
 addEventListener('pageshow', ({ persisted }) => persisted && location.reload());
 
-window.gossipstore = { store, GossipStore, loadInspector: () => import('@gossipstore/inspector') };
+window.gossipstore = {
+  store,
+  GossipStore,
+  defineCollection,
+  defineSchema,
+  rescue,
+  loadNote: () => import('./note.js'),
+  loadInspector: () => import('@gossipstore/inspector'),
+};

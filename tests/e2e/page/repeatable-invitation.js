@@ -7,6 +7,7 @@ export async function inviteRepeatably(store) {
   /** @param {Uint8Array<ArrayBuffer>} bytes */
   const fixed = (bytes) => (bytes.length === 16 ? bytes.fill(1) : random(bytes));
   Object.assign(crypto, { getRandomValues: fixed });
-  const invitation = store.invite({ uses: 1_000, expires: new Date('2100-01-01'), withoutRelays: true });
-  return invitation.finally(() => Reflect.deleteProperty(crypto, 'getRandomValues'));
+  const invitation = store.link({ uses: 1_000, ttl: Number.POSITIVE_INFINITY, withoutRelays: true });
+  const link = await invitation.finally(() => Reflect.deleteProperty(crypto, 'getRandomValues'));
+  return link.replace(/.*join=/, '');
 }

@@ -46,7 +46,7 @@ test.describe('with tokens', () => {
     await save(ada.page, 'first');
     let sockets = 0;
     ada.page.on('websocket', () => (sockets += 1));
-    const invitation = await ada.page.evaluate(() => window.admitted.invite());
+    const invitation = await ada.page.evaluate(() => window.admitted.link());
     const status = JSON.stringify(await ada.page.evaluate(() => window.admitted.status));
     const decoded = Buffer.from(invitation.replace(/^.*?:/, ''), 'base64url').toString('latin1');
     expect(invitation + decoded + status).not.toContain(tokens[0]?.split('.')[2]);

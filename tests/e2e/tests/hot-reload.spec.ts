@@ -24,7 +24,7 @@ export const notes = store.collection('notes');
 `,
   'app.jsx': `
 import { GossipStore } from '@gossipstore/core';
-import { useField, useRows } from '@gossipstore/core/react';
+import { useField, useView } from '@gossipstore/core/react';
 import { useEffect, useState } from 'react';
 import { notes } from './store.js';
 
@@ -34,7 +34,7 @@ export function App() {
     <>
       <h1>Notes</h1>
       <button onClick={() => { setClicks(clicks + 1); notes.insert({ text: 'note ' + clicks }); }}>Add {clicks}</button>
-      {useRows(notes).map((note) => <Note key={note.id} note={note} />)}
+      {useView(notes.view()).data?.map((note) => <Note key={note.id} note={note} />)}
       <Opened />
     </>
   );
@@ -113,7 +113,7 @@ test('data, typed text and state survive the replacement of any module', async (
   await expect(notes).toHaveCount(2);
 
   // The module that opens the store: it is opened a second time, and both show the same data.
-  app.edit('store.js', "collection('notes')", "collection('notes', { defaults: { text: 'empty' } })");
+  app.edit('store.js', "collection('notes')", "collection('notes') /* edited */");
   app.edit('app.jsx', 'My notes', 'Our notes');
   await expect(page.getByRole('heading')).toHaveText('Our notes');
   await expect(notes).toHaveCount(2);

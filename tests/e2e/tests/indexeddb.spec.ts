@@ -139,7 +139,7 @@ for (const withEvent of [true, false]) {
       const store = window.gossipstore?.store as GossipStore;
       let acknowledged = 0;
       for (let n = 0; n < 60; n += 1) {
-        const increment = store.counter('count').increment();
+        const increment = store.increment('count');
         // Lose the connection during a write, and between two writes.
         if (n % 20 === 7) window.loseConnection?.({ withEvent, isPermanent: false });
         await increment;
@@ -153,7 +153,7 @@ for (const withEvent of [true, false]) {
     const storage = await storageOf(ada);
     expect([storage.kind, storage.problem]).toEqual(['indexeddb', undefined]);
     await reload(ada);
-    expect(await page.evaluate(() => window.gossipstore?.store.counter('count').value())).toBe(60);
+    expect(await page.evaluate(() => window.gossipstore?.store.get('count'))).toBe(60);
   });
 }
 

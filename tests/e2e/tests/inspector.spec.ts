@@ -77,7 +77,7 @@ test('a follower tab shows values as text, edits them, and resolves a conflict',
 
 test('an edit keeps a counter a counter, and overwrites nothing that has changed meanwhile', async ({ join }) => {
   const { page } = await join('Ada');
-  const visit = () => page.evaluate(() => gossipstore.store.counter('visits').increment(3));
+  const visit = () => page.evaluate(() => gossipstore.store.increment('visits', 3));
   await visit();
   const { panel, button } = await inspect(page);
   await button('visits').click();
@@ -121,7 +121,7 @@ test('no tab and no report has the secret, and the report has no data or address
       gossipstore.store = await Store.open('private', { secret: Uint8Array.from(bytes), relays: [relay] });
       await gossipstore.store.set('hidden key', 'hidden value');
       await gossipstore.store.synced();
-      return gossipstore.store.invite();
+      return (await gossipstore.store.link()).replace(/.*join=/, '');
     },
     [[...secret], relay.address(line.port)] as const,
   );
@@ -159,14 +159,17 @@ test('a relay that is down is named with its remedy, until it is back', async ({
 test('a row that does not fit its schema is named, shown and repaired', async ({ join }) => {
   const { page } = await join('Ada');
   const cards = await page.evaluateHandle(async () => {
-    for (const id of ['boat', 'tram']) await gossipstore.store.collection('cards', {}).upsert(id, { likes: 'many' });
+    for (const id of ['boat', 'tram']) await gossipstore.store.collection('cards').upsert(id, { likes: 'many' });
     const validate = (value: unknown) =>
       typeof (value as { likes: unknown }).likes === 'number'
         ? { value: value as Record<string, unknown> }
         : { issues: [{ message: 'expected a number', path: ['likes'] }] };
-    const view = gossipstore.store
-      .collection('cards', { schema: { '~standard': { version: 1, vendor: 'test', validate } } })
-      .view();
+    const { defineCollection, defineSchema } = gossipstore as unknown as typeof import('@gossipstore/core');
+    const schema = defineSchema({
+      collections: { cards: defineCollection({ '~standard': { version: 1, validate } }) },
+    });
+    gossipstore.store = (await window.GossipStore.open(gossipstore.store.name, { schema })) as never;
+    const view = gossipstore.store.collection('cards').view();
     await view.ready;
     return view;
   });
@@ -228,10 +231,7 @@ test('of 100,000 rows it reads a page, and blocks the app only briefly', { tag: 
   const { page } = await join('Ada');
   await page.evaluate(async () => {
     await gossipstore.store.disconnect();
-    const rows = Array.from(
-      { length: 100_000 },
-      (_, n) => [`${n}`.padStart(6, '0'), { title: `card ${n}`, n }] as const,
-    );
+    const rows = Array.from({ length: 100_000 }, (_, n) => ({ id: `${n}`.padStart(6, '0'), title: `card ${n}`, n }));
     await gossipstore.store.collection('cards').insertMany(rows);
   });
   const tasks = await page.evaluateHandle(() => {

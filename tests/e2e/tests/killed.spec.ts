@@ -82,7 +82,7 @@ function write({ run, transactionKeys }: { run: number; transactionKeys: number 
     },
     async () => {
       for (;;) {
-        await store.counter(`count/${run}`).increment();
+        await store.increment(`count/${run}`);
         acknowledge({ kind: 'increment' });
       }
     },
@@ -93,9 +93,10 @@ function write({ run, transactionKeys }: { run: number; transactionKeys: number 
 /** Returns the contents of the store: the numbers under the keys, and the counters. */
 async function readContents(page: Page): Promise<Map<string, number>> {
   const entries = await page.evaluate(async () => {
-    const store = window.gossipstore?.store as GossipStore<{ n: number } | number>;
+    const store = window.gossipstore?.store as GossipStore;
     const found: [string, number][] = [];
-    for await (const [key, value] of store.entries()) found.push([key, typeof value === 'number' ? value : value.n]);
+    for await (const [key, value] of store.entries<{ n: number } | number>())
+      found.push([key, typeof value === 'number' ? value : value.n]);
     return found;
   });
   return new Map(entries);

@@ -118,7 +118,7 @@ test('a new tab without its lock is not treated as gone and does not take the le
   expect([await role(ada.page), await role(second)]).toEqual(['leader', 'follower']);
   expect(await get(ada.page, 'after')).toBe('by the second');
   // The tab has its lock, so the others notice when it closes.
-  const presenceCount = () => ada.page.evaluate(() => window.gossipstore?.store.presence.others.length);
+  const presenceCount = () => ada.page.evaluate(() => window.gossipstore?.store.presence.others.current.length);
   await expect.poll(presenceCount).toBe(1);
   await second.close();
   await expect.poll(presenceCount).toBe(0);
@@ -171,8 +171,8 @@ test('a leader that is hidden for a while hands over to a visible tab, and no ca
   for (const [name, page] of tabs) {
     const found = await page.evaluate(
       async ([keys, counters]) => {
-        const store = window.gossipstore?.store as GossipStore<number>;
-        const counts = await Promise.all(counters.map((key) => store.counter(key).value()));
+        const store = window.gossipstore?.store as GossipStore;
+        const counts = await Promise.all(counters.map(async (key) => (await store.get<number>(key)) ?? 0));
         return { values: await store.getMany(keys), counts };
       },
       [[...acknowledged.keys()], [...counters.keys()]] as const,

@@ -29,7 +29,7 @@ const SIZES: Sizes = { small: SMALL, large: LARGE, cacheBytes: CACHE_BYTES };
 
 declare global {
   interface Window {
-    bounded?: GossipStore<Uint8Array>;
+    bounded?: GossipStore;
     expected?: (key: string) => Uint8Array;
     engineMemory?: WebAssembly.Memory;
   }
@@ -38,7 +38,7 @@ declare global {
 /** Opens another store beside the page's own. */
 async function open({ small, large, cacheBytes }: Sizes): Promise<void> {
   const Store = window.gossipstore?.store.constructor as typeof GossipStore;
-  window.bounded = await Store.open<Uint8Array>('bounded', { cache: { maxMemoryBytes: cacheBytes } });
+  window.bounded = await Store.open('bounded', { cache: { maxMemoryBytes: cacheBytes } });
   window.expected = (key) => {
     const n = Number(key.slice(key.indexOf('/') + 1));
     const bytes = new Uint8Array(key.startsWith('large') ? large.bytes : small.bytes);

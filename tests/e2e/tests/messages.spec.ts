@@ -104,7 +104,7 @@ test('retransmits lost messages: each call runs once and in order, each change i
   // Lose all messages except pings, so that the leader still counts as responsive.
   const read = second.evaluate(async () => {
     window.shouldDrop = (type) => !['ping', 'pong'].includes(type);
-    const store = window.gossipstore?.store as GossipStore<number>;
+    const store = window.gossipstore?.store as GossipStore;
     const reads: Promise<number | undefined>[] = [];
     const writes: Promise<void>[] = [];
     for (let n = 0; n < 100; n += 1) {
@@ -137,7 +137,7 @@ test('retransmits lost messages: each call runs once and in order, each change i
   for (const [name, page] of tabs) {
     const { failures, requested, counted } = await stopWriting(page);
     const value = await page.evaluate(
-      (key) => (window.gossipstore as { store: GossipStore }).store.counter(key).value(),
+      (key) => (window.gossipstore as { store: GossipStore }).store.get(key),
       `n/${name}`,
     );
     expect(failures, name).toEqual([]);

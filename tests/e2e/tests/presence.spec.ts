@@ -39,8 +39,8 @@ test('a tab keeps its presence id when it is reloaded and is never shown twice',
     const { presence } = (window.gossipstore as NonNullable<typeof window.gossipstore>).store;
     const seen = { max: 0 };
     Object.assign(window, { seen });
-    presence.subscribe(() => {
-      seen.max = Math.max(seen.max, presence.others.length);
+    presence.others.subscribe(() => {
+      seen.max = Math.max(seen.max, presence.others.current.length);
     });
   });
   for (let n = 0; n < 3; n += 1) {
@@ -79,8 +79,8 @@ test('each tab has its own presence, although only the leader has the network', 
     const { presence } = (window.gossipstore as NonNullable<typeof window.gossipstore>).store;
     const seen = { lost: 0 };
     Object.assign(window, { seen });
-    presence.subscribe(() => {
-      if (!presence.others.some((other) => other.id === id)) seen.lost += 1;
+    presence.others.subscribe(() => {
+      if (!presence.others.current.some((other) => other.id === id)) seen.lost += 1;
     });
   }, survivor);
   const cdp = await ada.page.context().newCDPSession(ada.page);
@@ -92,7 +92,7 @@ test('each tab has its own presence, although only the leader has the network', 
   const isLeader = () =>
     tabs[0].evaluate(() => {
       const status = window.gossipstore?.store.status;
-      return status?.role === 'leader' && status.peers.length > 0;
+      return status?.tab === 'leader' && status.peers.length > 0;
     });
   await expect.poll(isLeader).toBe(true);
   // Presences of a lost leader's tabs are kept for five seconds. A busy machine may take longer.

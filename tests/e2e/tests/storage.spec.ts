@@ -142,10 +142,11 @@ test('refuses data of a newer format and does not change it', async ({ join }) =
 test('rescues the readable values of a damaged store, and imports them', async ({ join }) => {
   const ada = await join('Ada', ALONE);
   const rescued = await ada.page.evaluate(async () => {
-    const { GossipStore } = window.gossipstore as NonNullable<Window['gossipstore']> & {
+    const { GossipStore, rescue } = window.gossipstore as NonNullable<Window['gossipstore']> & {
+      rescue: typeof import('@gossipstore/core/inspect').rescue;
       GossipStore: typeof import('@gossipstore/core').GossipStore;
     };
-    const none = await GossipStore.rescue('never there');
+    const none = await rescue('never there');
     const wasCreated = (await indexedDB.databases()).some(({ name }) => name === 'gossipstore/never there');
     const store = await GossipStore.open('damaged', { relays: [] });
     for (let n = 0; n < 5; n += 1) await store.set(`key ${n}`, { n });
@@ -171,8 +172,9 @@ test('rescues the readable values of a damaged store, and imports them', async (
       () => 'opened',
       (error: GossipStoreError) => error.code,
     );
-    const saved = await GossipStore.rescue('damaged');
-    const copy = await GossipStore.import('copy', saved?.file as Blob, { relays: [] });
+    const saved = await rescue('damaged');
+    const copy = await GossipStore.open('copy', { relays: [] });
+    await copy.import(saved?.file as Blob);
     const found: string[] = [];
     for await (const key of copy.keys()) found.push(key);
     await copy.close();

@@ -8,7 +8,7 @@ import { chromiumOnly, expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
 declare global {
   interface Window {
-    backup?: { store: GossipStore<Uint8Array>; roles: string[] };
+    backup?: { store: GossipStore; roles: string[] };
   }
 }
 
@@ -177,10 +177,10 @@ test('a backup of a large store does not move the lead to another tab', { tag: [
     await tab.evaluate(async () => {
       const Store = window.gossipstore?.store.constructor as typeof GossipStore;
       // Almost all values have to be read from the disk.
-      const store = await Store.open<Uint8Array>('backup', { cache: { maxMemoryBytes: 1_000_000 } });
-      const roles = [store.status.role];
+      const store = await Store.open('backup', { cache: { maxMemoryBytes: 1_000_000 } });
+      const roles = [store.status.tab];
       store.addEventListener('status', ({ status }) => {
-        if (status.role !== roles.at(-1)) roles.push(status.role);
+        if (status.tab !== roles.at(-1)) roles.push(status.tab);
       });
       window.backup = { store, roles };
     });

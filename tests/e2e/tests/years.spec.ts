@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join as path } from 'node:path';
-import { GossipStore, type JoinOptions } from '@gossipstore/core';
+import { GossipStore, type OpenOptions } from '@gossipstore/core';
 import { freePort } from '../../../scripts/relay.mjs';
 import { joinCrowd } from '../crowd.ts';
 import { newSecret } from '../invitation.mjs';
@@ -12,7 +12,7 @@ import { test as base, expect, Relay } from '../world.ts';
 type Visit = <T>(
   device: string,
   act: (store: GossipStore) => T | Promise<T>,
-  options?: JoinOptions & { by?: string },
+  options?: OpenOptions & { by?: string },
 ) => Promise<T>;
 
 const realNow = Date.now;
@@ -84,7 +84,7 @@ async function startLater(relay: Relay, days: number): Promise<void> {
 for (const fault of ['a lost mailbox', 'a lost key of the relay', '91 days without a visit']) {
   for (const first of ['ada', 'ben']) {
     test(`after ${fault}, ${first} comes first, and all are still members`, async ({ visit, relay }) => {
-      const by = await visit('ada', (ada) => ada.invite(), { relays: [urlOf(relay)] });
+      const by = await visit('ada', (ada) => ada.link(), { relays: [urlOf(relay)] });
       for (const name of ['ben', 'cat']) await visit(name, (store) => store.set(name, 1), { by });
       await relay.stop();
       if (fault.includes('lost')) rmSync(mailboxesOf(relay), { recursive: true });
@@ -104,12 +104,12 @@ for (const fault of ['a lost mailbox', 'a lost key of the relay', '91 days witho
 
 test("a restored relay and the owner's new phone undo no removal, and expel nobody", async ({ visit, relay }) => {
   const owner = { secret: newSecret(), memberName: 'ada', relays: [urlOf(relay)] };
-  const by = await visit('ada', (ada) => ada.invite(), owner);
+  const by = await visit('ada', (ada) => ada.link(), owner);
   const mallory = await visit('mallory', idOf, { by });
   const restore = backUp(relay);
   const bob = await visit('bob', idOf, { by });
   await visit('ada', ({ members }) => members.setRole(bob, 'admin'));
-  const forCarol = await visit('bob', (bob) => bob.members.remove(mallory).then(() => bob.invite()));
+  const forCarol = await visit('bob', (bob) => bob.members.remove(mallory).then(() => bob.link()));
   await visit('carol', (carol) => carol.set('secret', 1), { by: forCarol });
   await relay.stop();
   restore();
@@ -129,7 +129,7 @@ test('the end of an admin needs all mailboxes, and a removal that it misses is r
   relay,
   other,
 }) => {
-  const by = await visit('ada', (ada) => ada.invite(), { relays: [relay, other].map(urlOf) });
+  const by = await visit('ada', (ada) => ada.link(), { relays: [relay, other].map(urlOf) });
   const [bob, mallory] = [await visit('bob', idOf, { by }), await visit('mallory', idOf, { by })];
   await visit('ada', ({ members }) => members.setRole(bob, 'admin'));
   await visit('bob', ({ members }) => members.remove(mallory), { relays: [urlOf(other)] });
@@ -166,7 +166,7 @@ test('a newcomer waits with its writes, is accepted, becomes the owner, and the 
   visit,
   relay,
 }) => {
-  const by = await visit('ada', (ada) => ada.set('ada', 1).then(() => ada.invite()), { relays: [urlOf(relay)] });
+  const by = await visit('ada', (ada) => ada.set('ada', 1).then(() => ada.link()), { relays: [urlOf(relay)] });
   await relay.stop();
   await startLater(relay, 8);
   expect(await visit('ben', (ben) => ben.set('ben', 1).then(() => stateOf(ben)), { by })).toEqual(['waiting', 1]);
@@ -181,7 +181,7 @@ test('a newcomer waits with its writes, is accepted, becomes the owner, and the 
     expect([...stateOf(ben), namesOf(ben)]).toEqual(['admin', 3, ['ben admin']]);
     await ben.members.remove(ben.members.left.map(({ id }) => id));
   });
-  expect(await visit('cat', stateOf, { by: await visit('ben', (ben) => ben.invite()) })).toEqual(['writer', 3]);
+  expect(await visit('cat', stateOf, { by: await visit('ben', (ben) => ben.link()) })).toEqual(['writer', 3]);
 });
 
 test('a store moves to another relay with its files, and members and visitors follow', async ({
@@ -189,7 +189,7 @@ test('a store moves to another relay with its files, and members and visitors fo
   relay,
   other,
 }) => {
-  const [by, publicly] = await visit('ada', (ada) => Promise.all([ada.invite(), ada.invite({ public: true })]), {
+  const [by, publicly] = await visit('ada', (ada) => Promise.all([ada.link(), ada.link({ public: true })]), {
     relays: [urlOf(relay)],
   });
   await visit('ben', (ben) => ben.set('file', new Blob(['x'.repeat(100_000)])), { by });
@@ -198,7 +198,7 @@ test('a store moves to another relay with its files, and members and visitors fo
   await visit('ada', (ada) => ada.setRelays([urlOf(other)]).then(() => isMoved(ada)));
   await visit('visitor', isMoved, { by: publicly });
   const read = async (store: GossipStore) => (await ((await store.get('file')) as Blob).text()).length;
-  expect(await visit('cat', read, { by: await visit('ada', (ada) => ada.invite()) })).toBe(100_000);
+  expect(await visit('cat', read, { by: await visit('ada', (ada) => ada.link()) })).toBe(100_000);
   await visit('ben', isMoved);
   for (const name of ['ada', 'ben', 'cat', 'visitor']) {
     expect(await visit(name, ({ status }) => status.relays.map(({ address }) => address))).toEqual([urlOf(other)]);
@@ -206,7 +206,7 @@ test('a store moves to another relay with its files, and members and visitors fo
 });
 
 test('a newcomer gets its role with the answer to its first request to the mailbox', async ({ visit, relay }) => {
-  const by = await visit('ada', (ada) => ada.invite(), { relays: [urlOf(relay)] });
+  const by = await visit('ada', (ada) => ada.link(), { relays: [urlOf(relay)] });
   let requests = 0;
   // The request before it asks for the identity of the relay.
   globalThis.fetch = (...request) => (++requests > 2 ? Promise.reject(new Error('offline')) : realFetch(...request));
@@ -225,14 +225,14 @@ test('a store in memory uploads writes that change no value', async ({ relay }) 
 });
 
 test('one call removes all who came by a link of 1,000 uses', async ({ visit, relay }) => {
-  const by = await visit('ada', (ada) => ada.invite({ uses: 1_000 }), { relays: [urlOf(relay)] });
+  const by = await visit('ada', (ada) => ada.link({ uses: 1_000 }), { relays: [urlOf(relay)] });
   await visit('troll', (troll) => troll.set('kept', 1), { by });
   await joinCrowd(by, 1_063, relay.port);
   const next = await visit('ada', async (ada) => {
     expect([ada.members.current.length, ada.members.waiting.length]).toEqual([1_000, 64]);
     await ada.members.revoke(ada.members.current[1]?.invitation as string, { removeMembers: true });
     expect([namesOf(ada), ada.members.waiting]).toEqual([['ada admin'], []]);
-    return ada.invite();
+    return ada.link();
   });
   expect([await visit('troll', stateOf), await visit('ben', stateOf, { by: next })]).toEqual([
     ['removed', 1],
@@ -244,14 +244,14 @@ test('a store with 10,000 former members works', { tag: '@long' }, async ({ visi
   test.slow();
   await visit('ada', (ada) => ada.set('kept', 1), { relays: [urlOf(relay)] });
   for (let round = 0; round < 20; round += 1) {
-    await joinCrowd(await visit('ada', (ada) => ada.invite({ uses: 500 })), 500, relay.port);
+    await joinCrowd(await visit('ada', (ada) => ada.link({ uses: 500 })), 500, relay.port);
     await visit('ada', async ({ members }) => {
       expect(members.current).toHaveLength(501);
       await members.remove(members.current.slice(1).map(({ id }) => id));
     });
   }
   const ben = await visit('ben', (ben) => ben.set('new', 1).then(() => ben.me), {
-    by: await visit('ada', (ada) => ada.invite()),
+    by: await visit('ada', (ada) => ada.link()),
   });
   await visit('ada', ({ members }) => members.remove(ben));
   expect([await visit('ada', stateOf), await visit('ben', stateOf)]).toEqual([

@@ -23,10 +23,9 @@ const COUNTING_PAGE = `<!doctype html><title>counting</title><script type="modul
   import { GossipStore } from '/package/index.js';
   const store = await GossipStore.open('webkit', { relays: [] });
   const reports = new URLSearchParams(location.search).get('reports');
-  const counter = store.counter('count');
-  const before = await counter.value();
+  const before = (await store.get('count')) ?? 0;
   for (let acknowledged = 0, failed = 0; ; ) {
-    await counter.increment(1).then(() => acknowledged++, () => failed++);
+    await store.increment('count').then(() => acknowledged++, () => failed++);
     const report = { before, acknowledged, failed, problem: store.status.storage.problem };
     // A request fails if the test ends the process that makes it.
     await fetch(reports, { method: 'POST', mode: 'no-cors', body: JSON.stringify(report) }).catch(() => {});

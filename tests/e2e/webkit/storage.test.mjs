@@ -28,7 +28,7 @@ test('entries and files survive a restart of the browser', TIMEOUT, async (t) =>
     const store = await window.opened();
     await store.setMany(Array.from({ length: 20_000 }, (_, n) => [`entry/${n}`, { n }]));
     await store.transaction((tx) => tx.set('map', new Map([[1n, new Date(5)]])));
-    await store.counter('count').increment(3);
+    await store.increment('count', 3);
     await store.collection('cards').upsert('r', { photo: new Blob(['0123456789'.repeat(200_000)]) });
   });
   const found = await inBrowser(t, origin, options, async () => {
@@ -37,7 +37,7 @@ test('entries and files survive a restart of the browser', TIMEOUT, async (t) =>
     const { photo } = await store.collection('cards').get('r');
     const text = await new Response(photo.stream()).text();
     if (text !== '0123456789'.repeat(200_000)) return 'the file is damaged';
-    return [store.size, (await store.get('entry/19999')).n, Number(map.get(1n)), await store.counter('count').value()];
+    return [store.size, (await store.get('entry/19999')).n, Number(map.get(1n)), await store.get('count')];
   });
   assert.deepEqual(found, [20_002, 19_999, 5, 3]);
 });

@@ -92,7 +92,7 @@ test('a tab that returns from the back/forward cache does not take the lead', TI
     await leave(browser, origin);
     await browser.switchTo(second);
     await write(browser);
-    const role = () => window.store.status.role;
+    const role = () => window.store.status.tab;
     const before = await browser.run(role);
     await browser.switchTo(first);
     await goBack(browser);

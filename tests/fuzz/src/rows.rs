@@ -8,7 +8,9 @@
 use gossipstore_core::{
     causality::{Dots, Event as TxnEvent, Kind, Op, Tips, Txn},
     id::AuthorId,
-    replica::{Command, Event, FieldChange, FieldOperation, Input, Operation, RowAction, Seen, Value, WriteBatch},
+    replica::{
+        Command, Event, FieldChange, FieldOperation, Input, NewRow, Operation, RowAction, Seen, Value, WriteBatch,
+    },
     rows::{Column, Indexes, Loaded, Page, Query, Row, RowKey, RowVersion, Selection},
     testing::Driver,
     time::Hlc,
@@ -53,7 +55,10 @@ pub fn run(script: &[u8]) {
                 None
             }
             // The fields.
-            step::INSERT => Some(Operation::Row(row, RowAction::Insert(tape.bytes().into()))),
+            step::INSERT => Some(Operation::Row(
+                row,
+                RowAction::Insert(NewRow::if_missing(tape.bytes().into())),
+            )),
             // See `change`.
             step::CHANGE => Some(Operation::Row(row, RowAction::Upsert([change(&mut tape)].into()))),
             step::DELETE => Some(Operation::Row(row, RowAction::Delete(None))),
@@ -136,6 +141,7 @@ fn check_index(driver: &Driver) {
     let columns = FIELDS.map(|field| Column {
         field: field.into(),
         default: None,
+        is_descending: false,
     });
     let by_fields = Query {
         columns: columns.into(),
@@ -165,7 +171,7 @@ fn check_reuse(driver: &mut Driver, row: &RowKey) {
     write(driver, Operation::Row(row.clone(), RowAction::Delete(None)));
     write(
         driver,
-        Operation::Row(row.clone(), RowAction::Insert(fields[..].into())),
+        Operation::Row(row.clone(), RowAction::Insert(NewRow::if_missing(fields[..].into()))),
     );
     let read = Row::read(driver.replica.store(), row, &mut |_| Loaded::Lost);
     assert_eq!(

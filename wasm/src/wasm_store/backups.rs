@@ -1,6 +1,9 @@
 //! Methods that make and read snapshots. The facade adds the bytes of files to them.
 
-use gossipstore_core::id::Dot;
+use gossipstore_core::{
+    id::Dot,
+    replica::{self, Key},
+};
 use gossipstore_net::RestoreOptions;
 use js_sys::Promise;
 use serde::Serialize;
@@ -24,11 +27,41 @@ struct Exported {
 
 /// How many keys and rows a restore has changed.
 #[derive(Serialize, Tsify)]
-struct Restored {
+struct RestoreOutcome {
     /// Those that it has put back as they are in the backup.
     written: f64,
     /// Those that it has deleted, because the backup lacks them.
     deleted: f64,
+    edited: Vec<EditedDocument>,
+}
+
+/// A document with updates that the backup lacks.
+#[derive(Serialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+struct EditedDocument {
+    collection: String,
+    id: String,
+    #[tsify(type = "string")]
+    field: Key,
+    /// The updates of the backup, and the ids of the others.
+    backup: Vec<Bytes>,
+    #[tsify(type = "string[]")]
+    later: Vec<Key>,
+    /// Whether `written` includes the row.
+    is_counted: bool,
+}
+
+impl From<replica::EditedDocument> for EditedDocument {
+    fn from(document: replica::EditedDocument) -> Self {
+        Self {
+            collection: document.row.collection().into(),
+            id: document.row.id().into(),
+            field: document.field,
+            backup: document.backup.into_iter().map(Bytes).collect(),
+            later: document.later,
+            is_counted: document.is_counted,
+        }
+    }
 }
 
 #[wasm_bindgen]
@@ -73,7 +106,7 @@ impl WasmStore {
 
     /// Makes the store read like a snapshot, by writing the difference. Resolves when that is
     /// durable.
-    #[wasm_bindgen(unchecked_return_type = "Promise<Restored>")]
+    #[wasm_bindgen(unchecked_return_type = "Promise<RestoreOutcome>")]
     pub fn restore(
         &self,
         snapshot: Vec<u8>,
@@ -98,9 +131,10 @@ impl WasmStore {
         );
         Ok(promise(async move {
             let restored = restored.await?;
-            convert::to_js(&Restored {
+            convert::to_js(&RestoreOutcome {
                 written: restored.written as f64,
                 deleted: restored.deleted as f64,
+                edited: restored.edited.into_iter().map(Into::into).collect(),
             })
         }))
     }

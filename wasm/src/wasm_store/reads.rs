@@ -1,6 +1,10 @@
 //! Methods that read the data. Values that are not in memory are read from the storage.
 
-use gossipstore_core::replica::{Key, Replica};
+use gossipstore_core::{
+    ordered::OrderedSet,
+    replica::{Key, Replica},
+    rows::Document,
+};
 use gossipstore_net::{Read, StoreError, Values, storage::MaybeSend};
 use js_sys::{Array, Promise};
 use serde::Serialize;
@@ -15,6 +19,7 @@ use crate::{
     page::ScanRequest,
     promise::promise,
     query::{RowPage, RowQueryRequest},
+    write_request::row_key,
 };
 
 /// All concurrent values of a key.
@@ -32,6 +37,16 @@ struct EncodedSibling {
     by: String,
     /// The time by the writer's clock, in milliseconds since 1970.
     at: f64,
+}
+
+/// The updates of a document, the oldest first.
+#[derive(Serialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+struct EncodedDocument {
+    has_row: bool,
+    /// Their ids, each with its bytes unless the caller has them.
+    #[tsify(type = "[id: string, update: ValueBytes | undefined][]")]
+    updates: Vec<(Key, Option<ValueBytes>)>,
 }
 
 #[wasm_bindgen]
@@ -101,6 +116,25 @@ impl WasmStore {
     ) -> Result<JsValue, Failure> {
         let request: RowQueryRequest = serde_wasm_bindgen::from_value(request)?;
         to_js_or_promise(self.handle()?.query(request.into()), |page| page.map(RowPage::new))
+    }
+
+    /// Reads the document of a field. `known` are the ids of the updates that the caller has.
+    #[wasm_bindgen(unchecked_return_type = "EncodedDocument | Promise<EncodedDocument>")]
+    pub fn document(&self, collection: &str, id: &str, field: String, known: Vec<String>) -> Result<JsValue, Failure> {
+        let row = row_key(collection, id)?;
+        let known = OrderedSet::from_iter(known.into_iter().map(Key::from));
+        self.read_values(move |replica, values| {
+            let Document { has_row, updates } = Document::read(replica.store(), &row, &field);
+            let updates = updates.into_iter().map(|(id, entry)| {
+                let update =
+                    (!known.contains(&id)).then(|| ValueBytes(values.get(entry.dot, &entry.key, &entry.value)));
+                (id, update)
+            });
+            EncodedDocument {
+                has_row,
+                updates: updates.collect(),
+            }
+        })
     }
 
     /// Resolves when all earlier writes are executed, so that a read sees them. `undefined` if they

@@ -295,27 +295,27 @@ async fn rejects_invalid_entries_with_a_code_and_stores_nothing() {
     let huge = vec![0; 16 * 1024 * 1024 + 1];
     let small: &[u8] = &[1];
     for (keys, items, expected) in [
-        (vec!["good", ""], vec![Some(small), Some(small)], "KeyEmpty"),
-        (vec!["good", &long], vec![Some(small), Some(small)], "KeyTooLong"),
-        (vec!["good", "k"], vec![Some(small), Some(&huge[..])], "ValueTooLarge"),
+        (vec!["good", ""], vec![Some(small), Some(small)], "InvalidKey"),
+        (vec!["good", &long], vec![Some(small), Some(small)], "InvalidKey"),
+        (vec!["good", "k"], vec![Some(small), Some(&huge[..])], "TooLarge"),
         (vec!["good", "k"], vec![Some(small)], "Internal"),
     ] {
         let write = store.submit(&puts(&keys, &items));
         assert_eq!(code(durable(write).await.expect_err(expected)), expected);
         assert_eq!(store.wasm.size(), 0);
     }
-    assert_eq!(code(store.wasm.get(String::new()).unwrap_err()), "KeyEmpty");
-    assert_eq!(code(store.wasm.siblings(long).unwrap_err()), "KeyTooLong");
+    assert_eq!(code(store.wasm.get(String::new()).unwrap_err()), "InvalidKey");
+    assert_eq!(code(store.wasm.siblings(long).unwrap_err()), "InvalidKey");
     let forged = Uint8Array::from(&[0xff; 3][..]);
     let refused = store.submit(&put_with_context("k", small, &forged));
-    assert_eq!(code(refused.unwrap_err()), "InvalidContext");
+    assert_eq!(code(refused.unwrap_err()), "InvalidOptions");
 }
 
 #[wasm_bindgen_test]
 fn rejects_invalid_options() {
     let no_listener = || Function::new_no_args("").unchecked_into();
     let unusable = WasmStore::open(options("s", &["/ip4/127.0.0.1"]), no_listener()).expect_err("not a relay");
-    assert_eq!(code(unusable), "InvalidRelayAddress");
+    assert_eq!(code(unusable), "InvalidOptions");
     let nameless = WasmStore::open(options("", &[]), no_listener()).expect_err("no name");
     assert_eq!(code(nameless), "InvalidOptions");
 }
@@ -325,7 +325,7 @@ fn returns_the_status_as_a_plain_object_with_the_names_of_the_api() {
     let store = open("status");
     let status = store.wasm.status().unwrap();
     let expected = concat!(
-        r#"{"sync":"saved","role":"leader","access":"admin","network":"offline","peers":[],"#,
+        r#"{"sync":"saved","arrived":true,"outdated":false,"tab":"leader","access":"admin","network":"offline","peers":[],"#,
         r#""storage":{"kind":"memory","persisted":false,"usedBytes":0},"relays":[],"mailboxes":[],"#,
         r#""files":{"bytes":0,"pending":0,"pendingBytes":0},"pending":0,"#,
         r#""refused":{"connections":0,"unauthenticated":0,"streams":0,"frames":0,"throttled":0,"messages":0,"rateLimited":0,"presences":0,"transactions":0,"members":0,"referrals":0}}"#

@@ -38,7 +38,7 @@ export class Caller {
       if (call) await call;
       else await this.#pause();
     }
-    await this.#finish();
+    await this.#settle();
   }
 
   /**
@@ -55,8 +55,7 @@ export class Caller {
       const fields = fieldsOf(dice);
       model.insert(id, this.#storedFields(fields));
       this.#lateRows.add(id);
-      this.log.push(`insert ${id} with a ttl`);
-      rows.insert(fields, { id, ttl });
+      this.#expect(`insert ${id} with a ttl`, rows.insert({ ...fields, id }, { ttl, ifMissing: true }), { id });
       if (dice.chance(0.5)) this.#write('update', id, changesOf(dice, FIELDS));
     }
     const ttls = [ttl, dice.pick([ttl, undefined, 1e9])];
@@ -64,21 +63,11 @@ export class Caller {
       model.keys.set(key, orFile(dice, ttl ?? null));
       this.#expect(`write ${key} for ${ttl} ms`, store.set(`${name}/${key}`, model.keys.get(key), { ttl }));
     }
-    await this.#finish();
+    await this.#settle();
     return () => {
       for (const id of expiring) model.rows.delete(id);
       if (ttls[1] === ttl) model.keys.delete(key);
     };
-  }
-
-  /**
-   * `insert` has no promise. A query waits for its files, and a later write resolves when the views
-   * show its real result.
-   */
-  async #finish(): Promise<void> {
-    const { store, rows } = this.#client;
-    this.#pending.push(rows.count({ limit: 1 }), store.collection('barrier').delete('none'));
-    await this.#settle();
   }
 
   /**
@@ -145,7 +134,7 @@ export class Caller {
   #write(method: 'update' | 'upsert', id: string, changes: readonly Change[]): void {
     const { model } = this.#scene;
     const isMissing = method === 'update' && !model.rows.has(id);
-    if (!isMissing) model.upsert(id, this.#stored(changes));
+    if (!isMissing) model.upsert(id, this.#stored(changes, model.get(id)));
     const call = () => this.#client.rows[method](id, this.#argument(changes));
     this.#shown(id, () =>
       this.#expect(`${method} ${id} ${changes.map(describeChange)}`, call(), isMissing ? 'NoSuchRow' : undefined),
@@ -156,9 +145,14 @@ export class Caller {
     const [id, fields] = [this.#ownRow(), fieldsOf(this.#dice)];
     // Views that do not hold an existing row cannot know that the insert does nothing.
     if (this.#scene.model.rows.has(id) && !this.#client.shows(id)) this.#lateRows.add(id);
+    const ifMissing = this.#dice.chance(0.5);
+    const expected = this.#scene.model.rows.has(id) && !ifMissing ? 'RowExists' : { id };
     this.#scene.model.insert(id, this.#storedFields(fields));
-    this.log.push(`insert ${describe({ id, ...fields }, FIELDS)}`);
-    this.#client.rows.insert(fields, id);
+    this.#expect(
+      `insert ${describe({ id, ...fields }, FIELDS)}`,
+      this.#client.rows.insert({ ...fields, id }, { ifMissing }),
+      expected,
+    );
     if (!this.#lateRows.has(id)) this.#client.checkShown(id, FIELDS);
   }
 
@@ -197,10 +191,10 @@ export class Caller {
     const [isReading, isFailing] = [this.#dice.chance(0.3), this.#dice.chance(0.2)];
     const before = describe(model.get(changed), FIELDS);
     if (!isFailing) model.rows.delete(deleted);
-    if (!isFailing) model.upsert(changed, this.#stored(changes));
+    if (!isFailing) model.upsert(changed, this.#stored(changes, model.get(changed)));
     for (const id of [deleted, changed]) this.#lateRows.add(id);
     const committed = store.transaction((tx) => {
-      const inside = tx.collection(rows);
+      const inside = tx.collection(rows.name);
       const write = () => {
         inside.delete(deleted);
         void inside.upsert(changed, this.#argument(changes));
@@ -248,10 +242,17 @@ export class Caller {
     if (kind === 0) {
       const entries = ids.map((id) => [id, fieldsOf(dice)] as const);
       for (const [id, fields] of entries) model.insert(id, this.#storedFields(fields));
-      this.#expect(`insertMany ${ids}`, rows.insertMany(entries), ids);
+      this.#expect(
+        `insertMany ${ids}`,
+        rows.insertMany(
+          entries.map(([id, fields]) => ({ ...fields, id })),
+          { ifMissing: true },
+        ),
+        ids,
+      );
     } else if (kind === 1) {
       const entries = ids.filter((id) => model.rows.has(id)).map((id) => [id, changesOf(dice, FIELDS)] as const);
-      for (const [id, changes] of entries) model.upsert(id, this.#stored(changes));
+      for (const [id, changes] of entries) model.upsert(id, this.#stored(changes, model.get(id)));
       this.#expect(`updateMany ${ids}`, rows.updateMany(entries.map(([id, changes]) => [id, this.#argument(changes)])));
     } else {
       for (const id of ids) model.rows.delete(id);
@@ -284,7 +285,7 @@ export class Caller {
     if (this.#plan.ownKeys[this.#tab] !== 'k0') return;
     const committed = store.transaction((tx) => {
       tx.set(`${name}/transfer`, n);
-      void tx.collection(store.collection(`${name} transfers`)).upsert('last', { n });
+      void tx.collection(`${name} transfers`).upsert('last', { n });
     });
     this.#expect('transfer', committed);
   }
@@ -357,13 +358,13 @@ export class Caller {
     );
   }
 
-  /** Returns the changes as the schema lets them be stored. */
-  #stored(changes: readonly Change[]): Change[] {
+  /** Returns the changes as the schema lets them be stored. A value that the row shows stays. */
+  #stored(changes: readonly Change[], row?: Fields): Change[] {
     const isTrimmed = (field: string) => field === 'title' && this.#client.hasSchema;
     return changes.map(([field, kind, value]) => [
       field,
       kind,
-      isTrimmed(field) ? (value as string | undefined)?.trim() : value,
+      isTrimmed(field) && value !== row?.title ? (value as string | undefined)?.trim() : value,
     ]);
   }
 

@@ -1,24 +1,10 @@
 /** The collection and the views of one tab in one schedule, and the checks of what they show. */
 import type { Collection, GossipStore, ListView, RowsView } from '@gossipstore/core';
-import { z } from 'zod';
 import type { Dice } from '../../../scripts/random.mjs';
-import {
-  DEFAULTS,
-  describe,
-  encoded,
-  expectEqual,
-  type Fields,
-  isFile,
-  type Model,
-  type ModelQuery,
-  orderOf,
-} from './model.js';
+import { describe, encoded, expectEqual, type Fields, isFile, type Model, type ModelQuery, orderOf } from './model.js';
 import { FIELDS, type Plan } from './plan.js';
 import { queryOf } from './values.js';
 import type { Tab } from './world.js';
-
-/** The schema of an older app, which knows only some fields. */
-const SCHEMA = z.object({ title: z.string().trim().optional(), likes: z.number(), style: z.object({}).optional() });
 
 /** What the clients of a schedule share. */
 export interface Scene {
@@ -45,15 +31,12 @@ export class Client {
   readonly #views: { readonly query: ModelQuery; readonly view: RowsView<Fields> }[] = [];
   readonly #subscriptions: (() => void)[] = [];
 
-  constructor({ core, store }: Tab, scene: Scene, dice: Dice) {
+  constructor({ core, store, validated }: Tab, scene: Scene, dice: Dice) {
     this.core = core;
     this.store = store;
     this.#scene = scene;
-    this.hasSchema = dice.chance(0.3);
-    this.rows = store.collection<Fields>(scene.name, {
-      defaults: DEFAULTS,
-      schema: this.hasSchema ? SCHEMA : undefined,
-    });
+    this.hasSchema = validated.has(scene.name);
+    this.rows = store.collection<Fields>(scene.name);
     this.keys = store.view({ prefix: `${scene.name}/k`, limit: 2 });
     // The subscriber makes the writes of these keys undoable.
     this.#subscriptions.push(this.keys.subscribe(() => {}));
@@ -63,7 +46,7 @@ export class Client {
 
   addView(dice: Dice): void {
     const query = queryOf(dice);
-    const view = this.rows.view({ ...query.options, count: !query.options.filter });
+    const view = this.rows.view({ ...query.options, count: query.hasTotal });
     const copy = new Map<string, Fields>();
     const likes = new Map<object, number>();
     this.#views.push({ query, view });
@@ -102,10 +85,10 @@ export class Client {
     for (const { query, view } of this.#views) {
       await view.ready;
       const all = model.find(query);
-      const { limit = all.length, filter } = query.options;
+      const { limit = all.length } = query.options;
       const what = `the view ${JSON.stringify(query.options, (_, value) => (typeof value === 'bigint' ? `${value}n` : value))}`;
       expectEqual(describeAll(view.current), describeAll(all.slice(0, limit)), what);
-      if (!filter) expectEqual(view.total, all.length, `the total of ${what}`);
+      if (query.hasTotal) expectEqual(view.total, all.length, `the total of ${what}`);
       expectEqual(view.hasMore, all.length > limit, `\`hasMore\` of ${what}`);
     }
     const keys = [...model.keys]

@@ -1,5 +1,5 @@
 /** The model: rows and keys as plain objects. It shares only the value codec with the package. */
-import type { RowQuery } from '@gossipstore/core';
+import type { Query } from '@gossipstore/core';
 import { encodeValue } from '../../ts/codec/codec.js';
 
 export type Fields = Record<string, unknown>;
@@ -15,7 +15,8 @@ export type Change = readonly [
 
 /** A query whose `where` is given as a test, too. */
 export interface ModelQuery {
-  readonly options: RowQuery<Fields>;
+  readonly options: Query<Fields>;
+  readonly hasTotal: boolean;
   readonly matches: (row: Fields) => boolean;
 }
 
@@ -68,8 +69,19 @@ function withoutUndefined(fields: Fields): Fields {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
 }
 
-export function orderOf({ options: { orderBy = 'id', reverse } }: ModelQuery): (a: Fields, b: Fields) => number {
-  return (a, b) => (compare(a[orderBy], b[orderBy]) || compare(a.id, b.id)) * (reverse ? -1 : 1);
+/** Returns the keys of an order, each with its sign. Ties follow the direction of the first. */
+export function keysOf({ options: { orderBy = 'id' } }: ModelQuery): [field: string, sign: number][] {
+  const keys = [orderBy].flat().map((key): [string, number] => (key[0] === '-' ? [key.slice(1), -1] : [key, 1]));
+  return [...keys, ['id', keys[0]?.[1] ?? 1]];
+}
+
+export function orderOf(query: ModelQuery): (a: Fields, b: Fields) => number {
+  const { locale } = query.options;
+  const by = (field: string, a: unknown, b: unknown) =>
+    locale && field !== 'id' && typeof a === 'string' && typeof b === 'string'
+      ? a.localeCompare(b, locale)
+      : compare(a, b);
+  return (a, b) => keysOf(query).reduce((order, [field, sign]) => order || sign * by(field, a[field], b[field]), 0);
 }
 
 /** The documented order of values. */

@@ -1,9 +1,12 @@
 /** One schedule: rounds of calls by all tabs on a new collection, each compared with the model. */
+
 import type * as Testing from '@gossipstore/core/testing';
 import { Dice } from '../../../scripts/random.mjs';
+import { rowRequest } from '../../ts/engine/row-request.js';
+import type { Internals } from '../../ts/internals.js';
 import { Caller } from './caller.js';
 import { Client, type Scene } from './client.js';
-import { expectEqual, Model } from './model.js';
+import { expectEqual, type Fields, keysOf, Model } from './model.js';
 import { IDS, Plan, TABS } from './plan.js';
 import { fieldsOf, queryOf } from './values.js';
 import { FRAME, LONG_SKIP_MS, PAGE, skipTime, type Tab, World } from './world.js';
@@ -25,7 +28,12 @@ export interface Counts {
 /** Runs schedules on one set of members. Rejects at the first difference from the model. */
 export async function runSchedules(testing: typeof Testing, seed: number, count: number): Promise<Counts> {
   const dice = new Dice(seed);
-  const world = new World(testing, `model ${seed}`, dice.pick([10, 100_000]));
+  const world = new World(
+    testing,
+    `model ${seed}`,
+    Array.from({ length: count }, (_, n) => `s${n}`),
+    fork(dice),
+  );
   const counts = {
     schedules: 0,
     calls: 0,
@@ -96,6 +104,20 @@ class Schedule {
     if (this.#dice.chance(0.2)) await this.#expire();
     for (let rounds = 1 + this.#dice.below(2); rounds > 0; rounds -= 1) await this.#round();
     await restore?.();
+    await this.#writeBack();
+  }
+
+  /** Writing back what rows show makes no event. */
+  async #writeBack(): Promise<void> {
+    const { store, rows } = this.#client(this.#dice.pick(TABS));
+    const state = async () => {
+      const { scheduler } = (store as unknown as { internals: Internals }).internals;
+      const request = { ...rowRequest(rows.name, ''), until: '\xff', limit: 6 };
+      return (await scheduler.call({ call: 'query', ...request })).rows.map((row) => 'version' in row && row.version);
+    };
+    const before = await state();
+    await Promise.all((await rows.find({ limit: 6 })).map((row) => rows.update(row.id, row)));
+    expectEqual(await state(), before, 'the version of a row that was written back');
   }
 
   /** Exports the store. Returns a function that restores it, in any tab. */
@@ -169,10 +191,15 @@ class Schedule {
 
   async #fill(): Promise<void> {
     const dice = this.#dice;
-    const entries = IDS.slice(0, dice.pick([0, 6, 24, 48])).map((id) => [id, fieldsOf(dice)] as const);
-    for (const [id, fields] of entries) this.#scene.model.insert(id, fields);
-    if (entries.length === 0) return;
-    await this.#client(dice.pick(TABS)).store.collection(this.#scene.name, {}).insertMany(entries);
+    const client = this.#client(dice.pick(TABS));
+    const rows = IDS.slice(0, dice.pick([0, 6, 24, 48])).map((id): Fields => ({ id, ...fieldsOf(dice) }));
+    for (const { id, title, ...fields } of rows)
+      this.#scene.model.insert(id as string, {
+        ...fields,
+        title: client.hasSchema ? (title as string)?.trim() : title,
+      });
+    if (rows.length === 0) return;
+    await client.rows.insertMany(rows);
     await this.#synchronise();
   }
 
@@ -183,9 +210,9 @@ class Schedule {
     const dice = this.#dice;
     const { model, name } = this.#scene;
     const query = dice.pick(this.#clients.flatMap(({ queries }) => queries));
-    const { orderBy = 'id', reverse } = query?.options ?? {};
+    const [[orderBy, sign] = ['id', 1]] = query ? keysOf(query) : [];
     if (model.rows.size < 40 || !query || orderBy === 'id') return;
-    const last = reverse ? { likes: -2, rank: null, title: '' } : { likes: 100, rank: new Set(), title: 'z' };
+    const last = sign < 0 ? { likes: -2, rank: null, title: '' } : { likes: 100, rank: new Set(), title: 'z' };
     const value = last[orderBy as keyof typeof last];
     const ids = model
       .find(query)
@@ -193,7 +220,7 @@ class Schedule {
       .map(({ id }) => id as string);
     for (const id of ids) model.upsert(id, [[orderBy, 'set', value]]);
     await this.#client(dice.pick(TABS))
-      .store.collection(name, {})
+      .store.collection(name)
       .updateMany(ids.map((id) => [id, { [orderBy]: value }]));
     await this.#synchronise();
     await Promise.all(this.#clients.map((client) => client.checkAll(query)));

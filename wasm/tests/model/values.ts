@@ -86,21 +86,42 @@ export function mergingChangeOf(dice: Dice, tab: number): Change {
 }
 
 export function queryOf(dice: Dice): ModelQuery {
-  const orderBy = dice.pick(['id', 'rank', 'rank', 'likes', 'title']);
+  const keys = Array.from({ length: dice.pick([1, 1, 2, 3]) }, () =>
+    dice.pick(['id', 'rank', 'rank', 'likes', 'title']),
+  );
+  const orderBy = keys.map((key) => dice.pick(['', '-']) + key);
+  const bounded = dice.pick([...keys, 'rank']);
   const where: Fields = {};
   const tests: ((row: Fields) => boolean)[] = [];
   if (dice.chance(0.4)) {
     where.group = dice.below(2);
     tests.push(({ group }) => group === where.group);
   }
-  if (orderBy !== 'id' && dice.chance(0.3)) {
+  if (bounded !== 'id' && dice.chance(0.3)) {
     const [bound, signs] = dice.pick(Object.entries({ gt: [1], gte: [0, 1], lt: [-1], lte: [-1, 0] }));
     const value = dice.pick(RANKS);
-    where[orderBy] = { [bound]: value };
-    tests.push((row) => signs.includes(Math.sign(compare(row[orderBy], value))));
+    where[bounded] = { [bound]: value };
+    tests.push((row) => signs.includes(Math.sign(compare(row[bounded], value))));
+  }
+  for (const [field, prefixes] of Object.entries({ title: ['', 'm', ' ', 'milk'], id: ['r1', 'r'] })) {
+    const startsWith = dice.pick(prefixes);
+    if (field in where || !dice.chance(0.1)) continue;
+    where[field] = { startsWith };
+    tests.push((row) => (row[field] as string | undefined)?.startsWith(startsWith) === true);
+  }
+  if (dice.chance(0.15)) {
+    const has = dice.pick(ELEMENTS);
+    where.tags = { has };
+    tests.push(({ tags }) => (tags as Set<unknown> | undefined)?.has(has) === true);
   }
   const filter = dice.chance(0.2) ? ({ likes }: Fields) => (likes as number) % 2 === 0 : undefined;
   if (filter) tests.push(filter);
-  const options = { where, orderBy, reverse: dice.chance(0.5), limit: dice.pick([1, 2, 5, undefined]), filter };
-  return { options, matches: (row) => tests.every((test) => test(row)) };
+  const options = {
+    where,
+    orderBy,
+    locale: dice.chance(0.15) ? 'sv' : undefined,
+    limit: dice.pick([1, 2, 5, undefined]),
+    filter,
+  };
+  return { options, hasTotal: dice.chance(0.7), matches: (row) => tests.every((test) => test(row)) };
 }

@@ -2,17 +2,26 @@
  * Three members in one page. The first is stored in IndexedDB and has two tabs: this page, which
  * leads, and a frame. The others are in memory.
  */
+
 import type * as Core from '@gossipstore/core';
 import type { GossipStore } from '@gossipstore/core';
 import type * as Testing from '@gossipstore/core/testing';
+import { z } from 'zod';
+import type { Dice } from '../../../scripts/random.mjs';
+import { DEFAULTS, type Fields } from './model.js';
 
 export interface Tab {
   readonly core: typeof Core;
   readonly store: GossipStore;
+  /** The collections that have a validator in this tab. */
+  readonly validated: ReadonlySet<string>;
 }
 
 export const PAGE = 0;
 export const FRAME = 1;
+
+/** The validator of an older app, which knows only some fields. */
+const VALIDATOR = z.object({ title: z.string().trim().optional(), likes: z.number(), style: z.object({}).optional() });
 
 const OPTIONS = { secret: new Uint8Array(32).fill(7), relays: [] };
 
@@ -38,21 +47,26 @@ export class World {
   readonly errors: unknown[] = [];
   readonly #testing: typeof Testing;
   readonly #name: string;
+  readonly #schedules: readonly string[];
+  readonly #dice: Dice;
+  /** How many values the first member keeps in memory. */
   readonly #cacheItems: number;
   #frame: HTMLIFrameElement | undefined;
   #invitation = '';
   #links: (() => void)[] = [];
 
-  /** @param cacheItems how many values the first member keeps in memory */
-  constructor(testing: typeof Testing, name: string, cacheItems: number) {
+  /** @param schedules the names of all schedules */
+  constructor(testing: typeof Testing, name: string, schedules: readonly string[], dice: Dice) {
+    this.#schedules = schedules;
+    this.#dice = dice;
     this.#testing = testing;
     this.#name = name;
-    this.#cacheItems = cacheItems;
+    this.#cacheItems = dice.pick([10, 100_000]);
   }
 
   async open(): Promise<void> {
     await this.openPage();
-    this.#invitation = await (this.tabs[PAGE] as Tab).store.invite({ withoutRelays: true });
+    this.#invitation = await (this.tabs[PAGE] as Tab).store.link({ withoutRelays: true });
     await this.openFrame();
     for (const n of [2, 3]) this.tabs.push(await this.#open(window, `${this.#name} ${n}`, { storage: 'memory' }));
   }
@@ -107,13 +121,26 @@ export class World {
   async #open(realm: Window, name: string, options: Core.OpenOptions): Promise<Tab> {
     const { core, Date: clock } = realm as unknown as typeof globalThis;
     clock.now = () => now;
+    const validated = new Set(this.#schedules.filter(() => this.#dice.chance(0.3)));
+    const unchecked = core.typed<Fields>();
+    const plain = ['barrier', 'undo steps', ...this.#schedules.map((name) => `${name} transfers`)];
+    const collections = Object.fromEntries([
+      ...plain.map((name) => [name, core.defineCollection(unchecked)]),
+      ...this.#schedules.map((name) => [
+        name,
+        core.defineCollection<Fields, Fields, string>(validated.has(name) ? VALIDATOR : unchecked, {
+          defaults: DEFAULTS,
+        }),
+      ]),
+    ]);
+    const schema: Core.Schema = core.defineSchema({ collections });
     const store = await (name === this.#name
-      ? core.GossipStore.open(name, { ...OPTIONS, ...options })
-      : core.GossipStore.join(this.#invitation, { ...OPTIONS, name, ...options }));
+      ? core.GossipStore.open(name, { ...OPTIONS, ...options, schema })
+      : core.GossipStore.join(this.#invitation, { ...OPTIONS, name, ...options, schema }));
     store.addEventListener('error', ({ error }) => this.errors.push(error));
     for (const type of ['error', 'unhandledrejection'] as const) {
       realm[`on${type}`] = (event: unknown) => void this.errors.push((event as PromiseRejectionEvent).reason ?? event);
     }
-    return { core, store };
+    return { core, store, validated };
   }
 }

@@ -4,12 +4,14 @@
  */
 import { collectionPrefix, TRACE } from '../engine/prefixes.js';
 import type { DotRange, TracedMessage } from '../gossipstore.js';
-import type { Collection, GossipStore, GossipStoreError, Row } from '../replicated-store.js';
+import { type Collection, GossipStore, type GossipStoreError, type Row } from '../replicated-store.js';
+import type { AnySchema } from '../schema-types.js';
+import type { ListOptions } from '../storage/list.js';
+import type { Rescued } from '../storage/rescue.js';
 
 export type { DotRange, TracedMessage };
 
-// biome-ignore lint/suspicious/noExplicitAny: the types of the application's own data do not matter.
-type Store = GossipStore<any, any>;
+type Store = GossipStore<AnySchema>;
 
 /** One event: the `n`th of its author. */
 export interface Dot extends Pick<DotRange, 'author' | 'by'> {
@@ -113,6 +115,15 @@ export function observe(
       queueMicrotask(() => listener([...event.keys.map((key, i) => ({ key, by: event.by[i] })), ...rows]));
     }),
   );
+}
+
+/**
+ * Saves the readable part of a store that `open` rejects with `StorageUnreadable`, as a file for
+ * `import`. The result lists the parts that are missing; the store itself is not changed. Resolves
+ * with `undefined` if nothing is stored under the name.
+ */
+export function rescue(name: string, options?: ListOptions): Promise<Rescued | undefined> {
+  return GossipStore.rescue(name, options);
 }
 
 function all(...stops: (() => void)[]): () => void {

@@ -1,9 +1,12 @@
 /**
  * `@gossipstore/core/keyv`: a store as the storage of `keyv`, and so of the caches and sessions
  * that are built on it.
+ *
+ * Experimental: it may change in a minor version.
  */
 import { keysIn } from '../operations/keys-in.js';
 import type { GossipStore } from '../replicated-store.js';
+import type { AnySchema } from '../schema-types.js';
 
 interface KeyvEntry {
   key: string;
@@ -21,9 +24,9 @@ export class KeyvGossip {
   readonly opts = {};
   /** Keyv sets this. */
   namespace: string | undefined;
-  readonly #store: GossipStore | Promise<GossipStore>;
+  readonly #store: GossipStore<AnySchema> | Promise<GossipStore<AnySchema>>;
 
-  constructor(store: GossipStore | Promise<GossipStore>) {
+  constructor(store: GossipStore<AnySchema> | Promise<GossipStore<AnySchema>>) {
     this.#store = store;
     // If the store cannot be opened, each call rejects with the reason.
     Promise.resolve(store).catch(() => {});

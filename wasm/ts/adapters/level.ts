@@ -1,12 +1,15 @@
 /**
  * `@gossipstore/core/level`: a store as an `abstract-level` database, for the packages that keep
  * their data in one.
+ *
+ * Experimental: it may change in a minor version.
  */
 import { type AbstractDatabaseOptions, AbstractIterator, AbstractLevel } from 'abstract-level';
 import { keysIn } from '../operations/keys-in.js';
 import type { GossipStore, Range } from '../replicated-store.js';
+import type { AnySchema } from '../schema-types.js';
 
-export interface GossipLevelOptions<K, V> extends AbstractDatabaseOptions<K, V> {
+interface GossipLevelOptions<K, V> extends AbstractDatabaseOptions<K, V> {
   /** The keys of the database begin with this in the store; by default with `level/`. */
   prefix?: string | undefined;
 }
@@ -27,12 +30,12 @@ type Change = { type: 'put'; key: Uint8Array; value: Uint8Array } | { type: 'del
  * ASCII keys are the same in the store. Values are `Uint8Array`s in the store.
  */
 export class GossipLevel<K = string, V = string> extends AbstractLevel<Uint8Array, K, V> {
-  readonly #pendingStore: GossipStore | Promise<GossipStore>;
+  readonly #pendingStore: GossipStore<AnySchema> | Promise<GossipStore<AnySchema>>;
   readonly #prefix: string;
   #store!: GossipStore;
 
   /** @param store stays open when the database is closed */
-  constructor(store: GossipStore | Promise<GossipStore>, options: GossipLevelOptions<K, V> = {}) {
+  constructor(store: GossipStore<AnySchema> | Promise<GossipStore<AnySchema>>, options: GossipLevelOptions<K, V> = {}) {
     const { prefix = 'level/', ...rest } = options;
     super({ encodings: { view: true }, has: true, implicitSnapshots: false }, rest);
     this.#pendingStore = store;

@@ -1,9 +1,11 @@
 /**
  * `@gossipstore/core/tanstack-db`: the rows of a collection for TanStack DB, whose live queries
  * have joins and aggregates.
+ *
+ * Experimental: it may change in a minor version.
  */
 import type { CollectionConfig } from '@tanstack/db';
-import type { Collection, RowFields } from '../replicated-store.js';
+import type { Collection } from '../replicated-store.js';
 
 type Item<T> = T & { id: string };
 
@@ -11,8 +13,8 @@ type Item<T> = T & { id: string };
  * Returns the options for `createCollection`. Changes go both ways, at once. A mutation counts as
  * persisted when it is durable on this device.
  */
-export function gossipCollectionOptions<T extends object>(
-  rows: Collection<T>,
+export function gossipCollectionOptions<T extends object, New>(
+  rows: Collection<T, New>,
 ): CollectionConfig<Item<T>, string> & { schema?: never } {
   return {
     id: rows.name,
@@ -25,7 +27,7 @@ export function gossipCollectionOptions<T extends object>(
         const stop = view.subscribe((_, { changed, removed }) => {
           begin();
           for (const row of changed) {
-            write({ type: ids.has(row.id) ? 'update' : 'insert', value: row as Item<T> });
+            write({ type: ids.has(row.id) ? 'update' : 'insert', value: row as unknown as Item<T> });
             ids.add(row.id);
           }
           for (const key of removed) if (ids.delete(key)) write({ type: 'delete', key });
@@ -37,11 +39,10 @@ export function gossipCollectionOptions<T extends object>(
       },
     },
     async onInsert({ transaction }) {
-      // `upsert`, because it can be awaited and undone. TanStack DB refuses ids that exist.
-      await Promise.all(transaction.mutations.map(({ key, modified }) => rows.upsert(key, fieldsOf<T>(modified))));
+      await Promise.all(transaction.mutations.map(({ modified }) => rows.insert(fieldsOf(modified) as never)));
     },
     async onUpdate({ transaction }) {
-      await Promise.all(transaction.mutations.map(({ key, changes }) => rows.update(key, fieldsOf<T>(changes))));
+      await Promise.all(transaction.mutations.map(({ key, changes }) => rows.update(key, fieldsOf(changes) as never)));
     },
     async onDelete({ transaction }) {
       await Promise.all(transaction.mutations.map(({ key }) => rows.delete(key)));
@@ -50,7 +51,7 @@ export function gossipCollectionOptions<T extends object>(
 }
 
 /** Leaves out the properties that TanStack DB adds to its items, such as `$synced`. */
-function fieldsOf<T>(item: object): RowFields<T> {
+function fieldsOf(item: object): object {
   const added = ['$synced', '$hasPendingWrites', '$origin', '$key', '$collectionId'];
-  return Object.fromEntries(Object.entries(item).filter(([name]) => !added.includes(name))) as RowFields<T>;
+  return Object.fromEntries(Object.entries(item).filter(([name]) => !added.includes(name)));
 }

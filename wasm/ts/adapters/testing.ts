@@ -1,18 +1,13 @@
 /** `@gossipstore/core/testing`: several members in one process, without a relay. */
 import type { LocalHost } from '../engine/local-host.js';
 import { GossipStore, type MemberRole } from '../replicated-store.js';
+import type { AnySchema, Schema } from '../schema-types.js';
 import { linkDirectly } from '../simulation/direct-link.js';
 
 export type { MessageInFlight } from '../simulation/link.js';
-export {
-  createNetwork,
-  type LinkConditions,
-  type MemberOptions,
-  type Network,
-  type NetworkOptions,
-} from '../simulation/network.js';
+export { createNetwork, type Network } from '../simulation/network.js';
 
-export interface AddMemberOptions {
+interface AddMemberOptions {
   /** Default: `writer`. Only the owner can add an admin. */
   role?: MemberRole | undefined;
   /** The name that the other members see. */
@@ -28,17 +23,18 @@ let added = 0;
 
 /**
  * Invites another member to a store, whose own member must be an admin. Resolves with the new
- * member's store, which is in memory and has the data. Close it like any other.
+ * member's store, which is in memory and has the data and the schema. Close it like any other.
  */
-export async function addMember<V, P>(
-  store: GossipStore<V, P>,
+export async function addMember<S extends Schema>(
+  store: GossipStore<S>,
   options: AddMemberOptions = {},
-): Promise<GossipStore<V, P>> {
+): Promise<GossipStore<S>> {
   const { role, name, connected = true, ...unknown } = options;
   for (const option in unknown) throw new TypeError(`addMember: there is no option \`${option}\``);
   const host = hostOf(store);
-  const invitation = await store.invite({ role: role === 'admin' ? 'writer' : role, uses: 1, withoutRelays: true });
-  const member = await GossipStore.join<V, P>(invitation, {
+  const invitation = await store.link({ role: role === 'admin' ? 'writer' : role, uses: 1, withoutRelays: true });
+  const member = await GossipStore.join(invitation, {
+    schema: store.internals.schema as S,
     name: `added member ${++added}`,
     memberName: name,
     storage: 'memory',
@@ -61,7 +57,7 @@ export async function addMember<V, P>(
  * Resolves with a function that separates them again, as when a device goes offline. Closing one of
  * the stores separates them, too, and so does a change of the leading tab.
  */
-export async function connect<V, P>(one: GossipStore<V, P>, other: GossipStore<V, P>): Promise<() => void> {
+export async function connect(one: GossipStore<AnySchema>, other: GossipStore<AnySchema>): Promise<() => void> {
   if (one.id !== other.id) {
     throw new Error('connect: these are two different stores; use `addMember`, or join by invitation');
   }
@@ -71,7 +67,7 @@ export async function connect<V, P>(one: GossipStore<V, P>, other: GossipStore<V
   return linkDirectly(hostOf(one), hostOf(other));
 }
 
-function hostOf<V, P>({ name, internals: { host, shared } }: GossipStore<V, P>): LocalHost {
+function hostOf({ name, internals: { host, shared } }: GossipStore<AnySchema>): LocalHost {
   if (shared.local && !host.hasEnded) return shared.local;
   const problem = host.hasEnded ? 'is closed' : 'is led by another tab';
   throw new Error(`connect: the store \`${name}\` ${problem}; open it with \`storage: 'memory'\``);

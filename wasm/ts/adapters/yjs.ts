@@ -1,44 +1,52 @@
 /**
- * `@gossipstore/core/yjs`: Yjs documents in a store, for text and rich documents that several
- * people edit. Any editor with a binding for Yjs works with it.
+ * `@gossipstore/core/yjs`: Yjs documents as fields of rows, for text that several people edit. Any
+ * editor with a binding for Yjs works with it.
  */
 import type { Awareness } from 'y-protocols/awareness';
-import type { Doc } from 'yjs';
-import type { GossipStore } from '../replicated-store.js';
-import { type Cursor, Cursors } from '../yjs/cursors.js';
-import { UpdateLog } from '../yjs/update-log.js';
+import { Doc, encodeStateAsUpdate } from 'yjs';
+import { asyncDispose } from '../built-in.js';
+import type { DocumentFormat, DocumentSource } from '../documents/document-format.js';
+import type { DocKind } from '../replicated-store.js';
+import { Binding } from '../yjs/binding.js';
+import { textOf } from '../yjs/content.js';
+import { Cursors } from '../yjs/cursors.js';
+import { revert } from '../yjs/revert.js';
+import { compact } from '../yjs/updates.js';
 
-/**
- * Keeps a document in a store: each edit is an entry under `name/`. Edits made offline and by
- * others are merged by Yjs.
- *
- * Everything in the document gets stored: also content from before this call, and content whose
- * entries somebody deletes. So destroy all providers of a document before you delete it. Writes
- * that fail are repeated. They, and entries that Yjs cannot read, cause an `error` event of the
- * store.
- */
-export class GossipProvider {
+/** The result of `StoredDoc.open`. A write that fails is an `error` event, and is repeated. */
+export interface OpenDoc extends AsyncDisposable {
+  /** Has the stored content. Its edits are stored, and it gets those of others. */
   readonly doc: Doc;
-  /** Cursors and selections of the people who edit the document now. */
+  /** The cursors and selections of those who have the document open. */
   readonly awareness: Awareness;
-  /** Resolves when the edits that this device has are in the document. */
-  readonly whenSynced: Promise<void>;
-  readonly #log: UpdateLog;
-  readonly #cursors: Cursors;
+  /**
+   * Aborts when `doc` no longer follows the row. The code of its `reason` is `NoSuchRow` after a
+   * delete, and `Superseded` if the row was created anew; then open the document again.
+   */
+  readonly signal: AbortSignal;
+  /** Resolves when all edits are durable, or rejects. */
+  readonly close: () => Promise<void>;
+}
 
-  // biome-ignore lint/suspicious/noExplicitAny: the types of the application's own data do not matter.
-  constructor(store: GossipStore<any, any>, name: string, doc: Doc) {
-    this.doc = doc;
-    this.#log = new UpdateLog(store, name, doc, this);
-    this.whenSynced = this.#log.loaded;
-    const channel = store.presence.channel<Cursor>(`yjs/${name}`);
-    this.#cursors = new Cursors(doc, channel, this, store);
-    this.awareness = this.#cursors.awareness;
-  }
+const format: DocumentFormat = {
+  encode: (content) => (content instanceof Doc ? compact([encodeStateAsUpdate(content)])[0] : undefined),
+  compact,
+  text: textOf,
+  revert,
+  open,
+};
 
-  /** Stops following the document. Resolves when all of it is stored, or rejects. */
-  async destroy(): Promise<void> {
-    this.#cursors.close();
-    await this.#log.close();
-  }
+/** Declares a field as a Yjs document: `defineCollection(fields, { docs: { body: yjs } })`. */
+export const yjs = Object.freeze({ ...format, [Symbol.toStringTag]: 'DocKind' }) as unknown as DocKind<Doc, OpenDoc>;
+
+async function open(source: DocumentSource): Promise<OpenDoc> {
+  const binding = new Binding(source);
+  const { doc, signal } = binding;
+  await binding.read().catch((error) => binding.end(error));
+  signal.throwIfAborted();
+  const cursors = new Cursors(doc, source);
+  signal.addEventListener('abort', () => cursors.close());
+  const close = () => binding.close();
+  // Frozen, so that Vue does not wrap the document in a proxy.
+  return Object.freeze({ doc, awareness: cursors.awareness, signal, close, [asyncDispose]: close }) as OpenDoc;
 }

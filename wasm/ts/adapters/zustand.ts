@@ -3,24 +3,27 @@
  *
  * Zustand's `persist` reads once and then writes its whole state, which erases the changes of
  * others. Here each field is a key of its own, and changes go both ways.
+ *
+ * Experimental: it may change in a minor version.
  */
 import type { GossipStore } from '../replicated-store.js';
+import type { AnySchema } from '../schema-types.js';
 
 /** A Zustand store, as far as it is used here. */
-export interface StateApi<S> {
+interface StateApi<S> {
   getState(): S;
   setState(fields: Partial<S>): void;
   subscribe(listener: (state: S, previous: S) => void): () => void;
 }
 
-export interface ShareStateOptions<S> {
+interface ShareStateOptions<S> {
   /** The fields are stored under the keys `name/field`. */
   name: string;
   /** The fields to share. Default: all that are no functions. */
   fields?: readonly (keyof S & string)[] | undefined;
 }
 
-export interface SharedState {
+interface SharedState {
   /** Resolves when the stored fields are in the state. Nothing is written before. */
   readonly ready: Promise<void>;
   /** Stops sharing. */
@@ -34,8 +37,7 @@ export interface SharedState {
  * write that fails causes an `error` event of the store.
  */
 export function shareState<S extends object>(
-  // biome-ignore lint/suspicious/noExplicitAny: the types of the application's other data do not matter.
-  store: GossipStore<any, any>,
+  store: GossipStore<AnySchema>,
   api: StateApi<S>,
   { name, fields }: ShareStateOptions<S>,
 ): SharedState {

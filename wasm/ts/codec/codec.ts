@@ -58,7 +58,7 @@ const decoder = new Decoder();
  *
  * @param fileDepth inside how many containers a file may lie
  * @throws GossipStoreError `ValueNotStorable`, with the path to the part that cannot be stored, or
- * `ValueTooLarge`.
+ * `TooLarge`.
  */
 export function encodeValue(value: unknown, fileDepth = NO_FILES): Uint8Array {
   return withEncoder((encoder) => encoder.encode(value, fileDepth));

@@ -10,6 +10,7 @@ import {
   FALSE,
   FILE_BYTES_MAX,
   FILE_TEXT_LENGTH_MAX,
+  FILES_ANYWHERE,
   MAP,
   NEGATIVE,
   NESTING_MAX,
@@ -126,12 +127,12 @@ export class Encoder {
   #file(value: object): void {
     const file = asFile(value);
     if (!file) throw this.#unsupportedTypeError(value);
-    if (this.#containers.length > this.#fileDepth) {
-      const remedy = 'give it a key or a field of its own, or add it to an object with `assign`';
+    const isEntry = this.#containers.length <= this.#fileDepth && this.#containers.every(isPlainObject);
+    if (!isEntry && this.#fileDepth !== FILES_ANYWHERE) {
+      const remedy = 'give it a key or a field of its own, or make it a property of an object in a field';
       throw this.#error('is a file, which cannot be stored here', remedy);
     }
-    if (file.size > FILE_BYTES_MAX)
-      throw new GossipStoreError('ValueTooLarge', 'a file may have up to 8 GiB; split it');
+    if (file.size > FILE_BYTES_MAX) throw new GossipStoreError('TooLarge', 'a file may have up to 8 GiB; split it');
     if (Math.max(file.name.length, file.type.length) > FILE_TEXT_LENGTH_MAX) {
       throw this.#error(`is a file whose name or type has more than ${FILE_TEXT_LENGTH_MAX} characters`, 'shorten it');
     }

@@ -28,7 +28,7 @@ function valueLostError(): GossipStoreError {
   return new GossipStoreError('ValueLost', `the value is not on this device, or damaged; ${remedy}`);
 }
 
-/** Encodes a value; see `encodeValue`. Throws `ValueNotStorable` or `ValueTooLarge`. */
+/** Encodes a value; see `encodeValue`. Throws `ValueNotStorable` or `TooLarge`. */
 export function toBytes(value: unknown, fileDepth?: number): Uint8Array {
   if (!(value instanceof UnreadableValue)) return encodeValue(value, fileDepth);
   if (!value.bytes) throw value.error;

@@ -20,6 +20,7 @@ export function snapshot<T>(value: T, depth = 0): T {
   if (depth < DEPTH_MAX && Array.isArray(value) && value.length <= ARRAY_LENGTH_MAX) {
     return value.map((item) => snapshot(item, depth + 1)) as T;
   }
-  const isImmutable = value instanceof UnreadableValue || classOf(value) === 'FieldOperator';
+  const isImmutable =
+    value instanceof UnreadableValue || ['FieldOperator', 'StoredDoc', 'DocumentCopy'].includes(classOf(value));
   return isImmutable ? value : fromBytes<T>(toBytes(value, FILES_ANYWHERE));
 }

@@ -20,7 +20,7 @@ const SHORT_TEXT_UNITS = 32;
 
 const utf8 = new TextEncoder();
 
-/** Writes the items of a value to a buffer. Throws `ValueTooLarge` if they take too many bytes. */
+/** Writes the items of a value to a buffer. Throws `TooLarge` if they take too many bytes. */
 export class Writer {
   #bytes = new Uint8Array(INITIAL_BUFFER_BYTES);
   #view = new DataView(this.#bytes.buffer);
@@ -42,12 +42,12 @@ export class Writer {
     sink.append(this.#bytes, this.#offset);
   }
 
-  /** Throws `ValueTooLarge` if the value is too long with this number of further bytes. */
+  /** Throws `TooLarge` if the value is too long with this number of further bytes. */
   checkSize(length: number): void {
     if (this.#offset + length <= VALUE_BYTES_MAX) return;
     const mebibytes = VALUE_BYTES_MAX / 1024 / 1024;
     const message = `the value takes more than ${mebibytes} MiB when encoded, the most that one key can hold; split it over several keys`;
-    throw new GossipStoreError('ValueTooLarge', message);
+    throw new GossipStoreError('TooLarge', message);
   }
 
   byte(byte: number): void {

@@ -1,36 +1,37 @@
 /** Collections: rows whose fields merge one by one. The rules are in `core/src/rows`. */
-import { checkEntry, checkIterable, invalidOptions } from '../check.js';
-import { toBytes } from '../codec/payload.js';
-
-import {
-  type BatchOptions,
-  checkBatch,
-  checkExpiringBatch,
-  type ExpiringBatchOptions,
-  ListSplitter,
-  writeBatch,
-} from '../operations/batch.js';
-import { Counter } from '../operations/counter.js';
+import { checkEntry, checkIterable, checkOptions, invalidOptions } from '../check.js';
+import type { Documents } from '../documents/documents.js';
+import type { StatusTracker } from '../engine/status-tracker.js';
+import { type BatchOptions, checkBatch, ListSplitter, writeBatch } from '../operations/batch.js';
 import type { PendingWrites } from '../operations/pending-writes.js';
 import type { Scheduler } from '../operations/scheduler.js';
 import type { Transaction } from '../operations/transaction.js';
 import type { Updates } from '../operations/updates.js';
 import type { Writer } from '../operations/writer.js';
+import { loadedView } from '../views/loaded-view.js';
 import type { ListView, View } from '../views/view.js';
 import type { Views } from '../views/views.js';
+import { pendingCopies, trackCopy } from './copies.js';
 import type { Edit } from './edit.js';
 import { FieldEditor } from './field-editor.js';
-import type { InsertOptions } from './id.js';
-import { increment } from './operators.js';
-import type { RowQuery } from './query.js';
-import type { NewRow, Row, RowChanges, RowConflict, RowFields } from './row.js';
+import type { Query } from './query.js';
+import { checkEdits, recordEdits, withOutput } from './resolve-edits.js';
+import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowConflict, RowFields } from './row.js';
 import type { RowFormat } from './row-format.js';
 import { RowReads } from './row-reads.js';
-import { type RowStore, type RowWrite, RowWrites, type UpdateMethod } from './row-writes.js';
+import {
+  checkInsert,
+  type RowStore,
+  type RowWrite,
+  RowWrites,
+  toInserted,
+  type UpdateMethod,
+  upsertMethod,
+} from './row-writes.js';
 import { type Change, TransactionCollection, toChange } from './transaction-collection.js';
 
 /** Which rows a view has. */
-export interface ViewQuery<T> extends RowQuery<T> {
+export interface ViewQuery<T> extends Query<T> {
   /** Whether the view has a `total`. */
   count?: boolean | undefined;
 }
@@ -51,11 +52,15 @@ export interface CollectionStore extends RowStore {
   readonly updates: Updates;
   readonly views: Views;
   readonly pending: PendingWrites;
+  readonly documents: Documents;
+  readonly status: StatusTracker;
   /** Returns whether the callback of a transaction is running. */
   isInTransaction(): boolean;
   /** Reports an error that belongs to no call. */
   reportError(error: unknown): void;
 }
+
+const NO_ROW = loadedView(undefined, () => undefined);
 
 /**
  * Rows with fields. Concurrent changes of different fields all stay. Of concurrent values of one
@@ -64,7 +69,7 @@ export interface CollectionStore extends RowStore {
  * Calls take effect in their order, with their arguments as they were at the call, also if they are
  * not awaited. Writes resolve when they are durable on this device, and shown in all views.
  */
-export class Collection<T extends object = Record<string, unknown>> {
+export class Collection<T = Record<string, unknown>, New = T> {
   readonly name: string;
   readonly #store: CollectionStore;
   readonly #format: RowFormat;
@@ -81,18 +86,22 @@ export class Collection<T extends object = Record<string, unknown>> {
   }
 
   /**
-   * Inserts a row and returns its id, which sorts after those of earlier rows. Views show the row
-   * at once. If it cannot be stored, the store reports that by an `error` event.
+   * Inserts a row. Views show it at once, and the promise has its `id` at once. A generated id
+   * sorts after those of earlier rows. Rejects with `RowExists`, unless `ifMissing` is set.
    *
-   * Does nothing if the row exists, and every update wins over these initial values. So each device
-   * may insert the same row at its start.
-   * @param options the id, for a row that must have a certain one, or the id and a time to live
+   * The row may be one that was read, also from another store. Such a copy resolves when its files
+   * and documents are durable here. Until then, a delete of its source in this tab waits for it,
+   * and rejects if it fails.
    */
-  insert(fields: NewRow<T>, options?: string | InsertOptions): string {
-    this.#checkOutsideTransaction('insert');
-    const { id, ttl } = this.#writes.checkInsert(options);
-    this.#store.writer.write(this.#writes.insert('insert', id, fields, ttl).write).catch(this.#store.reportError);
-    return id;
+  insert(row: NewRow<New>, options?: InsertOptions): Inserted {
+    const id = this.#writes.idOf(row);
+    const done = trackCopy(async (notice) => {
+      notice(row);
+      this.#checkOutsideTransaction('insert');
+      const copied = this.#writes.copyDocuments('insert', row);
+      await this.#store.writer.write(this.#writes.insert('insert', id, copied, checkInsert('insert', options)).write);
+    });
+    return toInserted(id, done);
   }
 
   /**
@@ -104,13 +113,19 @@ export class Collection<T extends object = Record<string, unknown>> {
    * for that. A function gets the row, is called again if that changes before the commit, and is
    * shown afterwards. Rejects with `NoSuchRow` if there is no such row.
    */
-  async update(id: string, changes: RowChanges<T>): Promise<void> {
+  async update<Changes extends RowChanges<New>>(
+    id: string,
+    changes: Exact<Changes, New> | ((row: Row<T>) => Exact<Changes, New>),
+  ): Promise<void> {
     await this.#update('update', id, toChange(this.#writes, 'update', this.#begin('update', id), changes));
   }
 
   /** As `update`, but creates the row if it does not exist. */
-  async upsert(id: string, fields: RowFields<T>): Promise<void> {
-    await this.#update('upsert', id, toChange(this.#writes, 'upsert', this.#begin('upsert', id), fields));
+  upsert(id: string, fields: RowFields<New>): Promise<void> {
+    return trackCopy(async (notice) => {
+      notice(fields);
+      await this.#update(upsertMethod(fields), id, toChange(this.#writes, 'upsert', this.#begin('upsert', id), fields));
+    });
   }
 
   /**
@@ -118,28 +133,41 @@ export class Collection<T extends object = Record<string, unknown>> {
    * lists.
    */
   async delete(id: string): Promise<void> {
+    this.#store.pending.flush();
     await this.#store.writer.write(this.#writes.delete(this.#begin('delete', id)).write);
   }
 
   /**
-   * Inserts many rows, each given by its fields with an optional `id`, or as `[id, fields]`.
-   * Resolves with their ids. As `GossipStore.setMany`, it checks all first, is not atomic, and
-   * cannot be undone.
+   * Inserts many rows, and resolves with their ids. As `GossipStore.setMany`, it checks all first,
+   * is not atomic, and cannot be undone. If a row exists, the others are still inserted.
    */
-  async insertMany(
-    rows: Iterable<(NewRow<T> & { id?: string }) | readonly [id: string, fields: NewRow<T>]>,
-    options?: ExpiringBatchOptions,
-  ): Promise<string[]> {
-    const { ttl, ...batch } = checkExpiringBatch('insertMany', options);
-    const ids: string[] = [];
-    await this.#writeMany('insertMany', checkIterable('insertMany', 'rows', rows), batch, (row, index) => {
-      const [id = this.#store.environment.newId(), fields] = Array.isArray(row)
-        ? checkEntry('insertMany', row as never, index)
-        : [(row as InsertOptions)?.id, row];
-      ids.push(this.#writes.checkId('insertMany', id));
-      return this.#writes.insert('insertMany', id, fields, ttl);
+  insertMany(rows: Iterable<NewRow<New>>, options?: InsertOptions & BatchOptions): Promise<string[]> {
+    const method = 'insertMany';
+    const writes = this.#writes;
+    return trackCopy(async (notice) => {
+      // All are sources, also if an early one makes the call fail.
+      if (Array.isArray(rows)) for (const row of rows) notice(row);
+      const copied = function* () {
+        for (const row of checkIterable(method, 'rows', rows)) {
+          if (!Array.isArray(rows)) notice(row);
+          yield writes.copyDocuments(method, row);
+        }
+      };
+      const { signal, onProgress, ...rest } = checkOptions(method, options, [
+        'ttl',
+        'ifMissing',
+        'signal',
+        'onProgress',
+      ]);
+      const checked = checkInsert(method, rest);
+      const ids: string[] = [];
+      await this.#writeMany(method, copied(), { signal, onProgress }, (row) => {
+        const id = writes.idOf(row);
+        ids.push(id);
+        return writes.insert(method, id, row, checked);
+      });
+      return ids;
     });
-    return ids;
   }
 
   /**
@@ -148,15 +176,16 @@ export class Collection<T extends object = Record<string, unknown>> {
    * first error.
    */
   async updateMany(
-    entries: Iterable<readonly [id: string, changes: RowChanges<T>]>,
+    entries: Iterable<readonly [id: string, changes: RowChanges<New> | ((row: Row<T>) => RowChanges<New>)]>,
     options?: BatchOptions,
   ): Promise<void> {
-    const toUpdate = (entry: readonly [string, RowChanges<T>], index: number) => {
+    const toUpdate = (entry: readonly [string, unknown], index: number) => {
       const [id, changes] = checkEntry('updateMany', entry, index);
       return { id, change: toChange(this.#writes, 'update', id, changes) };
     };
     const all = [...checkIterable('updateMany', 'entries, each an array of an id and changes', entries)];
-    if (this.#format.hasSchema || this.#format.hasUpgrade || all.some((entry) => typeof entry?.[1] === 'function')) {
+    const { validator, upgrades } = this.#format.definition;
+    if (validator || upgrades.size > 0 || all.some((entry) => typeof entry?.[1] === 'function')) {
       return this.#readAndUpdateMany(all.map(toUpdate), checkBatch('updateMany', options));
     }
     await this.#writeMany('updateMany', all, options, (entry, index) => {
@@ -167,8 +196,10 @@ export class Collection<T extends object = Record<string, unknown>> {
 
   /** Deletes many rows; otherwise as `insertMany`. */
   async deleteMany(ids: Iterable<string>, options?: BatchOptions): Promise<void> {
+    const copies = pendingCopies();
+    this.#store.pending.flush();
     await this.#writeMany('deleteMany', checkIterable('deleteMany', 'ids', ids), options, (id) =>
-      this.#writes.delete(this.#writes.checkId('deleteMany', id)),
+      this.#writes.delete(this.#writes.checkId('deleteMany', id), copies),
     );
   }
 
@@ -192,20 +223,20 @@ export class Collection<T extends object = Record<string, unknown>> {
    * Returns the rows of a query. The first query of some fields builds an index; later ones cost
    * what they return. Rows are read in pages of up to 1,000, between which other members may write.
    */
-  find(query?: RowQuery<T>): Promise<Row<T>[]> {
-    return this.#reads.find(query as RowQuery<never>) as Promise<Row<T>[]>;
+  find(query?: Query<T>): Promise<Row<T>[]> {
+    return this.#reads.find(query as never) as Promise<Row<T>[]>;
   }
 
   /** Returns the number of rows of a query. With a `filter` or a schema, it reads all of them. */
-  count(query?: RowQuery<T>): Promise<number> {
-    return this.#reads.count(query as RowQuery<never>);
+  count(query?: Query<T>): Promise<number> {
+    return this.#reads.count(query as never);
   }
 
   /**
    * Returns the rows with concurrent values, and the updates of rows that were deleted meanwhile.
    */
   conflicts(): Promise<RowConflict<T>[]> {
-    return this.#reads.conflicts();
+    return this.#reads.conflicts() as Promise<RowConflict<T>[]>;
   }
 
   /**
@@ -213,11 +244,12 @@ export class Collection<T extends object = Record<string, unknown>> {
    * more. Equal queries share one view; a `filter` must be the same function for that.
    */
   view(query?: ViewQuery<T>): RowsView<T> {
-    return this.#reads.view(query as ViewQuery<never>) as RowsView<T>;
+    return this.#reads.view(query as never) as RowsView<T>;
   }
 
-  /** Returns a live view of one row. */
-  row(id: string): View<Row<T> | undefined> {
+  /** Returns a live view of one row. Without an id, it is loaded and empty. */
+  row(id: string | undefined): View<Row<T> | undefined> {
+    if (id === undefined) return NO_ROW;
     return this.#reads.row(this.#writes.checkId('row', id)) as View<Row<T> | undefined>;
   }
 
@@ -229,13 +261,21 @@ export class Collection<T extends object = Record<string, unknown>> {
   edit<K extends keyof T & string>(row: Row<T>, name: K): FieldEditor<T[K]> {
     const id = this.#writes.checkId('edit', row?.id);
     const { writer, reportError } = this.#store;
-    const edited = writer.beginEditing(this.name, id, this.#format.storedName('edit', name));
+    const edited = writer.beginEditing(this.name, id, this.#format.definition.storedName('edit', name));
     const seen = this.#format.cellOf(row);
     const write = async (value: T[K]) => {
       const given = this.#writes.edits('update', id, { [name]: value });
-      const cell = this.#format.hasSchema ? (this.#reads.table.seen(id) ?? seen) : undefined;
-      if (this.#format.hasSchema && !cell) return this.#update('update', id, given);
-      const edits = cell ? this.#writes.checked('update', id, cell, given) : given;
+      const upgrade = this.#format.definition.upgrades.get(name);
+      const cell = this.#writes.seen(id) ?? seen;
+      let edits = given;
+      if (this.#writes.needsRow(given)) {
+        if (!cell) return this.#update('update', id, given);
+        const { results, output } = checkEdits('update', this.#format, cell, given);
+        edits = [
+          ...given.map((edit) => withOutput(edit, results.get(name), output[name])),
+          ...recordEdits(upgrade, seen ?? cell, true),
+        ];
+      }
       return writer.writeEdited(this.#writes.update('update', id, edits, seen && (() => seen)).write);
     };
     return new FieldEditor(
@@ -244,22 +284,8 @@ export class Collection<T extends object = Record<string, unknown>> {
     );
   }
 
-  /** Returns an integer field as a counter. Its `increment(n)` is an update by `increment(n)`. */
-  counter(id: string, name: keyof T & string): Counter {
-    this.#format.storedName('counter', name);
-    return new Counter(`${this.name}/${this.#writes.checkId('counter', id)}/${name}`, {
-      add: (amount) => this.update(id, { [name]: increment(amount) } as RowFields<T>),
-      read: async () => {
-        const value = (await this.get(id))?.[name];
-        return value === undefined ? undefined : toBytes(value);
-      },
-    });
-  }
-
-  /** The same as `tx.collection(this)`, which calls it. */
-  inTransaction(tx: Transaction): TransactionCollection<T> {
-    if (tx.files.replica !== this.#store.files.replica)
-      throw invalidOptions('collection', "it belongs to another store; use one of the transaction's store");
+  /** @internal Returns the result of `tx.collection`. */
+  inTransaction(tx: Transaction): TransactionCollection<T, New> {
     return tx.participant(this, () => new TransactionCollection(tx, this.name, this.#format, this.#writes));
   }
 
@@ -290,7 +316,12 @@ export class Collection<T extends object = Record<string, unknown>> {
     if (!this.#writes.needsRow(edits)) return edits;
     const cell = this.#reads.table.seen(id);
     try {
-      return cell && this.#writes.checked(method, id, cell, edits);
+      const resolved = cell && this.#writes.resolve(method, id, cell, edits, true);
+      // An earlier call that views do not show yet may have written a field that seems converted.
+      const isKept = ({ name, kind }: Edit) =>
+        !this.#format.definition.upgrades.has(name) ||
+        resolved?.some((edit) => edit.name === name && edit.kind === kind);
+      return edits.every(isKept) ? resolved : undefined;
     } catch (error) {
       // An earlier call that views do not show yet may make the change valid.
       if (this.#store.scheduler.isBusy) return undefined;
@@ -307,7 +338,7 @@ export class Collection<T extends object = Record<string, unknown>> {
   ): Promise<void> {
     return this.#store.updates.add(async (tx) => {
       signal?.throwIfAborted();
-      await tx.collection(this).readAndUpdate(method, id, change);
+      await this.inTransaction(tx).readAndUpdate(method, id, change);
     }, isUndoable);
   }
 

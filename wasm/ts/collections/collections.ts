@@ -1,76 +1,86 @@
 /** The collections of a store, by their names. */
 import { invalidOptions } from '../check.js';
+import type { DocumentFormat } from '../documents/document-format.js';
 import type { RowQueryRequest } from '../gossipstore.js';
+import type { SchemaDefinition } from '../schema.js';
 import { Collection, type CollectionStore } from './collection.js';
+import { CollectionDefinition, checkCollectionName } from './collection-definition.js';
+import { sourceCells } from './copies.js';
 import { indexRequest } from './query.js';
 import type { Row } from './row.js';
-import { newCell } from './row-cell.js';
-import { type CollectionOptions, fieldsOf, isName, RowFormat } from './row-format.js';
-
-/** The longest name, in characters. It is part of the key of every field. */
-const NAME_LENGTH_MAX = 128;
-
-/** How many sets of options are remembered for one name. Hot reload makes a new one each time. */
-const FORMATS_MAX = 4;
+import { RowFormat } from './row-format.js';
+import { UNCHECKED } from './validation.js';
 
 export class Collections {
   readonly #store: CollectionStore;
-  /** For each name, the collections with different options, the latest first. */
-  readonly #byName = new Map<string, { readonly format: RowFormat; readonly collection: unknown }[]>();
+  /** `undefined` if collections are untyped. */
+  readonly #declared: SchemaDefinition['collections'];
+  readonly #untyped = new CollectionDefinition(UNCHECKED);
+  readonly #byName = new Map<string, Collection>();
   readonly #raw = new Map<string, Collection>();
   /** The requests that build the declared indexes. */
-  readonly #indexes = new Map<string, RowQueryRequest>();
+  readonly #indexes: RowQueryRequest[] = [];
 
-  constructor(store: CollectionStore) {
+  constructor(store: CollectionStore, { collections }: SchemaDefinition) {
     this.#store = store;
+    this.#declared = collections;
   }
 
-  /** Returns the collection with this name and these options. Without any, the latest count. */
-  get<T extends object>(name: string, options: CollectionOptions<T> | undefined): Collection<T> {
-    if (!isName(name) || name.length > NAME_LENGTH_MAX) {
-      throw invalidOptions(
-        'collection',
-        `the name is a text of 1 to ${NAME_LENGTH_MAX} whole characters, without U+0000`,
-      );
-    }
-    const known = this.#byName.get(name) ?? [];
-    if (known[0] && options === undefined) return known[0].collection as Collection<T>;
-    const format = new RowFormat(name, options as CollectionOptions<never>, (error) =>
-      this.#store.views.reportError(error),
-    );
-    const existing = known.find((other) => other.format.equals(format));
-    if (existing) return existing.collection as Collection<T>;
-    for (const request of format.indexes.map((fields) => indexRequest(name, format, fields))) {
-      this.#indexes.set(JSON.stringify(request), request);
-      this.#build(request);
-    }
-    const collection = new Collection<T>(name, format, this.#store);
-    this.#byName.set(name, [{ format, collection }, ...known].slice(0, FORMATS_MAX));
+  get(name: string): Collection {
+    const collection = this.#byName.get(name) ?? this.#create(name);
+    this.#byName.set(name, collection);
     return collection;
   }
 
-  /** The names of the collections that the application has asked for. */
+  /** The names of the collections that the application has declared or asked for. */
   get names(): string[] {
-    return [...this.#byName.keys()];
+    return [...(this.#declared ?? this.#byName).keys()];
   }
 
-  /** Returns a collection without options, which later calls of `get` do not return. */
+  /** Returns a collection without its definition. */
   raw(name: string): Collection {
-    const collection =
-      this.#raw.get(name) ?? new Collection(name, new RowFormat(name, {}, this.#store.reportError), this.#store);
+    const collection = this.#raw.get(name) ?? new Collection(name, this.#format(name, this.#untyped), this.#store);
     this.#raw.set(name, collection);
     return collection;
   }
 
   /** Returns why the application's collection leaves out a row of `raw`, if it does. */
   problemOf(name: string, row: Row<object>): string | undefined {
-    const { id, updatedAt, updatedBy } = row;
-    return this.#byName.get(name)?.[0]?.format.problemOf(newCell(id, fieldsOf(row as never), updatedAt, updatedBy));
+    const definition = this.#declared?.get(name);
+    const cell = sourceCells.get(row.conflicts);
+    return definition && cell && this.#format(name, definition).problemOf({ ...cell, row: undefined });
+  }
+
+  /** Returns the declared format of the documents in a stored field. */
+  documentFormat(collection: string, field: string): DocumentFormat | undefined {
+    const definition = this.#declared?.get(collection);
+    return definition?.docs.get(definition.nameOf(field) ?? '');
   }
 
   /** Has a new leader build the declared indexes. */
   onReopened(): void {
-    for (const request of this.#indexes.values()) this.#build(request);
+    for (const request of this.#indexes) this.#build(request);
+  }
+
+  #create(name: string): Collection {
+    checkCollectionName('collection', name);
+    const definition = this.#declared ? this.#declared.get(name) : this.#untyped;
+    if (!definition)
+      throw invalidOptions('collection', `the schema has no \`${name}\`; its collections are ${this.names.join(', ')}`);
+    for (const request of definition.indexes.map((keys) => indexRequest(name, definition, keys))) {
+      this.#indexes.push(request);
+      this.#build(request);
+    }
+    return new Collection(
+      name,
+      this.#format(name, definition, () => this.#store.status.markOutdated()),
+      this.#store,
+    );
+  }
+
+  #format(name: string, definition: CollectionDefinition, onOutdated = () => {}): RowFormat {
+    const { documents, views } = this.#store;
+    return new RowFormat(name, definition, { documents, onOutdated, reportError: (error) => views.reportError(error) });
   }
 
   #build(request: RowQueryRequest): void {

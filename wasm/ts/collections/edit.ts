@@ -1,7 +1,7 @@
 /** The change of one field, encoded at the call, and its effect on the value that is shown. */
 import { classOf, isPlainObject } from '../built-in.js';
 import { decodeValue, encodeValue } from '../codec/codec.js';
-import { FILES_ANYWHERE, UNDEFINED } from '../codec/format.js';
+import { FILE_DEPTH_IN_ROW, FILES_ANYWHERE, UNDEFINED } from '../codec/format.js';
 import { GossipStoreError } from '../errors.js';
 import { attach, attachedTo } from '../files/attachments.js';
 import type { FieldOperator, OperatorKind } from './operators.js';
@@ -19,7 +19,7 @@ export interface Edit {
 export function toEdit(name: string, change: unknown): Edit {
   const operator = classOf(change) === 'FieldOperator' ? (change as FieldOperator) : undefined;
   // Inside an object, as it is stored: so `undefined` is allowed, and errors name the field.
-  const wrapped = encodeValue({ [name]: operator ? operator.argument : change }, operator?.kind === 'assign' ? 2 : 1);
+  const wrapped = encodeValue({ [name]: operator ? operator.argument : change }, FILE_DEPTH_IN_ROW);
   const bytes = attach(wrapped.subarray(1 + encodeValue(name).length), attachedTo(wrapped));
   return { name, kind: operator?.kind ?? 'set', bytes };
 }
@@ -51,7 +51,7 @@ function incremented(name: string, value: unknown, amount: number): number {
   }
   const sum = (value as number) + amount;
   if (Number.isSafeInteger(sum)) return sum;
-  throw new GossipStoreError('CounterOverflow', `the field "${name}" would be beyond 2^53; set it to a smaller number`);
+  throw new GossipStoreError('TooLarge', `the field "${name}" would be beyond 2^53; set it to a smaller number`);
 }
 
 /** Sorts a set as the engine does when it merges one: by the encodings of the elements. */

@@ -2,7 +2,8 @@
 import { checkObject, invalidOptions } from '../check.js';
 import { snapshot } from '../codec/snapshot.js';
 import { isWellFormed } from '../codec/text.js';
-import type { Storable } from '../files/stored-file.js';
+import type { StoredFile } from '../files/stored-file.js';
+import type { Scalar, Written } from '../value-types.js';
 
 export type OperatorKind = 'increment' | 'add' | 'remove' | 'assign';
 
@@ -33,9 +34,9 @@ export type OperatorOf<V> = unknown extends V
     ? FieldOperator<'increment', number>
     : V extends ReadonlySet<infer Element>
       ? FieldOperator<'add' | 'remove', readonly Element[]>
-      : V extends object
-        ? FieldOperator<'assign', { readonly [K in keyof V]?: Storable<V[K]> | undefined }>
-        : never;
+      : V extends Scalar | Blob | StoredFile | readonly unknown[] | ReadonlyMap<unknown, unknown>
+        ? never
+        : FieldOperator<'assign', { readonly [K in keyof V]?: Written<V[K]> | undefined }>;
 
 /** Adds to an integer field; a negative amount subtracts. Concurrent increments add up. */
 export function increment(by = 1): FieldOperator<'increment', number> {

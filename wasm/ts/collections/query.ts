@@ -1,44 +1,55 @@
-/** Queries of rows: checks them, and turns them into a range of an index. */
-import { classOf, isPlainObject } from '../built-in.js';
-import { checkFlag, checkFunction, checkLimit, checkObject, invalidOptions } from '../check.js';
-import { encodeValue } from '../codec/codec.js';
+/** Queries of rows: splits them into a range of an index, and the work that is left to the tab. */
+import { classOf } from '../built-in.js';
+import { checkFunction, checkLimit, checkObject, invalidOptions } from '../check.js';
+import type { StoredDoc } from '../documents/stored-doc.js';
 import { idKey } from '../engine/row-request.js';
 import type { RowQueryRequest } from '../gossipstore.js';
-import type { Row } from './row.js';
-import { own, type RowCell } from './row-cell.js';
+import { Collation, type OrderKey } from './collation.js';
+import type { CollectionDefinition } from './collection-definition.js';
+import {
+  type Condition,
+  type ConditionOn,
+  contains,
+  EVERYTHING,
+  intersect,
+  type KeyRange,
+  matches,
+  parseCondition,
+} from './condition.js';
+import type { Row, RowInfo } from './row.js';
+import { type Fields, own, type RowCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
-import { END, SIGNIFICANT_BYTES_MAX, sortKey } from './sort-key.js';
-
-/**
- * A range of values, in the order of `orderBy`. Missing values come first: `gt: null` skips them.
- */
-export interface ValueRange<V> {
-  gt?: V | null;
-  gte?: V | null;
-  lt?: V | null;
-  lte?: V | null;
-}
+import { compareBytes, END, inverted, sortKey } from './sort-key.js';
 
 /** The properties of a row that a query can name. */
-type Queryable<T> = Omit<Row<T>, 'conflicts'>;
+type Queryable<T> = { [K in keyof T as T[K] extends StoredDoc ? never : K]: T[K] } & Omit<RowInfo<T>, 'conflicts'>;
+
+/** The name of a property, after `-` for the descending order. */
+export type Order<T> = (keyof Queryable<T> & string) | `-${keyof Queryable<T> & string}`;
 
 /** Which rows to return, and in which order. */
-export interface RowQuery<T> {
+export interface Query<T> {
   /**
-   * Only rows whose fields have these values. `null` and `undefined` match each other and missing
-   * fields. The field of `orderBy` can have a range instead. A value may have up to 1 KiB. Sets and
-   * maps are equal only in the same order.
+   * A condition for each field: a value; a range by `gt`, `gte`, `lt` and `lte`; `startsWith` for a
+   * text; or `has` for a member of a set or array. `null` also matches a missing field, and
+   * `undefined` is refused. A value may have up to 1 KiB.
+   *
+   * An index answers equal values, and a range or prefix of the first key of `orderBy`. The tab
+   * checks all other conditions row by row.
    */
-  where?: { [K in keyof Queryable<T>]?: Queryable<T>[K] | ValueRange<Queryable<T>[K]> | null | undefined } | undefined;
+  where?: { [K in keyof Queryable<T>]?: ConditionOn<Queryable<T>[K]> } | undefined;
   /**
-   * The property by which the rows are sorted: missing values and `null` first, then booleans,
-   * numbers, bigints, dates, texts by code point, and all others by their encodings. Rows with
-   * equal values are sorted by `id`, which is the default. Generated ids sort by the time of the
-   * insert.
+   * The properties by which rows are sorted, such as `['done', '-due']`: missing values and `null`
+   * first, then booleans, numbers, bigints, dates, texts by code point, and all others by their
+   * encodings. Ties are sorted by `id`, in the direction of the first key. Default: `id`, which for
+   * generated ids is the order of the inserts.
    */
-  orderBy?: (keyof Queryable<T> & string) | undefined;
-  /** Whether to sort in descending order. */
-  reverse?: boolean | undefined;
+  orderBy?: Order<T> | readonly Order<T>[] | undefined;
+  /**
+   * A language tag, to sort texts by `Intl.Collator`. The tab then reads all selected rows,
+   * whatever the `limit`. It does not affect `where`.
+   */
+  locale?: string | undefined;
   /** The highest number of rows. */
   limit?: number | undefined;
   /** Only the rows that come after this one: the last row of the previous page. */
@@ -47,189 +58,213 @@ export interface RowQuery<T> {
   filter?: ((row: Row<T>) => unknown) | undefined;
 }
 
-export const QUERY_OPTIONS = ['where', 'orderBy', 'reverse', 'limit', 'after', 'filter'] as const;
-
-const BOUNDS = ['gt', 'gte', 'lt', 'lte'];
-
-/** The operators of other libraries. As an object to compare with, they would match nothing. */
-const FOREIGN_OPERATORS = [
-  'eq',
-  'equals',
-  'ne',
-  'neq',
-  'not',
-  'in',
-  'nin',
-  'notIn',
-  'like',
-  'contains',
-  'startsWith',
-  'between',
-];
+export const QUERY_OPTIONS = ['where', 'orderBy', 'locale', 'limit', 'after', 'filter'] as const;
 
 const JSON_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 
+const BY_ID: OrderKey = { name: 'id', isDescending: false };
+
 /** A field of an index. */
-interface Column {
+interface Column extends OrderKey {
   readonly field: string;
-  readonly fallback: Uint8Array | undefined;
+  readonly fallback?: Uint8Array | undefined;
   valueIn(cell: RowCell): unknown;
 }
 
 /** A checked query. The position of a row is the sort key of each column, and then its id. */
-export class Query {
+export class QueryPlan {
   readonly #collection: string;
+  readonly #format: RowFormat;
   readonly #columns: readonly Column[];
   /** Names the index. */
   readonly #index: string;
-  /** The first position of the range, and the first one after it. */
-  readonly #from: string;
-  readonly #until: string;
-  readonly reverse: boolean;
+  readonly #range: KeyRange;
+  /** Whether the index is read backwards. Its ids always ascend. */
+  readonly #isReverse: boolean;
+  /** The conditions that the index does not answer. */
+  readonly #residual = new Map<string, Condition>();
+  /** Set if the tab sorts. Positions are then those of the collation, as is `#after`. */
+  readonly collation: Collation | undefined;
+  readonly #after: string | undefined;
   readonly limit: number;
   readonly filter: ((row: never) => unknown) | undefined;
+  /** The same for queries with the same rows, apart from their filters. */
+  readonly key: string;
 
-  constructor(method: string, collection: string, format: RowFormat, query: RowQuery<never>) {
-    const { where = {}, orderBy = 'id', after, filter } = query;
+  constructor(method: string, collection: string, format: RowFormat, query: Query<Fields>) {
+    const { where = {}, orderBy = 'id', locale, after } = query;
+    const { definition } = format;
     this.#collection = collection;
-    this.reverse = checkFlag(method, 'reverse', query.reverse);
+    this.#format = format;
     this.limit = checkLimit(method, query.limit);
-    if (filter !== undefined) checkFunction(method, 'filter', filter);
-    if (classOf(filter) === 'AsyncFunction')
-      throw invalidOptions(method, '`filter` is `async`, so every row would pass it');
-    this.filter = filter;
+    this.filter = checkFilter(method, query.filter);
     if (typeof where === 'function') throw invalidOptions(method, '`where` takes values; pass a function as `filter`');
-    const conditions = new Map(checkObject(method, 'where', where));
-    const equal = [...conditions.keys()].filter((name) => name !== orderBy).sort();
-    this.#columns = columnsOf(method, format, [...equal, orderBy]);
-    this.#index = JSON.stringify(this.#columns.map(({ field }) => field));
-    const prefix = equal.map((name) => keyOfCondition(method, name, conditions.get(name))).join('');
-    const range = conditions.has(orderBy)
-      ? rangeOf(method, orderBy, conditions.get(orderBy))
-      : { from: '', until: END };
-    this.#from = prefix + range.from;
-    this.#until = prefix + range.until;
-    if (after === undefined) return;
-    const { id, [orderBy]: value } = Object(after) as Record<string, unknown>;
-    if (typeof id !== 'string')
-      throw invalidOptions(method, '`after` has no id; pass the last row of the previous page');
-    // The row may show a computed value, and the index has the stored one.
-    const cell = format.cellOf(after);
-    if (!cell && orderBy !== 'id') checkCopiedRow(method, after, orderBy);
-    const order = orderBy === 'id' ? '' : sortKey(cell ? this.#columns.at(-1)?.valueIn(cell) : value);
-    const position = prefix + order + idKey(id);
-    if (this.reverse && position < this.#until) this.#until = position;
-    if (!this.reverse && position >= this.#from) this.#from = `${position}\0`;
+    for (const [name, given] of checkObject(method, 'where', where).sort(([a], [b]) => compareBytes(a, b))) {
+      this.#residual.set(name, parseCondition(method, name, given));
+    }
+    const order = parseOrder(method, orderBy);
+    for (const name of [...this.#residual.keys(), ...order.map(({ name }) => name)])
+      columnOf(method, definition, { ...BY_ID, name });
+    this.collation = locale === undefined ? undefined : new Collation(method, locale, order);
+
+    const indexed = this.collation ? [BY_ID] : order;
+    this.#isReverse = indexed.at(-1)?.isDescending === true;
+    const sorted = sortColumns(method, definition, indexed);
+    const first = sorted[0] ?? BY_ID;
+    const equal = [...this.#residual].filter(
+      ([name, { equals }]) => equals && name !== first.name && !definition.upgrades.has(name),
+    );
+    for (const [name] of equal) this.#residual.delete(name);
+    this.#columns = [...equal.map(([name]) => columnOf(method, definition, { ...BY_ID, name })), ...sorted];
+    this.#index = JSON.stringify(this.#columns.map(({ field, isDescending }) => [field, isDescending]));
+    const prefix = equal.map(([, { equals }]) => equals).join('');
+    let range = this.#takeRange(first);
+
+    if (after !== undefined) {
+      const cell = checkAfter(method, format, after, order);
+      this.#after = this.collation?.positionOf(after);
+      // The row may show a value that the validator has filled in, and the index has none.
+      const position = positionIn(sorted, after.id, (column) =>
+        cell ? column.valueIn(cell) : own(after, column.name),
+      );
+      if (!this.collation)
+        range = intersect(
+          range,
+          this.#isReverse ? { from: '', until: position } : { from: `${position}\0`, until: END },
+        );
+    }
+    this.#range = { from: prefix + range.from, until: prefix + range.until };
+    this.key = JSON.stringify([this.#index, this.#range, order, locale, this.#after, [...this.#residual], this.limit]);
   }
 
-  /** The same for queries with the same rows, apart from their filters. */
-  get key(): string {
-    return JSON.stringify([this.#index, this.#from, this.#until, this.reverse, String(this.limit)]);
+  /** Whether the tab may leave out rows of the index, so that the engine cannot count them. */
+  get isFiltered(): boolean {
+    return this.filter !== undefined || this.#residual.size > 0 || this.#after !== undefined;
+  }
+
+  /** Returns a negative number if position `a` is shown before `b`. */
+  get compare(): (a: string, b: string) => number {
+    return this.collation?.compare ?? (this.#isReverse ? (a, b) => compareBytes(b, a) : compareBytes);
+  }
+
+  /** Returns whether a row in the range of the index is selected. Throws if the filter does. */
+  selects(row: Fields): boolean {
+    for (const [name, condition] of this.#residual) if (!matches(name, condition, own(row, name))) return false;
+    if (this.#after !== undefined && this.collation && this.compare(this.collation.positionOf(row), this.#after) <= 0)
+      return false;
+    return !this.filter || Boolean(this.filter(row as never));
   }
 
   /** Returns the position of a row, or `undefined` if it is not in the range. */
   positionOf(cell: RowCell): string | undefined {
     if (cell.index !== this.#index) {
-      cell.position = [...this.#columns.map((column) => sortKey(column.valueIn(cell))), idKey(cell.id)].join('');
+      cell.position = positionIn(this.#columns, cell.id, (column) => column.valueIn(cell));
       cell.index = this.#index;
     }
-    const position = cell.position as string;
-    return position >= this.#from && position < this.#until ? position : undefined;
+    if (!contains(this.#range, cell.position as string)) return undefined;
+    if (!this.collation) return cell.position;
+    const row = this.#format.rowOf(cell);
+    return row && this.collation.positionOf(row as Fields);
   }
 
-  /** Returns the request for the page after a position. */
+  /** Returns the request for the page after a position of the index. */
   request(select: RowQueryRequest['select'], limit: number, after?: string): RowQueryRequest {
-    const { reverse } = this;
+    const reverse = this.#isReverse;
     return {
       collection: this.#collection,
-      columns: this.#columns.map(({ field, fallback }) => [field, fallback]),
-      from: after === undefined || reverse ? this.#from : `${after}\0`,
-      until: after === undefined || !reverse ? this.#until : after,
+      columns: encodeColumns(this.#columns),
+      from: after === undefined || reverse ? this.#range.from : `${after}\0`,
+      until: after === undefined || !reverse ? this.#range.until : after,
       reverse,
       limit,
       select,
     };
   }
+
+  /** Takes the condition on the first sort key out of the residual ones, if it is a range there. */
+  #takeRange({ name, isDescending }: OrderKey): KeyRange {
+    const condition = this.#residual.get(name);
+    if (!condition || condition.has !== undefined || isDescending) return EVERYTHING;
+    this.#residual.delete(name);
+    return condition;
+  }
 }
 
-/** Returns the request that builds an index of these fields, and keeps it. */
-export function indexRequest(collection: string, format: RowFormat, names: readonly string[]): RowQueryRequest {
-  const columns = columnsOf('collection', format, [...names.slice(0, -1).sort(), ...names.slice(-1)]);
-  const fields = columns.map(({ field, fallback }) => [field, fallback] as const);
-  return {
-    collection,
-    columns: fields,
-    from: '',
-    until: '',
-    reverse: false,
-    limit: 0,
-    select: 'count',
-    isDeclared: true,
-  };
+/** Returns the request that builds an index of these sort keys, and keeps it. */
+export function indexRequest(
+  collection: string,
+  definition: CollectionDefinition,
+  keys: readonly string[],
+): RowQueryRequest {
+  const columns = encodeColumns(sortColumns('collection', definition, parseOrder('collection', keys)));
+  return { collection, columns, from: '', until: '', reverse: false, limit: 0, select: 'count', isDeclared: true };
 }
 
-/** Refuses an `after` that no read has returned, if its position is in doubt. */
-function checkCopiedRow(method: string, row: Record<string, unknown>, orderBy: string): void {
-  const remedy = 'pass the row that `find` or `get(id)` returns';
-  const value = row[orderBy];
-  // A copy of a whole row may lack the field because the row does.
-  if (!(orderBy in row || 'conflicts' in row))
-    throw invalidOptions(method, `\`after\` has no \`${orderBy}\`; ${remedy}`);
-  if (typeof value === 'string' && JSON_DATE.test(value))
-    throw invalidOptions(method, `\`after.${orderBy}\` may be a date that JSON has turned into text; ${remedy}`);
+/** Returns the keys of an order. The last is `id`. */
+function parseOrder(method: string, orderBy: unknown): OrderKey[] {
+  const keys = [orderBy].flat().map((key) => {
+    if (typeof key !== 'string')
+      throw invalidOptions(method, "`orderBy` is the name of a field, or a list such as ['done', '-due']");
+    return { name: key.replace(/^-/, ''), isDescending: key.startsWith('-') };
+  });
+  keys.push({ ...BY_ID, ...keys[0], name: 'id' });
+  return keys.slice(0, keys.findIndex(({ name }) => name === 'id') + 1);
 }
 
-/** Returns the columns of an index. The last name is that of the order, where `id` needs none. */
-function columnsOf(method: string, format: RowFormat, names: readonly string[]): Column[] {
-  return (names.at(-1) === 'id' ? names.slice(0, -1) : names).map((name): Column => {
-    if (name === 'id') return { field: name, fallback: undefined, valueIn: ({ id }) => id };
-    if (name === 'updatedAt') return { field: name, fallback: undefined, valueIn: ({ at }) => at };
-    if (name === 'updatedBy') return { field: name, fallback: undefined, valueIn: ({ by }) => by };
-    const field = format.storedName(method, name);
-    const fallback = format.defaultOf(name);
-    const valueIn = ({ values }: RowCell) => (Object.hasOwn(values, field) ? own(values, field) : fallback?.value);
-    return { field, fallback: fallback?.bytes, valueIn };
+/** Returns the columns for an order. It shares them with its exact reverse. */
+function sortColumns(method: string, definition: CollectionDefinition, order: readonly OrderKey[]): Column[] {
+  return order.slice(0, -1).map(({ name, isDescending }) => {
+    if (definition.upgrades.has(name))
+      throw invalidOptions(
+        method,
+        `no index can hold \`${name}\`, which has an \`upgrade\`; pass a \`locale\` to sort in the tab`,
+      );
+    return columnOf(method, definition, { name, isDescending: isDescending !== order.at(-1)?.isDescending });
   });
 }
 
-/** Returns the positions that a condition on the field of the order leaves, after the prefix. */
-function rangeOf(method: string, name: string, condition: unknown): { from: string; until: string } {
-  const bounds = isRange(condition) ? condition : { gte: condition, lte: condition };
-  const range = { from: '', until: END };
-  for (const [bound, value] of Object.entries(bounds)) {
-    if (!BOUNDS.includes(bound))
-      throw invalidOptions(method, `a range has only ${BOUNDS.join(', ')}, not \`${bound}\``);
-    if (value === undefined && bounds === condition)
-      throw invalidOptions(method, `\`${bound}\` is undefined; leave it out`);
-    if (name === 'id' && (typeof value !== 'string' || value.includes('\0')))
-      throw invalidOptions(method, 'an id is a text without U+0000');
-    const key = name === 'id' ? idKey(value as string) : keyOfCondition(method, name, value);
-    const afterKey = key + (name === 'id' ? '\0' : END);
-    const position = bound === 'gt' || bound === 'lte' ? afterKey : key;
-    if (bound.startsWith('g') && position > range.from) range.from = position;
-    if (bound.startsWith('l') && position < range.until) range.until = position;
-  }
-  return range;
+/** Throws if a query cannot name this field. */
+function columnOf(method: string, definition: CollectionDefinition, key: OrderKey): Column {
+  const { name } = key;
+  if (name === 'id') return { ...key, field: name, valueIn: ({ id }) => id };
+  if (name === 'updatedAt') return { ...key, field: name, valueIn: ({ at }) => at };
+  if (name === 'updatedBy') return { ...key, field: name, valueIn: ({ by }) => by };
+  if (definition.docs.has(name))
+    throw invalidOptions(method, `queries do not see the document \`${name}\`; search its \`text()\``);
+  const field = definition.storedName(method, name);
+  const fallback = definition.defaults.get(name);
+  const valueIn = ({ values }: RowCell) => (Object.hasOwn(values, field) ? own(values, field) : fallback?.value);
+  return { ...key, field, fallback: fallback?.bytes, valueIn };
 }
 
-/** Returns the sort key of a value in `where`. Throws for anything that would never match. */
-function keyOfCondition(method: string, name: string, value: unknown): string {
-  if (isRange(value))
-    throw invalidOptions(method, `a range of \`${name}\` needs \`orderBy: '${name}'\`; or use \`filter\``);
-  const operator =
-    isPlainObject(value) && Object.keys(value).find((key) => key.startsWith('$') || FOREIGN_OPERATORS.includes(key));
-  if (operator)
-    throw invalidOptions(
-      method,
-      `there is no operator \`${operator}\`; use a range with ${BOUNDS.join(', ')}, or \`filter\``,
-    );
-  // The head of a text takes up to three bytes, and does not count.
-  if (value !== undefined && encodeValue(value).length > SIGNIFICANT_BYTES_MAX + (typeof value === 'string' ? 3 : 0)) {
-    throw invalidOptions(method, `the value of \`${name}\` has more than 1 KiB, which no index holds; use \`filter\``);
-  }
-  return sortKey(value);
+function encodeColumns(columns: readonly Column[]): RowQueryRequest['columns'] {
+  return columns.map(({ field, fallback, isDescending }) => [field, fallback, isDescending]);
 }
 
-function isRange(value: unknown): value is Record<string, unknown> {
-  return isPlainObject(value) && Object.keys(value).some((key) => BOUNDS.includes(key));
+function positionIn(columns: readonly Column[], id: string, read: (column: Column) => unknown): string {
+  const keys = columns.map((column) => (column.isDescending ? inverted(sortKey(read(column))) : sortKey(read(column))));
+  return [...keys, idKey(id)].join('');
+}
+
+function checkFilter<F>(method: string, filter: F): F {
+  if (filter !== undefined) checkFunction(method, 'filter', filter);
+  if (classOf(filter) === 'AsyncFunction')
+    throw invalidOptions(method, '`filter` is `async`, so every row would pass it');
+  return filter;
+}
+
+/** Returns the cell of `after`. Refuses a copy of a row whose position is in doubt. */
+function checkAfter(method: string, format: RowFormat, row: Fields, order: readonly OrderKey[]): RowCell | undefined {
+  if (typeof row?.id !== 'string')
+    throw invalidOptions(method, '`after` has no id; pass the last row of the previous page');
+  const cell = format.cellOf(row);
+  const remedy = 'pass the row that `find` or `get(id)` returns';
+  for (const { name } of cell ? [] : order.slice(0, -1)) {
+    const value = row[name];
+    // A copy of a whole row may lack the field because the row does.
+    if (!(name in row || 'conflicts' in row)) throw invalidOptions(method, `\`after\` has no \`${name}\`; ${remedy}`);
+    if (typeof value === 'string' && JSON_DATE.test(value))
+      throw invalidOptions(method, `\`after.${name}\` may be a date that JSON has turned into text; ${remedy}`);
+  }
+  return cell;
 }

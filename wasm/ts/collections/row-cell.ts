@@ -3,9 +3,10 @@ import { isPlainObject } from '../built-in.js';
 import { decodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
 import { fromBytes } from '../codec/payload.js';
+import { filesIn } from '../files/attachments.js';
 import type { FileSource } from '../files/files.js';
 import type { EncodedRow } from '../gossipstore.js';
-import type { FieldSibling } from './row.js';
+import type { Sibling } from '../operations/siblings.js';
 
 /** Fields by their stored names. Read them with `own`, because any name is allowed. */
 export type Fields<V = unknown> = Readonly<Record<string, V>>;
@@ -13,7 +14,9 @@ export type Fields<V = unknown> = Readonly<Record<string, V>>;
 export interface RowCell {
   readonly id: string;
   readonly values: Fields;
-  readonly conflicts: Fields<readonly FieldSibling[]>;
+  readonly conflicts: Fields<readonly Sibling[]>;
+  /** The versions of the documents that have updates. */
+  readonly documents: Fields<string>;
   /** The time and the writer of the last change. */
   readonly at: number;
   readonly by: string;
@@ -28,6 +31,13 @@ export interface RowCell {
   readonly problem?: string;
   /** A cache of the row for the application, or of the reason why it is left out. */
   row?: object | string | undefined;
+  /** The collection that has made `row`. */
+  owner?: {
+    readonly replica: string | object;
+    readonly collection: string;
+    /** Returns the stored fields that `row` does not show, and a copy must keep. */
+    hiddenFields(cell: RowCell): Fields;
+  };
   /** A cache of the last position, and the name of its index. */
   position?: string;
   index?: string;
@@ -44,7 +54,7 @@ export function own<V>(fields: Fields<V>, name: string): V | undefined {
 export function toCell(row: EncodedRow, files: FileSource): RowCell {
   if ('problem' in row) return { ...newCell(row.id, NO_FIELDS, 0, ''), problem: row.problem };
   const { id, at, by, version } = row;
-  const conflicts = new Map<string, FieldSibling[]>();
+  const conflicts = new Map<string, Sibling[]>();
   for (const { field, value, ...writer } of row.conflicts ?? []) {
     const siblings = conflicts.get(field) ?? [];
     siblings.push({ value: fromBytes(value, files), ...writer });
@@ -55,6 +65,7 @@ export function toCell(row: EncodedRow, files: FileSource): RowCell {
     return {
       id,
       values,
+      documents: row.documents ? Object.fromEntries(row.documents) : NO_FIELDS,
       conflicts: conflicts.size > 0 ? freeze(Object.fromEntries(conflicts)) : NO_FIELDS,
       at,
       by,
@@ -67,7 +78,7 @@ export function toCell(row: EncodedRow, files: FileSource): RowCell {
 
 /** Returns a row that this tab inserts. */
 export function newCell(id: string, values: Fields, at: number, by: string): RowCell {
-  return { id, values: freeze(values), conflicts: NO_FIELDS, at, by, version: undefined };
+  return { id, values: freeze(values), conflicts: NO_FIELDS, documents: NO_FIELDS, at, by, version: undefined };
 }
 
 /** Returns the version whose entries a write of this field replaces. */
@@ -95,6 +106,7 @@ export function withResults(cell: RowCell, results: readonly Result[], at: numbe
   return {
     ...newCell(cell.id, Object.fromEntries(values), Math.max(at, cell.at), by),
     conflicts: conflicts.size > 0 ? Object.fromEntries(conflicts) : NO_FIELDS,
+    documents: cell.documents,
     version: cell.version,
     fieldVersions: {
       ...cell.fieldVersions,
@@ -110,12 +122,19 @@ export function reuse(before: RowCell, after: RowCell): RowCell {
   let isSame = Object.keys(before.values).length === Object.keys(after.values).length;
   const values = Object.entries(after.values).map(([field, value]) => {
     const old = own(before.values, field);
-    const isEqual = areEqual(old, value);
+    // Until it is stored, a copy shows the files of its source, which may be deleted next.
+    const isEqual = areEqual(old, value) && (typeof old !== 'object' || haveSameReplicas(old, value));
     isSame &&= isEqual;
     return [field, isEqual ? old : value];
   });
   isSame &&= before.at === after.at && before.by === after.by && areConflictsEqual(before, after);
+  isSame &&= areEqual(before.documents, after.documents);
   return { ...after, values: Object.fromEntries(values), row: isSame ? before.row : undefined };
+}
+
+function haveSameReplicas(a: unknown, b: unknown): boolean {
+  const theirs = filesIn(b);
+  return filesIn(a).every(({ replica }, i) => replica === theirs[i]?.replica);
 }
 
 function areConflictsEqual(a: RowCell, b: RowCell): boolean {

@@ -10,9 +10,9 @@ import { type CellType, Table } from '../views/table.js';
 import type { Projection } from '../views/view.js';
 import type { Views } from '../views/views.js';
 import type { Selection } from '../views/window.js';
-import { QUERY_OPTIONS, Query, type RowQuery } from './query.js';
+import { QUERY_OPTIONS, type Query, QueryPlan } from './query.js';
 import type { RowConflict } from './row.js';
-import { freeze, NO_FIELDS, type RowCell, reuse, toCell } from './row-cell.js';
+import { type Fields, freeze, NO_FIELDS, type RowCell, reuse, toCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import { compareBytes } from './sort-key.js';
 
@@ -70,18 +70,25 @@ export class RowReads {
     return row;
   }
 
-  async find(options: RowQuery<never> | undefined): Promise<object[]> {
+  async find(options: Query<Fields> | undefined): Promise<object[]> {
     const query = this.#query('find', checkOptions('find', options, QUERY_OPTIONS));
-    return this.#read(
+    const { collation, limit } = query;
+    const rows = await this.#read(
       (size, after) => query.request('rows', size, after),
-      query.limit,
+      collation ? Number.POSITIVE_INFINITY : limit,
       (cell) => this.#rowOf(cell, query),
     );
+    if (!collation) return rows;
+    const placed = rows.map((row) => ({ row, position: collation.positionOf(row as Fields) }));
+    return placed
+      .sort((a, b) => collation.compare(a.position, b.position))
+      .slice(0, limit)
+      .map(({ row }) => row);
   }
 
-  async count(options: RowQuery<never> | undefined): Promise<number> {
+  async count(options: Query<Fields> | undefined): Promise<number> {
     const query = this.#query('count', checkOptions('count', options, QUERY_OPTIONS));
-    if (query.filter || this.#format.hasSchema) {
+    if (query.isFiltered || this.#format.definition.validator) {
       const isSelected = (cell: RowCell) => (this.#rowOf(cell, query) ? true : undefined);
       return (await this.#read((size, after) => query.request('rows', size, after), query.limit, isSelected)).length;
     }
@@ -91,29 +98,34 @@ export class RowReads {
     return Math.min(count, query.limit);
   }
 
-  conflicts(): Promise<RowConflict<never>[]> {
+  async conflicts(): Promise<RowConflict<Fields>[]> {
     const all = this.#query('conflicts', {});
-    return this.#read(
-      (size, after) => all.request('conflicts', size, after),
-      all.limit,
-      (cell, deleted) => {
-        if (cell.problem !== undefined) return void this.#format.rowOf(cell);
-        this.#onRead(cell);
-        return freeze({ id: cell.id, deleted, fields: this.#format.renamed(cell.conflicts) }) as RowConflict<never>;
-      },
-    );
+    const toConflict = (cell: RowCell, deleted: boolean) => {
+      if (cell.problem !== undefined) return void this.#format.rowOf(cell);
+      const fields = this.#format.conflictsOf(cell, deleted);
+      if (Object.keys(fields).length === 0) return undefined;
+      this.#onRead(cell);
+      return freeze({ id: cell.id, deleted, fields });
+    };
+    const read = (select: 'conflicts' | 'rows') =>
+      this.#read((size, after) => all.request(select, size, after), all.limit, toConflict);
+    if (this.#format.definition.upgrades.size === 0) return read('conflicts');
+    // The engine does not know that an old field is in conflict with its successor.
+    const [listed, existing] = await Promise.all([read('conflicts'), read('rows')]);
+    return [...existing, ...listed.filter(({ deleted }) => deleted)];
   }
 
-  view(options: (RowQuery<never> & { count?: boolean | undefined }) | undefined) {
+  view(options: (Query<Fields> & { count?: boolean | undefined }) | undefined) {
     const checked = checkOptions('view', options, [...QUERY_OPTIONS, 'count']);
     const query = this.#query('view', checked);
     const hasTotal = checkFlag('view', 'count', checked.count);
-    if (hasTotal && query.filter) throw invalidOptions('view', 'a total cannot have a `filter`; call `count` for it');
     const selection: Selection<RowCell> = {
       ...this.#selection((size, after) => query.request('rows', size, after)),
       limit: query.limit,
       positionOf: (cell) => query.positionOf(cell),
-      compare: query.reverse ? (a, b) => compareBytes(b, a) : compareBytes,
+      compare: query.compare,
+      holdsAll: query.collation !== undefined || (hasTotal && query.isFiltered),
+      filter: query.filter,
       itemOf: (cell) => this.#itemOf(cell, query),
       count: hasTotal
         ? (isFirstPage) => this.#scheduler.callNow({ call: 'query', ...query.request('count', 0), isFirstPage })
@@ -145,15 +157,16 @@ export class RowReads {
       for (const { slot } of entries) {
         const cell = slot.shown as RowCell | undefined;
         // Own writes may hide values that the version of the row includes.
-        if (cell && cell.conflicts !== NO_FIELDS && !cell.fieldVersions) this.#onRead(cell);
+        if (cell && (cell.conflicts !== NO_FIELDS || this.#format.definition.upgrades.size > 0) && !cell.fieldVersions)
+          this.#onRead(cell);
       }
       return all(entries);
     };
     return { all: read, one };
   }
 
-  #query(method: string, query: RowQuery<never>): Query {
-    return new Query(method, this.#collection, this.#format, query);
+  #query(method: string, query: Query<Fields>): QueryPlan {
+    return new QueryPlan(method, this.#collection, this.#format, query);
   }
 
   #selection(
@@ -171,18 +184,18 @@ export class RowReads {
     };
   }
 
-  #rowOf(cell: RowCell, query?: Query): object | undefined {
+  #rowOf(cell: RowCell, query?: QueryPlan): object | undefined {
     const row = this.#format.rowOf(cell);
-    if (!row || (query?.filter && !query.filter(row as never))) return undefined;
+    if (!row || (query && !query.selects(row as Fields))) return undefined;
     this.#onRead(cell);
     return row;
   }
 
   /** Returns the row of a view. A filter that throws leaves out this row and no other. */
-  #itemOf(cell: RowCell, { filter }: Query): object | undefined {
+  #itemOf(cell: RowCell, query: QueryPlan): object | undefined {
     const row = this.#format.rowOf(cell);
     try {
-      return row && (!filter || filter(row as never)) ? row : undefined;
+      return row && query.selects(row as Fields) ? row : undefined;
     } catch (cause) {
       this.#views.reportError(
         invalidOptions('view', `the filter has thrown for the row ${cell.id}: ${cause}`, { cause }),

@@ -1,20 +1,29 @@
 /** Checks and encodes the writes of rows, and works out what views show until they are stored. */
-import { checkObject, invalidOptions } from '../check.js';
+
+import { isPlainObject } from '../built-in.js';
+import { checkFlag, checkObject, checkOptions, checkTtl, invalidOptions } from '../check.js';
 import { decodeValue, encodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
+import { FILE_DEPTH_IN_ROW } from '../codec/format.js';
+import { DocumentCopy, DocumentHandle } from '../documents/document-handle.js';
 import type { Environment } from '../engine/environment.js';
+import { rowKey } from '../engine/operation.js';
 import { idKey } from '../engine/row-request.js';
 import { GossipStoreError } from '../errors.js';
-import { asFile } from '../files/attachments.js';
 import type { FileSource } from '../files/files.js';
 import type { EncodedChange, Limits, WriteOperation } from '../gossipstore.js';
-import type { Write } from '../operations/writer.js';
+import { postpone } from '../operations/postponed.js';
+import type { Sibling } from '../operations/siblings.js';
+import type { Access, Write } from '../operations/writer.js';
 import type { Table } from '../views/table.js';
+import { type CollectionDefinition, isName } from './collection-definition.js';
+import { pendingCopies, sourceCells } from './copies.js';
 import { applyEdit, type Edit, toEdit } from './edit.js';
-import { checkInsert, type InsertOptions } from './id.js';
-import { type FieldSibling, RESERVED_FIELDS } from './row.js';
+import { checkEdits, resolveEdits } from './resolve-edits.js';
+import { type Inserted, type InsertOptions, RESERVED_FIELDS } from './row.js';
 import { type Fields, NO_FIELDS, newCell, own, type Result, type RowCell, versionOf, withResults } from './row-cell.js';
-import { fieldsOf, isName, type RowFormat } from './row-format.js';
+import type { RowFormat } from './row-format.js';
+import { isRecord } from './upgrade.js';
 
 /** A write of one row. */
 export interface RowWrite {
@@ -44,6 +53,8 @@ const FIELD_BYTES_MIN = 64;
 export class RowWrites {
   readonly #collection: string;
   readonly #format: RowFormat;
+  readonly #definition: CollectionDefinition;
+  readonly #replica: FileSource['replica'];
   readonly #table: Table<RowCell>;
   readonly #me: string;
   readonly #environment: Environment;
@@ -51,9 +62,16 @@ export class RowWrites {
   /** A later update resolves the conflicts that a read has shown, also without a subscriber. */
   readonly #readVersions = new Map<string, string>();
 
-  constructor(collection: string, format: RowFormat, table: Table<RowCell>, { me, limits, environment }: RowStore) {
+  constructor(
+    collection: string,
+    format: RowFormat,
+    table: Table<RowCell>,
+    { me, limits, environment, files }: RowStore,
+  ) {
     this.#collection = collection;
     this.#format = format;
+    this.#definition = format.definition;
+    this.#replica = files.replica;
     this.#table = table;
     this.#me = me;
     this.#environment = environment;
@@ -62,65 +80,142 @@ export class RowWrites {
 
   /** Returns an id, or throws. */
   checkId(method: string, id: unknown): string {
+    if (typeof id !== 'string')
+      throw invalidOptions(method, `the id is of type ${typeof id}; pass the \`id\` of a row or of an insert`);
     if (!isName(id)) throw invalidOptions(method, 'an id is a text of whole characters, not empty and without U+0000');
     if (id.length <= this.#idBytesMax && idKey(id).length <= this.#idBytesMax) return id;
     throw new GossipStoreError(
-      'KeyTooLong',
+      'InvalidKey',
       `${method}: the id has more than ${this.#idBytesMax} bytes of UTF-8; use a shorter one`,
     );
   }
 
-  /** Checks the second argument of `insert`. Without an id, it gets a new one. */
-  checkInsert(options: string | InsertOptions | undefined): { id: string; ttl: number | undefined } {
-    const { id = this.#environment.newId(), ttl } = checkInsert(options);
-    return { id: this.checkId('insert', id), ttl };
+  /** Returns the id that a new row names, or else a new one. It is not checked yet. */
+  idOf(row: unknown): string {
+    const given = (row as { id?: string } | undefined)?.id;
+    return given === undefined ? this.#environment.newId() : given;
   }
 
   /** Notes that the application has read a row. */
   onRead({ id, version, conflicts }: RowCell): void {
     this.#readVersions.delete(id);
-    if (version === undefined || conflicts === NO_FIELDS) return;
+    if (version === undefined || (conflicts === NO_FIELDS && this.#definition.upgrades.size === 0)) return;
     this.#readVersions.set(id, version);
     const [oldest] = this.#readVersions.keys();
     if (this.#readVersions.size > READ_VERSIONS_MAX) this.#readVersions.delete(oldest as string);
   }
 
-  insert(method: string, id: string, fields: unknown, ttl: number | undefined): RowWrite {
-    return this.#insert(id, this.#initialValues(method, id, fields), ttl);
+  /**
+   * Returns a new row with a `DocumentCopy` of each document, as it is now.
+   * @param read reads the documents of this store, inside a transaction
+   */
+  copyDocuments(method: string, row: unknown, read?: Access['read']): unknown {
+    if (!isPlainObject(row)) return row;
+    let copied = row;
+    for (const [name, value] of Object.entries(row)) {
+      const format = this.#definition.docs.get(name);
+      if (value instanceof DocumentHandle)
+        copied = { ...copied, [name]: value.copy(format, value.replica === this.#replica ? read : undefined) };
+      else if (format && value !== undefined) {
+        const update = format.encode(value);
+        if (!update)
+          throw new GossipStoreError(
+            'InvalidRow',
+            `${method}: \`${name}\` is a document; pass a \`Y.Doc\` or the document of a row`,
+          );
+        copied = { ...copied, [name]: new DocumentCopy([update]) };
+      }
+    }
+    return copied;
   }
 
-  #insert(id: string, values: Fields, ttl?: number): RowWrite {
-    const bytes = encodeValue(values, 1);
+  /** Returns the insert of a result of `copyDocuments`. */
+  insert(method: string, id: string, row: unknown, options: InsertOptions): RowWrite {
+    const given = this.#fieldEntries(method, this.checkId(method, id), row).filter(([, value]) => value !== undefined);
+    const values = given.filter(([, value]) => !(value instanceof DocumentCopy));
+    const documents = given.filter((entry): entry is [string, DocumentCopy] => entry[1] instanceof DocumentCopy);
+    const initial = this.#initialValues(method, values);
+    const source = sourceCells.get((row as Fields).conflicts as object);
+    return this.#insert(
+      id,
+      source ? { ...source.owner?.hiddenFields(source), ...initial } : initial,
+      documents,
+      options,
+    );
+  }
+
+  #insert(
+    id: string,
+    values: Fields,
+    documents: [name: string, DocumentCopy][],
+    { ttl, ifMissing = false }: InsertOptions,
+  ): RowWrite {
+    const bytes = encodeValue(values, FILE_DEPTH_IN_ROW);
     const inserted = (time: number) => newCell(id, decodeValue(bytes) as Fields, time, this.#me);
+    const operation = (updates: readonly (readonly Uint8Array[])[]): WriteOperation => {
+      const named = documents.flatMap(([name], i) =>
+        (updates[i] ?? []).map((update): [string, Uint8Array] => [this.#definition.storedName('insert', name), update]),
+      );
+      return { insert: [this.#collection, id, bytes, ttl, ifMissing, named] };
+    };
+    const updates = documents.map(([, copy]) => copy.updates);
+    const complete = updates.every(Array.isArray) ? operation(updates as Uint8Array[][]) : undefined;
     return {
-      size: id.length + bytes.length,
+      size: complete
+        ? (updates as Uint8Array[][]).flat().reduce((sum, { length }) => sum + length, id.length + bytes.length)
+        : Number.POSITIVE_INFINITY,
       apply: (cell) => cell ?? inserted(this.#environment.now()),
       write: (show, time) => {
         const cell = show && this.#table.hasWindows ? inserted(time) : undefined;
         if (cell) show?.(this.#table, id, (stored) => stored ?? cell);
-        return { insert: [this.#collection, id, bytes, ttl] };
+        return complete ?? postpone(operation([]), Promise.all(updates).then(operation));
       },
     };
   }
 
-  delete(id: string): RowWrite {
+  /** @param copies those that were pending at the call */
+  delete(id: string, copies = pendingCopies()): RowWrite {
+    const awaited = copies.filter(({ sources }) => sources.get(this.#replica)?.has(rowKey(this.#collection, id)));
+    const refuse = (cause: GossipStoreError) => {
+      if (!(cause instanceof GossipStoreError))
+        throw new GossipStoreError('NotDurable', `the row ${id} was not deleted, because its copy was aborted`, {
+          cause,
+        });
+      throw new GossipStoreError(
+        cause.code,
+        `the row ${id} was not deleted, because its copy has failed: ${cause.message}`,
+        { cause },
+      );
+    };
     return {
       size: id.length,
       apply: () => undefined,
       write: (show) => {
-        const version = show && this.#table.seen(id)?.version;
+        const operation: WriteOperation = { delete: [this.#collection, id, show && this.#table.seen(id)?.version] };
         show?.(this.#table, id, () => undefined);
-        return { delete: [this.#collection, id, version] };
+        if (awaited.length === 0) return operation;
+        return postpone(
+          operation,
+          Promise.all(awaited.map(({ done }) => done)).then(() => operation, refuse),
+        );
       },
     };
   }
 
   /** Encodes the changes of an update as they are now. */
   edits(method: string, id: string, changes: unknown): Edit[] {
-    const entries = this.#fieldEntries(method, id, changes);
+    const entries = this.#fieldEntries(method, id, changes).filter(([name, value]) => {
+      if (!(value instanceof DocumentHandle || this.#definition.docs.has(name))) return true;
+      const target = { collection: this.#collection, id, field: this.#definition.storedName(method, name) };
+      if (value instanceof DocumentHandle && value.isAt(this.#replica, target)) return false;
+      throw new GossipStoreError(
+        'InvalidRow',
+        `${method}: the document \`${name}\` cannot be replaced; edit it by \`open\`, or copy it by \`insert\``,
+      );
+    });
     // A copy of the row repeats the winner of each conflict. That is no choice among the values.
     const conflicts = Object((changes as Fields).id === id && (changes as Fields).conflicts) as Fields<
-      readonly FieldSibling[]
+      readonly Sibling[]
     >;
     const isRepeated = ([name, value]: [string, unknown]) =>
       Object.hasOwn(conflicts, name) && areEqual(conflicts[name]?.[0]?.value, value);
@@ -129,29 +224,31 @@ export class RowWrites {
 
   /** Returns whether edits can be made only with the row at hand. */
   needsRow(edits: readonly Edit[]): boolean {
-    return this.#format.hasSchema || (this.#format.hasUpgrade && edits.some(({ kind }) => kind !== 'set'));
+    return this.#definition.validator !== undefined || edits.some(({ name }) => this.#definition.upgrades.has(name));
   }
 
   /**
-   * Returns the edits that the schema makes of these, for a row that has been read. Throws if the
-   * row is missing, if an edit does not suit its field, or if the result does not fit the schema.
+   * Returns the edits to store for these, for a row that has been read. Throws if the row is
+   * missing, if an edit does not suit its field, or if the result does not fit the schema.
+   * @param isSeen whether the caller is known to have seen this state, with its conflicts
    */
-  checked(method: UpdateMethod, id: string, cell: RowCell | undefined, edits: readonly Edit[]): readonly Edit[] {
+  resolve(
+    method: UpdateMethod,
+    id: string,
+    cell: RowCell | undefined,
+    edits: readonly Edit[],
+    isSeen: boolean,
+  ): readonly Edit[] {
     if (!cell && method === 'update') throw this.noSuchRow(id);
     // The engine cannot read the row either. It lets an update repair a damaged field.
     if (cell?.problem !== undefined) return edits;
-    const { results, output } = this.#check(method, cell, edits);
-    return edits.map((edit) => {
-      const value = own(output, edit.name);
-      if (results.get(edit.name) === undefined || areEqual(value, results.get(edit.name))) return edit;
-      if (edit.kind !== 'assign') return toEdit(edit.name, value);
-      const assigned = Object.entries(decodeValue(edit.bytes) as Fields);
-      const properties = assigned.map(([name, given]) => [
-        name,
-        given === undefined ? given : own(value as Fields, name),
-      ]);
-      return { ...toEdit(edit.name, Object.fromEntries(properties)), kind: edit.kind };
-    });
+    const seenVersion = this.seen(id)?.version ?? this.#readVersions.get(id);
+    return resolveEdits(method, this.#format, cell, edits, isSeen || seenVersion === cell?.version);
+  }
+
+  /** Returns a row as its subscribers have it. */
+  seen(id: string): RowCell | undefined {
+    return this.#table.seen(id);
   }
 
   /**
@@ -159,11 +256,11 @@ export class RowWrites {
    * there are any. As initial values, they lose against the concurrent edits of others.
    */
   fillingInsert(id: string, edits: readonly Edit[]): RowWrite | undefined {
-    const { input, output } = this.#check('upsert', undefined, edits);
+    const { input, output } = checkEdits('upsert', this.#format, undefined, edits);
     const isFilled = (name: string) => !Object.hasOwn(input, name) && edits.every((edit) => edit.name !== name);
     const filled = Object.entries(output).filter(([name]) => isFilled(name));
-    const stored = filled.map(([name, value]) => [this.#format.storedName('upsert', name), value]);
-    return stored.length > 0 ? this.#insert(id, Object.fromEntries(stored)) : undefined;
+    const stored = filled.map(([name, value]) => [this.#definition.storedName('upsert', name), value]);
+    return stored.length > 0 ? this.#insert(id, Object.fromEntries(stored), [], { ifMissing: true }) : undefined;
   }
 
   /**
@@ -201,15 +298,6 @@ export class RowWrites {
     return new GossipStoreError('NoSuchRow', message);
   }
 
-  /** Returns the resulting values of edits, and the whole row before and after the schema. */
-  #check(method: UpdateMethod, cell: RowCell | undefined, edits: readonly Edit[]) {
-    const shown = cell ? fieldsOf(this.#format.looseRowOf(cell)) : this.#format.withDefaults(NO_FIELDS);
-    const results = new Map(edits.map((edit) => [edit.name, applyEdit(own(shown, edit.name), edit)]));
-    const present = [...new Map([...Object.entries(shown), ...results])].filter(([, value]) => value !== undefined);
-    const input = this.#format.withDefaults(Object.fromEntries(present));
-    return { results, input, output: this.#format.check(method, input, [...results.keys()]) };
-  }
-
   /**
    * Returns the changes for the engine, and the resulting values of the fields that differ.
    * @param shown the row that the results start from, if they are wanted
@@ -219,7 +307,7 @@ export class RowWrites {
     const results: Result[] = [];
     const changes = edits.map((edit): EncodedChange => {
       const { name, kind, bytes } = edit;
-      const field = this.#format.storedName('update', name);
+      const field = isRecord(name) ? name : this.#definition.storedName('update', name);
       const version = seen && versionOf(seen, field);
       const start = this.#startOf(name, field, seen ?? shown, kind);
       const result = shown && this.#resultOf(edit, own(shown.values, field), start?.value);
@@ -249,10 +337,11 @@ export class RowWrites {
     const isComputed =
       kind !== 'set' &&
       cell &&
+      cell.problem === undefined &&
       !Object.hasOwn(cell.values, field) &&
-      (this.#format.hasSchema || this.#format.hasUpgrade);
-    const value = isComputed ? own((this.#format.quietRowOf(cell) ?? NO_FIELDS) as Fields, name) : undefined;
-    return value === undefined ? this.#format.defaultOf(name) : { value, bytes: encodeValue(value) };
+      (this.#definition.validator || this.#definition.upgrades.has(name));
+    const value = isComputed ? own(this.#format.looseRowOf(cell), name) : undefined;
+    return value === undefined ? this.#definition.defaults.get(name) : { value, bytes: encodeValue(value) };
   }
 
   /** Returns `undefined` if the edit does not suit the field. The engine refuses it then. */
@@ -267,19 +356,20 @@ export class RowWrites {
   }
 
   /** Returns the fields to store for a new row, by their stored names. */
-  #initialValues(method: string, id: string, fields: unknown): Fields {
-    let given = this.#fieldEntries(method, id, fields).filter(([, value]) => value !== undefined);
-    if (this.#format.hasSchema) {
+  #initialValues(method: string, given: [name: string, value: unknown][]): Fields {
+    const definition = this.#definition;
+    let entries = given;
+    if (definition.validator) {
       const names = given.map(([name]) => name);
-      // The schema sees a file as it is read later.
-      const input = this.#format.withDefaults(
-        Object.fromEntries(given.map(([name, value]) => [name, asFile(value) ?? value])),
+      const output = Object.entries(
+        this.#format.check(method, definition.withDefaults(Object.fromEntries(given)), names),
       );
-      const output = Object.entries(this.#format.check(method, input, names));
-      const isDefault = (name: string) => !names.includes(name) && this.#format.defaultOf(name) !== undefined;
-      given = output.filter(([name, value]) => value !== undefined && !isDefault(name));
+      const isDefault = (name: string) => !names.includes(name) && definition.defaults.has(name);
+      entries = output.filter(([name, value]) => value !== undefined && !isDefault(name));
     }
-    return Object.fromEntries(given.map(([name, value]) => [this.#format.storedName(method, name), value]));
+    const stored = entries.map(([name, value]) => [definition.storedName(method, name), value]);
+    for (const [name] of entries) stored.push(...(definition.upgrades.get(name)?.recordsFor(undefined, false) ?? []));
+    return Object.fromEntries(stored);
   }
 
   /** Returns the fields of an argument. It may be a copy of a row, and may repeat the id. */
@@ -287,9 +377,27 @@ export class RowWrites {
     const entries = checkObject(method, 'fields', fields);
     const isRowCopy = RESERVED_FIELDS.every((name) => name === 'id' || Object.hasOwn(fields as object, name));
     const isIgnored = ([name, value]: [string, unknown]) =>
-      (isRowCopy && RESERVED_FIELDS.includes(name)) || (name === 'id' && value === id);
+      (isRowCopy && RESERVED_FIELDS.includes(name)) || (name === 'id' && (value ?? id) === id);
     const kept = entries.filter((entry) => !isIgnored(entry));
-    for (const [name] of kept) this.#format.storedName(method, name);
+    for (const [name] of kept) this.#definition.storedName(method, name);
     return kept;
   }
+}
+
+export function checkInsert(method: string, options: InsertOptions | undefined): InsertOptions {
+  if (typeof options === 'string') throw invalidOptions(method, 'the id belongs into the row: `insert({ id, … })`');
+  const { ttl, ifMissing } = checkOptions(method, options, ['ttl', 'ifMissing']);
+  return { ttl: checkTtl(method, ttl), ifMissing: checkFlag(method, 'ifMissing', ifMissing) };
+}
+
+export function toInserted(id: string, done: Promise<unknown>): Inserted {
+  return Object.assign(
+    done.then(() => ({ id })),
+    { id },
+  );
+}
+
+/** An upsert that writes a document back must not create its row again, without the content. */
+export function upsertMethod(fields: unknown): UpdateMethod {
+  return Object.values(Object(fields)).some((value) => value instanceof DocumentHandle) ? 'update' : 'upsert';
 }

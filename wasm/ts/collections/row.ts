@@ -1,15 +1,8 @@
 /** A row as the application sees it. */
-import type { Storable } from '../files/stored-file.js';
+import type { StoredDoc } from '../documents/stored-doc.js';
+import type { ExpiryOptions, Sibling } from '../operations/siblings.js';
+import type { Read, Written } from '../value-types.js';
 import type { OperatorOf } from './operators.js';
-
-/** One of several concurrent values of a field. */
-export interface FieldSibling<T = unknown> {
-  readonly value: T;
-  /** The writer; see `GossipStore.me`. */
-  readonly by: string;
-  /** When it was written, in milliseconds since 1970 by the writer's clock. */
-  readonly at: number;
-}
 
 /** The properties of every row beside its fields. */
 export interface RowInfo<T> {
@@ -22,20 +15,58 @@ export interface RowInfo<T> {
    * The fields that several people have edited at the same time, each with all its values. The
    * first is the one that the row shows. Setting the field resolves the conflict.
    */
-  readonly conflicts: { readonly [K in keyof T]?: readonly FieldSibling<T[K]>[] };
+  readonly conflicts: { readonly [K in keyof T]?: readonly Sibling<Read<T[K]>>[] };
 }
 
 /** A row is frozen, with its arrays and plain objects. Change it by `update`. */
-export type Row<T> = Readonly<T> & RowInfo<T>;
+export type Row<T> = { readonly [K in keyof T]: Read<T[K]> } & RowInfo<T>;
 
-/** The fields of a new row. */
-export type NewRow<T> = Partial<T> | { [K in keyof T]?: Storable<T[K]> };
+/** The fields of a new row. Its `id` is any text without U+0000, by default a new one. */
+export type NewRow<New> = { [K in keyof New]: Written<New[K]> } & { id?: string | undefined };
+
+export interface InsertOptions extends ExpiryOptions {
+  /**
+   * Whether to do nothing if the row exists. Every update wins over initial values, so each device
+   * may insert the same row at its start. Default: the call rejects with `RowExists`.
+   */
+  ifMissing?: boolean | undefined;
+}
+
+/** The promise of an insert. Its `id` is there at once. */
+export type Inserted = Promise<{ readonly id: string }> & { readonly id: string };
+
+/** A new value or an operator. A document can only be written back. */
+type FieldChange<V> = V extends StoredDoc ? V : Written<V> | OperatorOf<V>;
+
+/** New values or operators for all required fields. */
+export type RowFields<New> = { [K in keyof New]: FieldChange<New[K]> };
 
 /** New values or operators for some fields. `undefined` removes a field. */
-export type RowFields<T> = { [K in keyof T]?: Storable<T[K]> | OperatorOf<NonNullable<T[K]>> | undefined };
+export type RowChanges<New> = { [K in keyof New]?: FieldChange<New[K]> | undefined };
 
-/** Changes of a row: some fields, or a function of the row that returns them. */
-export type RowChanges<T> = RowFields<T> | ((row: Row<T>) => RowFields<T>);
+/** Refuses unknown names, and `undefined` for a required field. */
+export type Exact<Changes, New> = [Mistakes<Changes, New>[keyof Changes]] extends [never]
+  ? Changes
+  : NoInfer<{
+      [K in keyof Changes]: [Mistakes<Changes, New>[K]] extends [never] ? Changes[K] : Mistakes<Changes, New>[K];
+    }>;
+
+// biome-ignore format: one case on each line
+type Mistakes<Changes, New> = {
+  [K in keyof Changes]-?:
+    string extends K ? never
+    : K extends keyof RowInfo<New> ? never
+    : K extends keyof New
+      ? undefined extends New[K] ? never : undefined extends Changes[K] ? MayRemove<Changes, K> : never
+    : 'no field of this collection';
+};
+
+/** A value of the type `RowChanges` or `any` passes, although it may hold `undefined`. */
+type MayRemove<Changes, K extends keyof Changes> = unknown extends Changes[K]
+  ? never
+  : object extends Pick<Changes, K>
+    ? never
+    : 'a required field';
 
 /** A row with concurrent values, or the updates of a row that was deleted at the same time. */
 export interface RowConflict<T> {

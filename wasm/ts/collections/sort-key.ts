@@ -18,13 +18,11 @@ const NUMBER = '\x04';
 const NEGATIVE_BIGINT = '\x05';
 const BIGINT = '\x06';
 const DATE = '\x07';
-const TEXT = '\x08';
+export const TEXT = '\x08';
 const OTHER = '\x09';
 
 /** Sorts after every position. */
 export const END = '\xff';
-
-/** Text whose characters are its bytes, and need no escaping. */
 
 const float = new DataView(new ArrayBuffer(8));
 const floatBytes = new Uint8Array(float.buffer);
@@ -49,6 +47,11 @@ export function sortKey(value: unknown): string {
         ? DATE + numberKey((value as Date).getTime() / 1000)
         : OTHER + escaped(toBytes(value, FILES_ANYWHERE));
   }
+}
+
+/** Returns the sort key of a descending column. */
+export function inverted(key: string): string {
+  return key.replace(/./gs, (byte) => String.fromCharCode(byte.charCodeAt(0) ^ 0xff));
 }
 
 /** Compares two sort keys or positions. */

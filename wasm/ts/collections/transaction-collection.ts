@@ -3,11 +3,18 @@
 import { rowRequest } from '../engine/row-request.js';
 import type { Transaction } from '../operations/transaction.js';
 import type { Edit } from './edit.js';
-import type { InsertOptions } from './id.js';
-import type { NewRow, Row, RowChanges, RowFields } from './row.js';
+import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowFields } from './row.js';
 import { type RowCell, toCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
-import type { RowWrite, RowWrites, UpdateMethod } from './row-writes.js';
+import {
+  checkInsert,
+  type RowWrite,
+  type RowWrites,
+  toInserted,
+  type UpdateMethod,
+  upsertMethod,
+} from './row-writes.js';
+import type { TransactionRows } from './transaction-rows.js';
 
 /** Encoded changes, or a function that returns them for a row. */
 export type Change = readonly Edit[] | ((row: never) => unknown);
@@ -16,15 +23,13 @@ export type Change = readonly Edit[] | ((row: never) => unknown);
 interface Draft {
   /** Set once the row is read: as it was, and as it is after the transaction's writes. */
   read?: { readonly stored: RowCell | undefined; current: RowCell | undefined };
+  /** Whether the callback has got the row, and not only a validator. */
+  isSeen?: boolean;
   /** The writes before that. */
   readonly writes: RowWrite[];
 }
 
-/**
- * The result of `tx.collection`. Its methods are those of `Collection`, and take effect when the
- * transaction is committed. They need not be awaited. If one fails, the whole transaction does.
- */
-export class TransactionCollection<T extends object> {
+export class TransactionCollection<T, New> implements TransactionRows<T, New> {
   readonly #tx: Transaction;
   readonly #collection: string;
   readonly #format: RowFormat;
@@ -39,36 +44,33 @@ export class TransactionCollection<T extends object> {
     this.#writes = writes;
   }
 
-  /** Returns a row. If it changes before the commit, the callback is run again. */
   async get(id: string): Promise<Row<T> | undefined> {
     const cell = await this.#step('get', id, async () => (await this.#read(id)).current);
+    this.#draftOf(id).isSeen = true;
     return cell && (this.#format.rowOf(cell) as Row<T> | undefined);
   }
 
-  /** Inserts a row, unless it exists, and returns its id. */
-  insert(fields: NewRow<T>, options?: string | InsertOptions): string {
-    const { id, ttl } = this.#writes.checkInsert(options);
-    const write = this.#writes.insert('insert', id, fields, ttl);
-    void this.#step('insert', id, () => this.#write(id, write));
-    return id;
+  insert(row: NewRow<New>, options?: InsertOptions): Inserted {
+    const id = this.#writes.idOf(row);
+    const copied = this.#writes.copyDocuments('insert', row, this.#tx.read);
+    const write = this.#writes.insert('insert', id, copied, checkInsert('insert', options));
+    return this.#tx.require(toInserted(id, Promise.resolve(this.#step('insert', id, () => this.#write(id, write)))));
   }
 
-  /**
-   * Changes a row. With a function or a schema this reads the row, so views show it after the
-   * commit.
-   */
-  update(id: string, changes: RowChanges<T>): Promise<void> {
+  update<Changes extends RowChanges<New>>(
+    id: string,
+    changes: Exact<Changes, New> | ((row: Row<T>) => Exact<Changes, New>),
+  ): Promise<void> {
     return this.#update('update', id, changes);
   }
 
-  /** Changes a row, or creates it. */
-  upsert(id: string, fields: RowFields<T>): Promise<void> {
-    return this.#update('upsert', id, fields);
+  upsert(id: string, fields: RowFields<New>): Promise<void> {
+    return this.#update(upsertMethod(fields), id, fields);
   }
 
-  /** Deletes a row. */
-  delete(id: string): void {
-    void this.#step('delete', id, () => this.#write(id, this.#writes.delete(id)));
+  delete(id: string): Promise<void> {
+    const write = this.#writes.delete(this.#writes.checkId('delete', id), this.#tx.copies);
+    return Promise.resolve(this.#step('delete', id, () => this.#write(id, write)));
   }
 
   /** @internal Reads a row and changes it. If that fails, nothing else does. */
@@ -96,11 +98,13 @@ export class TransactionCollection<T extends object> {
     if (!current && method === 'update') throw this.#writes.noSuchRow(id);
     const row = () => this.#format.looseRowOf(current as RowCell) as never;
     const given = typeof change === 'function' ? this.#writes.edits(method, id, change(row())) : change;
-    const edits = this.#writes.checked(method, id, current, given);
+    const isSeen = typeof change === 'function' || this.#draftOf(id).isSeen === true;
+    const edits = this.#writes.resolve(method, id, current, given, isSeen);
     const insert = current ? undefined : this.#writes.fillingInsert(id, edits);
     if (insert) this.#write(id, insert);
-    // The commit fails if the row has changed, so the write replaces all that was read.
-    const seen = current && { ...current, version: stored?.version, fieldVersions: {} };
+    // The commit fails if the row has changed, so the write replaces all that the caller has read.
+    const { version, fieldVersions = {} } = (isSeen ? stored : this.#writes.seen(id)) ?? {};
+    const seen = current && { ...current, version, fieldVersions };
     this.#write(
       id,
       this.#writes.update(method, id, edits, () => seen),

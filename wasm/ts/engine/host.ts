@@ -12,6 +12,7 @@ import type {
   CatchUp,
   Changes,
   DotRange,
+  EncodedDocument,
   EncodedSiblings,
   EngineEvent,
   Exported,
@@ -20,7 +21,7 @@ import type {
   MemberList,
   Page,
   PresenceEntry,
-  Restored,
+  RestoreOutcome,
   RowPage,
   RowQueryRequest,
   ScanRequest,
@@ -33,14 +34,14 @@ import type {
 } from '../gossipstore.js';
 import type { SharedOptions, TokenProvider } from '../options.js';
 import type { Environment } from './environment.js';
-import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofWrite, type Scope } from './scope.js';
+import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWrite, type Scope } from './scope.js';
 
 /**
  * The version of the messages between tabs, which carry these requests, replies and events. Tabs
- * with different versions cannot share a store, so old tabs of an updated application have to be
- * reloaded. `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
+ * with different versions cannot share a store, so the newer one takes it over.
+ * `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
  */
-export const TABS_VERSION = 21;
+export const TABS_VERSION = 22;
 
 import type { Place } from './place.js';
 
@@ -162,6 +163,8 @@ export interface Calls {
   scan: { request: ScanRequest & PageOptions; reply: Page };
   /** Reads rows. `isExpected` as in `siblings`. */
   query: { request: RowQueryRequest & PageOptions & { isExpected?: boolean }; reply: RowPage };
+  /** The updates of a document, without the bytes of those that are `known`. */
+  document: { request: { collection: string; id: string; field: string; known: string[] }; reply: EncodedDocument };
   /** When the value of a key, or the row with this head, expires. */
   expiry: { request: { key: string }; reply: number | undefined };
   /** The version vector. */
@@ -187,7 +190,7 @@ export interface Calls {
   /** Makes the store read like a snapshot. The reply comes when that is durable. */
   restore: {
     request: { snapshot: Uint8Array; keepsNew: boolean; fromOtherStore: boolean; began: string[] };
-    reply: Restored & { revision: number };
+    reply: RestoreOutcome & { revision: number };
   };
   /** Stores a chunk of a file. The reply is its hash. Like the next four, it may be repeated. */
   addChunk: { request: { reference: Uint8Array; chunk: number; bytes: Uint8Array }; reply: Uint8Array };
@@ -238,6 +241,7 @@ const CALLS = {
   catchUp: { kind: 'read', scope: ofPrefix },
   scan: { kind: 'read', scope: ofPrefix },
   query: { kind: 'read', scope: ofQuery },
+  document: { kind: 'read', scope: ofRow },
   expiry: { kind: 'read', scope: ofKey },
   vector: { kind: 'read', scope: everything },
   dots: { kind: 'read', scope: everything },

@@ -57,7 +57,7 @@ async function start(): Promise<Bindings> {
     const reason = cause instanceof Error ? cause.message : String(cause);
     if (/unsafe-eval|Content.Security.Policy|CSP/i.test(reason)) {
       const remedy = "add 'wasm-unsafe-eval' to script-src in its Content-Security-Policy";
-      throw new GossipStoreError('WasmBlocked', `this page does not allow WebAssembly; ${remedy}`, { cause });
+      throw new GossipStoreError('EngineUnavailable', `this page does not allow WebAssembly; ${remedy}`, { cause });
     }
     const where = isUrl ? `at ${source.href}` : 'in the option `wasm`';
     const needed = debug ? 'the debug engine needs gossipstore_debug.wasm' : 'gossipstore_bg.wasm is needed';

@@ -207,7 +207,8 @@ export class LocalHost implements StoreHost {
         const status = running.status.read();
         // After `await synced()`, an event that is still throttled must not leave "saving"
         // standing.
-        if (status.sync !== this.state?.status.sync) this.#emit({ event: 'status', status });
+        if (status.sync !== this.state?.status.sync || status.arrived !== this.state.status.arrived)
+          this.#emit({ event: 'status', status });
         return status;
       }
       case 'import':

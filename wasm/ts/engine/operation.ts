@@ -52,7 +52,12 @@ export function targetOf(operation: WriteOperation): string {
 export function sizeOf(operation: WriteOperation): number {
   const event = EVENT_BYTES + targetOf(operation).length;
   if ('put' in operation) return event + (operation.put[1]?.length ?? 0);
-  if ('insert' in operation) return event + operation.insert[2].length;
+  if ('insert' in operation)
+    return operation.insert[5].reduce(
+      (sum, [, update]) => sum + event + update.length,
+      event + operation.insert[2].length,
+    );
+  if ('append' in operation) return event + (operation.append[4]?.[0] ?? operation.append[3]).length;
   const changes = 'update' in operation ? operation.update[2] : 'upsert' in operation ? operation.upsert[2] : [];
   return changes.reduce((sum, { field, value }) => sum + event + field.length + value.length, event);
 }

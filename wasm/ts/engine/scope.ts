@@ -9,6 +9,7 @@ export type Scope = readonly string[] | { readonly prefixes: readonly string[] }
 export const everything = (): Scope => ({ prefixes: ['', '\0'] });
 export const ofKey = ({ key }: { key: string }): Scope => [key];
 export const ofKeys = ({ keys }: { keys: readonly string[] }): Scope => keys;
+export const ofRow = ({ collection, id }: { collection: string; id: string }): Scope => [rowKey(collection, id)];
 export const ofPrefix = ({ prefix = '' }: { prefix?: string | undefined }): Scope => ({ prefixes: [prefix] });
 
 export function ofQuery({ collection, columns, from, until }: RowQueryRequest): Scope {

@@ -9,6 +9,7 @@ export class StatusTracker {
   #reported: Status;
   /** The number of writes that the engine has not answered. */
   #writes = 0;
+  #isBlocked = false;
   #notified: Status;
   current: Status;
 
@@ -21,9 +22,24 @@ export class StatusTracker {
 
   /** Takes a status of the engine. */
   report(status: Status): void {
-    this.#reported = status;
+    this.#reported = this.#reported.outdated ? { ...status, outdated: true } : status;
     this.#update();
     this.#notify();
+  }
+
+  /** Notes that a row shows a newer schema than that of this opening. */
+  markOutdated(): void {
+    if (this.#reported.outdated) return;
+    this.#reported = { ...this.#reported, outdated: true };
+    this.#update();
+    queueMicrotask(() => this.#notify());
+  }
+
+  /** Notes whether this tab holds edits that the engine has refused. */
+  setBlocked(isBlocked: boolean): void {
+    this.#isBlocked = isBlocked;
+    this.#update();
+    queueMicrotask(() => this.#notify());
   }
 
   /** Counts a write until it settles. The engine reports a status that includes it before that. */
@@ -45,7 +61,8 @@ export class StatusTracker {
 
   #update(): void {
     const status = this.#reported;
-    if (this.#writes === 0 || (status.sync !== 'saved' && status.pending > 0)) this.current = status;
+    if (this.#isBlocked) this.current = { ...status, sync: 'blocked', pending: Math.max(status.pending, 1) };
+    else if (this.#writes === 0 || (status.sync !== 'saved' && status.pending > 0)) this.current = status;
     else {
       const sync = status.network === 'offline' ? 'offline' : 'saving';
       this.current = { ...status, sync, pending: Math.max(status.pending, 1) };

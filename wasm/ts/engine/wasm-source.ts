@@ -56,7 +56,7 @@ function checkWasm(method: string, wasm: unknown): URL | Wasm {
   throw invalidOptions(method, '`wasm` is neither an address nor a Response, an ArrayBuffer or a WebAssembly.Module');
 }
 
-/** Fetches the file at an address. Throws `WasmNotFound`. */
+/** Fetches the file at an address. Throws `EngineUnavailable`. */
 export async function findWasm(url: URL): Promise<Response | BufferSource> {
   if (url.protocol === 'file:' && isServer()) return readWasm(url);
   try {
@@ -76,7 +76,7 @@ export function wasmNotFound(where: string, reason: string, cause?: unknown): Go
     "in the dev server of Vite: `optimizeDeps: { exclude: ['@gossipstore/core'] }`",
   ];
   const message = `the engine was not found ${where}: ${reason}. Remedy: ${remedy.join('; ')}.`;
-  return new GossipStoreError('WasmNotFound', message, cause === undefined ? undefined : { cause });
+  return new GossipStoreError('EngineUnavailable', message, cause === undefined ? undefined : { cause });
 }
 
 /**

@@ -2,7 +2,7 @@
  * The files that encoded values refer to. An encoding has only references, so the files travel
  * beside it until it is written.
  */
-import { classOf } from '../built-in.js';
+import { classOf, isPlainObject } from '../built-in.js';
 import { GossipStoreError } from '../errors.js';
 import { CHUNK_BYTES, type FileContent, StoredFile } from './stored-file.js';
 
@@ -37,6 +37,31 @@ export function asFile(value: unknown): StoredFile | undefined {
   const file = filesOfBlobs.get(blob) ?? new StoredFile({ name, type, size, lastModified }, contentOf(blob));
   filesOfBlobs.set(blob, file);
   return file;
+}
+
+/** Returns the files of a field: its value, or the properties of its object. */
+export function filesIn(value: unknown): StoredFile[] {
+  return (isPlainObject(value) ? Object.values(value) : [value]).filter((part) => part instanceof StoredFile);
+}
+
+/**
+ * Replaces the files inside up to `depth` plain objects by a `File` without content, which
+ * validators accept. Encoding such a placeholder stores the real file.
+ */
+export function withPlaceholders(value: unknown, depth: number): unknown {
+  const file = asFile(value);
+  if (file) {
+    const placeholder = Object.defineProperty(new File([], file.name, file), 'size', { value: file.size });
+    filesOfBlobs.set(placeholder, file);
+    return placeholder;
+  }
+  if (depth === 0 || !isPlainObject(value)) return value;
+  let result = value;
+  for (const [name, property] of Object.entries(value)) {
+    const replaced = withPlaceholders(property, depth - 1);
+    if (!Object.is(replaced, property)) result = { ...result, [name]: replaced };
+  }
+  return result;
 }
 
 export function contentOf(blob: Blob): FileContent {

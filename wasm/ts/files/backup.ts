@@ -31,6 +31,19 @@ export interface RestoreOptions extends ReadOptions {
   fromOtherStore?: boolean | undefined;
 }
 
+/** How many keys and rows a restore has changed. */
+export interface Restored {
+  /** Those that it has put back as they are in the backup. */
+  readonly written: number;
+  /** Those that it has deleted, because the backup lacks them. */
+  readonly deleted: number;
+  /**
+   * The documents that keep their later edits: the schema does not declare them, or they could not
+   * be read as they were at the call. In the second case, restore again.
+   */
+  readonly unreverted: number;
+}
+
 /** A backup that is being read. */
 export interface Backup {
   readonly snapshot: Uint8Array;

@@ -51,8 +51,8 @@ function mapOperation(operation: WriteOperation, map: (bytes: Uint8Array) => Uin
     return { put: [key, value && map(value), ...rest] };
   }
   if ('insert' in operation) {
-    const [collection, id, fields, ttl] = operation.insert;
-    return { insert: [collection, id, map(fields), ttl] };
+    const [collection, id, fields, ...rest] = operation.insert;
+    return { insert: [collection, id, map(fields), ...rest] };
   }
   if (!('update' in operation || 'upsert' in operation)) return operation;
   const [collection, id, given] = 'update' in operation ? operation.update : operation.upsert;

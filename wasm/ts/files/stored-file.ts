@@ -44,9 +44,6 @@ export interface BlobOptions extends ReadOptions {
   allowScripts?: boolean | undefined;
 }
 
-/** The type `V`, or a `Blob` where it has a `StoredFile`. */
-export type Storable<V> = V | (V extends StoredFile ? Blob : never);
-
 /**
  * A file in a store. It is the result of reading a value or field that was set to a `Blob` or
  * `File`. Its bytes are fetched when they are read: from this device, a member or a mailbox. Each

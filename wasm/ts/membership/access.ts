@@ -3,10 +3,10 @@ import { GossipStoreError } from '../errors.js';
 import type { MemberList, Status } from '../gossipstore.js';
 
 const REFUSALS = {
-  expired: ['InvitationExpired', 'the invitation has expired; ask an admin for a new one'],
-  usedUp: ['InvitationUsedUp', 'the invitation was used as often as it allows; ask an admin for a new one'],
-  revoked: ['InvitationRevoked', 'the invitation was revoked; ask an admin for a new one'],
-  tooManyMembers: ['TooManyMembers', 'the store has as many members as it may; ask an admin for a public link'],
+  expired: ['InvitationEnded', 'the invitation has expired; ask an admin for a new one'],
+  usedUp: ['InvitationEnded', 'the invitation was used as often as it allows; ask an admin for a new one'],
+  revoked: ['InvitationEnded', 'the invitation was revoked; ask an admin for a new one'],
+  tooManyMembers: ['LimitReached', 'the store has as many members as it may; ask an admin for a public link'],
 } as const;
 
 /** Returns whether nobody exchanges data with this device until an admin acts. */
@@ -37,7 +37,7 @@ export function accessErrors(status: Status): GossipStoreError[] {
   if (access === 'waiting') {
     const [code, reason] = REFUSALS[invitationRefused ?? 'revoked'];
     const wait = 'this device waits until an admin accepts it, and its writes stay here';
-    const isUnseen = code === 'InvitationRevoked';
+    const isUnseen = (invitationRefused ?? 'revoked') === 'revoked';
     errors.push(new GossipStoreError(isUnseen ? 'AwaitingApproval' : code, isUnseen ? wait : `${wait}: ${reason}`));
   } else if (invitationRefused) {
     const [code, message] = REFUSALS[invitationRefused];

@@ -1,12 +1,13 @@
 /** Making and reading invitations. */
-import { classOf } from '../built-in.js';
-import { checkFlag, checkOptions, checkText, invalidOptions } from '../check.js';
+
+import { checkFlag, checkOptions, checkText, checkTtl, invalidOptions } from '../check.js';
 import { toError, toFailure } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
 import { locateWasm } from '../engine/wasm-source.js';
 import { GossipStoreError } from '../errors.js';
-import type { DecodedInvitation, MemberChange, MemberRole } from '../gossipstore.js';
+import type { DecodedInvitation, MemberChange, MemberRole, Status } from '../gossipstore.js';
 import { type EngineOptions, OPEN_OPTIONS, type OpenOptions } from '../options.js';
+import type { Schema } from '../schema-types.js';
 import { readField } from './url-fields.js';
 
 /** The field of a link's fragment with the invitation. */
@@ -21,10 +22,10 @@ export interface InviteOptions {
   /** How many may join by it, up to 1,000. Default: 10. Further holders wait for an admin. */
   uses?: number | undefined;
   /**
-   * When it ends. Those who have joined by then stay. Default: in seven days; never for a public
-   * one.
+   * After how many milliseconds it ends, or `Infinity`. Those who have joined by then stay.
+   * Default: seven days; for a public one `Infinity`.
    */
-  expires?: Date | undefined;
+  ttl?: number | undefined;
   /**
    * Whether anybody can read with it, without becoming a member. That needs a relay with mailboxes.
    */
@@ -36,7 +37,7 @@ export interface InviteOptions {
   withoutRelays?: boolean | undefined;
 }
 
-export interface JoinOptions extends OpenOptions {
+export interface JoinOptions<S extends Schema = Schema> extends OpenOptions<S> {
   /**
    * The store's name on this device. Default: its name in the invitation and a part of its id, as
    * in `list (5f0c21d7)`, so that an invitation cannot take a name that the application uses.
@@ -46,6 +47,8 @@ export interface JoinOptions extends OpenOptions {
 
 /** The readable contents of an invitation. */
 export interface Invitation {
+  /** The id of its store, as in `store.id`. */
+  readonly id: string;
   /** The store's name where the invitation was made. */
   readonly name: string;
   /** The relays through which members find each other. */
@@ -56,27 +59,32 @@ export interface Invitation {
   readonly public: boolean;
 }
 
-export const INVITE_OPTIONS = ['role', 'uses', 'expires', 'public', 'withoutRelays'] as const;
+export const INVITE_OPTIONS = ['role', 'uses', 'ttl', 'public', 'withoutRelays'] as const;
 
 /** The most uses of an invitation: as many as a store may have members. */
 const USES_MAX = 1_000;
 
-/** Checks the options of `invite` for a store with this number of relays. */
-export function checkInvite(options: InviteOptions | undefined, relayCount: number): MemberChange {
-  const { role, uses, expires, public: isPublic, withoutRelays } = checkOptions('invite', options, INVITE_OPTIONS);
+/** Checks the options of `link`. `now` is in milliseconds since 1970. */
+export function checkInvite(options: InviteOptions | undefined, { relays }: Status, now: number): MemberChange {
+  const { role, uses, ttl, public: isPublic, withoutRelays } = checkOptions('link', options, INVITE_OPTIONS);
   if (uses !== undefined && !(Number.isInteger(uses) && uses >= 1 && uses <= USES_MAX)) {
-    throw invalidOptions('invite', `\`uses\` must be a whole number from 1 to ${USES_MAX}`);
+    throw invalidOptions('link', `\`uses\` must be a whole number from 1 to ${USES_MAX}`);
   }
-  const checkedRole = role === undefined ? undefined : checkRole('invite', role);
+  const checkedRole = role === undefined ? undefined : checkRole('link', role);
   if (checkedRole === 'admin') {
-    throw invalidOptions('invite', 'no invitation makes an admin; invite a writer, and call `members.setRole`');
+    throw invalidOptions('link', 'no invitation makes an admin; invite a writer, and call `members.setRole`');
   }
+  // The clocks of relays decide when it ends.
+  const aheadMs = relays.find(({ clockAheadMs }) => clockAheadMs)?.clockAheadMs ?? 0;
   const change: MemberChange = {
-    invite: [checkedRole, uses, checkExpiry(expires), checkFlag('invite', 'public', isPublic)],
+    invite: [checkedRole, uses, checkExpiry(ttl, now + aheadMs), checkFlag('link', 'public', isPublic)],
   };
-  if (checkFlag('invite', 'withoutRelays', withoutRelays) || relayCount > 0) return change;
+  if (checkFlag('link', 'withoutRelays', withoutRelays) || relays.length > 0) return change;
   const remedy = 'open it with `relays`, or pass `withoutRelays: true` if `join` is given them';
-  throw new GossipStoreError('NoRelay', `the store has no relay, so its members could not find each other; ${remedy}`);
+  throw new GossipStoreError(
+    'InvalidOptions',
+    `the store has no relay, so its members could not find each other; ${remedy}`,
+  );
 }
 
 export function checkRole(method: string, role: unknown): MemberRole {
@@ -85,18 +93,15 @@ export function checkRole(method: string, role: unknown): MemberRole {
 }
 
 /** Returns the time in seconds since 1970, rounded up. */
-function checkExpiry(expires: Date | undefined): number | undefined {
-  if (expires === undefined) return undefined;
-  const time = classOf(expires) === 'Date' ? Number(expires) : Number.NaN;
-  if (Number.isNaN(time)) throw invalidOptions('invite', '`expires` is not a valid Date');
-  return Math.ceil(time / 1_000);
+function checkExpiry(ttl: number | undefined, now: number): number | undefined {
+  if (ttl === undefined) return undefined;
+  return Math.ceil((now + (checkTtl('link', ttl) ?? Number.POSITIVE_INFINITY)) / 1_000);
 }
 
 /** Returns the invitation in a text, which may be a whole link. */
 export function checkInvitation(method: string, invitation: unknown): string {
   const text = checkText(method, 'invitation', invitation);
-  if (text === undefined)
-    throw invalidOptions(method, 'the invitation is missing; pass the text that `invite` returned');
+  if (text === undefined) throw invalidOptions(method, 'the invitation is missing; pass the text that `link` returned');
   return readField(text.trim(), INVITATION_FIELD) ?? text;
 }
 
@@ -110,8 +115,8 @@ export function checkJoin(method: string, options: JoinOptions | undefined): Joi
 /** Returns the readable contents of an invitation, for `GossipStore.readInvitation`. */
 export async function readInvitation(invitation: string, options: EngineOptions | undefined): Promise<Invitation> {
   locateWasm('readInvitation', checkOptions('readInvitation', options, ['wasm']).wasm);
-  const { store: _, ...readable } = await decode(checkInvitation('readInvitation', invitation));
-  return readable;
+  const { store: id, ...readable } = await decode(checkInvitation('readInvitation', invitation));
+  return { id, ...readable };
 }
 
 /** Returns what `join` adds to the name of a store. */

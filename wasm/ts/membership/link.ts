@@ -2,7 +2,8 @@
 import { checkOptions, checkText, invalidOptions } from '../check.js';
 import { isServer } from '../engine/server.js';
 import { GossipStoreError } from '../errors.js';
-import { type CheckedOptions, checkOpen } from '../options.js';
+import { type CheckedOptions, checkOpen, type StorageOption } from '../options.js';
+import type { Schema } from '../schema-types.js';
 import { checkJoin, INVITATION_FIELD, INVITE_OPTIONS, type InviteOptions, type JoinOptions } from './invitation.js';
 import { hasStore, join } from './join.js';
 import { readField, withField, withoutField } from './url-fields.js';
@@ -12,12 +13,12 @@ export interface LinkOptions extends InviteOptions {
   page?: string | URL | undefined;
 }
 
-export interface OpenLinkOptions extends JoinOptions {
+export interface OpenLinkOptions<S extends Schema = Schema> extends JoinOptions<S> {
   /**
    * The name of the visitor's own store, which an address without an invitation opens. A joined
    * store is kept under this name and a part of its id, as in `board (5f0c21d7)`.
    */
-  name: string;
+  name?: string | undefined;
 }
 
 /** The field of the fragment that names a joined store of this browser. */
@@ -25,31 +26,36 @@ const NAME_FIELD = 'store';
 
 let isFollowingAddress = false;
 
-/** Returns the options of `link` for `invite`, and the address of the page. */
-export function checkLink(options: LinkOptions | undefined): { page: URL; invite: InviteOptions } {
+/** Returns the options of the invitation, and the address of the page. */
+export function checkLink(options: LinkOptions | undefined): { page: string; invite: InviteOptions } {
   const { page, ...invite } = checkOptions('link', options, [...INVITE_OPTIONS, 'page']);
-  return { page: toUrl('link', page ?? globalThis.location?.href), invite };
+  const address = page ?? globalThis.location?.href;
+  return { page: address === undefined ? '' : toUrl('link', address).href, invite };
 }
 
 /** Returns the address that opens the store of an invitation. */
-export function toLink(page: URL, invitation: string): string {
-  return withField(withoutStore(page.href), INVITATION_FIELD, invitation);
+export function toLink(page: string, invitation: string): string {
+  if (page === '') return `#${INVITATION_FIELD}=${invitation}`;
+  return withField(withoutStore(page), INVITATION_FIELD, invitation);
 }
 
 /** Opens the store that a link leads to; see `GossipStore.openLink`. */
 export async function openLink<S extends { readonly name: string }>(
   link: string | { readonly href: string },
-  options: OpenLinkOptions,
+  options: OpenLinkOptions | undefined,
   open: (checked: CheckedOptions) => Promise<S>,
-): Promise<S> {
+): Promise<S | undefined> {
   const { name, ...rest } = checkJoin('openLink', options);
-  const own = checkOpen(name, rest);
+  const own = checkOpen(name ?? 'unnamed', rest);
   const address = toUrl('openLink', typeof link === 'string' ? link : link?.href).href;
   const isPageAddress = address === globalThis.location?.href;
   if (isPageAddress) reloadOnNewLink();
   const invitation = readField(address, INVITATION_FIELD);
-  if (invitation === undefined) return open({ ...own, name: await nameToOpen(address, own) });
-  const store = await join(invitation, { ...rest, name: own.name }, false, open);
+  if (invitation === undefined) {
+    const stored = await nameToOpen(address, name, own.storage);
+    return stored === undefined ? undefined : open({ ...own, name: stored });
+  }
+  const store = await join(invitation, { ...rest, name }, false, open);
   // Others could read the invitation there. The name lets a reload find the store.
   if (isPageAddress && readField(location.href, INVITATION_FIELD) === invitation) {
     const page = withoutStore(location.href);
@@ -63,10 +69,14 @@ export async function openLink<S extends { readonly name: string }>(
 }
 
 /** Returns the store that an address without an invitation names, or else the visitor's own. */
-async function nameToOpen(address: string, own: CheckedOptions): Promise<string> {
-  const name = readName(address) ?? own.name;
-  if (name === own.name) return name;
-  if (!isServer() && name.startsWith(`${own.name} (`) && (await hasStore(name, own.storage))) return name;
+async function nameToOpen(
+  address: string,
+  own: string | undefined,
+  storage: StorageOption,
+): Promise<string | undefined> {
+  const name = readName(address) ?? own;
+  if (name === undefined || name === own) return name;
+  if (!isServer() && (own === undefined || name.startsWith(`${own} (`)) && (await hasStore(name, storage))) return name;
   const reason = 'this address names a store of another device, and has no invitation';
   throw new GossipStoreError('NoSuchStore', `${reason}; ask a member for the link that \`link()\` returns`);
 }
@@ -94,7 +104,7 @@ function withoutStore(url: string): string {
 
 function toUrl(method: string, address: string | URL | undefined): URL {
   const text = address === undefined ? undefined : checkText(method, 'link', String(address));
-  const base = globalThis.location?.href;
+  const base = globalThis.location?.href ?? (text?.startsWith('#') ? 'about:blank' : undefined);
   if (text !== undefined && URL.canParse(text, base)) return new URL(text, base);
   throw invalidOptions(method, `\`${text}\` is not a URL; pass that of the page, such as \`location\``);
 }

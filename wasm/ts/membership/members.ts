@@ -152,8 +152,8 @@ export class Members implements View<readonly Member[]> {
   }
 
   /**
-   * Makes room after `LogFull`, by forgetting former members. It revokes the invitations that this
-   * member has made, and lets the one expire that it came by.
+   * Makes room after `LimitReached`, by forgetting former members. It revokes the invitations that
+   * this member has made, and lets the one expire that it came by.
    */
   async compact(options?: ChangeMemberOptions): Promise<void> {
     await this.#change({ compact: checkForce('compact', options) });

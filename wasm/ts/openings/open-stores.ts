@@ -10,7 +10,7 @@ import { type Place, placeOf } from '../engine/place.js';
 import { shortestPrefixes } from '../engine/prefixes.js';
 import { isServer } from '../engine/server.js';
 import type { StoreState } from '../engine/store-state.js';
-import { Presence } from '../operations/presence.js';
+import { Presences } from '../operations/presences.js';
 import { flush } from '../operations/scheduler.js';
 import type { WriteGroup } from '../operations/write-group.js';
 import type { CheckedOptions } from '../options.js';
@@ -31,7 +31,7 @@ export interface AcquiredStore {
   /** The host that all openings share. */
   readonly shared: EngineHost;
   /** One object for all openings, because a page is present once. */
-  readonly presence: Presence<unknown>;
+  readonly presence: Presences;
 }
 
 /** The calls of `forget` in progress, by the names of their stores. */
@@ -41,7 +41,7 @@ const deletions = new Map<string, Promise<unknown>>();
  * Opens a store, or shares the one that this page has open. If the store is being closed or
  * deleted, it waits for that first.
  */
-export async function acquire(options: CheckedOptions): Promise<AcquiredStore> {
+export async function acquire({ schema: _, ...options }: CheckedOptions): Promise<AcquiredStore> {
   const { name } = options;
   while (deletions.has(name)) await deletions.get(name);
 
@@ -50,7 +50,10 @@ export async function acquire(options: CheckedOptions): Promise<AcquiredStore> {
 }
 
 /** Opens a store of a simulated network. Its name is not registered, so nothing shares it. */
-export function acquireSimulated(options: CheckedOptions, simulation: Simulation): Promise<AcquiredStore> {
+export function acquireSimulated(
+  { schema: _, ...options }: CheckedOptions,
+  simulation: Simulation,
+): Promise<AcquiredStore> {
   const request: OpenRequest = { call: 'open', ...options, storage: 'memory', simulation };
   const store = new OpenStore(request, () => {});
   return store.acquire(new Opening(store), request);
@@ -128,7 +131,7 @@ class OpenStore {
   closing: Promise<unknown> | undefined;
   /** Resolves when the store is closed, or has failed to open. */
   readonly ended: Promise<void>;
-  readonly #opened: Promise<{ state: StoreState; presence: Presence<unknown> }>;
+  readonly #opened: Promise<{ state: StoreState; presence: Presences }>;
   /** The request with which the store was opened. */
   readonly #request: OpenRequest;
   #unregister = () => {};
@@ -157,7 +160,7 @@ class OpenStore {
     const { state, presence } = await this.#opened;
     const { invitation, memberName, secret } = request;
     const { store, me } = state.opened;
-    const isShared = request !== this.#request || state.status.role === 'follower';
+    const isShared = request !== this.#request || state.status.tab === 'follower';
     const isOtherMember =
       isShared && secret !== undefined && !(await loadWasm()).isSecretOf(secret, me, store, request.name, invitation);
     if (isOtherMember || (request.store ?? store) !== store) {
@@ -200,7 +203,7 @@ class OpenStore {
     void flush(this).call({ call: 'watch', prefixes: shortestPrefixes([...this.#openings.values()].flat()) });
   }
 
-  async #open(request: OpenRequest): Promise<{ state: StoreState; presence: Presence<unknown> }> {
+  async #open(request: OpenRequest): Promise<{ state: StoreState; presence: Presences }> {
     await this.host.call(request).catch((failure: Failure) => {
       if (failure.code !== 'StorageRefused') throw failure;
       // The browser stores nothing for this page. The store works in memory and says why.
@@ -217,7 +220,7 @@ class OpenStore {
     const { simulation } = request;
     const id = simulation ? toPresenceId(simulation.seed) : presenceId(state.opened.store);
     // The presence outlives each opening of the application, and does not keep the store open.
-    return { state, presence: new Presence(new Opening(this), state.opened, id) };
+    return { state, presence: new Presences(new Opening(this), state.opened, id) };
   }
 
   async #close(): Promise<string | undefined> {

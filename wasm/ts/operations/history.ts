@@ -17,7 +17,7 @@ const BYTES_MAX = 32 * 1024 * 1024;
 const WRITES_MAX = 65_536;
 
 /** A step that is refused with one of these codes can be reversed later. */
-const TRANSIENT_CODES = ['QuotaExceeded', 'NotDurable', 'ReadOnly'];
+const TRANSIENT_CODES = ['QuotaExceeded', 'NotDurable', 'NotAllowed'];
 
 interface Step {
   readonly number: number;

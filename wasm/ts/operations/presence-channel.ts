@@ -3,6 +3,8 @@
 import { areEqualBytes } from '../codec/equal.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
 import { Listeners } from '../views/listeners.js';
+import { loadedView } from '../views/loaded-view.js';
+import type { View } from '../views/view.js';
 
 /** Another tab that has the store open, on this or another device. */
 export interface Present<P = unknown> {
@@ -42,12 +44,14 @@ export class PresenceChannel<P = unknown> {
    * The other tabs that publish a value, in a stable order. The same array until a tab appears,
    * disappears or publishes another value.
    */
-  get others(): readonly Present<P>[] {
-    return this.#others;
-  }
+  readonly others: View<readonly Present<P>[]> = loadedView(
+    this.#others,
+    () => this.#others,
+    (listener) => this.#listeners.add(listener),
+  );
 
   /**
-   * Publishes this tab's value to all others. Throws `ValueTooLarge` if the values of all channels
+   * Publishes this tab's value to all others. Throws `TooLarge` if the values of all channels
    * take more than 4 KiB when encoded. `undefined` withdraws the value. Does nothing if the store
    * is closed, so that it may be called while the page unloads.
    */
@@ -55,13 +59,6 @@ export class PresenceChannel<P = unknown> {
     this.#publish(value === undefined ? undefined : toBytes(value));
     this.#value = value;
   };
-
-  /**
-   * Calls `listener` whenever `others` has changed, until the returned function is called.
-   * `subscribe` and `set` are bound, so they can be passed on as functions: React's
-   * `useSyncExternalStore(presence.subscribe, () => presence.others)`.
-   */
-  readonly subscribe = (listener: () => void): (() => void) => this.#listeners.add(listener);
 
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
   get [Symbol.toStringTag](): string {

@@ -1,104 +1,71 @@
-/**
- * Presence: the open tabs of a store, and the values that each publishes.
- */
-
-import { fromBytes, toBytes } from '../codec/payload.js';
-import type { Calls, StoreHost } from '../engine/host.js';
-import { PresenceTable } from '../engine/presence-table.js';
-import { GossipStoreError } from '../errors.js';
-import type { Limits, PresenceEntry, Published } from '../gossipstore.js';
-
-import { type EncodedPresence, PresenceChannel } from './presence-channel.js';
-
-/** The name of the channel that `Presence` itself is. */
-const MAIN_CHANNEL = '';
-
-/** The encoded values of a tab by the names of their channels, and its member. */
-type Message = [by: string, values: Record<string, Uint8Array>];
+import { invalidOptions } from '../check.js';
+import { type StandardSchema, validate } from '../collections/validation.js';
+import { loadedView } from '../views/loaded-view.js';
+import type { View } from '../views/view.js';
+import type { PresenceChannel, Present } from './presence-channel.js';
+import type { Presences } from './presences.js';
 
 /**
  * The presences of a store's open tabs. They are never stored. Connected members see a new value
  * almost at once. It disappears when it is replaced, when the tab is closed, or when the tab has
  * not renewed it for 30 seconds. Each is signed by its member, who chooses the value.
  */
-export class Presence<P = unknown> extends PresenceChannel<P> {
+export interface Presence<P = unknown> extends Pick<PresenceChannel<P>, 'value' | 'others'> {
   /** This tab's id, as others see it. */
   readonly id: string;
-
-  readonly #limits: Limits;
-  readonly #host: StoreHost;
-  readonly #table = new PresenceTable<Message>();
-  readonly #channels = new Map<string, Pick<PresenceChannel, 'update'>>();
-  /** This tab's values. */
-  #values: Readonly<Record<string, Uint8Array>> = {};
-
-  /** @param host an opened host, with its reply to `open` */
-  constructor(host: StoreHost, { limits, presences }: Calls['open']['reply'], id: string) {
-    super((bytes) => this.#publish(MAIN_CHANNEL, bytes));
-    this.id = id;
-
-    this.#host = host;
-    this.#limits = limits;
-    this.#channels.set(MAIN_CHANNEL, this);
-    this.#applyChanges(
-      presences.map(([id]) => id),
-      presences,
-    );
-    host.subscribe((event) => {
-      if (event.event === 'presence') this.#applyChanges(event.present, event.changed);
-    });
-  }
-
   /**
-   * Returns another value of each tab, beside the one of the application. For libraries, and for
-   * values that change at their own pace.
+   * Publishes this tab's value; `undefined` withdraws it. Throws `InvalidOptions` if it does not
+   * fit the schema, and `TooLarge` if the values of all channels take more than 4 KiB.
    */
-  channel<C>(name: string): PresenceChannel<C> {
-    let channel = this.#channels.get(name);
-    if (!channel) {
-      channel = new PresenceChannel<C>((bytes) => this.#publish(name, bytes));
-      this.#channels.set(name, channel);
-      channel.update(this.#publishedIn(name));
-    }
-    return channel as PresenceChannel<C>;
-  }
-
-  #publish(name: string, bytes: Uint8Array | undefined): void {
-    const { [name]: _, ...others } = this.#values;
-    const values = bytes ? { ...others, [name]: bytes } : others;
-    const message = Object.keys(values).length > 0 ? toBytes(values) : undefined;
-    const max = this.#limits.presenceBytes;
-    if (message && message.length > max) {
-      const remedy = 'store large data under a key and share the key';
-      const text = `the presence value takes ${message.length} bytes; at most ${max} are allowed: ${remedy}`;
-      throw new GossipStoreError('ValueTooLarge', text);
-    }
-    this.#values = values;
-    void this.#host.call({ call: 'present', id: this.id, value: message });
-  }
-
-  #applyChanges(present: readonly string[], changed: readonly PresenceEntry[]): void {
-    const others = changed.filter(([id]) => id !== this.id);
-    const hasChanged = this.#table.update(
-      present,
-      others.map(([id, published]) => [id, readMessage(published)]),
-    );
-    if (!hasChanged) return;
-    for (const [name, channel] of this.#channels) channel.update(this.#publishedIn(name));
-  }
-
-  #publishedIn(name: string): EncodedPresence[] {
-    return [...this.#table].flatMap(([id, [by, values]]) => {
-      const bytes = Object.hasOwn(values, name) ? values[name] : undefined;
-      return bytes ? [{ id, by, bytes }] : [];
-    });
-  }
+  set(value: P | undefined): void;
+  /** Returns another value of each tab: for libraries, and for values with a pace of their own. */
+  channel<C>(name: string): PresenceChannel<C>;
 }
 
-/** Reads what a tab publishes. Other members may send anything. */
-function readMessage({ by, bytes }: Published): Message {
-  const values = fromBytes<unknown>(bytes);
-  const entries = Object.entries(typeof values === 'object' && values !== null ? values : {});
-  const valid = entries.filter((entry): entry is [string, Uint8Array] => entry[1] instanceof Uint8Array);
-  return [by, Object.fromEntries(valid)];
+/** Returns the presence of one opening. */
+export function presenceOf(presences: Presences, validator: StandardSchema | undefined): Presence {
+  const main = presences.channel('');
+  return Object.freeze({
+    id: presences.id,
+    others: validator ? validOnly(main.others, validator) : main.others,
+    get value() {
+      return main.value;
+    },
+    set(value: unknown) {
+      const result = validator && value !== undefined && validate(validator, value);
+      if (result && 'problem' in result)
+        throw invalidOptions('presence.set', `the value does not fit the schema: ${result.problem}`);
+      main.set(value);
+    },
+    channel: <C>(name: string) => presences.channel<C>(name),
+  });
+}
+
+function validOnly(all: View<readonly Present[]>, validator: StandardSchema): View<readonly Present[]> {
+  const outputs = new WeakMap<Present, Present[]>();
+  const outputOf = (other: Present): Present[] => {
+    try {
+      const result = validate(validator, other.value);
+      return 'value' in result ? [{ ...other, value: result.value }] : [];
+    } catch {
+      // Other members may send anything, and a refinement may not expect it.
+      return [];
+    }
+  };
+  let current = all.initial;
+  const read = () => {
+    const valid = all.current.flatMap(
+      (other) => outputs.get(other) ?? outputs.set(other, outputOf(other)).get(other) ?? [],
+    );
+    if (valid.length !== current.length || valid.some((other, i) => other !== current[i])) current = valid;
+    return current;
+  };
+  return loadedView(all.initial, read, (listener) => {
+    let last = read();
+    return all.subscribe(() => {
+      if (last === read()) return;
+      last = current;
+      listener();
+    });
+  });
 }

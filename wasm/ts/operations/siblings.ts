@@ -58,7 +58,7 @@ export function checkContext(method: string, options: WriteOptions | undefined):
   const bytes = bytesOf(context);
   if (context === undefined || bytes) return bytes;
   throw new GossipStoreError(
-    'InvalidContext',
+    'InvalidOptions',
     `${method}: the context was not returned by getSiblings; pass it on unchanged`,
   );
 }

@@ -57,6 +57,11 @@ export async function untilStatus(
   }
 }
 
+/** Returns whether all writes of this device exist elsewhere, also before the store has arrived. */
+export function hasCopy({ sync, pending }: Status): boolean {
+  return sync === 'saved' || pending === 0;
+}
+
 function isSynced(status: Status, minPeers: number | undefined): boolean {
   const { access, mailboxes, files, pending } = status;
   // Only the news of its leaving can still go out, and that counts as one pending write.

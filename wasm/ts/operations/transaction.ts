@@ -1,13 +1,16 @@
 /** The reads and writes of one run of a transaction's callback. */
-import { classOf } from '../built-in.js';
-import { checkKey, invalidOptions } from '../check.js';
+
+import { checkKey } from '../check.js';
 import { fromBytes, toBytes, UnreadableValue } from '../codec/payload.js';
+import type { Copy } from '../collections/copies.js';
+import type { TransactionRows } from '../collections/transaction-rows.js';
 import type { Context } from '../engine/host.js';
 import { type Put, put } from '../engine/operation.js';
 import { GossipStoreError } from '../errors.js';
 import type { FileSource } from '../files/files.js';
-import type { Storable } from '../files/stored-file.js';
 import type { EncodedRow, EncodedSiblings, Limits, RowQueryRequest } from '../gossipstore.js';
+import type { CollectionsOf, FieldsOf, IfUntyped, InputOf, Key, KeysOf, Schema, ValueOf } from '../schema-types.js';
+import type { Read, Written } from '../value-types.js';
 import {
   checkContext,
   checkSet,
@@ -22,17 +25,22 @@ import type { Access, Commit, Write } from './writer.js';
 export interface TransactionStore {
   readonly limits: Limits;
   readonly files: FileSource;
+  readonly collection: (name: string) => { inTransaction(tx: Transaction): unknown };
 }
 
 /**
  * The argument of a `transaction` callback. Its reads see its own earlier writes. Other readers see
  * none of the writes until the callback has succeeded.
  */
-export class Transaction<V = unknown> {
+export class Transaction<S extends Schema = Schema> {
   /** @internal */
   readonly files: FileSource;
   readonly #limits: Limits;
-  readonly #read: Access['read'];
+  /** @internal */
+  readonly read: Access['read'];
+  /** @internal The copies that were pending when the transaction was called. */
+  readonly copies: readonly Copy[];
+  readonly #collection: TransactionStore['collection'];
   readonly #writes = new Map<string, Put>();
   readonly #readSet = new Map<string, Context>();
   readonly #rowWrites: Write[] = [];
@@ -44,22 +52,24 @@ export class Transaction<V = unknown> {
   #hasEnded = false;
 
   /** @internal */
-  constructor({ limits, files }: TransactionStore, read: Access['read']) {
+  constructor({ limits, files, collection }: TransactionStore, read: Access['read'], copies: readonly Copy[]) {
+    this.#collection = collection;
+    this.copies = copies;
     this.files = files;
     this.#limits = limits;
-    this.#read = read;
+    this.read = read;
   }
 
   /**
    * Sets the value of a key when the transaction is committed. Throws if the key or value cannot be
    * stored.
    */
-  set(key: string, value: Storable<V>, options?: SetOptions): void {
+  set<K extends Key<S>>(key: K, value: NoInfer<Written<ValueOf<S, K>>>, options?: SetOptions): void {
     this.#write(key, put(key, toBytes(value, 0), checkSet(options)));
   }
 
   /** Deletes a key when the transaction is committed. */
-  delete(key: string, options?: WriteOptions): void {
+  delete(key: Key<S>, options?: WriteOptions): void {
     this.#write(key, put(key, undefined, { context: checkContext('delete', options) }));
   }
 
@@ -67,7 +77,9 @@ export class Transaction<V = unknown> {
    * Returns the value of a key, or `undefined`. If the key changes before the commit, the callback
    * is run again. Rejects with `ValueLost` or `ValueCorrupt` if the value cannot be read.
    */
-  async get<T = V>(key: string): Promise<T | undefined> {
+  get<T = unknown>(key: IfUntyped<KeysOf<S>>): Promise<T | undefined>;
+  get<K extends Key<S>>(key: K): Promise<Read<ValueOf<S, K>> | undefined>;
+  async get<T>(key: never): Promise<T | undefined> {
     const written = this.#bufferedWrite(key);
     const value = written ? fromBytes<T>(written.put[1]) : (await this.getSiblings<T>(key)).values[0]?.value;
     // A write that is computed from the placeholder would destroy the value for all members.
@@ -76,7 +88,7 @@ export class Transaction<V = unknown> {
   }
 
   /** Returns whether the key has a value. Counts as a read, as `get` does. */
-  async has(key: string): Promise<boolean> {
+  async has(key: Key<S>): Promise<boolean> {
     const written = this.#bufferedWrite(key);
     return written ? written.put[1] !== undefined : (await this.#readSiblings(key)).values.length > 0;
   }
@@ -85,15 +97,20 @@ export class Transaction<V = unknown> {
    * Returns all concurrent values of a key as they were before this transaction, and their context.
    * Counts as a read, as `get` does.
    */
-  async getSiblings<T = V>(key: string): Promise<Siblings<T>> {
+  getSiblings<T = unknown>(key: IfUntyped<KeysOf<S>>): Promise<Siblings<T>>;
+  getSiblings<K extends Key<S>>(key: K): Promise<Siblings<Read<ValueOf<S, K>>>>;
+  async getSiblings<T>(key: never): Promise<Siblings<T>> {
     this.#check(key);
     return decodeSiblings(await this.#readSiblings(key), this.files);
   }
 
   /** Returns a collection whose reads and writes are part of this transaction. */
-  collection<Rows>(collection: { inTransaction(tx: Transaction): Rows }): Rows {
-    if (classOf(collection) === 'Collection') return collection.inTransaction(this);
-    throw invalidOptions('collection', 'pass the result of `store.collection`');
+  collection<T extends object = Record<string, unknown>>(name: IfUntyped<CollectionsOf<S>>): TransactionRows<T, T>;
+  collection<Name extends keyof CollectionsOf<S>>(
+    name: Name,
+  ): TransactionRows<FieldsOf<CollectionsOf<S>[Name]>, InputOf<CollectionsOf<S>[Name]>>;
+  collection(name: never): unknown {
+    return this.#collection(name).inTransaction(this as never);
   }
 
   /** @internal Returns the state that `owner` has in this transaction. */
@@ -133,7 +150,7 @@ export class Transaction<V = unknown> {
 
   /** @internal Reads a row. If it changes before the commit, the callback is run again. */
   async readRow(request: RowQueryRequest, id: string): Promise<EncodedRow | undefined> {
-    const [row] = (await this.#read({ call: 'query', ...request, isExpected: true })).rows;
+    const [row] = (await this.read({ call: 'query', ...request, isExpected: true })).rows;
     if (!row || 'version' in row) this.#expectedRows.push([request.collection, id, row?.version ?? '']);
     return row;
   }
@@ -147,7 +164,7 @@ export class Transaction<V = unknown> {
   checkOpen(): void {
     if (!this.#hasEnded) return;
     const remedy = 'await everything that belongs to it inside the callback';
-    throw new GossipStoreError('TransactionEnded', `this transaction has ended; ${remedy}`);
+    throw new GossipStoreError('InvalidOptions', `this transaction has ended; ${remedy}`);
   }
 
   /**
@@ -178,7 +195,7 @@ export class Transaction<V = unknown> {
   }
 
   async #readSiblings(key: string): Promise<EncodedSiblings> {
-    const siblings = await this.#read({ call: 'siblings', key, isExpected: true });
+    const siblings = await this.read({ call: 'siblings', key, isExpected: true });
     // Keep the context of the first read. If a second read returns another one, the key has changed
     // and the commit must fail.
     if (!this.#readSet.has(key)) this.#readSet.set(key, siblings.context);

@@ -1,3 +1,4 @@
+import { pendingCopies } from '../collections/copies.js';
 import { GossipStoreError } from '../errors.js';
 import { Transaction, type TransactionStore } from './transaction.js';
 import type { Access } from './writer.js';
@@ -51,7 +52,7 @@ export class Transactions {
    * Runs a callback until its transaction is committed. A callback that returns synchronously keeps
    * its place among the calls, so a later read sees its writes.
    */
-  async run<V, T>(callback: (tx: Transaction<V>) => T | PromiseLike<T>): Promise<T> {
+  async run<T>(callback: (tx: Transaction) => T | PromiseLike<T>): Promise<T> {
     let release = () => {};
     const exclusive = () => this.#exclusive?.(new Promise((resolve) => (release = resolve)));
     try {
@@ -61,10 +62,11 @@ export class Transactions {
     }
   }
 
-  async #repeat<V, T>(
-    callback: (tx: Transaction<V>) => T | PromiseLike<T>,
+  async #repeat<T>(
+    callback: (tx: Transaction) => T | PromiseLike<T>,
     exclusive: () => Promise<Access> | undefined,
   ): Promise<T> {
+    const copies = pendingCopies();
     let acquired: Promise<Access> | undefined;
     const read: Access['read'] = async (request) => {
       // A schema or a function makes an update read its row. That waits until the callback returns.
@@ -73,7 +75,7 @@ export class Transactions {
     };
     for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
       const endTurn = attempt === 1 || acquired ? undefined : await this.#waitForTurn(attempt);
-      const tx = new Transaction<V>(this.#store, read);
+      const tx = new Transaction(this.#store, read, copies);
       let outcome: { result: T } | { error: unknown };
       try {
         const pending = this.#call(callback, tx);
@@ -102,11 +104,11 @@ export class Transactions {
     }
     const reason = `the callback was run ${ATTEMPTS_MAX} times, and each time a key that it had read was changed before it ended`;
     const remedy =
-      'use `counter` for counting, do slow work before the transaction, and inside the callback write through `tx` and not through the store';
+      'use `increment` for counting, do slow work before the transaction, and inside the callback write through `tx` and not through the store';
     throw new GossipStoreError('TransactionConflict', `the transaction wrote nothing: ${reason}; ${remedy}`);
   }
 
-  #call<V, T>(callback: (tx: Transaction<V>) => T, tx: Transaction<V>): T {
+  #call<T>(callback: (tx: Transaction) => T, tx: Transaction): T {
     const wasInCallback = this.isInCallback;
     this.isInCallback = true;
     try {

@@ -17,7 +17,7 @@ import type { Writer } from './writer.js';
 const UPDATES_MAX = 256;
 
 /** The errors by which the engine refuses a transaction because of one of its writes. */
-const REFUSALS = ['ValueTooLarge', 'KeyTooLong', 'CounterOverflow', 'TransactionTooLarge'];
+const REFUSALS = ['TooLarge', 'InvalidKey'];
 
 interface Update {
   /** Reads and writes through the transaction. If it rejects, it has written nothing. */

@@ -7,13 +7,13 @@ import { rethrow, toError } from '../engine/failure.js';
 import type { Reply, RequestOf, WriteReply } from '../engine/host.js';
 import type { KeyOperation } from '../engine/operation.js';
 import type { StatusTracker } from '../engine/status-tracker.js';
-import { prepareFiles } from '../files/file-writes.js';
 import type { Files } from '../files/files.js';
 import type { WriteOperation, WriteRequest } from '../gossipstore.js';
 import type { KeyViews } from '../views/key-views.js';
 import type { Show, Views } from '../views/views.js';
 import { EditedField } from './edited-field.js';
 import { type Direction, History } from './history.js';
+import { prepareWrite } from './postponed.js';
 import type { Scheduler } from './scheduler.js';
 
 /**
@@ -31,7 +31,7 @@ export interface Commit {
 
 /** How a transaction reads and commits. */
 export interface Access {
-  read<R extends RequestOf<'siblings' | 'query'>>(request: R): Promise<Reply<R>>;
+  read<R extends RequestOf<'siblings' | 'query' | 'document'>>(request: R): Promise<Reply<R>>;
   commit(commit: Commit): Promise<void>;
 }
 
@@ -92,6 +92,11 @@ export class Writer {
   /** As `write`, for an editor. */
   writeEdited(write: Write): Promise<void> {
     return this.#write([write], { ...SINGLE, isEdit: true });
+  }
+
+  /** As `write`, for a document. `undo` skips it, because editors have an undo of their own. */
+  writeDocument(operation: WriteOperation): Promise<void> {
+    return this.#write([() => operation], { ...SINGLE, mayBeUndone: false });
   }
 
   /** Commits a transaction. One that has read may be repeated, so views show it only afterwards. */
@@ -178,7 +183,7 @@ export class Writer {
     const request = write.isUndoable
       ? { ...write, undoStep: this.history.stepAt(write.time, write.operations.length) }
       : write;
-    const reply = this.#store.scheduler.send(request, prepareFiles(request, this.#store.files));
+    const reply = this.#store.scheduler.send(request, prepareWrite(request, this.#store.files));
     if (request.undoStep !== undefined) this.history.record(request.undoStep, reply);
     return reply;
   }

@@ -1,9 +1,9 @@
 import type { LocalHost } from '../engine/local-host.js';
 import type { WasmStore } from '../gossipstore.js';
 import type { GossipStore } from '../replicated-store.js';
+import type { AnySchema } from '../schema-types.js';
 
-// biome-ignore lint/suspicious/noExplicitAny: the types of the application's own data do not matter.
-export type Store = GossipStore<any, any>;
+export type Store = GossipStore<AnySchema>;
 
 /** A store of a simulated network. */
 export class Member {

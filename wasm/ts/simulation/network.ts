@@ -1,7 +1,7 @@
 /** A simulated network: real replicas on a virtual clock. */
 import { Environment } from '../engine/environment.js';
 import type { LocalHost } from '../engine/local-host.js';
-import { GossipStore, GossipStoreError, type MemberRole } from '../replicated-store.js';
+import { GossipStore, GossipStoreError, type MemberRole, type Schema } from '../replicated-store.js';
 import { type Conditions, Link, type MessageInFlight } from './link.js';
 import { Member, type Store } from './member.js';
 import { randomBytes, seededRandom } from './random.js';
@@ -19,7 +19,9 @@ export interface NetworkOptions extends LinkConditions {
   seed?: number | string | undefined;
 }
 
-export interface MemberOptions {
+export interface MemberOptions<S extends Schema> {
+  /** As in `GossipStore.open`. Members may have different versions of it. */
+  schema?: S | undefined;
   /** Default: `writer`. The first member is the owner, and so an admin. */
   role?: MemberRole | undefined;
   /** The members that it is linked to. Default: all, also across a partition. */
@@ -30,9 +32,6 @@ export interface MemberOptions {
 
 /** The time of all clocks at the beginning: 1 January 2030. */
 const START_MS = Date.UTC(2030, 0);
-
-/** When the invitations of a network end: later than any clock of a test. */
-const NEVER = new Date(8e15);
 
 /** After so much virtual time, a wait counts as endless: several rounds of every repair. */
 const WAIT_MS_MAX = 10 * 60_000;
@@ -102,14 +101,14 @@ export class Network {
    * Opens another member of the network's store. All know its name and role at once, and it has
    * their data after `settle`.
    */
-  add<V = unknown, P = unknown>(name?: string, options: MemberOptions = {}): Promise<GossipStore<V, P>> {
-    const added = this.#adding.then(() => this.#add<V, P>(name, options));
+  add<S extends Schema = Schema>(name?: string, options: MemberOptions<S> = {}): Promise<GossipStore<S>> {
+    const added = this.#adding.then(() => this.#add<S>(name, options));
     this.#adding = added.catch(() => {});
     return added;
   }
 
-  async #add<V, P>(name: string | undefined, options: MemberOptions): Promise<GossipStore<V, P>> {
-    const { role, links, clockOffset = 0, ...unknown } = options;
+  async #add<S extends Schema>(name: string | undefined, options: MemberOptions<S>): Promise<GossipStore<S>> {
+    const { schema, role, links, clockOffset = 0, ...unknown } = options;
     refuseOptions('add', unknown);
     if (this.#isClosed) throw new GossipStoreError('Closed', 'add: the network is closed');
     if (!Number.isInteger(clockOffset) || clockOffset < -START_MS)
@@ -120,9 +119,9 @@ export class Network {
     const invitation = this.#added === 0 ? undefined : await this.#invite(role ?? 'writer');
     const number = this.#added++;
     const random = seededRandom(this.seed, `member ${number}`);
-    const store = await GossipStore.simulation.open<V, P>(
+    const store = await GossipStore.simulation.open<S>(
       name ?? `member ${number + 1}`,
-      { memberName: name, relays: [], storage: 'memory' },
+      { schema, memberName: name, relays: [], storage: 'memory' },
       invitation,
       {
         seed: randomBytes(random),
@@ -132,7 +131,7 @@ export class Network {
     );
     const member = new Member(number, store, clockOffset);
     member.engine?.setTime(START_MS + clockOffset + this.#now);
-    this.#invitation ??= await store.invite({ uses: 1_000, expires: NEVER, withoutRelays: true });
+    this.#invitation ??= await store.link({ uses: 1_000, ttl: Number.POSITIVE_INFINITY, withoutRelays: true });
     // Twice, because only the inviter may know the invitation.
     const introduce = () => {
       for (const other of [...this.#members, ...this.#members]) other.host?.exchangeLogs(member.host as LocalHost);
@@ -214,7 +213,7 @@ export class Network {
     return this.#runUntil(
       () => this.isSettled,
       () => end,
-      'the members keep writing, or a loop keeps calling `sleep`',
+      'the members keep writing, one has writes that the others refuse, or a loop keeps calling `sleep`',
     );
   }
 
@@ -254,10 +253,10 @@ export class Network {
   async #invite(role: MemberRole): Promise<string | undefined> {
     const admin = this.#inviterFor(role);
     if (admin)
-      return admin.store.invite({
+      return admin.store.link({
         role: role === 'admin' ? 'writer' : role,
         uses: 1,
-        expires: NEVER,
+        ttl: Number.POSITIVE_INFINITY,
         withoutRelays: true,
       });
     if (role === 'writer') return this.#invitation;

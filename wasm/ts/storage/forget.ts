@@ -9,7 +9,7 @@ import { deleteRecoveryCopy } from '../engine/recovery-copy.js';
 import { GossipStoreError } from '../errors.js';
 import type { Status } from '../gossipstore.js';
 import { inspect, isOpen, unregister, whileDeleting } from '../openings/open-stores.js';
-import { untilStatus } from '../operations/synced.js';
+import { hasCopy, untilStatus } from '../operations/synced.js';
 import type { StorageOption } from '../options.js';
 import type { Announcement } from '../tabs/messages.js';
 import { storeName } from '../tabs/names.js';
@@ -60,9 +60,9 @@ async function refuseUnsaved(store: string, place: Place): Promise<void> {
 async function untilSettled(host: StoreHost, wasOpen: boolean): Promise<boolean> {
   if (await host.call({ call: 'addingFiles' })) return false;
   const signal = AbortSignal.timeout(SAVING_TIMEOUT_MS);
-  const isSettled = ({ sync, role }: Status) =>
-    signal.aborted || (sync !== 'saving' && sync !== 'checking') || (!wasOpen && role === 'leader');
-  return (await untilStatus(host, isSettled, signal)).sync === 'saved';
+  const isSettled = ({ sync, pending, tab }: Status) =>
+    signal.aborted || pending === 0 || (sync !== 'saving' && sync !== 'checking') || (!wasOpen && tab === 'leader');
+  return hasCopy(await untilStatus(host, isSettled, signal));
 }
 
 /** A store in memory is closed, and one in the database with the same name stays. */

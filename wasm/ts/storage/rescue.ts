@@ -10,7 +10,7 @@ import type { ListOptions } from './list.js';
 
 /** The readable part of a damaged store. */
 export interface Rescued {
-  /** The saved data, for `GossipStore.import`. */
+  /** The saved data, for `store.import`. */
   readonly file: Blob;
   /** The number of values in the file. */
   readonly values: number;

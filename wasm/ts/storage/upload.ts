@@ -6,7 +6,7 @@ import { placeOf } from '../engine/place.js';
 import type { Status } from '../gossipstore.js';
 import { accessErrors } from '../membership/access.js';
 import { acquire, isOpen } from '../openings/open-stores.js';
-import { untilStatus } from '../operations/synced.js';
+import { hasCopy, untilStatus } from '../operations/synced.js';
 import { type CheckedOptions, checkOpen, type OpenOptions, type TokenProvider } from '../options.js';
 import { describe, exists, type ListedStore, namesIn } from './list.js';
 
@@ -130,13 +130,15 @@ async function untilSettled(host: StoreHost, verifies: boolean, signal: AbortSig
   }
 }
 
-function isSaved({ sync, mailboxes }: Status, verifies: boolean): boolean {
+function isSaved(status: Status, verifies: boolean): boolean {
+  const { mailboxes } = status;
   const isVerified = mailboxes.length > 0 && mailboxes.every(({ state }) => state === 'saved');
-  return sync === 'saved' && (isVerified || !verifies);
+  return hasCopy(status) && (isVerified || !verifies);
 }
 
-function isBusy({ sync, network, mailboxes }: Status): boolean {
-  if (sync !== 'saved') return sync === 'saving' || sync === 'checking';
+function isBusy(status: Status): boolean {
+  const { sync, network, mailboxes } = status;
+  if (!hasCopy(status)) return sync === 'saving' || sync === 'checking';
   return network === 'connecting' || mailboxes.some(({ state }) => state === 'reading' || state === 'saving');
 }
 

@@ -1,4 +1,4 @@
-import { type Calls, type Failure, TABS_VERSION } from '../engine/host.js';
+import { type Calls, TABS_VERSION } from '../engine/host.js';
 import { loadWasm } from '../engine/load.js';
 import type { Announcement, FollowerMessage, ToFollower, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
@@ -98,7 +98,8 @@ export class Follower {
     const { leader: id, term, version, ready, settings } = message;
     const tab = this.#tab;
     if (version !== TABS_VERSION) {
-      tab.events.onFailed(versionMismatch(version));
+      // An older leader does not count as seen, so its lock is stolen unless it yields in time.
+      tab.tabChannel.announce({ type: 'yield', version: TABS_VERSION });
       return;
     }
     tab.settings = mergeSettings(tab.settings, settings);
@@ -258,12 +259,4 @@ export class Follower {
     this.#markLeaderSeen();
     this.#tab.tabChannel.announce({ type: 'seeking' });
   }
-}
-
-/** Makes the failure for a tab whose package differs from that of the leader. */
-function versionMismatch(leaderVersion: number): Failure {
-  const outdated = leaderVersion > TABS_VERSION ? 'this one' : 'that one';
-  const remedy = `reload ${outdated}, so that all use the newer`;
-  const message = `another tab has the store open with another version of the package; ${remedy}`;
-  return { code: 'VersionMismatch', message };
 }

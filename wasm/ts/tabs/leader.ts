@@ -41,6 +41,10 @@ export class Leader {
     return this.#server !== undefined;
   }
 
+  get hasFollowers(): boolean {
+    return (this.#server?.followerCount ?? 0) > 0;
+  }
+
   /**
    * Opens the store.
    * @param takesOver whether another tab may still have it open

@@ -5,7 +5,10 @@ import { storeName, type TabId, tabName } from './names.js';
 import type { AckState, Numbered } from './reliable-channel.js';
 import type { Settings } from './settings.js';
 
-/** Messages to all tabs. */
+/**
+ * Messages to all tabs. Tabs of all versions read `type` and `version`, so these never change.
+ * Neither do the names in `names.ts`.
+ */
 export type Announcement =
   /** The sender leads: it has the store open (`ready`) or is opening it. */
   | {
@@ -18,6 +21,8 @@ export type Announcement =
     }
   /** The sender looks for the leader. */
   | { readonly type: 'seeking' }
+  /** Tabs with a lower version must finish their calls and close the store. */
+  | { readonly type: 'yield'; readonly version: number }
   /** The store was deleted from this device. */
   | { readonly type: 'forgotten' };
 

@@ -19,6 +19,7 @@ import {
   type Reply,
   type Request,
   type StoreHost,
+  TABS_VERSION,
 } from '../engine/host.js';
 import type { LocalHost } from '../engine/local-host.js';
 import { offlineStatus } from '../engine/offline-status.js';
@@ -52,6 +53,16 @@ const FORGOTTEN: Failure = {
     'the store was deleted from this device; open it again to create a new one, or join its members with an invitation',
 };
 
+/** The failure in tabs whose package is older than that of another tab. */
+const OUTDATED: Failure = {
+  code: 'Outdated',
+  message: 'a tab with a newer version of the package has taken the store over; reload this tab',
+};
+
+/** How often, and for how long each, a leader that yields waits for its followers to finish. */
+const YIELD_CHECKS_MAX = 25;
+const YIELD_CHECK_INTERVAL_MS = 20;
+
 type OpenRequest = Calls['open']['request'];
 type OpenReply = Calls['open']['reply'];
 
@@ -61,7 +72,7 @@ export class SharedHost implements StoreHost {
   #tab: Tab | undefined;
   /** `undefined` before the store is opened, and after this tab has closed it or has failed. */
   #role: Leader | Follower | undefined;
-  /** The error of calls while this tab has no role. */
+  /** The error of calls while this tab has no role, or yields to a newer one. */
   #failure = NOT_OPEN;
   /** The pending reply to `open`. */
   #pendingOpen: { resolve: (opened: OpenReply) => void; reject: (failure: Failure) => void } | undefined;
@@ -96,7 +107,8 @@ export class SharedHost implements StoreHost {
     if (request.call === 'close') return this.#close();
     const tab = this.#tab;
     const role = this.#role;
-    if (!tab || !role) return isNotice(request) ? Promise.resolve() : Promise.reject(this.#failure);
+    if (!tab || !role || this.#failure === OUTDATED)
+      return isNotice(request) ? Promise.resolve() : Promise.reject(this.#failure);
     switch (request.call) {
       case 'configure': {
         const before = tab.settings;
@@ -168,6 +180,10 @@ export class SharedHost implements StoreHost {
     if (message.type === 'forgotten') {
       deleteRecoveryCopy(tab.request.name);
       this.#end(FORGOTTEN);
+    } else if ('version' in message && message.version > TABS_VERSION) {
+      // Once the newer tab leads, nobody answers the calls of this one.
+      if (message.type === 'leading') this.#end(OUTDATED);
+      else if (this.#failure !== OUTDATED) void this.#yield();
     } else {
       this.#role?.onAnnouncement(message);
     }
@@ -236,11 +252,24 @@ export class SharedHost implements StoreHost {
     }, HANDOVER_TIMEOUT_MS);
   }
 
-  async #close(): Promise<undefined> {
+  /** Refuses further calls, finishes the earlier ones, and leaves the store to a newer tab. */
+  async #yield(): Promise<void> {
+    this.#failure = OUTDATED;
+    for (
+      let checks = 0;
+      checks < YIELD_CHECKS_MAX && this.#role instanceof Leader && this.#role.hasFollowers;
+      checks += 1
+    ) {
+      await new Promise((resolve) => setTimeout(resolve, YIELD_CHECK_INTERVAL_MS));
+    }
+    await this.#close(OUTDATED);
+  }
+
+  async #close(failure = CLOSED): Promise<undefined> {
     await this.#tab?.outbox.drained();
     if (!this.#role) return;
     if (this.#role instanceof Leader) await this.#role.close();
-    this.#end(CLOSED);
+    this.#end(failure);
   }
 
   /** Ends this tab's part in the store. Pending and later calls fail with `failure`. */
@@ -255,8 +284,11 @@ export class SharedHost implements StoreHost {
     role?.end();
     const status = tab?.state?.status;
     // A leader that has closed the store has already reported its final status.
-    if (status && ((role instanceof Follower && role.hasLeader) || failure === FORGOTTEN)) {
-      this.#emit({ event: 'status', status: offlineStatus(status, failure.message) });
+    if (status && ((role instanceof Follower && role.hasLeader) || failure === FORGOTTEN || failure === OUTDATED)) {
+      this.#emit({
+        event: 'status',
+        status: { ...offlineStatus(status, failure.message), outdated: failure === OUTDATED },
+      });
     }
     this.#emit({ event: 'presence', present: [], changed: [] });
     tab?.close(failure);
@@ -301,6 +333,6 @@ export class SharedHost implements StoreHost {
     // A later leader does not know about the loss.
     const lost = this.#tab?.state?.status.storage.lost ?? status.storage.lost;
     const tabStatus = lost === undefined ? status : { ...status, storage: { ...status.storage, lost } };
-    return this.#role instanceof Follower && this.#role.hasLeader ? { ...tabStatus, role: 'follower' } : tabStatus;
+    return this.#role instanceof Follower && this.#role.hasLeader ? { ...tabStatus, tab: 'follower' } : tabStatus;
   }
 }

@@ -53,10 +53,16 @@ export class Load<C extends Cell> {
       for (const cell of page.cells) {
         // A stored page may have cells beyond its end, and lack some spare ones.
         const position = selection.itemOf(cell) === undefined ? undefined : selection.positionOf(cell);
-        if (position !== undefined && (last === undefined || selection.compare(position, last) <= 0))
+        if (
+          position !== undefined &&
+          (last === undefined || selection.holdsAll || selection.compare(position, last) <= 0)
+        )
           this.#cells.set(cell.id, cell);
       }
-      if (last === undefined || this.#cells.size >= (isFirst ? Math.min(count, selection.limit + 1) : count)) {
+      if (
+        last === undefined ||
+        this.#cells.size >= (isFirst && !selection.holdsAll ? Math.min(count, selection.limit + 1) : count)
+      ) {
         if (last !== undefined && this.kind !== 'refill') this.counted = await selection.count?.(isFirst);
         this.result = { last, revision: page.revision };
         return;

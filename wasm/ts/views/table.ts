@@ -280,7 +280,7 @@ export class Table<C extends Cell> {
       else this.#host.update();
     };
     const changedAt = this.#changedAt;
-    load.run(selection, count).then(onDone, (error) => {
+    load.run(selection, selection.holdsAll ? Number.POSITIVE_INFINITY : count).then(onDone, (error) => {
       if (load.isCancelled) return;
       this.#cancelLoad(window);
       if (!isStorePartial(error)) {

@@ -1,4 +1,5 @@
 /** Live data that is read synchronously, for rendering. */
+import type { Arrival } from './arrival.js';
 import { Signal } from './signal.js';
 import type { Placed, Window } from './window.js';
 
@@ -59,11 +60,12 @@ export interface Projection<T, Item> {
 /** The parts of a window that a view reads. */
 type Source = Pick<Window<unknown>, 'isLoaded' | 'isSubscribed' | 'loaded' | 'hasMore' | 'total' | 'onChange'> & {
   readonly visible: readonly Placed[];
-  readonly selection: Pick<Window<unknown>['selection'], 'compare' | 'count' | 'id'>;
+  readonly selection: Pick<Window<unknown>['selection'], 'compare' | 'count' | 'id' | 'filter'>;
 };
 
 /** The view of a window. */
 export class LiveView<T, Item> implements ListView<T, Item> {
+  readonly arrival: Arrival;
   readonly #window: Source;
   readonly #projection: Projection<T, Item>;
   readonly #subscribed: Set<object>;
@@ -74,7 +76,8 @@ export class LiveView<T, Item> implements ListView<T, Item> {
   #projected: readonly Placed[] | undefined;
 
   /** @param subscribed holds the view while it has subscribers */
-  constructor(window: Source, projection: Projection<T, Item>, subscribed: Set<object>) {
+  constructor(window: Source, projection: Projection<T, Item>, subscribed: Set<object>, arrival: Arrival) {
+    this.arrival = arrival;
     this.#window = window;
     this.#projection = projection;
     this.#subscribed = subscribed;
@@ -97,6 +100,10 @@ export class LiveView<T, Item> implements ListView<T, Item> {
 
   get ready(): Promise<T> {
     return this.#window.loaded.then(() => this.current);
+  }
+
+  get hasFilter(): boolean {
+    return this.#window.selection.filter !== undefined;
   }
 
   get hasMore(): boolean {

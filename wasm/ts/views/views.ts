@@ -5,6 +5,7 @@
 import type { HostEvent } from '../engine/host.js';
 import { GossipStoreError, isStorePartial } from '../errors.js';
 import type { WatchedPrefixes } from '../operations/watched-prefixes.js';
+import type { Arrival } from './arrival.js';
 import type { Patch, Table, TableHost } from './table.js';
 import { LiveView, type Projection } from './view.js';
 import { type Cell, type Selection, Window } from './window.js';
@@ -21,6 +22,7 @@ interface Waiter {
 }
 
 export class Views implements TableHost {
+  readonly #arrival: Arrival;
   readonly #watched: WatchedPrefixes;
   readonly #reportError: (error: unknown) => void;
   /** The tables that have windows or patches. */
@@ -42,7 +44,8 @@ export class Views implements TableHost {
   #hasEnded = false;
 
   /** @param revision the revision of the last event before this opening */
-  constructor(revision: number, watched: WatchedPrefixes, reportError: (error: unknown) => void) {
+  constructor(revision: number, watched: WatchedPrefixes, arrival: Arrival, reportError: (error: unknown) => void) {
+    this.#arrival = arrival;
     this.#reported = revision;
     this.#watched = watched;
     this.#reportError = reportError;
@@ -62,7 +65,7 @@ export class Views implements TableHost {
     const existing = this.#views.get(key)?.deref();
     if (existing) return existing as LiveView<T, D>;
     const window = new Window(selection);
-    const view = new LiveView(window, projection, this.#subscribed);
+    const view = new LiveView(window, projection, this.#subscribed, this.#arrival);
     // Watched first, so that the events after the first page have the changes.
     const unwatch = this.#watched.add(selection.prefix);
     this.#tables.add(table as unknown as AnyTable);

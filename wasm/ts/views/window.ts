@@ -42,6 +42,10 @@ export interface Selection<C> {
   /** The prefix of the keys whose changes it needs. */
   readonly prefix: string;
   readonly limit: number;
+  /** Whether the window needs all cells, to sort or count them. Pages may then have any order. */
+  readonly holdsAll?: boolean;
+  /** The application's own test, which is part of the view's identity. */
+  readonly filter?: unknown;
   /** Returns the position of a cell, or `undefined` if it is not selected. */
   positionOf(cell: C): string | undefined;
   /** Returns a negative number if position `a` is shown before `b`, and 0 if they are equal. */
@@ -174,8 +178,8 @@ export class Window<C> {
 
   /** Releases the last items, if the window has far more than it needs. */
   cut(released: Set<Slot<C>>): void {
-    const { limit } = this.selection;
-    if (!this.isLoaded || this.size <= limit + 2 * SPARE_ITEMS) return;
+    const { limit, holdsAll } = this.selection;
+    if (!this.isLoaded || holdsAll || this.size <= limit + 2 * SPARE_ITEMS) return;
     for (const entry of this.#entries.splice(limit + SPARE_ITEMS)) this.#release(entry, released);
     this.end = this.#entries.at(-1)?.position;
   }

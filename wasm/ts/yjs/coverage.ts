@@ -5,12 +5,32 @@ import { decodeUpdate, GC, Item } from 'yjs';
 type Span = [start: number, end: number];
 type Spans = Map<number, Span[]>;
 
+const cache = new WeakMap<Uint8Array, Coverage | undefined>();
+
 export class Coverage {
   readonly #insertions: Spans = new Map();
   readonly #deletions: Spans = new Map();
 
-  /** Throws if the update is malformed. */
-  static of(update: Uint8Array): Coverage {
+  /** Returns `undefined` if the update is malformed. */
+  static of(update: Uint8Array): Coverage | undefined {
+    try {
+      if (!cache.has(update)) cache.set(update, Coverage.#decode(update));
+    } catch {
+      cache.set(update, undefined);
+    }
+    return cache.get(update);
+  }
+
+  get hasInsertions(): boolean {
+    return this.#insertions.size > 0;
+  }
+
+  /** Returns whether a document with this state vector has all insertions. */
+  isWithin(state: ReadonlyMap<number, number>): boolean {
+    return [...this.#insertions].every(([client, spans]) => (spans.at(-1)?.[1] ?? 0) <= (state.get(client) ?? 0));
+  }
+
+  static #decode(update: Uint8Array): Coverage {
     const coverage = new Coverage();
     const { structs, ds } = decodeUpdate(update);
     for (const struct of structs) {
@@ -26,10 +46,14 @@ export class Coverage {
   }
 
   /** Returns a function that tells whether some updates together contain another one. */
-  static union(parts: readonly Coverage[]): (other: Coverage) => boolean {
+  static union(updates: readonly Uint8Array[]): (other: Uint8Array) => boolean {
+    const parts = updates.flatMap((update) => Coverage.of(update) ?? []);
     const insertions = merge(parts.map((part) => part.#insertions));
     const deletions = merge(parts.map((part) => part.#deletions));
-    return (other) => contains(insertions, other.#insertions) && contains(deletions, other.#deletions);
+    return (update) => {
+      const other = Coverage.of(update);
+      return other !== undefined && contains(insertions, other.#insertions) && contains(deletions, other.#deletions);
+    };
   }
 }
 

@@ -7,11 +7,12 @@ import {
   removeAwarenessStates,
 } from 'y-protocols/awareness';
 import type { Doc } from 'yjs';
+import type { DocumentSource } from '../documents/document-format.js';
 import type { Failure } from '../engine/host.js';
-import type { GossipStore, PresenceChannel } from '../replicated-store.js';
+import type { PresenceChannel } from '../operations/presence-channel.js';
 
 /** The state of one editor. */
-export interface Cursor {
+interface Cursor {
   readonly client: number;
   readonly update: Uint8Array;
 }
@@ -22,22 +23,19 @@ const COLOUR = /^(#?\w+|(rgba?|hsla?|hwb|(ok)?l(ab|ch))\([\w\s.,%/-]*\))$/i;
 export class Cursors {
   readonly awareness: Awareness;
   readonly #channel: PresenceChannel<Cursor>;
-  readonly #origin: unknown;
-  readonly #store: GossipStore;
+  readonly #source: DocumentSource;
   readonly #unsubscribe: () => void;
   /** The clients whose cursors are shown. */
   #clients = new Set<number>();
   /** The tabs whose cursors cannot be read. Each is reported once. */
   #unreadable = new Set<string>();
 
-  constructor(doc: Doc, channel: PresenceChannel<Cursor>, origin: unknown, store: GossipStore) {
+  constructor(doc: Doc, source: DocumentSource) {
     this.awareness = new Awareness(doc);
-    this.#channel = channel;
-    this.#origin = origin;
-    this.#store = store;
+    this.#channel = source.channel as PresenceChannel<Cursor>;
+    this.#source = source;
     this.awareness.on('update', this.#publish);
-    this.#unsubscribe = channel.subscribe(() => this.#show());
-    this.#show();
+    this.#unsubscribe = source.channel.others.subscribe(() => this.#show());
   }
 
   close(): void {
@@ -55,7 +53,7 @@ export class Cursors {
       }
     } catch (error) {
       // Yjs also renews the state from a timer, where nobody could catch this.
-      this.#store.reportError(error);
+      this.#source.reportError(error);
     }
   };
 
@@ -63,22 +61,20 @@ export class Cursors {
   #show(): void {
     const clients = new Set<number>();
     const unreadable = new Set<string>();
-    for (const { id, by, value } of this.#channel.others) {
+    for (const { id, by, value } of this.#channel.others.current) {
       try {
-        const update = modifyAwarenessUpdate(value.update, (state) =>
-          sanitize(state, this.#store.members.get(by)?.name),
-        );
-        applyAwarenessUpdate(this.awareness, update, this.#origin);
+        const update = modifyAwarenessUpdate(value.update, (state) => sanitize(state, this.#source.nameOf(by)));
+        applyAwarenessUpdate(this.awareness, update, this);
         if (value.client !== this.awareness.clientID) clients.add(value.client);
       } catch (cause) {
         unreadable.add(id);
         const message = `the cursor of the tab ${id} cannot be shown and is skipped; that tab may need an update`;
         if (!this.#unreadable.has(id))
-          this.#store.reportError({ code: 'ValueCorrupt', message, cause } satisfies Failure);
+          this.#source.reportError({ code: 'ValueCorrupt', message, cause } satisfies Failure);
       }
     }
     const departed = [...this.#clients].filter((client) => !clients.has(client));
-    removeAwarenessStates(this.awareness, departed, this.#origin);
+    removeAwarenessStates(this.awareness, departed, this);
     // A tab returns with the same clock, and Yjs would ignore a state that it remembers.
     for (const client of departed) this.awareness.meta.delete(client);
     this.#clients = clients;

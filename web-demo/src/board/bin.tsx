@@ -11,7 +11,7 @@ import { nameOf, useBoard } from './context.js';
 
 export function Bin() {
   const board = useBoard();
-  const cards = useView(board.bin);
+  const { data: cards = [] } = useView(board.bin);
   const [isOpen, setOpen] = useState(false);
   useEffect(() => announceDeletes(board), [board]);
   if (cards.length === 0 && !isOpen) return null;

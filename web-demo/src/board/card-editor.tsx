@@ -1,5 +1,5 @@
 // An open card. It is edited in place, and every keystroke is saved.
-import { useField } from '@gossipstore/core/react';
+import { useDoc, useField } from '@gossipstore/core/react';
 import { ImageOff, Trash2 } from 'lucide-react';
 import { type MouseEvent, useEffect, useRef } from 'react';
 import type { Card } from '../data/board.js';
@@ -45,7 +45,7 @@ export function CardEditor({ card, onMove, onClose }: { card: Card; onMove(day: 
   };
   return (
     <div className="editor">
-      <Note card={card.id} />
+      <Note card={card} />
       <fieldset className="row" aria-label="Tags">
         {TAGS.map((tag) => (
           <button
@@ -97,18 +97,20 @@ export function CardEditor({ card, onMove, onClose }: { card: Card; onMove(day: 
   );
 }
 
-function Note({ card }: { card: string }) {
-  const { notes, store } = useBoard();
+function Note({ card }: { card: Card }) {
+  const { store } = useBoard();
+  const { data: note } = useDoc(card.note);
   const parent = useRef<HTMLDivElement>(null);
   const me = usePeople().find(({ id }) => id === store.me);
   useEffect(() => {
     const color = colourOf(me);
-    notes.awareness.setLocalStateField('user', { name: nameOf(me), color, colorLight: `${color}33` });
-  }, [notes, me]);
+    note?.awareness.setLocalStateField('user', { name: nameOf(me), color, colorLight: `${color}33` });
+  }, [note, me]);
   useEffect(() => {
+    if (!note) return;
     const element = parent.current as HTMLElement;
-    const closing = loadNoteEditor().then(({ editNote }) => editNote(element, notes, card));
+    const closing = loadNoteEditor().then(({ editNote }) => editNote(element, note));
     return () => void closing.then((close) => close());
-  }, [notes, card]);
+  }, [note]);
   return <div ref={parent} className="field note-editor" />;
 }

@@ -1,16 +1,7 @@
 import { useSortable } from '@dnd-kit/react/sortable';
 import { useView } from '@gossipstore/core/react';
 import { Clock, GripVertical, Heart } from 'lucide-react';
-import {
-  type KeyboardEvent,
-  memo,
-  type RefObject,
-  useCallback,
-  useEffect,
-  useMemo,
-  useRef,
-  useSyncExternalStore,
-} from 'react';
+import { type KeyboardEvent, memo, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
 import type { Card } from '../data/board.js';
 import { dayOf } from '../data/place.js';
 import { CardEditor, TitleField } from './card-editor.js';
@@ -64,8 +55,8 @@ export const CardView = memo((props: Props) => {
   const data = useMemo(() => ({ day, place, before, after }), [day, place, before, after]);
   const canEdit = useCanEdit();
   const { ref } = useSortable({ id, index, group: day, data, disabled: !canEdit });
-  const items = useView(board.itemsOf(id));
-  const note = useNote(id);
+  const { data: items = [] } = useView(board.itemsOf(id));
+  const note = useExcerpt(card);
   const { unsentSince = Infinity } = useDelivery();
   const isUnsent = [card, ...items].some((row) => row.updatedBy === board.store.me && row.updatedAt > unsentSince);
   const title = titleOf(card);
@@ -177,14 +168,16 @@ function Grip({ card, index, isLast, actions, title }: Props & { title: string }
   );
 }
 
-function useNote(card: string): string {
-  const text = useBoard().notes.doc.getText(card);
-  const subscribe = useCallback(
-    (listener: () => void) => {
-      text.observe(listener);
-      return () => text.unobserve(listener);
-    },
-    [text],
-  );
-  return useSyncExternalStore(subscribe, () => text.toString().slice(0, EXCERPT_CHARS).trim());
+function useExcerpt({ note }: Card): string {
+  const [excerpt, setExcerpt] = useState('');
+  useEffect(() => {
+    let isCurrent = true;
+    // The card may be erased meanwhile.
+    const text = note.text().catch(() => '');
+    void text.then((text) => isCurrent && setExcerpt(text.slice(0, EXCERPT_CHARS).trim()));
+    return () => {
+      isCurrent = false;
+    };
+  }, [note]);
+  return excerpt;
 }

@@ -1,5 +1,5 @@
 // The replica that the components below a `BoardContext` show, and its people.
-import { useMembers, useOthers, useRows } from '@gossipstore/core/react';
+import { useView } from '@gossipstore/core/react';
 import { type CSSProperties, createContext, use, useCallback, useMemo, useSyncExternalStore } from 'react';
 import { type Board, canEdit, type Person } from '../data/board.js';
 import type { Delivery, DeliveryState } from './delivery.js';
@@ -41,9 +41,10 @@ export function useCanEdit(): boolean {
  */
 export function usePeople(): readonly Person[] {
   const { store, people } = useBoard();
-  const [rows, members] = [useRows(people, { limit: 100 }), useMembers(store)];
+  const { data: rows } = useView(people.view({ limit: 100 }));
+  const { data: members = [] } = useView(store.members);
   return useMemo(() => {
-    const people = new Map<string, Person>(rows.map((row) => [row.id, row]));
+    const people = new Map<string, Person>(rows?.map((row) => [row.id, row]));
     for (const { id, name = '' } of members) people.set(id, { id, name, colour: people.get(id)?.colour ?? -1 });
     return [...people.values()];
   }, [rows, members]);
@@ -70,7 +71,8 @@ export function usePerson(by: string): { name: string; style: CSSProperties } {
 export function usePresent(): string[] {
   const { store } = useBoard();
   const { unlinked } = useDelivery();
-  return [...new Set([store.me, ...useOthers(store).map(({ by }) => by)])].filter((by) => !unlinked.includes(by));
+  const { data: others = [] } = useView(store.presence.others);
+  return [...new Set([store.me, ...others.map(({ by }) => by)])].filter((by) => !unlinked.includes(by));
 }
 
 export function Face({ by, isAway = false }: { by: string; isAway?: boolean }) {

@@ -1,6 +1,6 @@
 import { CollisionPriority } from '@dnd-kit/abstract';
 import { useDroppable } from '@dnd-kit/react';
-import { useRow, useView } from '@gossipstore/core/react';
+import { useView } from '@gossipstore/core/react';
 import { Plus } from 'lucide-react';
 import { useMemo, useState } from 'react';
 import { dayOf, placeBetween } from '../data/place.js';
@@ -36,10 +36,11 @@ export function Day({ day, isShown, open, drag, news, actions }: Props) {
     await view.ready;
     setWindow({ limit, view });
   };
-  const stored = useView(view);
+  const { data: stored = view.current } = useView(view);
   const slots = new Map(stored.slice(0, limit).map((card) => [card.id, { card, place: card.place }]));
   // The open card and the dragged one are not shown at their stored places.
-  const [openCard, draggedCard] = [useRow(board.cards, open?.id ?? 'none'), useRow(board.cards, drag?.id ?? 'none')];
+  const { data: openCard } = useView(board.cards.row(open?.id));
+  const { data: draggedCard } = useView(board.cards.row(drag?.id));
   if (open && openCard) slots.set(open.id, { card: openCard, place: open.place });
   if (drag && draggedCard) slots.set(drag.id, { card: draggedCard, place: drag.place });
   const shown = [...slots.values()].filter(({ place }) => dayOf(place) === day);
@@ -51,7 +52,7 @@ export function Day({ day, isShown, open, drag, news, actions }: Props) {
   const add = async () => {
     if (stored.length >= limit) await showUpTo(limit + 1);
     const place = placeBetween(day, last, hidden);
-    actions.open({ id: board.cards.insert({ place }), place });
+    actions.open({ id: board.cards.insert({ place }).id, place });
   };
   return (
     <div ref={ref} className={isShown ? 'day shown' : 'day'} data-day={DAYS[day]}>

@@ -19,7 +19,7 @@ export function useNews(): [news: News, dismiss: () => void] {
     const { me, presence } = board.store;
     let arrivals = new Map<string, number>();
     const onPresence = () => {
-      const present = presence.others.filter(({ by }) => !delivery.state.unlinked.includes(by));
+      const present = presence.others.current.filter(({ by }) => !delivery.state.unlinked.includes(by));
       arrivals = new Map(present.map(({ by }) => [by, arrivals.get(by) ?? performance.now()]));
     };
     const isWatched = (by: string) => !document.hidden && performance.now() - (arrivals.get(by) ?? NaN) > CATCH_UP_MS;
@@ -34,7 +34,11 @@ export function useNews(): [news: News, dismiss: () => void] {
       if (cards.length > 0) oldest = view.hasMore ? (cards.at(-1) as Card).updatedAt : 0;
     };
     onPresence();
-    const subscriptions = [presence.subscribe(onPresence), delivery.subscribe(onPresence), view.subscribe(onCards)];
+    const subscriptions = [
+      presence.others.subscribe(onPresence),
+      delivery.subscribe(onPresence),
+      view.subscribe(onCards),
+    ];
     return () => {
       for (const unsubscribe of subscriptions) unsubscribe();
     };

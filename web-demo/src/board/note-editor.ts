@@ -1,12 +1,12 @@
 import { standardKeymap } from '@codemirror/commands';
 import { EditorView, keymap, placeholder } from '@codemirror/view';
-import type { GossipProvider } from '@gossipstore/core/yjs';
+import type { OpenDoc } from '@gossipstore/core/yjs';
 import { yCollab, yUndoManagerKeymap } from 'y-codemirror.next';
 import { UndoManager } from 'yjs';
 
 /** Shows an editor for a card's shared text, with the carets of others. Returns its cleanup. */
-export function editNote(parent: HTMLElement, { doc, awareness }: GossipProvider, card: string): () => void {
-  const text = doc.getText(card);
+export function editNote(parent: HTMLElement, { doc, awareness }: OpenDoc): () => void {
+  const text = doc.getText();
   const undoManager = new UndoManager(text);
   const view = new EditorView({
     parent,

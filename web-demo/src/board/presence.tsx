@@ -24,10 +24,12 @@ export const drags = ({ store }: Board) => store.presence.channel<unknown>('drag
 
 /** Returns the values of a channel that fit a schema. Other members can publish anything. */
 function useValues<T>(channel: PresenceChannel, schema: z.ZodMiniType<T>) {
-  return useSyncExternalStore(channel.subscribe, () => channel.others).flatMap(({ id: tab, by, value }) => {
-    const { data } = schema.safeParse(value);
-    return data ? [{ ...data, tab, by }] : [];
-  });
+  return useSyncExternalStore(channel.others.subscribe, () => channel.others.current).flatMap(
+    ({ id: tab, by, value }) => {
+      const { data } = schema.safeParse(value);
+      return data ? [{ ...data, tab, by }] : [];
+    },
+  );
 }
 
 export const useRemoteDrag = () => useValues(drags(useBoard()), Drag)[0];

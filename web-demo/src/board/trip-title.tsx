@@ -1,15 +1,15 @@
-import { useField, useRow } from '@gossipstore/core/react';
+import { useField, useView } from '@gossipstore/core/react';
 import { TRIP } from '../data/board.js';
 import { useBoard, useCanEdit } from './context.js';
 import { Versions } from './versions.js';
 
 export function useTripTitle(): string {
-  return useRow(useBoard().trips, TRIP)?.title || 'A trip';
+  return useView(useBoard().trips.row(TRIP)).data?.title || 'A trip';
 }
 
 export function TripTitle() {
   const { trips } = useBoard();
-  const trip = useRow(trips, TRIP);
+  const trip = useView(trips.row(TRIP)).data;
   const field = useField(trips, trip, 'title');
   const canEdit = useCanEdit();
   const placeholder = trip ? 'Name this trip' : 'Waiting for the board…';

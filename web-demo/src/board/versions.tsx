@@ -1,5 +1,5 @@
 // Concurrent values of a title, with the words in which they differ marked.
-import type { FieldSibling } from '@gossipstore/core';
+import type { Sibling } from '@gossipstore/core';
 import { diffArrays } from 'diff';
 import { Split } from 'lucide-react';
 import { useEffect, useState } from 'react';
@@ -8,7 +8,7 @@ import { TITLE_CHARS_MAX } from './card-parts.js';
 import { Face, useBoard, useNameOf, usePerson } from './context.js';
 
 interface Props {
-  readonly versions: readonly FieldSibling[];
+  readonly versions: readonly Sibling[];
   onKeep(title: string): unknown;
   onKeepAll?(titles: string[]): unknown;
 }

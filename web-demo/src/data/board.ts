@@ -1,7 +1,6 @@
 // The data of a board: its collections, and every change that a person can make.
-import { add, between, type GossipStore, increment, type Row, remove, StoredFile } from '@gossipstore/core';
-import { GossipProvider } from '@gossipstore/core/yjs';
-import { Doc } from 'yjs';
+import { add, between, defineCollection, defineSchema, type GossipStore, increment, remove } from '@gossipstore/core';
+import { yjs } from '@gossipstore/core/yjs';
 import * as z from 'zod/mini';
 import { dayOf, Place, placeBetween, rangeOf } from './place.js';
 import { NAMES } from './sample.js';
@@ -13,7 +12,7 @@ const Card = z.object({
   /** The day and the order are one field, so that two concurrent moves never mix. */
   place: Place,
   /** A photo, or the name of a drawing. */
-  cover: z.union([z.string(), z.instanceof(StoredFile)]),
+  cover: z.union([z.string(), z.file()]),
   tags: z.set(z.string()),
   likes: z.int(),
   deletedBy: z.string(),
@@ -21,8 +20,20 @@ const Card = z.object({
 const Item = z.object({ card: z.string(), text: z.string(), done: z.boolean(), order: z.string() });
 const Person = z.object({ name: z.string(), colour: z.int() });
 
-export type Card = Row<z.infer<typeof Card>>;
-export type Item = Row<z.infer<typeof Item>>;
+const collections = {
+  trips: defineCollection(Trip),
+  cards: defineCollection(Card, {
+    defaults: { title: '', cover: '', tags: new Set(), likes: 0, deletedBy: '' },
+    docs: { note: yjs },
+  }),
+  items: defineCollection(Item, { defaults: { done: false } }),
+  people: defineCollection(Person),
+};
+export const schema = defineSchema({ collections });
+
+export type Store = GossipStore<typeof schema>;
+export type Card = typeof collections.cards.$row;
+export type Item = typeof collections.items.$row;
 export type Person = z.infer<typeof Person> & { readonly id: string };
 
 /** The id of the only row of `trips`. */
@@ -30,7 +41,7 @@ export const TRIP = 'trip';
 
 const queryOf = (day: number) => ({ where: { deletedBy: '', place: rangeOf(day) }, orderBy: 'place' }) as const;
 
-export const canEdit = ({ status }: GossipStore): boolean => ['writer', 'admin'].includes(status.access);
+export const canEdit = ({ status }: Store): boolean => ['writer', 'admin'].includes(status.access);
 
 export class Board {
   readonly trips;
@@ -38,16 +49,12 @@ export class Board {
   readonly items;
   /** The id of a person is their `me` as a member. */
   readonly people;
-  /** One Yjs document, with a shared text for each card. */
-  readonly notes;
 
-  constructor(readonly store: GossipStore) {
-    const defaults = { title: '', cover: '', tags: new Set<string>(), likes: 0, deletedBy: '' };
-    this.trips = store.collection('trips', { schema: Trip });
-    this.cards = store.collection('cards', { schema: Card, defaults });
-    this.items = store.collection('items', { schema: Item, defaults: { done: false } });
-    this.people = store.collection('people', { schema: Person });
-    this.notes = new GossipProvider(store, 'notes', new Doc());
+  constructor(readonly store: Store) {
+    this.trips = store.collection('trips');
+    this.cards = store.collection('cards');
+    this.items = store.collection('items');
+    this.people = store.collection('people');
   }
 
   cardsOf(day: number, limit: number) {
@@ -60,7 +67,7 @@ export class Board {
 
   /** The cards that were edited last, whatever the size of the board. */
   get recentCards() {
-    return this.cards.view({ orderBy: 'updatedAt', reverse: true, limit: 50 });
+    return this.cards.view({ orderBy: '-updatedAt', limit: 50 });
   }
 
   itemsOf(card: string) {
@@ -74,7 +81,7 @@ export class Board {
     const name = known ?? person?.name ?? (NAMES[colour % NAMES.length] as string);
     if (known === undefined) await this.store.members.setName(name);
     // Unlike `insert`, this is no step for `undo`.
-    await this.people.insertMany([{ id: this.store.me, name, colour }]);
+    await this.people.insertMany([{ id: this.store.me, name, colour }], { ifMissing: true });
   }
 
   /** Changes the own name. The row has a copy, for the time after the membership. */
@@ -104,13 +111,13 @@ export class Board {
   }
 
   addItem(card: string, text: string) {
-    this.items.insert({ card, text, order: between(this.itemsOf(card).current.at(-1)?.order) });
+    return this.items.insert({ card, text, order: between(this.itemsOf(card).current.at(-1)?.order) });
   }
 
   /** Resolves a conflict with a card for each title. The first keeps the likes and the note. */
   keepAll({ id, place, tags }: Card, [title = '', ...others]: readonly string[]) {
     return this.store.transaction((tx) => {
-      const cards = tx.collection(this.cards);
+      const cards = tx.collection('cards');
       cards.update(id, { title });
       for (const title of others) cards.insert({ title, tags, place: placeBetween(dayOf(place), place, place) });
     });
@@ -128,7 +135,6 @@ export class Board {
   /** Deletes cards for good, with their checklists and notes. */
   async erase(cards: readonly Card[]) {
     const items = await Promise.all(cards.map(({ id }) => this.items.find({ where: { card: id } })));
-    for (const note of cards.map(({ id }) => this.notes.doc.getText(id))) note.delete(0, note.length);
     await this.items.deleteMany(items.flat().map(({ id }) => id));
     await this.cards.deleteMany(cards.map(({ id }) => id));
   }

@@ -1,6 +1,6 @@
 // What an admin can do with the other people of a board, and with its links.
 import type { Member, MemberRole } from '@gossipstore/core';
-import { useMembers, useStatus } from '@gossipstore/core/react';
+import { useStatus, useView } from '@gossipstore/core/react';
 import { useState } from 'react';
 import { Face, nameOf, useBoard } from '../board/context.js';
 import { type Asked, type Change, Question } from './question.js';
@@ -9,7 +9,7 @@ import { describeError, describeLink, describeRole, ROLES } from './words.js';
 
 export function MemberList({ present }: { present: readonly string[] }) {
   const { store } = useBoard();
-  const members = useMembers(store);
+  const { data: members = [] } = useView(store.members);
   const me = members.find(({ id }) => id === store.me);
   const [problem, setProblem] = useState('');
   const run: Change = (change) => {

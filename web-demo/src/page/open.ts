@@ -1,6 +1,6 @@
 // Opens the board of the page's address.
 import { GossipStore, GossipStoreError } from '@gossipstore/core';
-import { Board, canEdit, TRIP } from '../data/board.js';
+import { Board, canEdit, type Store, schema, TRIP } from '../data/board.js';
 import { seed } from '../data/seed.js';
 import { load, save } from './saved.js';
 
@@ -30,15 +30,15 @@ export async function loadSettings(): Promise<Settings> {
   }
 }
 
-export function openStore(link: string, { relays }: Settings): Promise<GossipStore> {
-  return GossipStore.openLink(link, { name: OWN_BOARD, relays: relays?.length ? relays : undefined });
+export function openStore(link: string, { relays }: Settings): Promise<Store> {
+  return GossipStore.openLink(link, { name: OWN_BOARD, schema, relays: relays?.length ? relays : undefined });
 }
 
 export async function openBoard(settings: Settings, onError: (error: unknown) => void): Promise<Board> {
   const store = await openStore(location.href, settings).catch((error) => {
-    if (!(error instanceof GossipStoreError) || error.code !== 'InvalidRelayAddress') throw error;
-    onError(error);
-    return GossipStore.openLink(location, { name: OWN_BOARD, relays: [] });
+    if (!(error instanceof GossipStoreError) || error.code !== 'InvalidOptions') throw error;
+    onError({ code: 'InvalidRelay' });
+    return GossipStore.openLink(location, { name: OWN_BOARD, schema, relays: [] });
   });
   store.addEventListener('error', ({ error }) => onError(error));
   const board = new Board(store);
@@ -60,7 +60,6 @@ export async function openBoard(settings: Settings, onError: (error: unknown) =>
     store.addEventListener('status', introduce);
     void introduce();
   }
-  await board.notes.whenSynced;
   return board;
 }
 
@@ -71,8 +70,8 @@ export async function openSecondReplica({ store }: Board): Promise<Board> {
   const isMember = isStored && store.members.current.some(({ id }) => id === load('phone', ''));
   const board = new Board(
     await (isMember
-      ? GossipStore.open(name, { relays: [] })
-      : GossipStore.join(await store.invite({ uses: 1, withoutRelays: true }), { name, relays: [] })),
+      ? GossipStore.open(name, { schema, relays: [] })
+      : GossipStore.join(await store.link({ uses: 1, withoutRelays: true }), { name, schema, relays: [] })),
   );
   save('phone', board.store.me);
   if (!isMember) await board.introduce({ colour: 1 });

@@ -1,5 +1,5 @@
 // The people of this board, and the other boards of this browser.
-import { useMembers } from '@gossipstore/core/react';
+import { useView } from '@gossipstore/core/react';
 import { useEffect, useState } from 'react';
 import { Face, useBoard, useNameOf, usePeople, usePresent } from '../board/context.js';
 import { useTripTitle } from '../board/trip-title.js';
@@ -35,7 +35,7 @@ export function People({ settings }: { settings: Settings }) {
   const [isOpen, setOpen] = useState(false);
   const present = usePresent();
   const nameOf = useNameOf();
-  const members = useMembers(store);
+  const { data: members = [] } = useView(store.members);
   const all = usePeople().filter(({ id }) => members.some((member) => member.id === id));
   // Earlier devices of one person have the same name and colour.
   const lookOf = (id: string) => `${nameOf(id)} ${all.find((person) => person.id === id)?.colour}`;
@@ -77,7 +77,7 @@ export function People({ settings }: { settings: Settings }) {
 function OwnName() {
   const board = useBoard();
   const { store } = board;
-  const me = useMembers(store).find(({ id }) => id === store.me);
+  const me = useView(store.members).data?.find(({ id }) => id === store.me);
   const [typed, setTyped] = useState<string>();
   const rename = (name: string) => {
     setTyped(name);

@@ -37,14 +37,14 @@ export function usePhone(board: Board, isWanted: boolean): Replica | undefined {
 
 /** Unlike `useStatus`, this does not render the page again at every change of the status. */
 function useIsLeader({ store }: Board): boolean {
-  const [, setRole] = useState(store.status.role);
+  const [, setRole] = useState(store.status.tab);
   useEffect(() => {
-    const update = () => setRole(store.status.role);
+    const update = () => setRole(store.status.tab);
     store.addEventListener('status', update);
     update();
     return () => store.removeEventListener('status', update);
   }, [store]);
-  return store.status.role === 'leader';
+  return store.status.tab === 'leader';
 }
 
 export function Phone({ phone }: { phone: Replica | undefined }) {

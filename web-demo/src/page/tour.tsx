@@ -102,7 +102,7 @@ async function editApart(board: Board, phone: Board): Promise<void> {
   const { id, title } = (await phone.cards.get('dinner')) ?? { id: 'dinner', title: '' };
   const [here, there] = RENAMES[RENAMES[0].includes(title as never) ? 1 : 0];
   // The visitor may have deleted the card.
-  for (const { cards } of [board, phone]) cards.insert({ title: 'Dinner', place: '1/a1' }, id);
+  for (const { cards } of [board, phone]) cards.insert({ id, title: 'Dinner', place: '1/a1' }, { ifMissing: true });
   await board.cards.update(id, { title: here, deletedBy: '' });
   await Promise.all([phone.cards.update(id, { title: there, deletedBy: '' }), phone.like(id)]);
 }

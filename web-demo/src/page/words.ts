@@ -1,35 +1,32 @@
 // Errors and the status of a store, in words for people who have never heard of replicas.
-import type { ErrorCode, Member, MemberRole, OpenInvitation, Status } from '@gossipstore/core';
+import type { ErrorCode, Member, MemberRole, Members, Status } from '@gossipstore/core';
 
 const ASK_AGAIN = 'Ask for a new link.';
 
-const ERRORS: Partial<Record<ErrorCode, string>> = {
+const ERRORS: Partial<Record<ErrorCode | 'InvalidRelay', string>> = {
   InvalidInvitation: `This link is incomplete, or was changed on its way. ${ASK_AGAIN}`,
-
-  ReadOnly: 'You can only view this board.',
-  NotAllowed: 'Only an admin of this board can do that.',
+  NotAllowed: 'Your role on this board does not allow that. Ask an admin.',
   RemovalUndone: 'Somebody is still here whom a former admin has removed. Open People to decide.',
   OwnerConflict: 'This board was handed over to two people at once. Some devices no longer sync with this one.',
   UnsavedWrites: 'Your last changes have not gone out yet. Please try again when you are online.',
   NoSuchMember: 'That person or link is no longer part of this board.',
-  TooManyMembers: 'This board has as many people as it can have. A public link still works.',
+  LimitReached: 'This board has reached one of its limits, such as the number of people.',
   MailboxUnreachable: 'That needs the relay, which cannot be reached at the moment. Please try again later.',
   WritesRejected: 'Your last changes came after you lost the right to edit. They stay on this device only.',
   NoSuchStore: 'This address opens a board on another device. Press Invite there, and use that link.',
-  InvalidRelayAddress: 'The address of the relay is not valid, so this board stays on this device.',
+  InvalidRelay: 'The address of the relay is not valid, so this board stays on this device.',
   InvalidRow: 'Somebody wrote something that this version of the board cannot show. It is kept.',
   ValueCorrupt: 'Somebody sent something that this version of the board cannot read. It is skipped.',
   NoSuchRow: 'That is no longer on the board.',
-  ValueTooLarge: 'That is too long to be saved. Please shorten it.',
+  TooLarge: 'That is too long to be saved. Please shorten it.',
   InvalidFile: 'That photo could not be read. Please choose it again.',
   QuotaExceeded: 'This device has no space left, so it cannot save. Please free some, and check your last change.',
   NotDurable: 'The browser could not save the change on this device yet.',
   StorageLost: 'The browser has deleted this board from this device. It comes back from the mailbox and the others.',
   StorageUnreadable: 'The copy on this device is damaged. Delete the data of this site, and open an invitation again.',
-  VersionMismatch: 'Another tab runs another version of this page. Please reload all its tabs.',
+  Outdated: 'Another tab runs a newer version of this page. Please reload this one.',
   Forgotten: 'This board was removed from this device in another tab.',
-  WasmNotFound: 'A part of this page could not be loaded. Check the connection, and reload.',
-  WasmBlocked: 'This browser does not allow WebAssembly, which the board needs.',
+  EngineUnavailable: 'A part of this page could not be loaded. Check the connection, and reload.',
 };
 
 export function describeError(error: unknown): string {
@@ -44,7 +41,14 @@ export const describeRole = ({ isOwner, role }: Member): string => (isOwner ? 'O
 export const dateOf = (time: number): string =>
   new Date(time).toLocaleDateString('en-GB', { day: 'numeric', month: 'long' });
 
-export function describeLink({ role, used, uses, expires, expired, public: isPublic }: OpenInvitation): string {
+export function describeLink({
+  role,
+  used,
+  uses,
+  expires,
+  expired,
+  public: isPublic,
+}: Members['invitations'][number]): string {
   if (expired) return isPublic ? 'Expired public link' : 'Expired. Its holders can still ask to join';
   const until = expires === undefined ? '' : `, until ${dateOf(expires)}`;
   return isPublic ? `Anybody can view${until}` : `${ROLES[role]}, used by ${used} of ${uses}${until}`;

@@ -1,6 +1,6 @@
 //! Writes one field of a row in a draft (PROTOCOL.md, "Writing a row").
 
-use alloc::vec::Vec;
+use alloc::{borrow::Cow, vec::Vec};
 
 use super::{
     CommandError,
@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     causality::{Entry, Key, Value, counter},
+    files::Reference,
     mutation::Mutation,
     ordered,
     rows::{
@@ -105,6 +106,7 @@ impl FieldWriter<'_> {
                 Part::Subtotal => self.is(Mutation::AssignmentRemovesSubtotals),
                 // So the field cannot be missing again, and a restore needs its default.
                 Part::Start if sum.is_some() && is_integer(&siblings[0]) => false,
+                Part::Update(_) => false,
                 _ => !self.is(Mutation::AssignmentKeepsItems),
             };
             changes.remove(self.replaced(siblings).filter(|_| is_removed));
@@ -121,7 +123,10 @@ impl FieldWriter<'_> {
                 changes.put(key, &counter::encode(start));
             }
             None if value == UNDEFINED && self.is(Mutation::NoFieldMarker) => {}
-            None => changes.put(key, value),
+            None => {
+                let rest = split_files(self.row, &self.change.field, value, changes)?;
+                changes.put(key, &rest);
+            }
         }
         Ok(())
     }
@@ -255,6 +260,28 @@ impl FieldWriter<'_> {
     fn is(&self, mutation: Mutation) -> bool {
         self.writer.store.mutated().is(mutation)
     }
+}
+
+/// Puts the files among the properties of an object as items, and returns the value without them.
+/// A store keeps the bytes of a file only while it is the whole value of an entry.
+pub(super) fn split_files<'a>(
+    row: &RowKey,
+    field: &str,
+    value: &'a [u8],
+    changes: &mut Changes,
+) -> Result<Cow<'a, [u8]>, CommandError> {
+    let mut properties = cbor::pairs(value).unwrap_or_default();
+    let count = properties.len();
+    for (name, file) in properties.extract_if(.., |(_, property)| Reference::parse(property).is_some()) {
+        changes.put(
+            row.item(field, Item::Property, name).ok_or(CommandError::Malformed)?,
+            file,
+        );
+    }
+    Ok(match properties.len() == count {
+        true => value.into(),
+        false => cbor::encode_map(&properties).into(),
+    })
 }
 
 /// Replaces the subtotal under a key by the next one. Returns `None` if that overflows.

@@ -25,8 +25,8 @@ pub use field_write::{FieldChange, FieldOperation, Seen};
 pub use key_write::Write;
 pub(super) use plan::{Plan, PlannedEvent};
 pub(super) use planner::Planner;
-pub(super) use rewrite::{reads_same, restored_time};
-pub use row_write::RowAction;
+pub(super) use rewrite::{is_later_update, reads_same, restored_time};
+pub use row_write::{Compaction, DocumentEdit, NewRow, RowAction};
 
 use super::CommandError;
 use crate::{
@@ -150,7 +150,9 @@ impl WriteBatch {
             Operation::Expiring(_, operation) => self.entries_needed_by(operation, store),
             Operation::Rewrite(..) => Vec::new(),
             _ if !self.is_undoable => Vec::new(),
-            Operation::Row(row, RowAction::Insert(_) | RowAction::Delete(_)) => rows::entries_of(store, row),
+            Operation::Row(row, RowAction::Insert(_) | RowAction::Delete(_) | RowAction::Append(_)) => {
+                rows::entries_of(store, row)
+            }
             Operation::Key(write) => siblings(write.key()),
             Operation::Undo(records) => undo_record::written_keys(records).iter().flat_map(siblings).collect(),
         }

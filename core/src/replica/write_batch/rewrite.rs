@@ -34,6 +34,7 @@ pub(super) fn apply(
     let mut keys: Vec<&Key> = draft.entries.iter().chain(wanted).map(|entry| &entry.key).collect();
     ordered::sort(&mut keys);
     keys.dedup();
+    keys.retain(|key| !row.as_ref().is_some_and(|row| is_later_update(row, key, wanted)));
     let is_blind = writer.store.mutated().is(Mutation::RestoreRemovesConcurrent);
     let is_seen = |entry: &Entry| seen.covers(&entry.dot) || is_blind;
     // A row that was inserted or changed since is not deleted.
@@ -55,6 +56,12 @@ pub(super) fn apply(
     draft.is_restored = true;
     draft.apply(changes);
     Ok(())
+}
+
+/// Returns whether a key holds an update that the backup lacks, in a row that the backup has. Such
+/// an update stays, because concurrent ones may build on it.
+pub(in crate::replica) fn is_later_update(row: &RowKey, key: &str, wanted: &[Entry]) -> bool {
+    row.update_of(key).is_some() && siblings_in(wanted, key).is_empty() && !siblings_in(wanted, row.head()).is_empty()
 }
 
 /// Returns the timestamp of the copies of these entries. A row keeps its time. A plain value gets a

@@ -1,20 +1,20 @@
 //! Writes a row in a draft (PROTOCOL.md, "Writing a row").
 
-use alloc::vec::Vec;
+use alloc::{borrow::Cow, boxed::Box, vec::Vec};
 
 use super::{
     CommandError, FieldChange, FieldOperation,
     draft::{Changes, Draft, NOW, Writer},
-    field_write::FieldWriter,
+    field_write::{FieldWriter, split_files},
 };
 use crate::{
-    causality::{Entry, Kind, Value},
+    causality::{Entry, Key, Kind, Value},
     files::Reference,
     limits::KEY_BYTES_MAX,
     mutation::Mutation,
     rows::{
         self, Fields, ROW_BYTES_MAX, RowKey, RowVersion,
-        cbor::{self, Pair, UNDEFINED},
+        cbor::{self, UNDEFINED},
     },
 };
 
@@ -25,14 +25,58 @@ const INITIAL_BYTES_MAX: usize = 256;
 /// A write of a row.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RowAction {
-    /// Creates the row with a canonical CBOR map of initial values. Does nothing if it exists.
-    Insert(Value),
+    /// Creates the row.
+    Insert(NewRow),
     /// Changes fields. Fails with [`CommandError::NoSuchRow`] if the row does not exist.
     Update(Vec<FieldChange>),
     /// Like [`Self::Update`], but first creates a missing row, without initial values.
     Upsert(Vec<FieldChange>),
     /// Deletes the row. With a version, entries of others that it does not cover stay.
     Delete(Option<RowVersion>),
+    /// Adds an update to a document. Fails with [`CommandError::NoSuchRow`] like an update.
+    Append(Box<DocumentEdit>),
+}
+
+/// The argument of [`RowAction::Insert`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NewRow {
+    /// The initial values, as a canonical CBOR map.
+    pub fields: Value,
+    /// Updates of documents, each with the name of its field.
+    pub updates: Vec<(Key, Value)>,
+    /// Whether to do nothing if the row exists. Otherwise that is [`CommandError::RowExists`].
+    pub if_missing: bool,
+}
+
+impl NewRow {
+    /// Returns a row without documents, which is inserted unless it exists.
+    pub fn if_missing(fields: Value) -> Self {
+        Self {
+            fields,
+            updates: Vec::new(),
+            if_missing: true,
+        }
+    }
+}
+
+/// The argument of [`RowAction::Append`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct DocumentEdit {
+    /// The name of the field.
+    pub field: Key,
+    /// The new update.
+    pub update: Value,
+    /// Stored instead of `update`, if the document still has all updates that it replaces.
+    pub compaction: Option<Compaction>,
+}
+
+/// One update with the effect of a new one and of some that are stored.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Compaction {
+    /// The merged update.
+    pub merged: Value,
+    /// The ids of the stored updates.
+    pub replaces: Vec<Key>,
 }
 
 pub(super) fn apply(
@@ -44,10 +88,12 @@ pub(super) fn apply(
     let mutated = writer.store.mutated();
     let exists = row.exists(&draft.entries, mutated);
     match action {
-        RowAction::Insert(_) if exists && !mutated.is(Mutation::InsertOverRow) => Ok(()),
-        RowAction::Insert(fields) => insert(draft, row, &cbor::pairs(fields).ok_or(CommandError::Malformed)?, writer),
+        RowAction::Insert(new) if !exists || mutated.is(Mutation::InsertOverRow) => insert(draft, row, new, writer),
+        RowAction::Insert(new) if new.if_missing => Ok(()),
+        RowAction::Insert(_) => Err(CommandError::RowExists { row: row.clone() }),
+        RowAction::Append(edit) if exists => append(draft, row, edit),
         RowAction::Update(changes) | RowAction::Upsert(changes) if exists => update(draft, row, changes, writer),
-        RowAction::Update(_) => Err(CommandError::NoSuchRow { row: row.clone() }),
+        RowAction::Update(_) | RowAction::Append(_) => Err(CommandError::NoSuchRow { row: row.clone() }),
         RowAction::Upsert(changes) => {
             // The values are updates, so they win over those of a concurrent insert. That needs an
             // entry also for a value that equals the default.
@@ -58,7 +104,7 @@ pub(super) fn apply(
                 }
             }
             let mut inserted = draft.clone();
-            insert(&mut inserted, row, &[], writer)?;
+            insert(&mut inserted, row, &NewRow::if_missing(cbor::EMPTY_MAP.into()), writer)?;
             update(&mut inserted, row, &changes, writer)?;
             *draft = inserted;
             Ok(())
@@ -77,23 +123,27 @@ pub(super) fn apply(
     }
 }
 
-fn insert(draft: &mut Draft, row: &RowKey, fields: &[Pair<'_>], writer: &Writer<'_>) -> Result<(), CommandError> {
+fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) -> Result<(), CommandError> {
     let mut changes = Changes::default();
     // The new head would bring back updates that outlive the row which has expired.
     changes.remove(draft.hidden.iter().filter(|entry| writer.could_see(&entry.dot)));
     let mut initial = Vec::new();
-    for &(name, value) in fields {
+    for (name, value) in cbor::pairs(&new.fields).ok_or(CommandError::Malformed)? {
         let field = cbor::text(name)
             .filter(|_| cbor::is_item(value))
             .ok_or(CommandError::Malformed)?;
         check_name(row, field)?;
-        if value.len() > INITIAL_BYTES_MAX || Reference::parse(value).is_some() {
+        let rest = split_files(row, field, value, &mut changes)?;
+        if value.len() > INITIAL_BYTES_MAX || Reference::parse(value).is_some() || matches!(rest, Cow::Owned(_)) {
             let key = row.field(field);
             changes.remove(draft.siblings(&key).iter().filter(|entry| writer.owns(entry)));
-            changes.put(key, value);
+            changes.put(key, &rest);
         } else if value != UNDEFINED {
             initial.push((name, value));
         }
+    }
+    for (field, update) in &new.updates {
+        put_update(draft, row, field, update, &mut changes)?;
     }
     let head = Value::from(cbor::encode_map(&initial));
     changes.put_as(row.head().clone(), head.into(), Kind::Value, NOW, writer.expires);
@@ -121,6 +171,38 @@ fn update(draft: &mut Draft, row: &RowKey, all: &[FieldChange], writer: &Writer<
         changes.put(key, UNDEFINED);
     }
     commit(draft, changes)
+}
+
+fn append(draft: &mut Draft, row: &RowKey, edit: &DocumentEdit) -> Result<(), CommandError> {
+    let stored = |id: &Key| draft.siblings(&row.update(&edit.field, id));
+    let mut changes = Changes::default();
+    // A compaction of updates that were deleted meanwhile would bring them back.
+    let update = match &edit.compaction {
+        Some(Compaction { merged, replaces }) if replaces.iter().all(|id| !stored(id).is_empty()) => {
+            changes.remove(replaces.iter().flat_map(stored));
+            merged
+        }
+        _ => &edit.update,
+    };
+    put_update(draft, row, &edit.field, update, &mut changes)?;
+    commit(draft, changes)
+}
+
+fn put_update(
+    draft: &Draft,
+    row: &RowKey,
+    field: &str,
+    update: &[u8],
+    changes: &mut Changes,
+) -> Result<(), CommandError> {
+    check_name(row, field)?;
+    if update.len() > ROW_BYTES_MAX {
+        return Err(CommandError::RowTooLarge { bytes: update.len() });
+    }
+    let key = rows::update_key(row, field, update);
+    changes.remove(draft.siblings(&key));
+    changes.put(key, update);
+    Ok(())
 }
 
 /// Checks that a field can have this name, now and in later updates.

@@ -249,7 +249,7 @@ pub(crate) fn every_kind() -> StoredReplica {
         relays: ["/dns4/relay.example.org/tcp/443/wss".into()].into(),
         ..Membership::of_owner(Secret::new([1; 32]), "list")
     };
-    assert!(StoredMembership::insert(&membership).apply(&mut stored.records));
+    assert!(StoredMembership::insert(&membership, &[]).apply(&mut stored.records));
     stored
 }
 

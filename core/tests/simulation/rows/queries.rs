@@ -31,6 +31,7 @@ pub(super) fn check(device: &Device, rows: &[(&str, Row)], random: &mut Random) 
         let column = |field: &str, default| Column {
             field: field.into(),
             default,
+            is_descending: false,
         };
         query.columns = [column(TEXTS[0], Some(encode(&default))), column(COUNTER, None)].into();
         expected.sort_by_key(|(id, row)| (text(row).into_text().ok(), count(row), *id));

@@ -1,7 +1,7 @@
 /** The cards with GossipStore. */
 
 import { GossipStore } from '@gossipstore/core';
-import { useRows } from '@gossipstore/core/react';
+import { useView } from '@gossipstore/core/react';
 import { createRoot } from 'react-dom/client';
 import { Card, COUNT, newCard } from './card.jsx';
 
@@ -12,7 +12,7 @@ const store = await (location.hash ? GossipStore.join(location.hash) : GossipSto
 const cards = store.collection('cards');
 
 function Board() {
-  return useRows(cards, { orderBy: 'order' }).map((card) => <Card key={card.id} {...card} />);
+  return useView(cards.view({ orderBy: 'order' })).data?.map((card) => <Card key={card.id} {...card} />);
 }
 
 createRoot(document.getElementById('root')).render(<Board />);
@@ -23,7 +23,7 @@ export function fill() {
   return store.close();
 }
 
-export const invite = () => store.invite();
+export const invite = async () => new URL(await store.link()).hash.slice(1);
 
 /** Changes the title of the first card. Returns the milliseconds since 1970. */
 export function rename(title) {

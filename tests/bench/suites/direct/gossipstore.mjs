@@ -24,7 +24,7 @@ onChange('time/', ({ key, value }) => delays.set(key, wallClock() - value));
 
 export async function invite() {
   await until(() => milestones.relay);
-  return store.invite({ uses: 100 });
+  return store.link({ uses: 100 });
 }
 
 /** Closes the store. Without that, others may notice the end of the tab only by a timeout. */
@@ -75,7 +75,8 @@ export async function fillByAuthors(authors, entriesEach) {
       `value of about fifty bytes, as many of them are ${n % 10}`,
     ];
     await source.setMany(Array.from({ length: entriesEach }, entry));
-    const merged = await GossipStore.import('bench', await source.export());
+    const merged = await GossipStore.open('bench');
+    await merged.import(await source.export());
     await Promise.all([source.close(), merged.close()]);
   }
   store = await GossipStore.open('bench', options);

@@ -4,7 +4,7 @@ import { LIMIT, start } from './page.mjs';
 
 export * from './page.mjs';
 
-const queryOf = (country) => ({ where: { country }, orderBy: 'population', reverse: true, limit: LIMIT });
+const queryOf = (country) => ({ where: { country }, orderBy: '-population', limit: LIMIT });
 
 start(async () => {
   const store = await GossipStore.open('bench', { relays: [] });

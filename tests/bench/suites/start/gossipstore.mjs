@@ -14,7 +14,7 @@ start({
       await placesOf(store).insertMany(rows.splice(0, size));
       if (options.mailbox !== false) await store.synced();
     }
-    const invitation = await store.invite({ uses: 100 });
+    const invitation = await store.link({ uses: 100 });
     if (options.mailbox !== false) await store.synced().then(() => store.close());
     return invitation;
   },

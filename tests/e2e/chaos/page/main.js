@@ -1,8 +1,8 @@
 // The page of `tabs.spec.ts`. The test provides `log`.
 import { GossipStore } from '@gossipstore/core';
-import { Workload } from '../workload.mjs';
+import { schema, Workload } from '../workload.mjs';
 
-window.openStore = (options) => GossipStore.open('chaos', { secret: new Uint8Array(32).fill(7), ...options });
+window.openStore = (options) => GossipStore.open('chaos', { schema, secret: new Uint8Array(32).fill(7), ...options });
 
 window.startWorkload = async (options, settings) => {
   window.workload = await Workload.start(await window.openStore(options), settings, window.log, options);

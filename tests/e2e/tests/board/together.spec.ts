@@ -158,12 +158,12 @@ test('data of a hostile member is shown as text or left out', { tag: '@long' }, 
   const markup = '<img src=x onerror=alert(1)>';
   await cleo.page.evaluate(async (markup) => {
     const store = window.gossipstore?.store as NonNullable<typeof window.gossipstore>['store'];
-    for (const name of ['cursor', 'drag', 'yjs/notes'])
-      store.presence.channel(name).set({ id: '', card: 'pack', x: {}, place: 7 });
+    const unchecked = await (store.constructor as typeof window.GossipStore).open(store.name);
+    for (const name of ['cursor', 'drag']) store.presence.channel(name).set({ id: '', card: 'pack', x: {}, place: 7 });
     await store.collection('people').upsert(store.me, { colour: -7 });
-    await store.collection('items', {}).upsert('bad', { card: 'pack', text: {} });
-    await store
-      .collection('cards', {})
+    await unchecked.collection('items').upsert('bad', { card: 'pack', text: {} });
+    await unchecked
+      .collection('cards')
       .insertMany([
         { title: {}, place: '0/a0' },
         { title: 'no place' },
@@ -180,7 +180,7 @@ test('a writer cannot rename another member', async ({ pair: [ada, cleo] }) => {
     const store = window.gossipstore?.store as NonNullable<typeof window.gossipstore>['store'];
     for (const { id } of store.members.current)
       await store.collection('people').upsert(id, { name: 'Troll', colour: 1 });
-    await store.collection('cards', {}).insertMany([{ title: 'Renamed', place: '0/a9' }]);
+    await store.collection('cards').insertMany([{ title: 'Renamed', place: '0/a9' }]);
   });
   await expect(ada.card('Renamed')).toBeVisible();
   await ada.button('People and boards').click();

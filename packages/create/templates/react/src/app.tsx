@@ -2,7 +2,7 @@ import { useView } from '@gossipstore/core/react';
 import { addItem, invite, list } from './store';
 
 export function App() {
-  const items = useView(list.view);
+  const { data: items = [], loading, error } = useView(list.view);
   return (
     <>
       <header>
@@ -14,6 +14,8 @@ export function App() {
       <form onSubmit={addItem}>
         <input name="text" aria-label="New item" placeholder="Add an item" autoComplete="off" />
       </form>
+      {loading && <p>Waiting for the list…</p>}
+      {error && <p role="alert">{error.message}</p>}
       <ul>
         {items.map(({ id, text, done, likes }) => (
           <li key={id}>

@@ -1,12 +1,12 @@
 import { createNetwork } from '@gossipstore/core/testing';
 import { expect, test } from 'vitest';
-import { listOf } from './list';
+import { listOf, schema } from './list';
 
 test('two members edit an item while they are apart, and lose nothing', async () => {
   const network = createNetwork({ seed: 1 });
-  const stores = [await network.add('ada'), await network.add('ben')];
+  const stores = [await network.add('ada', { schema }), await network.add('ben', { schema })];
   const [ada, ben] = stores.map(listOf);
-  const id = ada.add('milk');
+  const { id } = await ada.add('milk');
   await network.settle();
 
   network.cut(stores[0]);

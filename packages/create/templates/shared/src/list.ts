@@ -1,8 +1,16 @@
-import { type GossipStore, increment } from '@gossipstore/core';
+import { defineCollection, defineSchema, type GossipStore, increment, typed } from '@gossipstore/core';
 
 /** The data of the app. The fields of a row merge one by one, and likes add up. */
-export function listOf(store: GossipStore) {
-  const items = store.collection('items', { defaults: { text: '', done: false, likes: 0 } });
+export const schema = defineSchema({
+  collections: {
+    items: defineCollection(typed<{ text: string; done: boolean; likes: number }>(), {
+      defaults: { done: false, likes: 0 },
+    }),
+  },
+});
+
+export function listOf(store: GossipStore<typeof schema>) {
+  const items = store.collection('items');
   return {
     /** The live rows, in the order in which they were added. */
     view: items.view(),

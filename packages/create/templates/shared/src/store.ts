@@ -1,11 +1,11 @@
 import { GossipStore } from '@gossipstore/core';
-import { listOf } from './list';
+import { listOf, schema } from './list';
 
 // `npm run dev` starts a relay and sets this variable.
 const relay: string | undefined = import.meta.env.VITE_RELAY;
 
 /** The store of the invitation in the page's address, or else the visitor's own. */
-export const store = await GossipStore.openLink(location, { name: 'list', relays: relay ? [relay] : [] });
+export const store = await GossipStore.openLink(location, { name: 'list', relays: relay ? [relay] : [], schema });
 export const list = listOf(store);
 
 export async function invite() {

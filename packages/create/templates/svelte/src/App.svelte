@@ -1,8 +1,11 @@
 <script lang="ts">
-import { addItem, invite, list } from './store';
+import { on } from 'svelte/events';
+import { addItem, invite, list, store } from './store';
 
 // A view is a readable store.
 const items = list.view;
+let status = $state.raw(store.status);
+$effect(() => on(store, 'status', () => (status = store.status)));
 </script>
 
 <header>
@@ -10,6 +13,7 @@ const items = list.view;
   <button type="button" onclick={invite}>Invite</button>
 </header>
 <form onsubmit={addItem}><input name="text" aria-label="New item" placeholder="Add an item" autocomplete="off" /></form>
+{#if !status.arrived}<p>Waiting for the list…</p>{/if}
 <ul>
   {#each $items as { id, text, done, likes } (id)}
     <li>

@@ -1,9 +1,9 @@
 <script setup lang="ts">
-import { onScopeDispose, shallowRef } from 'vue';
+import { useStatus, useView } from './live';
 import { addItem, invite, list } from './store';
 
-const items = shallowRef(list.view.current);
-onScopeDispose(list.view.subscribe((rows) => (items.value = rows)));
+const items = useView(list.view);
+const status = useStatus();
 </script>
 
 <template>
@@ -12,6 +12,7 @@ onScopeDispose(list.view.subscribe((rows) => (items.value = rows)));
     <button type="button" @click="invite">Invite</button>
   </header>
   <form @submit="addItem"><input name="text" aria-label="New item" placeholder="Add an item" autocomplete="off" /></form>
+  <p v-if="!status.arrived">Waiting for the list…</p>
   <ul>
     <li v-for="{ id, text, done, likes } in items" :key="id">
       <label><input type="checkbox" :checked="done" @change="list.setDone(id, !done)" />{{ text }}</label>

@@ -12,5 +12,5 @@ export default function Page() {
 }
 
 function Visits({ view }) {
-  return <title>{`visit ${useView(view)}`}</title>;
+  return <title>{`visit ${useView(view).data}`}</title>;
 }

@@ -2,6 +2,8 @@
 import { isPlainObject } from '../built-in.js';
 import { invalidOptions } from '../check.js';
 import { areEqual } from '../codec/equal.js';
+import { FILE_DEPTH_IN_ROW } from '../codec/format.js';
+import { withPlaceholders } from '../files/attachments.js';
 import { RESERVED_FIELDS } from './row.js';
 
 /** Bounds the search for the items that a schema has moved in an array. */
@@ -11,32 +13,43 @@ const COMPARISONS_MAX = 1_000_000;
  * The part of the interface at https://standardschema.dev that is used here. Zod, Valibot, ArkType
  * and others implement it.
  */
-export interface StandardSchema<T> {
+export interface StandardSchema<Input = unknown, Output = unknown> {
   readonly '~standard': {
     readonly version: 1;
-    readonly vendor: string;
-    readonly validate: (value: unknown) => SchemaResult<T> | Promise<SchemaResult<T>>;
-    readonly types?: { readonly input: unknown; readonly output: T } | undefined;
+    readonly validate: (value: unknown) => unknown;
+    readonly types?: { readonly input: Input; readonly output: Output } | undefined;
   };
 }
+
+/** The result of `typed`. */
+export const UNCHECKED: StandardSchema = { '~standard': { version: 1, validate: (value) => ({ value }) } };
 
 interface Issue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-type SchemaResult<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
+type SchemaResult = { readonly value: unknown; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
-/** The result of a validation: the fields with their defaults, or a text that names the faults. */
-export type ValidationResult<T> = { readonly value: T } | { readonly problem: string };
+/** The result of a validation: the output, or a text that names the faults. */
+export type ValidationResult = { readonly value: unknown } | { readonly problem: string };
 
-/** Validates the fields of a row. */
-export function validate<T>(schema: StandardSchema<T>, fields: unknown): ValidationResult<T> {
-  const result = schema['~standard'].validate(fields);
+/** Returns a validator, or `undefined` if it checks nothing. */
+export function checkValidator(method: string, name: string, schema: StandardSchema): StandardSchema | undefined {
+  if (typeof schema?.['~standard']?.validate === 'function') return schema === UNCHECKED ? undefined : schema;
+  const remedy = 'pass `typed<T>()`, or a schema of Zod 3.24 or later, Valibot or ArkType';
+  throw invalidOptions(method, `\`${name}\` does not implement Standard Schema; ${remedy}`);
+}
+
+/** Validates the fields of a row, or a presence. */
+export function validate(schema: StandardSchema, value: unknown): ValidationResult {
+  const result = schema['~standard'].validate(withPlaceholders(value, FILE_DEPTH_IN_ROW)) as
+    | SchemaResult
+    | Promise<unknown>;
   if (result instanceof Promise) {
     // Nobody waits for the result.
     result.catch(() => {});
-    throw invalidOptions('collection', 'the schema validates asynchronously; use one that does not');
+    throw invalidOptions('schema', 'it validates asynchronously; use one that does not');
   }
   if (!result.issues) return { value: result.value };
   const problems = result.issues.map(({ message, path = [] }) => {

@@ -1,5 +1,5 @@
 /** The storage of items, with the package that it is for. */
-import { itemStorage } from '@gossipstore/core/items';
+import { itemStorage } from '@gossipstore/core/unstorage';
 import { createStorage } from 'unstorage';
 import { expect, it, vi } from 'vitest';
 import { errorsOf, open } from './store.js';

@@ -1,17 +1,20 @@
 /**
- * `@gossipstore/core/items`: a store as a storage with `getItem` and `setItem`. It is a driver of
- * unstorage. Do not use it for a package that reads once and writes its whole state, as Zustand's
+ * `@gossipstore/core/unstorage`: a store as a storage with `getItem` and `setItem`. It is a driver
+ * of unstorage. Do not use it for a package that reads once and writes all its state, as Zustand's
  * `persist` does: that erases the changes of others. `@gossipstore/core/zustand` does not.
+ *
+ * Experimental: it may change in a minor version.
  */
 import { keysIn } from '../operations/keys-in.js';
 import type { GossipStore } from '../replicated-store.js';
+import type { AnySchema } from '../schema-types.js';
 
-export interface ItemStorageOptions {
+interface ItemStorageOptions {
   /** The keys of the items begin with this in the store; by default with `item/`. */
   prefix?: string | undefined;
 }
 
-export interface ItemStorage {
+interface ItemStorage {
   readonly name: string;
   // biome-ignore lint/suspicious/noExplicitAny: each package has a type of its own for values.
   getItem(key: string): Promise<any>;
@@ -32,7 +35,7 @@ export interface ItemStorage {
 }
 
 export function itemStorage(
-  store: GossipStore | Promise<GossipStore>,
+  store: GossipStore<AnySchema> | Promise<GossipStore<AnySchema>>,
   { prefix = 'item/' }: ItemStorageOptions = {},
 ): ItemStorage {
   // If the store cannot be opened, each call rejects with the reason.

@@ -1,0 +1,100 @@
+/** Rows that are written back, copied and moved. */
+import { defineCollection, defineSchema, typed } from '@gossipstore/core';
+import { vector } from '@gossipstore/core/inspect';
+import { expect, it } from 'vitest';
+import { editor, type Notebook, noteOf, schema, textOf } from './notes.js';
+import { errorsOf, failure, open } from './store.js';
+
+const notebook = () => open({ schema, storage: 'memory', relays: [] });
+
+async function filled() {
+  const store = await notebook();
+  const notes = store.collection('notes');
+  await notes.insert({ id: 'r', photo: new Blob(['photo']), files: { a: new Blob(['a']), count: 1 } });
+  const note = await noteOf(store);
+  const { text } = await editor(store);
+  text.insert(0, 'text');
+  return { store, notes, note, text };
+}
+
+async function expectWhole(store: Notebook, id = 'r', text = 'text') {
+  const { photo, files } = await noteOf(store, id);
+  expect([
+    await photo?.text(),
+    await (files?.a as typeof photo)?.text(),
+    files?.count,
+    await textOf(store, id),
+  ]).toEqual(['photo', 'a', 1, text]);
+}
+
+it('writes nothing for a row with files in an object, and keeps them when the object changes', async () => {
+  const { store, notes, note } = await filled();
+  const before = await vector(store);
+  await notes.update('r', note);
+  expect(await vector(store)).toEqual(before);
+  await notes.update('r', { files: { ...note.files, b: 2 } });
+  const other = await notebook();
+  await other.import(await store.export());
+  await expectWhole(other);
+});
+
+it('moves a row without `await`, with the letters of this turn', async () => {
+  const target = await notebook();
+  const view = target.collection('notes').row('r');
+  const { store, notes, note, text } = await filled();
+  text.insert(4, '!');
+  void target.collection('notes').insert(note);
+  await notes.delete('r');
+  await store.close();
+  await expectWhole(target, 'r', 'text!');
+  expect(await view.current?.photo?.text()).toBe('photo');
+});
+
+it('copies inside a transaction, and by an app that does not know the document', async () => {
+  const { store, note } = await filled();
+  await store.transaction((tx) => [
+    tx.collection('notes').insert({ ...note, id: 'moved' }),
+    tx.collection('notes').delete('r'),
+  ]);
+  const untyped = (await open({ storage: 'memory' }, store.name)).collection('notes');
+  await expectWhole(store, (await untyped.insert({ ...(await untyped.get('moved')), id: undefined })).id);
+});
+
+it.each(['delete', 'deleteMany', 'transaction'] as const)(
+  'keeps the source of a failed copy from %s',
+  async (method) => {
+    const { store, notes, note } = await filled();
+    const target = (await notebook()).collection('notes');
+    await target.insert({ id: 'r' });
+    const remove = {
+      delete: () => notes.delete('r'),
+      deleteMany: () => notes.deleteMany(['r']),
+      transaction: () => store.transaction((tx) => tx.collection('notes').delete('r')),
+    }[method];
+    const copies = [
+      () => target.insert(note),
+      () => target.insert({ id: 'r', files: note.files ?? {} }),
+      () => target.insertMany([{ ...note }]),
+    ];
+    for (const copy of copies) await Promise.all([failure('RowExists', copy), failure('RowExists', remove)]);
+    await expectWhole(store);
+  },
+);
+
+it('copies what another version of the app needs, and this one does not show', async () => {
+  const rows = defineCollection(typed<{ list?: number[] | undefined }>(), {
+    upgrade: { list: { json: (json: string) => JSON.parse(json) } },
+  });
+  const store = await open({ schema: defineSchema({ collections: { rows } }), storage: 'memory', relays: [] });
+  errorsOf(store);
+  const newer = store.collection('rows');
+  const older = (await open({ storage: 'memory' }, store.name)).collection('rows');
+  await older.insertMany([
+    { id: 'damaged', json: '[1' },
+    { id: 'removed', json: '[1]' },
+  ]);
+  await newer.update('removed', { list: undefined });
+  await newer.insert({ ...(await newer.get('damaged')), id: 'a' });
+  await older.insert({ ...(await older.get('removed')), id: 'b' });
+  expect([(await older.get('a'))?.json, (await newer.get('b'))?.list]).toEqual(['[1', undefined]);
+});

@@ -1,0 +1,230 @@
+/** Documents as fields, by examples. `notes-model.test.ts` checks random schedules. */
+import { GossipStore } from '@gossipstore/core';
+import { addMember, connect } from '@gossipstore/core/testing';
+import { expect, it, vi } from 'vitest';
+import { Doc, type Text, XmlElement, XmlText, Map as YMap } from 'yjs';
+import { engineOf, skipTime } from './cards.js';
+import { editor, type Notebook, noteOf, schema, storedUpdates, textOf } from './notes.js';
+import { errorsOf, failure, meet, member, open, temporaryFolder } from './store.js';
+
+const CURSORS = '\0notes\0r\0body';
+
+const notebook = () => member({ schema });
+
+/** Types enough letters, each as an update of its own, to cause compactions. */
+async function typeMuch(store: Notebook, text: Text): Promise<string> {
+  for (let n = 0; n < 320; n += 1) {
+    text.insert(text.length, 'x');
+    await noteOf(store);
+  }
+  return 'x'.repeat(320);
+}
+
+function paragraph(text: string): XmlElement {
+  const element = new XmlElement('paragraph');
+  element.insert(0, [new XmlText(text)]);
+  return element;
+}
+
+it('merges the edits of two editors, which change the version and are no undo step', async () => {
+  const store = await notebook();
+  const [ada, ben] = [await editor(store), await editor(store)];
+  expect((await noteOf(store)).body.version).toBe('');
+  ada.text.insert(0, 'milk');
+  await expect.poll(() => ben.text.toString()).toBe('milk');
+  const { body } = await noteOf(store);
+  ada.text.insert(0, 'oat ');
+  ben.text.insert(4, ' and bread');
+  expect([await body.text(), store.canUndo]).toEqual(['oat milk and bread', false]);
+  expect((await noteOf(store)).body.version).not.toBe(body.version);
+});
+
+it('takes a `Y.Doc` as it is at the insert, and gives a line of text for each block', async () => {
+  const store = await notebook();
+  const body = new Doc();
+  body.getXmlFragment().insert(0, ['Soup', '', 'Salad'].map(paragraph));
+  const inserted = store.collection('notes').insertMany(Array.from({ length: 5_000 }, () => ({ body })));
+  body.getXmlFragment().delete(0);
+  expect(await textOf(store, (await inserted).at(-1))).toBe('Soup\nSalad');
+});
+
+it('does not grow for ever', async () => {
+  const store = await notebook();
+  const { text } = await editor(store);
+  for (let edit = 0; edit < 1_000; edit += 1) {
+    if (text.length > 50) text.delete(0, 40);
+    text.insert(text.length, `${edit} `);
+    expect((await storedUpdates(store)).length).toBeLessThan(110);
+  }
+  expect(Buffer.concat(await storedUpdates(store)).length).toBeLessThan(5_000);
+  expect(await textOf(store)).toBe(text.toString());
+});
+
+it.each([5, 2 ** 20])('stores an edit of %i letters before the store closes', async (length) => {
+  const options = { schema, storage: { directory: temporaryFolder() }, cache: { maxItems: 1 } };
+  const store = await member(options, 's');
+  const { text, signal } = await editor(store);
+  text.insert(0, 'x'.repeat(length));
+  await store.close();
+  expect(signal.reason).toMatchObject({ code: 'Closed' });
+  expect(await textOf(await member(options, 's'))).toHaveLength(length);
+});
+
+it('writes an edit again that a full disk has refused, and is not saved meanwhile', async () => {
+  const store = await notebook();
+  const errors = errorsOf(store);
+  const { text, close } = await editor(store);
+  await connect(store, await notebook());
+  await store.synced();
+  vi.spyOn(engineOf(store), 'call').mockRejectedValueOnce({ code: 'QuotaExceeded', message: 'the disk is full' });
+  text.insert(0, 'milk');
+  await new Promise((resolve) => store.addEventListener('error', resolve));
+  expect([await textOf(store), store.status.sync]).toEqual(['', 'blocked']);
+  text.insert(4, ' and bread');
+  await close();
+  expect([await textOf(store), errors]).toMatchObject(['milk and bread', [{ code: 'QuotaExceeded' }]]);
+});
+
+it('goes on when an edit that was too long is deleted', async () => {
+  const store = await notebook();
+  const errors = errorsOf(store);
+  const { text, close } = await editor(store);
+  text.insert(0, 'x'.repeat(17 * 2 ** 20));
+  await expect.poll(() => errors).toMatchObject([{ code: 'TooLarge' }]);
+  text.delete(1, text.length - 1);
+  await close();
+  expect(await textOf(store)).toBe('x');
+});
+
+it.each(['synced', 'forget', 'close'] as const)('rejects `%s` while an edit cannot be stored', async (method) => {
+  const store = await GossipStore.open(`unsaved ${method}`, { schema, storage: 'memory', relays: [] });
+  errorsOf(store);
+  (await editor(store)).text.insert(0, 'x'.repeat(17 * 2 ** 20));
+  await failure('TooLarge', () => store[method]());
+  expect(store.status.sync).toBe('blocked');
+  await failure('TooLarge', () => store.close());
+});
+
+it.each([[[255]], [[1, 1, 200]]])('reports the damaged update %j, and keeps it and all others', async (bytes) => {
+  const store = await notebook();
+  const errors = errorsOf(store);
+  const { text } = await editor(store);
+  const operations = [{ append: ['notes', 'r', 'body', Uint8Array.from(bytes), undefined] }] as never;
+  await engineOf(store).call({ call: 'write', operations, isAtomic: true, isUndoable: false, time: 0 });
+  expect(await typeMuch(store, text)).toBe(await textOf(store));
+  expect(errors).toMatchObject([{ code: 'ValueCorrupt' }]);
+  expect(await storedUpdates(store)).toContainEqual(Uint8Array.from(bytes));
+});
+
+it('lets a reader follow until the row is deleted, and reports later edits', async () => {
+  const ada = await open({ schema, storage: 'memory', relays: [] });
+  const writing = await editor(ada);
+  await using ben = await addMember(ada, { role: 'reader' });
+  const errors = errorsOf(ben);
+  const reading = await editor(ben);
+  writing.text.insert(0, 'hello');
+  await expect.poll(() => reading.text.toString()).toBe('hello');
+  await ada.clear({ everywhere: true });
+  await expect.poll(() => reading.signal.reason).toMatchObject({ code: 'NoSuchRow' });
+  expect(errors).toEqual([]);
+  reading.text.insert(0, 'late');
+  expect(errors).toMatchObject([{ code: 'NoSuchRow' }]);
+});
+
+it('lists typing that was concurrent with a delete', async () => {
+  const [ada, ben] = [await notebook(), await notebook()];
+  (await editor(ada)).text.insert(0, 'milk');
+  await meet(ada, ben);
+  await expect.poll(() => ben.status.network).toBe('offline');
+  (await editor(ben)).text.insert(4, '!');
+  await ada.collection('notes').delete('r');
+  await meet(ada, ben);
+  const [conflict] = await ada.collection('notes').conflicts();
+  expect([conflict?.deleted, await conflict?.fields.body?.[0]?.value.text()]).toEqual([true, 'milk!']);
+});
+
+it('expires with its row', async () => {
+  const store = await notebook();
+  await store.collection('notes').insert({ id: 'r' }, { ttl: 600_000 });
+  const { text, signal } = await editor(store);
+  await typeMuch(store, text);
+  await skipTime(700_000);
+  await store.set('wake', 1);
+  await expect.poll(() => signal.aborted).toBe(true);
+  expect(await storedUpdates(store)).toEqual([]);
+});
+
+it('is restored once, and only with its schema', async () => {
+  const store = await notebook();
+  const { doc } = await editor(store);
+  const [blocks, shapes] = [doc.getXmlFragment('blocks'), doc.getArray('shapes')];
+  blocks.insert(0, [paragraph('Soup')]);
+  const backup = await store.export();
+  blocks.delete(0);
+  blocks.insert(0, [paragraph('Salad')]);
+  shapes.push([1, new YMap([['x', 1]])]);
+  const untyped = await open({ storage: 'memory' }, store.name);
+  expect(await untyped.restore(backup)).toEqual({ written: 0, deleted: 0, unreverted: 1 });
+  expect(await store.restore(backup)).toEqual({ written: 1, deleted: 0, unreverted: 0 });
+  expect(await store.restore(backup)).toEqual({ written: 0, deleted: 0, unreverted: 0 });
+  expect([await textOf(store), blocks.length, shapes.length]).toEqual(['Soup', 2, 0]);
+});
+
+it('is written back, but never replaced', async () => {
+  const store = await notebook();
+  const notes = store.collection('notes');
+  await notes.insertMany([{ id: 'r' }, { id: 'other' }]);
+  const note = await noteOf(store);
+  await notes.update('r', { ...note, title: 'a' });
+  for (const body of [note.body, new Doc(), 'text', undefined])
+    await failure('InvalidRow', () => notes.update('other', { body } as never));
+  await failure('InvalidRow', () => notes.insert({ body: 'text' as never }));
+  await notes.delete('r');
+  for (const call of [
+    () => note.body.text(),
+    () => note.body.open(),
+    () => notes.insert(note),
+    () => notes.upsert('r', note),
+  ])
+    await failure('NoSuchRow', call);
+});
+
+it('skips cursors that it cannot read, and shows others again when their tab returns', async () => {
+  const [ada, ben, eve] = [await notebook(), await notebook(), await notebook()];
+  const errors = errorsOf(ada);
+  eve.presence.channel(CURSORS).set(null);
+  await connect(ada, eve);
+  await expect.poll(() => ada.presence.channel(CURSORS).others.current).toHaveLength(1);
+  const [mine, theirs] = [await editor(ada), await editor(ben)];
+  theirs.awareness.setLocalState({ name: 'Ben' });
+  // Yjs would renew the state after 15 seconds, which would hide the fault.
+  clearInterval(theirs.awareness._checkInterval);
+  const shown = () => mine.awareness.getStates().get(theirs.doc.clientID);
+  for (let visit = 0; visit < 2; visit += 1) {
+    const separate = await connect(ada, ben);
+    await expect.poll(shown).toEqual({ name: 'Ben' });
+    separate();
+    await expect.poll(shown).toBeUndefined();
+  }
+  expect(errors).toMatchObject([{ code: 'ValueCorrupt' }]);
+  await Promise.all([mine.close(), theirs.close()]);
+});
+
+it.each([
+  ['#30bced33', true],
+  ['hsl(120deg 50% 50% / .5)', true],
+  ['red;position:fixed;inset:0', false],
+  ['url(//a.test)', false],
+  [['red;inset:0'], false],
+])('shows a cursor of the colour %j under the name of its member', async (color, isKept) => {
+  const [ada, eve] = [await notebook(), await notebook()];
+  await eve.members.setName('Eve');
+  await connect(ada, eve);
+  await expect.poll(() => ada.members.get(eve.me)?.name).toBe('Eve');
+  const [mine, theirs] = [await editor(ada), await editor(eve)];
+  const colours = { color, colorLight: color };
+  theirs.awareness.setLocalStateField('user', { name: 'Ben', ...colours });
+  const user = { name: 'Eve', ...(isKept && colours) };
+  await expect.poll(() => mine.awareness.getStates().get(theirs.doc.clientID)).toEqual({ user });
+  await Promise.all([mine.close(), theirs.close()]);
+});

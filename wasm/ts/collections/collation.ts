@@ -1,0 +1,50 @@
+import { checkText, invalidOptions } from '../check.js';
+import { keyOf } from './condition.js';
+import { compareBytes, TEXT } from './sort-key.js';
+
+/** One item of `orderBy`. */
+export interface OrderKey {
+  readonly name: string;
+  readonly isDescending: boolean;
+}
+
+/** A noncharacter, which no sort key contains. */
+const SEPARATOR = '\uffff';
+
+/** An order of rows in which texts sort by the rules of a language. No index has it. */
+export class Collation {
+  readonly #collator: Intl.Collator;
+  readonly #keys: readonly OrderKey[];
+
+  constructor(method: string, locale: string, keys: readonly OrderKey[]) {
+    this.#keys = keys;
+    try {
+      this.#collator = new Intl.Collator(checkText(method, 'locale', locale));
+    } catch (cause) {
+      throw invalidOptions(method, "`locale` must be a language tag, such as 'sv' or `navigator.language`", { cause });
+    }
+  }
+
+  positionOf(row: Readonly<Record<string, unknown>>): string {
+    const parts = this.#keys.map(({ name }) => {
+      const value = Object.hasOwn(row, name) ? row[name] : undefined;
+      return name !== 'id' && typeof value === 'string'
+        ? TEXT + value.replaceAll(SEPARATOR, '\ufffd')
+        : keyOf(name, value);
+    });
+    return parts.join(SEPARATOR);
+  }
+
+  readonly compare = (a: string, b: string): number => {
+    const ours = a.split(SEPARATOR);
+    const theirs = b.split(SEPARATOR);
+    for (const [i, { name, isDescending }] of this.#keys.entries()) {
+      const one = ours[i] as string;
+      const other = theirs[i] as string;
+      const areTexts = name !== 'id' && one[0] === TEXT && other[0] === TEXT;
+      const order = areTexts ? this.#collator.compare(one.slice(1), other.slice(1)) : compareBytes(one, other);
+      if (order !== 0) return isDescending ? -order : order;
+    }
+    return 0;
+  };
+}

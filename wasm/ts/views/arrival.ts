@@ -1,0 +1,37 @@
+import type { GossipStoreError } from '../errors.js';
+import type { Status } from '../gossipstore.js';
+import { accessErrors, isShutOut } from '../membership/access.js';
+import { Listeners } from './listeners.js';
+
+/** Tells hooks whether an empty view is a result: whether the views show the first sync. */
+export class Arrival {
+  readonly listeners = new Listeners();
+  readonly #catchUp: () => Promise<unknown>;
+  /** An error says why the store cannot arrive. */
+  state: 'awaited' | 'catchingUp' | 'shown' | GossipStoreError;
+
+  /** @param catchUp resolves when the views show all that the engine has */
+  constructor(status: Status, catchUp: () => Promise<unknown>) {
+    this.#catchUp = catchUp;
+    this.state = status.arrived ? 'shown' : 'awaited';
+    this.onStatus(status);
+  }
+
+  onStatus(status: Status): void {
+    if (this.state === 'shown' || this.state === 'catchingUp') return;
+    if (status.arrived) {
+      // The status may overtake the changes, which wait for the disk.
+      this.#set('catchingUp');
+      const onShown = () => this.#set('shown');
+      Promise.resolve().then(this.#catchUp).then(onShown, onShown);
+    } else {
+      const next = (isShutOut(status.access) && accessErrors(status)[0]) || 'awaited';
+      if (String(next) !== String(this.state)) this.#set(next);
+    }
+  }
+
+  #set(state: Arrival['state']): void {
+    this.state = state;
+    this.listeners.notify();
+  }
+}

@@ -1,0 +1,90 @@
+/** Reads a Yjs document whose structure only the application knows. */
+import { AbstractType, Text, XmlElement, XmlFragment, Array as YArray, Map as YMap } from 'yjs';
+import { load } from './updates.js';
+
+/** A shared type, a run of text, or any other value. */
+interface ContentNode {
+  /** Its name, attributes or value, encoded. */
+  readonly label: string;
+  readonly text?: string;
+  readonly children: readonly ContentNode[];
+  /** Whether a restore leaves it in place, emptied. */
+  readonly isKept?: boolean;
+}
+
+/** Returns the letters of all shared texts, with a line for each. */
+export function textOf(updates: readonly Uint8Array[]): string {
+  const join = ({ text, children }: ContentNode): string => {
+    const parts = children.map(join).filter((part) => part !== '');
+    return text ?? parts.join(children.some((child) => child.text !== undefined) ? '' : '\n');
+  };
+  return join(read(updates, Text));
+}
+
+/** Returns whether a document differs from a backup at most by the empty nodes of a restore. */
+export function readsLike(present: readonly Uint8Array[], backup: readonly Uint8Array[]): boolean {
+  // Updates do not say which types the roots have. These two together show the content of all.
+  return [Text, YArray].every((Root) => matches(read(present, Root), read(backup, Root)));
+}
+
+/** Returns whether somebody can type into a value, or into a part of it. */
+export function holdsText(value: unknown): boolean {
+  if (value instanceof YMap) return [...value.values()].some(holdsText);
+  if (value instanceof YArray) return value.toArray().some(holdsText);
+  return value instanceof Text || value instanceof XmlFragment;
+}
+
+function read(updates: readonly Uint8Array[], Root: typeof Text | typeof YArray): ContentNode {
+  const doc = load(updates);
+  return {
+    label: '',
+    children: named(Object.fromEntries([...doc.share.keys()].map((name) => [name, doc.get(name, Root)])), true),
+  };
+}
+
+function toNode(value: unknown): ContentNode {
+  if (!(value instanceof AbstractType)) return { label: encode(value), children: [] };
+  const isKept = holdsText(value);
+  if (value instanceof Text) {
+    const runs = (value.toDelta() as { insert: unknown; attributes?: object }[]).map(({ insert, attributes }) =>
+      typeof insert === 'string' ? { label: encode(attributes), text: insert, children: [] } : toNode(insert),
+    );
+    return { label: 'text', isKept, children: [...runs, ...named(value.getAttributes())] };
+  }
+  if (value instanceof YMap) return { label: 'map', isKept, children: named(Object.fromEntries(value.entries())) };
+  const label = value instanceof XmlElement ? encode([value.nodeName, value.getAttributes()]) : 'list';
+  return { label, isKept, children: (value as YArray<unknown>).toArray().map(toNode) };
+}
+
+function named(values: Record<string, unknown>, areRoots = false): ContentNode[] {
+  return Object.keys(values)
+    .sort()
+    .map((name) => {
+      const node = toNode(values[name]);
+      return { ...node, label: encode([name, node.label]), ...(areRoots && { isKept: true }) };
+    });
+}
+
+function matches(present: ContentNode, backup: ContentNode): boolean {
+  if (present.label !== backup.label || present.text !== backup.text) return false;
+  let matched = 0;
+  for (const child of present.children) {
+    const wanted = backup.children[matched];
+    if (wanted && matches(child, wanted)) matched += 1;
+    else if (!isEmptied(child)) return false;
+  }
+  return matched === backup.children.length;
+}
+
+function isEmptied({ isKept, children }: ContentNode): boolean {
+  return isKept === true && children.every(isEmptied);
+}
+
+function encode(value: unknown): string {
+  return JSON.stringify([value], (_, part) => {
+    if (typeof part === 'bigint') return { bigint: String(part) };
+    return part?.constructor === Object
+      ? Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)))
+      : part;
+  });
+}

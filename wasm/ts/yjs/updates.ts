@@ -1,0 +1,53 @@
+/** Applies and merges sets of Yjs updates, which may have gaps or be malformed. */
+import { applyUpdate, Doc, decodeStateVector, encodeStateAsUpdate, encodeStateVector, transact } from 'yjs';
+import { Coverage } from './coverage.js';
+
+/** Bounds the time for hostile updates. Honest ones need a second round only behind a gap. */
+const ROUNDS_MAX = 16;
+
+export interface Applied {
+  /** The updates that build on a missing one. Apply them again with the next. */
+  readonly waiting: Uint8Array[];
+  readonly malformed: Uint8Array[];
+}
+
+/** Applies updates in one transaction. The result does not depend on their order. */
+export function applyAll(doc: Doc, updates: readonly Uint8Array[], origin: unknown = null): Applied {
+  const malformed = updates.filter((update) => !Coverage.of(update));
+  let waiting = updates.filter((update) => Coverage.of(update));
+  const tryToApply = (update: Uint8Array) => {
+    try {
+      applyUpdate(doc, update);
+      return true;
+    } catch {
+      malformed.push(update);
+      return false;
+    }
+  };
+  // Behind a gap, Yjs may keep holding back an update whose base has arrived since.
+  const applyUntilStable = () => {
+    for (let round = 0, last = ''; round < ROUNDS_MAX && waiting.length > 0; round += 1) {
+      const applied = waiting.filter(tryToApply);
+      const vector = encodeStateVector(doc);
+      const state = decodeStateVector(vector);
+      waiting = applied.filter((update) => !Coverage.of(update)?.isWithin(state));
+      if (String(vector) === last) return;
+      last = String(vector);
+    }
+  };
+  if (waiting.length > 0) transact(doc, applyUntilStable, origin, false);
+  return { waiting, malformed };
+}
+
+export function load(updates: readonly Uint8Array[], doc = new Doc()): Doc {
+  applyAll(doc, updates);
+  return doc;
+}
+
+/** Returns one update without deleted content, and then those of the given ones that it lacks. */
+export function compact(updates: readonly Uint8Array[]): Uint8Array[] {
+  if (updates.length === 0) return [];
+  const merged = encodeStateAsUpdate(load(updates));
+  const isMerged = Coverage.union([merged]);
+  return [merged, ...updates.filter((update) => !isMerged(update))];
+}
