@@ -31,6 +31,8 @@ pub(super) struct Member {
     pub(super) observed: Arc<Log>,
     /// Whether it lies in a drawer, and takes no step.
     pub(super) is_unused: bool,
+    /// Whether it has ever had a role or a public link.
+    pub(super) was_admitted: bool,
     /// Its log, and all that its log has ever had.
     pub(super) known: Operations,
     pub(super) ever: Operations,
@@ -95,6 +97,7 @@ impl World {
             known: self.oracle.positions(&observed),
             observed,
             is_unused: false,
+            was_admitted: false,
             ever: Operations::new(),
             checked: VersionVector::new(),
         }
@@ -111,6 +114,7 @@ impl World {
             self.observe_log(at)?;
             self.take_requests(at)?;
             if !self.take_messages(at)? {
+                self.check_arrival(at)?;
                 return self.check_entries(at);
             }
         }
@@ -155,7 +159,11 @@ impl World {
         self.cut(at)?;
         let state = |member: &Member| {
             let data = member.store().read(|replica| replica.store().content_digest());
-            (member.log().digest(Names::Included), data)
+            (
+                member.log().digest(Names::Included),
+                data,
+                member.store().status().arrived,
+            )
         };
         let member = &mut self.devices[at];
         let before = state(member);

@@ -53,7 +53,7 @@ type Checked = Result<(), String>;
 type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
 
 /// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
-const BUGS: [(Mutation, u64); 62] = [
+const BUGS: [(Mutation, u64); 63] = [
     (Mutation::OfLog(LogBug::SignsOthersRows), 1),
     (Mutation::OfLog(LogBug::NewestSheetWins), 0),
     (Mutation::OfLog(LogBug::FormerAdminCounts), 0),
@@ -116,6 +116,7 @@ const BUGS: [(Mutation, u64); 62] = [
     (Mutation::LockedPackReplaced, 79),
     (Mutation::LockedPackUnlisted, 1924),
     (Mutation::KeyPackNotRequired, 4024),
+    (Mutation::ArrivedWhenRefused, 0),
 ];
 
 /// The conditions of a schedule. Chances are in percent.

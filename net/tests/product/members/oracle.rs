@@ -8,6 +8,7 @@
 //! 6. At rest, after the owner has answered the reports, all agree on the roles and the data.
 //! 7. If each removal reaches the mailboxes at once, no acknowledged write is lost.
 //! 8. Among honest members, no write arrives before the removals that its writer knew.
+//! 9. The store has not arrived on a device that was never let in. At rest, it has for all members.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -177,6 +178,16 @@ impl World {
             .map_err(|fault| format!("relay {relay}: {fault}"))
     }
 
+    /// Invariant 9.
+    pub(super) fn check_arrival(&mut self, at: usize) -> Checked {
+        let device = &mut self.devices[at];
+        device.was_admitted |= device.roster(|roster| roster.role().is_some() || roster.is_visitor());
+        check(
+            device.was_admitted || !device.store().status().arrived,
+            "the store has arrived for a stranger",
+        )
+    }
+
     /// Invariant 2.
     pub(super) fn check_entries(&mut self, at: usize) -> Checked {
         if self.adversary.identities().is_empty() {
@@ -337,7 +348,7 @@ impl World {
             .unwrap()
     }
 
-    /// Invariants 6 and 7.
+    /// Invariants 6, 7 and 9.
     pub(super) fn check_agreement(&mut self) -> Checked {
         let log = self.relays[0].log();
         let has_hostile_writer = self.has_hostile_writer(self.owner());
@@ -365,6 +376,10 @@ impl World {
             check(
                 device.vector().dominates(&owner.vector()),
                 &format!("device {at} lacks events"),
+            )?;
+            check(
+                device.store().status().arrived,
+                &format!("device {at} waits for the store"),
             )?;
             let may_have_more = role == Some(Role::Reader)
                 && (has_hostile_writer || self.profile.loses_devices || device.store().status().writes_rejected);
