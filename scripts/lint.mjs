@@ -47,6 +47,7 @@ const CHECKS = [
   ],
   ['no circular imports in Rust', process.execPath, [join('scripts', 'modules.mjs')]],
   ['npm package', npmBin('publint'), ['run', PACKAGE_DIST, '--strict', '--pack', 'npm']],
+  ['the public API is as reported', process.execPath, [join('wasm', 'scripts', 'api-report.mjs')], 'npm run api'],
   ['npm package of the inspector', npmBin('publint'), ['run', 'packages/inspector', '--strict', '--pack', 'npm']],
   ['files that pages name', process.execPath, [join('scripts', 'pages.mjs')]],
   ['docs without dead links', process.execPath, [join('scripts', 'build.mjs'), '--dev', 'docs']],
