@@ -105,6 +105,11 @@ pub fn check(driver: &Driver) {
     }
     assert_eq!(replica.len(), keys);
     assert_eq!(replica.is_empty(), keys == 0);
+    // A scan has only plain keys, and those of rows come before them.
+    let entries = replica.store().entries(&Scan::default());
+    for entry in entries.take_while(|entry| entry.key.starts_with('\0')) {
+        assert!(dots.insert(entry.dot), "{:?} is live twice", entry.dot);
+    }
     assert!(dots.into_iter().eq(replica.live_dots()), "live dots have entries");
     let vector = replica.vector();
     assert!(replica.frontier().iter().all(|tip| vector.covers(&tip.dot)));
