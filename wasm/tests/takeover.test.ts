@@ -38,11 +38,11 @@ async function takeOver(serve: Serve, serveNewer = edited()) {
     page.evaluate(async (prefix) => {
       const store = stores.list as NonNullable<typeof stores.list>;
       const view = store.view({ prefix });
-      const told = new Promise((resolve) => store.addEventListener('error', resolve));
+      const errorEvent = new Promise((resolve) => store.addEventListener('error', resolve));
       for (let resolved = 0; ; resolved += 1) {
         const code = await store.set(prefix + resolved, 1).catch(({ code }) => code);
         if (code)
-          return told.then(() => ({
+          return errorEvent.then(() => ({
             resolved,
             code,
             errors,
