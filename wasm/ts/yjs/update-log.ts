@@ -1,5 +1,6 @@
 /** The stored updates of an open document, with its own that no read has returned yet. */
 import { mergeUpdates } from 'yjs';
+import { areEqualBytes } from '../codec/equal.js';
 import type { Compaction, Updates } from '../documents/document-format.js';
 import type { Status } from '../gossipstore.js';
 import { Coverage } from './coverage.js';
@@ -63,8 +64,7 @@ export class UpdateLog {
     this.stored = stored;
     for (const sent of this.sent) {
       const bytes = sent.compaction?.[0] ?? sent.update;
-      if (added.some((update) => update.length === bytes.length && update.every((byte, i) => byte === bytes[i])))
-        this.sent.delete(sent);
+      if (added.some((update) => areEqualBytes(update, bytes))) this.sent.delete(sent);
       else if (durable.includes(sent)) {
         gone.push(sent.update);
         this.discard(sent);
