@@ -20,6 +20,9 @@ const SCHEDULES = Number(process.env.GOSSIPSTORE_SCHEDULES ?? (IS_LONG ? 20_000 
 /** How many schedules share their members. */
 const SCHEDULES_PER_SEED = 10;
 
+/** Somebody types offline into a text that the backup of another device has brought. */
+const RARE_SEEDS = process.env.GOSSIPSTORE_SEED ? [] : [1451881056, 3865689527];
+
 const STORE = 'replicated-store.js';
 const YJS = 'adapters/yjs.js';
 
@@ -98,7 +101,7 @@ async function run(code: Package, seed: number, parts: readonly Part[]): Promise
   }
 }
 
-it.each(seeds(SCHEDULES / SCHEDULES_PER_SEED))(
+it.each([...RARE_SEEDS, ...seeds(SCHEDULES / SCHEDULES_PER_SEED)])(
   'keeps all invariants (GOSSIPSTORE_SEED=%i)',
   { timeout: 300_000 },
   async (seed) => {

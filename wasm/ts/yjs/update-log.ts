@@ -62,14 +62,19 @@ export class UpdateLog {
     const added = [...stored].flatMap(([id, update]) => (this.stored.has(id) ? [] : [update]));
     const gone = [...this.stored].flatMap(([id, update]) => (stored.has(id) || !Coverage.of(update) ? [] : [update]));
     this.stored = stored;
+    let ownCount = 0;
     for (const sent of this.sent) {
       const bytes = sent.compaction?.[0] ?? sent.update;
-      if (added.some((update) => areEqualBytes(update, bytes))) this.sent.delete(sent);
-      else if (durable.includes(sent)) {
+      if (added.some((update) => areEqualBytes(update, bytes))) {
+        ownCount += 1;
+        this.sent.delete(sent);
+      } else if (durable.includes(sent)) {
         gone.push(sent.update);
         this.discard(sent);
       }
     }
+    // A backup may have brought updates that the copy lacks, and that another device can delete.
+    if (added.length > ownCount) this.#offlineCopy = undefined;
     return gone.length === 0 || gone.every(Coverage.union([...stored.values()])) ? added : undefined;
   }
 
