@@ -20,8 +20,11 @@ const SCHEDULES = Number(process.env.GOSSIPSTORE_SCHEDULES ?? (IS_LONG ? 20_000 
 /** How many schedules share their members. */
 const SCHEDULES_PER_SEED = 10;
 
-/** Somebody types offline into a text that the backup of another device has brought. */
-const RARE_SEEDS = process.env.GOSSIPSTORE_SEED ? [] : [1451881056, 3865689527];
+/**
+ * In the first two, somebody types offline into a text that the backup of another device has
+ * brought. In the third, two offline copies overlap in a paragraph that one of them has deleted.
+ */
+const RARE_SEEDS = process.env.GOSSIPSTORE_SEED ? [] : [1451881056, 3865689527, 4117067088];
 
 const STORE = 'replicated-store.js';
 const YJS = 'adapters/yjs.js';

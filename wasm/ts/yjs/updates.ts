@@ -1,9 +1,12 @@
 /** Applies and merges sets of Yjs updates, which may have gaps or be malformed. */
-import { applyUpdate, Doc, decodeStateVector, encodeStateAsUpdate, encodeStateVector, transact } from 'yjs';
+import { applyUpdate, Doc, decodeStateVector, diffUpdate, encodeStateAsUpdate, encodeStateVector, transact } from 'yjs';
 import { Coverage } from './coverage.js';
 
 /** Bounds the time for hostile updates. Honest ones need a second round only behind a gap. */
 const ROUNDS_MAX = 16;
+
+/** One more than can fail for an honest update: for itself, and for one that Yjs has held back. */
+const ATTEMPTS_MAX = 3;
 
 export interface Applied {
   /** The updates that build on a missing one. Apply them again with the next. */
@@ -16,13 +19,16 @@ export function applyAll(doc: Doc, updates: readonly Uint8Array[], origin: unkno
   const malformed = updates.filter((update) => !Coverage.of(update));
   let waiting = updates.filter((update) => Coverage.of(update));
   const tryToApply = (update: Uint8Array) => {
-    try {
-      applyUpdate(doc, update);
-      return true;
-    } catch {
-      malformed.push(update);
-      return false;
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+      try {
+        applyUpdate(doc, attempt === 0 ? update : diffUpdate(update, encodeStateVector(doc)));
+        return true;
+      } catch {
+        // Yjs throws at a run of text whose known part is garbage-collected. The diff lacks that.
+      }
     }
+    malformed.push(update);
+    return false;
   };
   // Behind a gap, Yjs may keep holding back an update whose base has arrived since.
   const applyUntilStable = () => {
