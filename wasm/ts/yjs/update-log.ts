@@ -73,7 +73,7 @@ export class UpdateLog {
         this.discard(sent);
       }
     }
-    // A backup may have brought updates that the copy lacks, and that another device can delete.
+    // Invalidate the offline copy: it lacks restored updates, which another device can delete.
     if (added.length > ownCount) this.#offlineCopy = undefined;
     return gone.length === 0 || gone.every(Coverage.union([...stored.values()])) ? added : undefined;
   }

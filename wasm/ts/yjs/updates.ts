@@ -5,7 +5,7 @@ import { Coverage } from './coverage.js';
 /** Bounds the time for hostile updates. Honest ones need a second round only behind a gap. */
 const ROUNDS_MAX = 16;
 
-/** One more than can fail for an honest update: for itself, and for one that Yjs has held back. */
+/** Retry limit. A valid update can throw twice: for itself, and for a pending update in Yjs. */
 const ATTEMPTS_MAX = 3;
 
 export interface Applied {
@@ -24,7 +24,7 @@ export function applyAll(doc: Doc, updates: readonly Uint8Array[], origin: unkno
         applyUpdate(doc, attempt === 0 ? update : diffUpdate(update, encodeStateVector(doc)));
         return true;
       } catch {
-        // Yjs throws at a run of text whose known part is garbage-collected. The diff lacks that.
+        // Retry with the diff: Yjs throws if an update overlaps garbage-collected text.
       }
     }
     malformed.push(update);
