@@ -20,6 +20,7 @@
 //! * [`disk`]: the storage format, and what each storage transaction writes.
 //! * [`pack`]: recorded events, for mailboxes and backups.
 //! * [`membership`]: secrets, keys, invitations and the handshake.
+//! * [`account`]: the list of a person's stores, and the root that replaces their keys.
 //! * [`roster`]: keeps the membership log, and decides which peers and messages reach the replica.
 //! * [`mailbox`]: encrypted copies of a store at relays, for members who are never online together.
 //! * [`mutation`]: deliberate bugs for the tests. Every module may ask for them.
@@ -34,6 +35,7 @@ extern crate alloc;
 #[cfg(any(test, feature = "sim"))]
 extern crate std;
 
+pub mod account;
 pub mod budget;
 pub mod cache;
 pub mod causality;

@@ -197,6 +197,18 @@ pub enum Mutation {
     ArrivedWhenRefused,
     /// Entries stay hidden when a clock that was ahead is corrected.
     ClockKeepsJump,
+    /// A lock-out does not read the mailboxes first.
+    LockOutWithoutReading,
+    /// A device of an account gets only the present generation of a store's keys.
+    OldSeedsDropped,
+    /// A note that a lock-out has not seen is not written again.
+    NoteNotRepeated,
+    /// Only the device that has signed a rekey offers it again.
+    RekeyNotRepeated,
+    /// The generation of a rekey counts up, and ignores the clock.
+    GenerationIsCounter,
+    /// The generation of a rekey has no random bits.
+    GenerationNotRandom,
 }
 
 impl Mutation {

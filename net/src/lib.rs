@@ -11,6 +11,7 @@
 //! | `endpoint` | the swarm that the stores of a page or process share, and a driver for each |
 //! | `replica` | the replica behind its lock, its subscribers, and the import of files |
 //! | `members` | invitations and changes of roles, for callers |
+//! | `account` | the list of a person's stores, and the first step of a lock-out |
 //! | [`storage`] | the storage interface, loading a store from it, and writing to it |
 //! | [`mailbox`] | encrypted copies of the store at relays, for members who are never online together |
 //! | `discovery` | relays, members found there or introduced by others, upgrades to direct connections |
@@ -37,6 +38,7 @@
 //! Architecture invariant: being offline is no error. Only an `OpenError` keeps a replica from
 //! working.
 
+mod account;
 mod discovery;
 mod endpoint;
 mod error;
@@ -62,11 +64,13 @@ pub mod storage;
 mod transport;
 mod validated_options;
 
+pub use account::{Account, AccountError, AccountStore, NewMember};
 pub use endpoint::Endpoints;
 pub use error::{ImportError, OpenError, StoreError};
 pub use files::{FileWriter, Files};
 pub use gossipstore_core::{
-    membership::{Credential, Invitation, InvitationError, Membership, Secret},
+    account::{Root, Slot},
+    membership::{Authority, Credential, Invitation, InvitationError, Membership, Secret},
     pack::{Rescued, SkippedPart},
     roster::MemberError,
 };

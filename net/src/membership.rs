@@ -81,7 +81,14 @@ fn resolve(options: &Options, found: Option<StoredMembership>) -> Result<StoredM
         return Err(OpenError::MemberNameTooLong);
     }
     let fits = |known: &Membership| {
-        options.secret.as_ref().is_none_or(|secret| *secret == known.secret)
+        options
+            .secret
+            .as_ref()
+            .is_none_or(|secret| Some(secret) == known.secret())
+            && options
+                .membership
+                .as_ref()
+                .is_none_or(|given| given.is_same_member(known))
             && options
                 .invitation
                 .as_ref()
@@ -95,8 +102,9 @@ fn resolve(options: &Options, found: Option<StoredMembership>) -> Result<StoredM
             });
         }
         None => {
-            let recovered = options.recovery.clone().filter(fits);
-            let is_new = recovered.is_none() && options.secret.is_none() && options.invitation.is_none();
+            let recovered = options.membership.clone().or(options.recovery.clone().filter(fits));
+            let is_new =
+                options.is_new_store || recovered.is_none() && options.secret.is_none() && options.invitation.is_none();
             StoredMembership {
                 membership: recovered.map_or_else(|| create(options), Ok)?,
                 roster: if is_new {
@@ -196,10 +204,10 @@ mod tests {
         assert_eq!(open(&Options::new("list"), &mut storage), Ok(first.clone()));
         let none: [&str; 0] = [];
         let alone = open(&Options::new("list").relays(none), &mut storage).unwrap();
-        assert_eq!((&alone.secret, alone.relays.len()), (&first.secret, 0));
+        assert_eq!((&alone.source, alone.relays.len()), (&first.source, 0));
         assert_eq!(open(&Options::new("list"), &mut storage), Ok(alone));
         let another = open(&Options::new("list"), &mut MemoryStorage::default()).unwrap();
-        assert_ne!(another.secret, first.secret);
+        assert_ne!(another.source, first.source);
         assert_ne!(in_memory(&Options::new("list")), in_memory(&Options::new("list")));
     }
 
@@ -226,14 +234,14 @@ mod tests {
             in_memory(&options.clone().secret(explicit.clone()))
                 .unwrap()
                 .membership
-                .secret,
-            explicit
+                .secret(),
+            Some(&explicit)
         );
         let elsewhere = Options {
             invitation: Some(invitation(2, Role::Writer)),
             ..options.clone()
         };
-        assert_ne!(in_memory(&elsewhere).unwrap().membership.secret, recovery.secret);
+        assert_ne!(in_memory(&elsewhere).unwrap().membership.source, recovery.source);
         let mut storage = MemoryStorage::default();
         let stored = open(&Options::new("list"), &mut storage).unwrap();
         assert_eq!(open(&options, &mut storage), Ok(stored));
@@ -290,8 +298,8 @@ mod tests {
         block_on(storage.write(Arc::new(StoredMembership::replace(&persisted)))).unwrap();
         let reopened = open(&Options::new("list"), &mut storage).unwrap();
         assert_eq!(
-            (reopened.secret, reopened.relays),
-            (persisted.secret, vec![RELAY.to_owned()])
+            (reopened.source, reopened.relays),
+            (persisted.source, vec![RELAY.to_owned()])
         );
     }
 
@@ -301,7 +309,7 @@ mod tests {
         let mut storage = MemoryStorage::default();
         let options = Options::new("list").secret(ours.clone());
         let joined = open(&options, &mut storage).unwrap();
-        assert_eq!(joined.secret, ours);
+        assert_eq!(joined.secret(), Some(&ours));
         assert_eq!(open(&options, &mut storage), Ok(joined.clone()));
         assert_eq!(open(&Options::new("list").secret(theirs), &mut storage), other_store());
         assert_eq!(

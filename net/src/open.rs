@@ -22,7 +22,10 @@ use crate::{
     replica::{SharedReplica, simulated_node::SimulatedNode},
     runtime::{clock::Clock, simulated_system::SimulatedSystem},
     status::{FilesStatus, StorageKind},
-    storage::{Storage, loading::Loading, partial_store::PartialStore, takeover::take_over, writer::StorageWriter},
+    storage::{
+        SealedStorage, Storage, loading::Loading, partial_store::PartialStore, takeover::take_over,
+        writer::StorageWriter,
+    },
     validated_options::ValidatedOptions,
 };
 
@@ -154,7 +157,8 @@ impl Opening {
     ///
     /// # Errors
     /// Fails like [`open_stored`].
-    pub async fn begin(options: Options, mut storage: Box<dyn Storage>) -> Result<Self, OpenError> {
+    pub async fn begin(options: Options, storage: Box<dyn Storage>) -> Result<Self, OpenError> {
+        let mut storage = SealedStorage::wrap(storage, options.storage_key.as_ref(), &options.name);
         let (membership, is_new) = membership::load_or_create(&options, &mut *storage).await?;
         Ok(Self {
             is_new,

@@ -21,6 +21,15 @@ pub struct Options {
     /// member. Without an invitation, it opens the store that it owns. If omitted, the stored
     /// secret is used, or a new one is generated.
     pub secret: Option<Secret>,
+    /// The member as which the store is opened, such as one that [`Account::stores`] returns. A
+    /// stored one has to be the same member, and takes its further keys.
+    ///
+    /// [`Account::stores`]: crate::Account::stores
+    pub membership: Option<Membership>,
+    /// Whether this device has just created `membership`, so that no data can be missing.
+    pub is_new_store: bool,
+    /// The key with which all stored records are encrypted. It has to be the same at each opening.
+    pub storage_key: Option<Secret>,
     /// The invitation by which this member joins a store, or gets a higher role in it.
     pub invitation: Option<Invitation>,
     /// The name that the member takes, unless it has one.

@@ -46,6 +46,9 @@ impl ValidatedOptions {
             _ => address::parse(&roster.membership().relays)?,
         };
         roster.mutate(options.mutated);
+        if let Some(delegation) = options.membership.as_ref().and_then(|given| given.delegation()) {
+            roster.use_delegation(delegation, now);
+        }
         if let Some(invitation) = &options.invitation {
             roster.use_ticket(&invitation.ticket, now);
         }

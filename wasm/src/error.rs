@@ -10,7 +10,7 @@ use gossipstore_core::{
     replica::{CommandError, StorageFailure},
 };
 use gossipstore_net::{
-    ImportError, MemberError, MembersError, OpenError, StoreError,
+    AccountError, ImportError, MemberError, MembersError, OpenError, StoreError,
     mailbox::{EraseError, HttpError},
     storage::StorageError,
 };
@@ -181,6 +181,7 @@ impl From<MembersError> for Failure {
                 | MemberError::IsTheOwner
                 | MemberError::Overruled
                 | MemberError::RemovalPending
+                | MemberError::NeedsRoot
                 | MemberError::NotAMember,
             )
             | MembersError::StrandedWrites => "NotAllowed",
@@ -190,12 +191,30 @@ impl From<MembersError> for Failure {
             MembersError::Refused(MemberError::TooManyMembers | MemberError::TooManyAdmins | MemberError::LogFull) => {
                 "LimitReached"
             }
+            MembersError::Refused(MemberError::SignedOut | MemberError::LaterKeys) => "SignedOut",
+            MembersError::NotAccepted => "AwaitingApproval",
             MembersError::Refused(_) | MembersError::RelaysFixed => "InvalidOptions",
             MembersError::MailboxUnreachable | MembersError::NoWriterLinked => "MailboxUnreachable",
             MembersError::UnsavedWrites => "UnsavedWrites",
             MembersError::Setup(error) => return error.into(),
             MembersError::Invitation(error) => return error.into(),
             MembersError::Store(error) => return error.into(),
+            _ => return Self::internal(error),
+        };
+        Self {
+            code,
+            message: error.to_string(),
+        }
+    }
+}
+
+impl From<AccountError> for Failure {
+    fn from(error: AccountError) -> Self {
+        let code = match error {
+            AccountError::NoSuchAccount | AccountError::WrongRoot => "NoSuchAccount",
+            AccountError::NoSuchEntry => "NoSuchStore",
+            AccountError::AlreadyAdopted => "NotAllowed",
+            AccountError::Members(error) => return error.into(),
             _ => return Self::internal(error),
         };
         Self {

@@ -65,6 +65,10 @@ pub fn is_secret_of(
     Ok(MemberId::of(&membership.keys().identity()).to_string() == member)
 }
 
+pub(crate) fn membership_of(text: &str) -> Result<Membership, Failure> {
+    Membership::from_text(text).ok_or_else(|| Failure::internal("a membership is damaged"))
+}
+
 pub(crate) fn secret_of(bytes: &[u8]) -> Result<Secret, Failure> {
     let secret = bytes.try_into().map(Secret::new);
     secret.map_err(|_| Failure::internal("the secret has the wrong length"))

@@ -6,7 +6,10 @@ use serde::Deserialize;
 use tsify::Tsify;
 use wasm_bindgen::JsValue;
 
-use crate::{error::Failure, invitation::secret_of};
+use crate::{
+    error::Failure,
+    invitation::{membership_of, secret_of},
+};
 
 thread_local! {
     /// The endpoints that the stores of this page share.
@@ -21,6 +24,15 @@ struct StoreOptions {
     /// The member's secret.
     #[tsify(optional, type = "Uint8Array | undefined")]
     secret: Option<Vec<u8>>,
+    /// The member of an account.
+    #[tsify(optional, type = "string | undefined")]
+    membership: Option<String>,
+    /// Whether this device has just created that member's store.
+    #[tsify(optional, type = "boolean | undefined")]
+    is_new_store: Option<bool>,
+    /// Encrypts the stored records.
+    #[tsify(optional, type = "Uint8Array | undefined")]
+    storage_key: Option<Vec<u8>>,
     #[tsify(optional, type = "string | undefined")]
     invitation: Option<String>,
     #[tsify(optional, type = "string | undefined")]
@@ -84,6 +96,9 @@ pub(crate) fn read(options: JsValue) -> Result<(Options, Endpoints), Failure> {
 
     let node_options = Options {
         secret,
+        membership: options.membership.as_deref().map(membership_of).transpose()?,
+        is_new_store: options.is_new_store.unwrap_or_default(),
+        storage_key: options.storage_key.as_deref().map(secret_of).transpose()?,
         invitation: options.invitation.as_deref().map(Invitation::decode).transpose()?,
         member_name: options.member_name,
         // A copy that cannot be decoded is ignored.

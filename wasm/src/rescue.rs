@@ -1,6 +1,9 @@
 //! Saves the readable part of a store that does not open.
 
-use gossipstore_net::{OpenError, Rescued, storage::Storage};
+use gossipstore_net::{
+    OpenError, Rescued,
+    storage::{SealedStorage, Storage},
+};
 use serde::Serialize;
 use tsify::Tsify;
 use wasm_bindgen::prelude::*;
@@ -9,6 +12,7 @@ use crate::{
     convert::{self, Bytes},
     error::Failure,
     indexed_db::IndexedDb,
+    invitation::secret_of,
     record_store::{JsRecordStore, RecordStore},
 };
 
@@ -26,9 +30,9 @@ struct RescuedFile {
 }
 
 /// Reads as much as possible of a store in `records`, or else in IndexedDB. Returns `undefined` if
-/// nothing is stored there.
+/// nothing is stored there. `key` is the option `storageKey`.
 #[wasm_bindgen(unchecked_return_type = "RescuedFile | undefined")]
-pub async fn rescue(name: String, records: Option<JsRecordStore>) -> Result<JsValue, Failure> {
+pub async fn rescue(name: String, records: Option<JsRecordStore>, key: Option<Vec<u8>>) -> Result<JsValue, Failure> {
     let storage: Box<dyn Storage> = match records {
         Some(records) => Box::new(RecordStore::new(records)),
         None => match IndexedDb::open_existing(&name).await.map_err(OpenError::Unreachable)? {
@@ -36,6 +40,8 @@ pub async fn rescue(name: String, records: Option<JsRecordStore>) -> Result<JsVa
             None => return Ok(JsValue::UNDEFINED),
         },
     };
+    let key = key.as_deref().map(secret_of).transpose()?;
+    let storage = SealedStorage::wrap(storage, key.as_ref(), &name);
     let Some(rescued) = gossipstore_net::rescue(&name, storage).await? else {
         return Ok(JsValue::UNDEFINED);
     };

@@ -47,6 +47,11 @@
 //! written, those of its values that were evicted from memory are read again
 //! ([`StoragePlanner::take_loads`]).
 //!
+//! # Encryption
+//!
+//! A device of an account may seal all records with a [`RecordCipher`]. The storage then gives the
+//! pages other keys of the same order; see `gossipstore_net::storage::SealedStorage`.
+//!
 //! # Modules
 //!
 //! [`StoragePlanner`] decides which records to write, and when. [`DiskReader`] reads all records
@@ -56,6 +61,7 @@
 //! Events are encoded as in a session (`wire::events`), but with another limit for inline values:
 //! [`INLINE_BYTES_MAX`]. Numbers in keys are big-endian, so that the keys sort by number.
 
+mod cipher;
 mod commit;
 mod error;
 mod files;
@@ -73,6 +79,7 @@ mod ring;
 mod state;
 mod value_ref;
 
+pub use cipher::{PAGE_KIND, RecordCipher};
 pub use error::DiskError;
 pub use files::{FIRST_PART_KEY, FileRecords};
 pub use membership::StoredMembership;

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::DiskError;
+use super::{DiskError, PAGE_KIND};
 use crate::{
     files::FileId,
     id::{AuthorId, Dot},
@@ -168,7 +168,7 @@ impl<'a> Key<'a> {
             0 if *rest == [7] => Some(Key::PreviewPatch),
             1 => number().ok().map(Key::Commit),
             2 => number().ok().map(Key::Ring),
-            3 => core::str::from_utf8(rest).ok().map(Key::Page),
+            &PAGE_KIND => core::str::from_utf8(rest).ok().map(Key::Page),
             4 => rest.split_first_chunk().and_then(|(author, n)| {
                 let n = u64::from_be_bytes(n.try_into().ok()?);
                 Some(Key::Body(Dot::new(AuthorId(*author), n)))
@@ -200,7 +200,7 @@ impl<'a> Key<'a> {
             | Key::PreviewPatch => 0,
             Key::Commit(_) => 1,
             Key::Ring(_) => 2,
-            Key::Page(_) => 3,
+            Key::Page(_) => PAGE_KIND,
             Key::Body(_) => 4,
             Key::Part(..) => 5,
             Key::List(_) => 6,

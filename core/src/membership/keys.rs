@@ -7,8 +7,9 @@ use x25519_dalek::StaticSecret;
 use zeroize::Zeroizing;
 
 use super::{
-    Body, Credential, DiscoverySecret, Draft, EncryptionKey, Handover, Identity, Join, Log, Operation, OperationId,
-    PackHash, PublicKeys, REKEY_PACKS_MAX, Rekey, RootKeys, Seat, Secret, SigningKey, Terms, Ticket, secret::derive,
+    Authority, Body, Credential, Delegation, DiscoverySecret, Draft, EncryptionKey, Handover, Identity, Join, Log,
+    Operation, OperationId, PackHash, PublicKeys, REKEY_PACKS_MAX, Rekey, RootKeys, Seat, Secret, SigningKey, Terms,
+    Ticket, secret::derive,
 };
 use crate::id::StoreId;
 
@@ -30,8 +31,10 @@ pub struct Keys {
     generation: u64,
     root: RootKeys,
     identity: Identity,
-    /// The root of the other keys.
-    seed: Secret,
+    /// The root of the other keys. A device of an account lacks it.
+    seed: Option<Secret>,
+    /// The device seeds that do not follow from [`Self::seed`], and that of generation 0.
+    delegation: Delegation,
 }
 
 /// The keys with which a device tries to open key packs.
@@ -78,15 +81,53 @@ impl Keys {
         Self::derive(secret, &[b"gossipstore 1 member", &store.0[..]].concat())
     }
 
-    /// Returns the same member with the keys of another generation.
-    #[must_use]
-    pub fn at(&self, generation: u64) -> Self {
+    /// Derives the first keys of a member of an account.
+    pub fn of_delegation(delegation: Delegation) -> Self {
+        let pair = KeyPair::new(delegation.first.bytes());
+        let root = RootKeys {
+            identity: delegation.identity_key,
+            first: pair.public,
+        };
+        Self {
+            pair,
+            generation: 0,
+            root,
+            identity: root.id(),
+            seed: None,
+            delegation,
+        }
+    }
+
+    /// Returns the same member with the keys of another generation. `None` if a device of an
+    /// account lacks that generation.
+    pub fn at(&self, generation: u64) -> Option<Self> {
         let mut keys = self.clone();
         if generation != self.generation {
             keys.generation = generation;
-            keys.pair = KeyPair::new(device_seed(&self.seed, generation).bytes());
+            keys.pair = KeyPair::new(self.device_seed(generation)?.bytes());
         }
-        keys
+        Some(keys)
+    }
+
+    /// Returns the same member with the keys that a rekey names, if this device has them.
+    pub fn after(&self, rekey: &Operation) -> Option<Self> {
+        let is_named = |keys: &Self| matches!(&rekey.draft.body, Body::Rekey(named) if named.keys == keys.pair.public);
+        self.at(rekey.generation()).filter(is_named)
+    }
+
+    /// Returns the same keys with the power to sign rekeys and handovers. `None` if the authority
+    /// is another member's.
+    pub fn with_authority(&self, authority: &Authority) -> Option<Self> {
+        let mut keys = self.clone();
+        keys.seed = Some(authority.member.clone());
+        let generation = authority.generation;
+        keys.delegation.add_seed(generation, authority.device_seed(generation));
+        (identity_key(&authority.member).public() == self.root.identity).then_some(keys)
+    }
+
+    /// Returns the keys of generation 0.
+    pub fn first_pair(&self) -> KeyPair {
+        KeyPair::new(self.delegation.first.bytes())
     }
 
     /// Returns the generation of [`Self::pair`].
@@ -114,32 +155,32 @@ impl Keys {
             inviter: ticket.map(|ticket| ticket.inviter).unwrap_or_default(),
             invitation: ticket.map(Ticket::id).unwrap_or_default(),
         };
-        let join = Draft::new(self.identity, Body::Join(join)).sign(&self.at(0).pair.signing, store);
+        let join = Draft::new(self.identity, Body::Join(join)).sign(&self.first_pair().signing, store);
         ticket
             .map(|ticket| join.cosign(&ticket.keys().signing, store))
             .unwrap_or(join)
     }
 
-    /// Signs the rekey to this generation.
-    pub fn rekey(&self, has_sheet: bool, packs: &[PackHash], store: Identity) -> Arc<Operation> {
+    /// Signs the rekey to this generation. `None` without the member's seed.
+    pub fn rekey(&self, has_sheet: bool, packs: &[PackHash], store: Identity) -> Option<Arc<Operation>> {
         let rekey = Rekey {
             generation: self.generation,
             keys: self.pair.public,
             has_sheet,
             packs: packs[..packs.len().min(REKEY_PACKS_MAX)].into(),
         };
-        Draft::new(self.identity, Body::Rekey(rekey)).sign(&identity_key(&self.seed), store)
+        Some(Draft::new(self.identity, Body::Rekey(rekey)).sign(&identity_key(self.seed()?), store))
     }
 
-    /// Signs the handover that follows those of a log.
-    pub fn handover(&self, to: Seat, sheet: OperationId, log: &Log) -> Arc<Operation> {
+    /// Signs the handover that follows those of a log. `None` without the member's seed.
+    pub fn handover(&self, to: Seat, sheet: OperationId, log: &Log) -> Option<Arc<Operation>> {
         let handover = Handover {
             first: self.root.first,
             previous: log.handovers().last().map(|last| last.id).unwrap_or_default(),
             to,
             sheet,
         };
-        Draft::new(self.identity, Body::Handover(handover)).sign(&identity_key(&self.seed), log.store())
+        Some(Draft::new(self.identity, Body::Handover(handover)).sign(&identity_key(self.seed()?), log.store()))
     }
 
     /// Derives the ticket of an invitation from its public nonce. So every device of the admin can
@@ -150,23 +191,48 @@ impl Keys {
             terms.role,
             terms.is_public(),
             self.identity,
-            derive(device_seed(&self.seed, self.generation).bytes(), &info),
+            derive(self.present_seed().bytes(), &info),
         )
+    }
+
+    /// Returns the member's seed, unless this is a device of an account.
+    pub(crate) fn seed(&self) -> Option<&Secret> {
+        self.seed.as_ref()
+    }
+
+    /// Returns the device seeds that this member was given or has derived.
+    pub(crate) fn delegation(&self) -> &Delegation {
+        &self.delegation
+    }
+
+    /// Adds further device seeds of this member.
+    pub(crate) fn merge(&mut self, delegation: &Delegation) {
+        self.delegation.merge(delegation);
+    }
+
+    pub(crate) fn device_seed(&self, generation: u64) -> Option<Secret> {
+        let derived = || Some(device_seed(self.seed()?, generation));
+        self.delegation.seed(generation).cloned().or_else(derived)
+    }
+
+    /// Returns the device seed of [`Self::pair`].
+    pub(crate) fn present_seed(&self) -> Secret {
+        self.device_seed(self.generation)
+            .expect("keys move only to a generation whose seed they have")
     }
 
     fn derive(secret: &Secret, info: &[u8]) -> Self {
         let seed = Secret::new(derive(secret.bytes(), info));
-        let pair = KeyPair::new(device_seed(&seed, 0).bytes());
-        let root = RootKeys {
-            identity: identity_key(&seed).public(),
-            first: pair.public,
-        };
+        let keys = Self::of_delegation(Delegation {
+            identity_key: identity_key(&seed).public(),
+            first: device_seed(&seed, 0),
+            later: Vec::new(),
+            recovery: None,
+            rekey: None,
+        });
         Self {
-            pair,
-            generation: 0,
-            root,
-            identity: root.id(),
-            seed,
+            seed: Some(seed),
+            ..keys
         }
     }
 }
@@ -179,7 +245,7 @@ impl DecryptionKeys {
             .as_ref()
             .filter(|member| member.identity.0.starts_with(prefix))
         {
-            Some(member) => Some(member.at(generation).pair),
+            Some(member) => Some(member.at(generation)?.pair),
             None => Some(
                 self.tickets
                     .iter()
@@ -196,11 +262,11 @@ impl fmt::Debug for KeyPair {
     }
 }
 
-fn identity_key(seed: &Secret) -> SigningKey {
+pub(crate) fn identity_key(seed: &Secret) -> SigningKey {
     SigningKey::new(&Zeroizing::new(derive(seed.bytes(), b"gossipstore 1 identity key")))
 }
 
-fn device_seed(seed: &Secret, generation: u64) -> Secret {
+pub(crate) fn device_seed(seed: &Secret, generation: u64) -> Secret {
     Secret::new(derive(
         seed.bytes(),
         &[b"gossipstore 1 device", &generation.to_be_bytes()[..]].concat(),

@@ -8,13 +8,17 @@
 //! Architecture invariant: `membership` uses `id` and the primitives of `wire`, and no other
 //! module.
 
+pub(crate) mod authority;
+mod delegation;
 mod discovery;
 mod invitation;
-mod keys;
+pub(crate) mod keys;
 mod proof;
 mod record;
 pub(crate) mod secret;
 
+pub use authority::Authority;
+pub use delegation::Delegation;
 pub use discovery::{DiscoverySecret, NamespaceKey};
 pub use gossipstore_relay_protocol::{
     members::{Invitation as LoggedInvitation, NAME_BYTES_MAX as MEMBER_NAME_BYTES_MAX, *},
@@ -23,5 +27,5 @@ pub use gossipstore_relay_protocol::{
 pub use invitation::{Invitation, InvitationError, NAME_BYTES_MAX, RELAY_BYTES_MAX, RELAYS_MAX};
 pub use keys::{DecryptionKeys, KeyPair, Keys};
 pub use proof::{Proof, Prover};
-pub use record::{Membership, Ticket};
+pub use record::{KeySource, Membership, Ticket};
 pub use secret::{SECRET_BYTES, Secret};

@@ -4,6 +4,8 @@
 //! membership = secret (32), discovery secret (32), store (16), 0 | ticket,
 //!              0 | 1 and a handover (16), count, count x (length, address of a relay)
 //! ```
+//!
+//! In an account the secret is zeros, and a [`Delegation`] follows the relays.
 
 use alloc::{string::String, vec::Vec};
 use core::fmt;
@@ -11,7 +13,9 @@ use core::fmt;
 use data_encoding::BASE64URL_NOPAD;
 use zeroize::Zeroize as _;
 
-use super::{DiscoverySecret, Identity, Invitation, KeyPair, Keys, LoggedInvitation, OperationId, Role, Secret};
+use super::{
+    Delegation, DiscoverySecret, Identity, Invitation, KeyPair, Keys, LoggedInvitation, OperationId, Role, Secret,
+};
 use crate::{
     id::StoreId,
     wire::{
@@ -26,8 +30,8 @@ const PUBLIC: u8 = 4;
 /// The secrets of a member in one store, and the relays of that store.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Membership {
-    /// The member's secret.
-    pub secret: Secret,
+    /// The origin of the member's keys.
+    pub source: KeySource,
     /// Finds the other members.
     pub discovery: DiscoverySecret,
     /// The store.
@@ -38,6 +42,15 @@ pub struct Membership {
     pub ticket: Option<Ticket>,
     /// The addresses of the relays with which the store was last opened.
     pub relays: Vec<String>,
+}
+
+/// The secrets from which a device derives the keys of its member.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum KeySource {
+    /// The member's secret, which yields the keys of all generations.
+    Secret(Secret),
+    /// Some generations, which an account has given to this device.
+    Delegation(Delegation),
 }
 
 /// The private part of an invitation.
@@ -61,7 +74,7 @@ impl Membership {
             store: StoreId(Keys::of_first_owner(&secret, &discovery).identity().0),
             discovery,
             handover: None,
-            secret,
+            source: KeySource::Secret(secret),
             ticket: None,
             relays: Vec::new(),
         }
@@ -72,7 +85,7 @@ impl Membership {
         Self {
             ticket: Some(invitation.ticket),
             handover: invitation.handover,
-            secret,
+            source: KeySource::Secret(secret),
             discovery: invitation.discovery,
             store: invitation.store,
             relays: invitation.relays,
@@ -86,12 +99,37 @@ impl Membership {
 
     /// Derives the member's first keys.
     pub fn keys(&self) -> Keys {
-        let owner = Keys::of_first_owner(&self.secret, &self.discovery);
+        let secret = match &self.source {
+            KeySource::Secret(secret) => secret,
+            KeySource::Delegation(delegation) => return Keys::of_delegation(delegation.clone()),
+        };
+        let owner = Keys::of_first_owner(secret, &self.discovery);
         if owner.identity() == self.first_owner() {
             owner
         } else {
-            Keys::of_member(&self.secret, self.store)
+            Keys::of_member(secret, self.store)
         }
+    }
+
+    /// Returns the member's secret, unless it belongs to an account.
+    pub fn secret(&self) -> Option<&Secret> {
+        match &self.source {
+            KeySource::Secret(secret) => Some(secret),
+            KeySource::Delegation(_) => None,
+        }
+    }
+
+    /// Returns the member's device seeds, if it belongs to an account.
+    pub fn delegation(&self) -> Option<&Delegation> {
+        match &self.source {
+            KeySource::Secret(_) => None,
+            KeySource::Delegation(delegation) => Some(delegation),
+        }
+    }
+
+    /// Returns whether two memberships are those of one member in one store.
+    pub fn is_same_member(&self, other: &Self) -> bool {
+        self.store == other.store && self.keys().identity() == other.keys().identity()
     }
 
     /// Returns the identity of the store's first owner, by which the log names the store.
@@ -110,18 +148,20 @@ impl Membership {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = [&self.secret.bytes()[..], &self.discovery.0, &self.store.0].concat();
+        let secret = self.secret().map_or(&[0; 32], Secret::bytes);
+        let mut out = [&secret[..], &self.discovery.0, &self.store.0].concat();
         Ticket::write(self.ticket.as_ref(), &mut out);
         OperationId::write_all(self.handover.as_slice(), &mut out);
         out.varint(self.relays.len() as u64);
         self.relays.iter().for_each(|relay| out.text(relay));
+        self.delegation().into_iter().for_each(|keys| keys.write(&mut out));
         out
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         let mut reader = Reader::new(bytes);
         let mut membership = Self {
-            secret: Secret::new(reader.array()?),
+            source: KeySource::Secret(Secret::new(reader.array()?)),
             discovery: DiscoverySecret(reader.array()?),
             store: StoreId(reader.array()?),
             ticket: Ticket::read(&mut reader)?,
@@ -131,6 +171,9 @@ impl Membership {
         // Each relay takes bytes, so the end of the record limits them.
         for _ in 0..reader.length("relays", usize::MAX)? {
             membership.relays.push(reader.text(usize::MAX)?.into());
+        }
+        if !reader.is_empty() {
+            membership.source = KeySource::Delegation(Delegation::read(&mut reader)?);
         }
         reader.finish()?;
         Ok(membership)

@@ -23,6 +23,8 @@ pub enum Access {
     Refused(Refusal),
     /// It has left.
     Left,
+    /// Its member has newer keys. Its writes stay local until its account signs in again.
+    SignedOut,
     /// It was a member.
     Removed,
 }
@@ -45,9 +47,9 @@ impl Roster {
         self.refusal
     }
 
-    /// Returns the role that the log gives this member.
+    /// Returns the role that the log gives this device.
     pub fn role(&self) -> Option<Role> {
-        self.log.role(&self.keys.identity())
+        self.log.role(&self.keys.identity()).filter(|_| !self.is_signed_out())
     }
 
     /// Returns whether others accept the writes of this device.
@@ -111,6 +113,7 @@ impl Roster {
         match self.access {
             Access::Granted(role) if role >= Role::Writer => Rights::Write,
             Access::Joining | Access::Waiting if claimed >= Some(Role::Writer) => Rights::Write,
+            Access::SignedOut if self.log.role(&self.keys.identity()) >= Some(Role::Writer) => Rights::Write,
             Access::Removed | Access::Left => Rights::Removed,
             _ => Rights::Read,
         }
@@ -179,7 +182,7 @@ impl Roster {
         };
         if let Some(join) = had.and_then(|had| had.joins.iter().find(is_lost)) {
             // The own signature is right, so this does not fail.
-            let _ = self.merge(&[join.cosign(&self.keys.at(0).pair.signing, self.log.store())], now);
+            let _ = self.merge(&[join.cosign(&self.keys.first_pair().signing, self.log.store())], now);
         }
     }
 
@@ -188,7 +191,8 @@ impl Roster {
         let join = &self.claim.as_ref()?.join;
         let logged = self.log.invitation(&join.seat().invitation);
         let offered = logged.map_or(self.membership.ticket.as_ref()?.role, |logged| logged.terms.role);
-        (!self.record.is_ticket_spent && !self.log.contains(&join.id) && self.role() < Some(offered)).then_some(join)
+        let role = self.log.role(&self.keys.identity());
+        (!self.record.is_ticket_spent && !self.log.contains(&join.id) && role < Some(offered)).then_some(join)
     }
 
     fn access_by(&self, join: Option<&Operation>, refusal: Option<Refusal>) -> Access {
@@ -203,6 +207,7 @@ impl Roster {
         let is_named_removed = |join: &Operation| table.value(join.seat(), Column::Role) == Some(Value::Removed);
         match (self.role(), refusal) {
             (Some(role), _) => Access::Granted(role),
+            _ if self.log.role(&me).is_some() => Access::SignedOut,
             (_, None) if self.is_visitor() => Access::Granted(Role::Reader),
             _ if may_be_stamped || self.log.operations().is_empty() => Access::Joining,
             _ if waiting().next().is_some() => Access::Waiting,

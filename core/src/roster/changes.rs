@@ -6,8 +6,8 @@ use super::{MemberError, Roster, naming::CHOSEN_COUNTER_MIN};
 use crate::{
     id::MemberId,
     membership::{
-        ADMINS_MAX, Body, Draft, Edit, HANDOVERS_MAX, Identity, MEMBERS_MAX, Member, Operation, OperationId, PackHash,
-        Role,
+        ADMINS_MAX, Authority, Body, Draft, Edit, HANDOVERS_MAX, Identity, Keys, MEMBERS_MAX, Member, Operation,
+        OperationId, PackHash, Role,
     },
     time::Timestamp,
 };
@@ -29,8 +29,13 @@ pub enum Change {
     Leave,
     /// Makes a member the owner.
     HandOver(MemberId),
+    /// The same for an owner that belongs to an account.
+    HandOverWith(MemberId, Authority),
     /// Replaces the own keys. The number must be random.
     Rekey(u32),
+    /// Gives a member of an account the keys of a later generation, which signs out each device
+    /// that lacks it.
+    LockOut(Authority),
     /// Moves the store to these relays.
     SetRelays(Vec<String>),
     /// Adds a note of the owner, of up to 12 KiB. Relays and former members can read it.
@@ -72,7 +77,10 @@ impl Roster {
         };
         let mut impact = Impact {
             takes_right: after.has_revoked(&self.log),
-            ends_key: matches!(change, Change::Rekey(_) | Change::HandOver(_)),
+            ends_key: matches!(
+                change,
+                Change::Rekey(_) | Change::LockOut(_) | Change::HandOver(_) | Change::HandOverWith(..)
+            ),
             ..Impact::default()
         };
         for member in self.log.members() {
@@ -104,7 +112,11 @@ impl Roster {
     /// # Errors
     /// If this member lacks the right, the change names something unknown, or a limit is reached.
     pub fn apply(&mut self, change: &Change, packs: &[PackHash], now: Timestamp) -> Result<(), MemberError> {
-        self.decide(&self.operations_for(change, packs, now)?, now)
+        let operations = self.operations_for(change, packs, now)?;
+        match change {
+            Change::LockOut(authority) => self.decide_lock_out(authority, &operations, now),
+            _ => self.decide(&operations, now),
+        }
     }
 
     /// Checks that this member may change or remove another.
@@ -121,9 +133,11 @@ impl Roster {
     }
 
     pub(super) fn check_admin(&self) -> Result<(), MemberError> {
-        (self.role() == Some(Role::Admin))
-            .then_some(())
-            .ok_or(MemberError::NotAnAdmin)
+        match self.role() {
+            Some(Role::Admin) => Ok(()),
+            _ if self.is_signed_out() => Err(MemberError::SignedOut),
+            _ => Err(MemberError::NotAnAdmin),
+        }
     }
 
     pub(super) fn edit(&self, now: Timestamp) -> Edit<'_> {
@@ -152,9 +166,15 @@ impl Roster {
         let log = &self.log;
         let mut edit = self.edit(now);
         match change {
+            Change::LockOut(authority) => return self.lock_out(authority, packs, now),
+            _ if self.is_signed_out() && self.keys.seed().is_none() => return Err(MemberError::SignedOut),
             Change::Leave => return self.leave(),
             Change::Rekey(random) => return self.rekey(*random, packs, now),
-            Change::HandOver(id) => return self.hand_over(*id, packs, now),
+            Change::HandOver(id) => return self.hand_over(*id, &self.keys, packs, now),
+            Change::HandOverWith(id, authority) => {
+                let keys = self.keys.with_authority(authority).ok_or(MemberError::NeedsRoot)?;
+                return self.hand_over(*id, &keys, packs, now);
+            }
             _ if self.check_admin().is_err() => return Err(MemberError::NotAnAdmin),
             Change::SetRole(id, role) => edit.set_role(&self.check_role(*id, *role)?, *role),
             Change::Remove(ids) | Change::Purge(ids) => {
@@ -205,24 +225,34 @@ impl Roster {
         if me.identity == self.log.owner() {
             return Err(MemberError::IsTheOwner);
         }
-        let drafts = me
-            .seats()
-            .map(|seat| Draft::new(me.identity, Body::Leave(seat.invitation)));
-        Ok(drafts
-            .map(|draft| draft.sign(&self.keys.pair.signing, self.log.store()))
-            .collect())
+        Ok(self.leaves(&self.keys, me))
+    }
+
+    pub(super) fn leaves(&self, keys: &Keys, me: &Member) -> Vec<Arc<Operation>> {
+        me.seats()
+            .map(|seat| Draft::new(me.identity, Body::Leave(seat.invitation)))
+            .map(|draft| draft.sign(&keys.pair.signing, self.log.store()))
+            .collect()
     }
 
     fn rekey(&self, random: u32, packs: &[PackHash], now: Timestamp) -> Result<Vec<Arc<Operation>>, MemberError> {
-        let store = self.log.store();
         // A new key would take back a leave.
         let me = self.log.member(&self.keys.identity()).filter(|me| me.role.is_some());
         let me = me.ok_or(MemberError::NotAMember)?;
-        // Two devices must not choose one generation, and the later choice has to win.
-        let seconds = self.earliest_seconds(now).max((me.generation() >> 32) + 1);
-        let generation = seconds.checked_mul(1 << 32).ok_or(MemberError::Overruled)? | u64::from(random);
-        let next = self.keys.at(generation);
-        let mut operations = vec![next.rekey(me.granted == Role::Admin, packs, store)];
+        let next = self.keys.at(self.next_generation(random, now)?);
+        self.rekey_to(&next.ok_or(MemberError::NeedsRoot)?, me, packs, now)
+    }
+
+    pub(super) fn rekey_to(
+        &self,
+        next: &Keys,
+        me: &Member,
+        packs: &[PackHash],
+        now: Timestamp,
+    ) -> Result<Vec<Arc<Operation>>, MemberError> {
+        let store = self.log.store();
+        let rekey = next.rekey(me.granted == Role::Admin, packs, store);
+        let mut operations = vec![rekey.ok_or(MemberError::NeedsRoot)?];
         if me.granted == Role::Admin {
             let mut edit = self.edit(now);
             edit.rekey(me, next.credential());
@@ -234,12 +264,18 @@ impl Roster {
         }
         operations.extend(
             self.name_of(me)
-                .map(|name| self.name_operation(&next, CHOSEN_COUNTER_MIN, &name)),
+                .map(|name| self.name_operation(next, CHOSEN_COUNTER_MIN, &name)),
         );
         Ok(operations)
     }
 
-    fn hand_over(&self, id: MemberId, packs: &[PackHash], now: Timestamp) -> Result<Vec<Arc<Operation>>, MemberError> {
+    fn hand_over(
+        &self,
+        id: MemberId,
+        keys: &Keys,
+        packs: &[PackHash],
+        now: Timestamp,
+    ) -> Result<Vec<Arc<Operation>>, MemberError> {
         self.check_owner()?;
         let heir = self
             .log
@@ -252,7 +288,8 @@ impl Roster {
         let mut edit = self.edit(now);
         edit.hand_over(self.log.member(&self.log.owner()).ok_or(MemberError::NotAMember)?, heir);
         let sheet = self.sign_sheet(edit, packs)?;
-        Ok(vec![self.keys.handover(seat, sheet.id, &self.log), sheet])
+        let handover = keys.handover(seat, sheet.id, &self.log);
+        Ok(vec![handover.ok_or(MemberError::NeedsRoot)?, sheet])
     }
 
     /// Returns the identity of a present, waiting or removed member that this one may change.

@@ -34,6 +34,12 @@ pub enum MemberError {
     Overruled,
     /// Another admin has removed this member, which takes effect when it is no admin any more.
     RemovalPending,
+    /// The member belongs to an account, whose root has to sign this.
+    NeedsRoot,
+    /// The member has the keys of a later lock-out.
+    LaterKeys,
+    /// Another device has signed this one out.
+    SignedOut,
 }
 
 impl fmt::Display for MemberError {
@@ -55,6 +61,9 @@ impl fmt::Display for MemberError {
             Self::TooManyAdmins => "the store has 16 admins beside its owner; make one of them a writer",
             Self::LogFull => "this admin's part of the membership log is full; compact it, and try again",
             Self::Overruled => "an admin with modified software has blocked this change; the owner has to remove that admin",
+            Self::NeedsRoot => "this needs the phrase of the account; call its `handOver`, or its `signOutOthers`, which also compacts",
+            Self::LaterKeys => "the store has newer keys than this call would give it; sign others out once more",
+            Self::SignedOut => "another device has signed this one out; sign in again",
             Self::RemovalPending => "another admin has removed this member, so it stays only while it is an admin; remove it, and invite it again",
         })
     }

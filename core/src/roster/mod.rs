@@ -13,6 +13,7 @@
 
 mod access;
 mod changes;
+mod delegated;
 mod envelope;
 mod error;
 mod inviting;
@@ -35,8 +36,8 @@ use self::{access::Claim, links::Link, record::Record, throttle::Throttle};
 use crate::{
     id::{MemberId, Peer},
     membership::{
-        Body, Keys, Log, LogError, Member, Membership, Names, Operation, PublicKey, RELAY_BYTES_MAX, RELAYS_MAX,
-        Refusal, Role,
+        Body, KeySource, Keys, Log, LogError, Member, Membership, Names, Operation, PublicKey, RELAY_BYTES_MAX,
+        RELAYS_MAX, Refusal, Role,
     },
     mutation::Mutated,
     ordered::OrderedMap,
@@ -101,7 +102,7 @@ impl Roster {
     /// # Errors
     /// If the record is malformed.
     pub fn open(
-        membership: Membership,
+        mut membership: Membership,
         record: &[u8],
         first_name: Option<String>,
         now: Timestamp,
@@ -114,6 +115,11 @@ impl Roster {
             },
             _ => Record::read(&mut reader)?,
         };
+        if let Some((KeySource::Delegation(first), later)) =
+            Some(&mut membership.source).zip(record.delegation.as_ref())
+        {
+            first.merge(later);
+        }
         let keys = membership.keys();
         let store = membership.first_owner();
         let log = match reader.rest() {
@@ -215,9 +221,9 @@ impl Roster {
         self.record.writer_removals
     }
 
-    /// Returns whether an own change of a role or an invitation has no copy elsewhere.
+    /// Returns whether an own change of a role or an invitation, or a note, has no copy elsewhere.
     pub fn has_unsent_change(&self) -> bool {
-        self.record.has_unsent_change
+        self.record.has_unsent_change || !self.record.lost_notes.is_empty()
     }
 
     /// Returns whether a relay or a peer has shown another owner since this roster was opened.
@@ -370,6 +376,7 @@ impl Roster {
                 .as_ref()
                 .is_some_and(|claim| self.log.table().removes(claim.join.seat()));
         }
+        self.keep_lost_notes(&before);
         self.follow_log();
         self.update_access(now);
         self.record.may_need_reload |= is_writer_removed && self.rights() != Rights::Write;
@@ -393,20 +400,20 @@ impl Roster {
             .last()
             .map(|last| last.id)
             .or(self.membership.handover);
-        if let Some(me) = self.log.member(&self.keys.identity()) {
+        let me = self.log.member(&self.keys.identity());
+        if me.is_some() {
             self.record.had_seat = true;
             self.record.is_removed = false;
-            if me.generation() > self.record.rekey.as_ref().map_or(0, |rekey| rekey.generation()) {
-                self.record.rekey.clone_from(&me.rekey);
+        }
+        let logged = me.and_then(|me| me.rekey.as_ref());
+        for rekey in logged.into_iter().chain(&self.keys.delegation().rekey) {
+            if rekey.generation() > self.record.rekey.as_ref().map_or(0, |last| last.generation()) {
+                self.record.rekey = Some(Arc::clone(rekey));
             }
         }
-        if let Some(rekey) = self
-            .record
-            .rekey
-            .as_ref()
-            .filter(|rekey| rekey.generation() != self.keys.generation())
-        {
-            self.keys = self.keys.at(rekey.generation());
+        let rekey = self.last_rekey().filter(|_| self.is_signed_out());
+        if let Some(keys) = rekey.and_then(|rekey| self.keys.after(rekey)) {
+            self.keys = keys;
             self.outputs
                 .extend(self.links.keys().map(|peer| RosterOutput::Identify(*peer)));
         }

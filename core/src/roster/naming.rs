@@ -21,6 +21,9 @@ impl Roster {
         if name.len() > MEMBER_NAME_BYTES_MAX {
             return Err(MemberError::NameTooLong);
         }
+        if self.access == Access::SignedOut {
+            return Err(MemberError::SignedOut);
+        }
         if matches!(self.access, Access::Joining | Access::Waiting) {
             self.suggest_name(name, now);
             return Ok(());

@@ -2,13 +2,14 @@
 //!
 //! ```text
 //! record = flags (1), removed writers, tickets, 0, count, count x (length, relay), length,
-//!          the own rekey, operations to the end
+//!          the own rekey, [64: delegation], [128: count, count x (length, lost note)],
+//!          operations to the end
 //! ```
 
 use alloc::{string::String, sync::Arc, vec::Vec};
 
 use crate::{
-    membership::{Operation, RELAY_BYTES_MAX, RELAYS_MAX, Ticket, read_operations},
+    membership::{Delegation, Operation, RELAY_BYTES_MAX, RELAYS_MAX, Ticket, read_operations},
     wire::{
         WireError,
         bytes::{Reader, Writer as _},
@@ -38,6 +39,11 @@ pub(super) struct Record {
     pub(super) moved_to: Vec<String>,
     /// The member's last rekey. A log drops it with the member, who may be invited again.
     pub(super) rekey: Option<Arc<Operation>>,
+    /// The keys of a member of an account, once they are more than the membership record has. Here
+    /// they become durable together with the log that needs them.
+    pub(super) delegation: Option<Delegation>,
+    /// See [`Roster::lost_notes`](super::Roster::lost_notes).
+    pub(super) lost_notes: Vec<Vec<u8>>,
 }
 
 impl Record {
@@ -49,6 +55,8 @@ impl Record {
             self.had_seat,
             self.is_removed,
             self.has_arrived,
+            self.delegation.is_some(),
+            !self.lost_notes.is_empty(),
         ];
         let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
         out.varint(self.writer_removals);
@@ -62,6 +70,14 @@ impl Record {
         let rekey = self.rekey.as_ref().map_or(&[][..], |rekey| rekey.bytes());
         out.varint(rekey.len() as u64);
         out.put(rekey);
+        self.delegation.iter().for_each(|keys| keys.write(&mut out));
+        if !self.lost_notes.is_empty() {
+            out.varint(self.lost_notes.len() as u64);
+        }
+        for note in &self.lost_notes {
+            out.varint(note.len() as u64);
+            out.put(note);
+        }
         out
     }
 
@@ -85,6 +101,14 @@ impl Record {
         }
         let length = reader.length("rekey", usize::MAX)?;
         record.rekey = read_operations(reader.take(length)?)?.pop();
+        record.delegation = (flags & 64 != 0).then(|| Delegation::read(reader)).transpose()?;
+        if flags & 128 != 0 {
+            // Each note takes bytes, so the end of the record limits them.
+            for _ in 0..reader.length("notes", usize::MAX)? {
+                let length = reader.length("note", usize::MAX)?;
+                record.lost_notes.push(reader.take(length)?.into());
+            }
+        }
         Ok(record)
     }
 }

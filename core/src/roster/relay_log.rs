@@ -39,6 +39,11 @@ impl RelayLog {
         self.digest == Some(roster.log().digest(Names::Included))
     }
 
+    /// Returns whether the relay had an operation of the own log at its last answer.
+    pub fn has(&self, id: &OperationId, roster: &Roster) -> bool {
+        self.is_level(roster) && roster.log().contains(id) || self.ids.as_ref().is_some_and(|ids| ids.contains(id))
+    }
+
     /// Returns the digest of the relay's log at its last answer.
     pub fn digest(&self) -> Option<LogDigest> {
         self.digest

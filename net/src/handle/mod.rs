@@ -16,6 +16,7 @@ use gossipstore_core::{
 
 pub use self::backups::{Exported, RestoreOptions};
 use crate::{
+    account::Account,
     error::StoreError,
     files::Files,
     mailbox::{HttpClient, Mailboxes, Referrals},
@@ -74,6 +75,17 @@ impl Handle {
     /// Returns the access to members and invitations.
     pub fn members(&self) -> Members {
         Members::new(Arc::clone(&self.replica), Arc::clone(&self.name))
+    }
+
+    /// Returns the generation of this member's present keys.
+    pub fn generation(&self) -> u64 {
+        self.replica.read_roster(|roster, _| roster.keys().generation())
+    }
+
+    /// Returns this store as that of an account. It must have been opened with the membership that
+    /// [`Root::stranger`](crate::Root::stranger) or [`Account::find`] has returned.
+    pub fn account(&self) -> Account {
+        Account::new(self.clone(), Arc::clone(&self.replica))
     }
 
     /// Applies all the writes as one transaction: every replica shows all of them or none.

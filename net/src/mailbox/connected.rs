@@ -6,11 +6,12 @@ use futures::future::{Either, select};
 use gossipstore_core::{
     files::Reference,
     mailbox::{Action, Packs},
+    membership::OperationId,
     mutation::Mutation,
     roster::Change,
 };
 
-use super::client::Client;
+use super::{client::Client, sync_error::SyncError};
 use crate::{replica::mailboxes::ConnectedMailbox, storage::Pending};
 
 /// How long a change of a role waits for the events of packs.
@@ -68,6 +69,16 @@ impl ConnectedMailbox for Client {
                 Either::Left((Ok(read), _)) => read,
                 _ => listed,
             })
+        })
+    }
+
+    fn merge_logs(&self, operation: Option<OperationId>) -> Pending<Option<()>> {
+        let client = self.clone();
+        Box::pin(async move {
+            let previous = client.visits().packs.as_deref().cloned();
+            let has_answered = matches!(client.list(previous).await, Ok(_) | Err(SyncError::Denied(_)));
+            let has_it = client.with_relay_log(|log, roster, _| operation.is_none_or(|id| log.has(&id, roster)));
+            (has_answered && has_it.ok()?).then_some(())
         })
     }
 }

@@ -61,6 +61,8 @@ pub(super) struct MailboxSync {
     is_writer: bool,
     /// The invitation with which the copies were connected.
     ticket: Option<Ticket>,
+    /// The value of `Roster::is_signed_out` with which they were connected.
+    is_signed_out: bool,
     /// The token that the schedules know of.
     token: Option<Token>,
     /// The last value of `Roster::set_awaiting_relay`.
@@ -99,6 +101,7 @@ impl MailboxSync {
         let mut sync = Self {
             visitor: is_visitor.then(FuturesUnordered::new),
             ticket: store.read_roster(|roster, _| roster.membership().ticket.clone()),
+            is_signed_out: store.read_roster(|roster, _| roster.is_signed_out()),
             token: None,
             revocations: 0,
             is_writer: store.read_roster(|roster, _| roster.is_writer()),
@@ -379,6 +382,12 @@ impl MailboxSync {
             std::mem::replace(&mut self.ticket, roster.membership().ticket.clone()) != self.ticket
         }) {
             // Key packs and refusals of earlier visits were for another invitation.
+            self.copies.clear();
+            self.choose_relays(now);
+        }
+        let is_signed_out = self.store.read_roster(|roster, _| roster.is_signed_out());
+        if std::mem::replace(&mut self.is_signed_out, is_signed_out) && !is_signed_out {
+            // The same holds for the former keys.
             self.copies.clear();
             self.choose_relays(now);
         }

@@ -3,7 +3,11 @@
 use std::fmt;
 
 use gossipstore_core::{
-    mailbox::STATUS_OUTDATED, membership::LogError, roster::Access, sync::SessionError, wire::WireError,
+    mailbox::STATUS_OUTDATED,
+    membership::LogError,
+    roster::{Access, MemberError},
+    sync::SessionError,
+    wire::WireError,
 };
 
 use super::HttpError;
@@ -94,6 +98,7 @@ impl fmt::Display for SyncError {
             }
             Self::Denied(Access::Waiting) => f.write_str("an admin has yet to accept this member"),
             Self::Denied(Access::Left) => f.write_str("this member has left; ask an admin for a new invitation"),
+            Self::Denied(Access::SignedOut) => MemberError::SignedOut.fmt(f),
             Self::NoRoomForLog => f.write_str(NO_ROOM_FOR_LOG),
             Self::Denied(Access::Refused(_)) => f.write_str("the invitation has ended; ask an admin for a new one"),
             Self::Denied(Access::Removed) => f.write_str("this member was removed; ask an admin for a new invitation"),

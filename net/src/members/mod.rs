@@ -2,6 +2,7 @@
 //! what takes time: it reads the mailboxes before a right is taken away, and waits for the disk.
 
 mod expiry;
+mod lock_out;
 mod reading;
 
 use std::{error::Error, fmt, sync::Arc};
@@ -57,6 +58,8 @@ pub enum MembersError {
     MailboxUnreachable,
     /// The store has no mailboxes, and none of its other writers is linked. Nothing was changed.
     NoWriterLinked,
+    /// No mailbox knows the member yet, or it waits for an admin. Nothing was changed.
+    NotAccepted,
     /// Writes or files exist only on this device. Nothing was changed.
     UnsavedWrites,
     /// The list of relays is empty, or the application alone chooses them. Nothing was changed.
@@ -74,6 +77,12 @@ pub enum MembersError {
 impl Members {
     pub(crate) fn new(store: Arc<SharedReplica>, name: Arc<str>) -> Self {
         Self { store, name }
+    }
+
+    /// Returns the same members, whose invitations carry another name for the store.
+    #[must_use]
+    pub fn named(self, name: &str) -> Self {
+        Self::new(self.store, name.into())
     }
 
     /// Returns the members and the open invitations.
@@ -272,11 +281,11 @@ impl Members {
         self.commit(&change, &self.prepare(&change, force).await?).await
     }
 
-    async fn commit(&self, change: &Change, packs: &[PackHash]) -> Result<(), MembersError> {
+    pub(crate) async fn commit(&self, change: &Change, packs: &[PackHash]) -> Result<(), MembersError> {
         self.change(|roster, now| Ok(roster.apply(change, packs, now)?)).await
     }
 
-    fn random_bytes<const N: usize>(&self) -> Result<[u8; N], MembersError> {
+    pub(crate) fn random_bytes<const N: usize>(&self) -> Result<[u8; N], MembersError> {
         self.store
             .environment()
             .random_bytes()
@@ -346,6 +355,9 @@ impl fmt::Display for MembersError {
             ),
             Self::NoWriterLinked => f.write_str(
                 "the store has no mailbox and no other writer is online, so newcomers may be unknown here; try again later, or pass `force`",
+            ),
+            Self::NotAccepted => f.write_str(
+                "no mailbox lists this member yet, so its keys cannot be replaced; try again when an admin has been online or has accepted it",
             ),
             Self::UnsavedWrites => f.write_str("some writes or files exist only on this device; sync first, or pass `force`"),
             Self::RelaysFixed => f.write_str(

@@ -9,24 +9,30 @@ use futures::{
 };
 use gossipstore_core::{
     mailbox::Packs,
-    membership::{PackHash, Role},
+    membership::{OperationId, PackHash, Role},
     roster::{Change, Impact, MemberError},
 };
 
 use super::{Members, MembersError};
-use crate::replica::events::WatchedPrefixes;
+use crate::{
+    replica::{events::WatchedPrefixes, mailboxes::ConnectedMailbox},
+    storage::Pending,
+};
 
 /// How long a change waits for the first mailbox, and then for the others. A slow relay must not
 /// hold up a removal.
 const READING_TIMEOUT: Duration = Duration::from_secs(30);
 const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The result of asking all mailboxes for their lists.
-pub(super) struct Reading {
+/// How long a lock-out waits for a relay whose last connection has failed.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The result of asking all mailboxes, by default for their lists.
+pub(crate) struct Reading<T = Packs> {
     /// The number of mailboxes.
     count: usize,
-    /// The lists of those that have answered.
-    pub(super) lists: Vec<Packs>,
+    /// The answers of those that have given one.
+    pub(super) lists: Vec<T>,
 }
 
 impl Members {
@@ -59,13 +65,44 @@ impl Members {
     /// Returns the lists of the mailboxes that answer, after merging their logs and announcing the
     /// demotions of a change.
     pub(super) async fn read_mailboxes(&self, change: &Change) -> Reading {
+        self.ask(&|mailbox| mailbox.list_packs(change.clone())).await
+    }
+
+    /// Merges the logs of all mailboxes. One counts as an answer only if it then has the operation.
+    pub(crate) async fn ask_for(&self, operation: Option<OperationId>) -> Reading<()> {
+        self.ask(&|mailbox| mailbox.merge_logs(operation)).await
+    }
+
+    /// Merges the logs of all mailboxes, or with `force` of one. A relay that has failed earlier is
+    /// tried again at once.
+    pub(crate) async fn reach_mailboxes(&self, force: bool) -> Result<(), MembersError> {
+        let are_connected = || {
+            let (count, connected) = self.store.connected_mailboxes();
+            connected.len() == count
+        };
+        self.wait_until(|| !self.store.is_connecting_to_mailbox(), READING_TIMEOUT)
+            .await;
+        if !are_connected() {
+            self.store.update_settings(|settings| settings.network_changes += 1);
+            self.wait_until(are_connected, RECONNECT_TIMEOUT).await;
+        }
+        self.ask_for(None).await.check(force)
+    }
+
+    /// Returns the packs that have to stay valid after a lock-out.
+    pub(super) async fn read_before_rekey(&self, change: &Change, force: bool) -> Result<Vec<PackHash>, MembersError> {
+        let reading = self.read_mailboxes(change).await;
+        if !force {
+            reading.check(false)?;
+        }
+        Ok(reading.valid_packs())
+    }
+
+    async fn ask<T>(&self, question: &(dyn Fn(&dyn ConnectedMailbox) -> Pending<Option<T>> + Sync)) -> Reading<T> {
         let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
         while self.store.is_connecting_to_mailbox() && events.next().await.is_some() {}
         let (count, connected) = self.store.connected_mailboxes();
-        let mut lists: FuturesUnordered<_> = connected
-            .iter()
-            .map(|mailbox| mailbox.list_packs(change.clone()))
-            .collect();
+        let mut lists: FuturesUnordered<_> = connected.iter().map(|mailbox| question(&**mailbox)).collect();
         let mut reading = Reading {
             count,
             lists: Vec::new(),
@@ -137,14 +174,24 @@ impl Members {
     }
 }
 
-impl Reading {
+impl<T> Reading<T> {
+    /// Fails unless all mailboxes have answered, or with `force` one. Without any, it succeeds.
+    pub(crate) fn check(&self, force: bool) -> Result<(), MembersError> {
+        match force || self.lists.len() == self.count {
+            true => self.check_answered(),
+            false => Err(MembersError::MailboxUnreachable),
+        }
+    }
+
     pub(super) fn check_answered(&self) -> Result<(), MembersError> {
         match self.count > 0 && self.lists.is_empty() {
             true => Err(MembersError::MailboxUnreachable),
             false => Ok(()),
         }
     }
+}
 
+impl Reading {
     /// Returns the newest packs of each mailbox first: they also keep their parents valid.
     fn valid_packs(&self) -> Vec<PackHash> {
         let mut lists: Vec<_> = self.lists.iter().map(Packs::hashes).collect();

@@ -7,7 +7,7 @@ use gossipstore_core::{
     files::Reference,
     id::AuthorId,
     mailbox::Packs,
-    membership::{LogDigest, Names, RELAYS_MAX},
+    membership::{LogDigest, Names, OperationId, RELAYS_MAX},
     roster::Change,
 };
 
@@ -33,6 +33,10 @@ pub(crate) trait ConnectedMailbox: MaybeSend + MaybeSync {
     /// Merges the logs, and returns the present list of packs. `None` if it does not answer.
     /// It first announces the writers that a change will demote.
     fn list_packs(&self, change: Change) -> Pending<Option<Packs>>;
+
+    /// Merges the logs, also if this device is no member. `None` if the relay does not answer, or
+    /// lacks the operation afterwards.
+    fn merge_logs(&self, operation: Option<OperationId>) -> Pending<Option<()>>;
 }
 
 /// The facts about a mailbox. The status compares them with the replica each time it is read, so it
@@ -161,7 +165,9 @@ impl SharedReplica {
     /// Begins to use the relays that the log names.
     pub(crate) fn begin_following_moves(&self) {
         let mut state = self.lock();
-        state.relays.follows_moves = true;
+        // A thief must not lead an account to a relay that blocks its lock-out.
+        let keys = state.roster.membership().delegation();
+        state.relays.follows_moves = !keys.is_some_and(|keys| keys.is_of_account());
         state.follow_move();
     }
 

@@ -25,6 +25,9 @@ pub enum Access {
     Refused,
     /// It has left. It keeps the data that it has.
     Left,
+    /// Another device of its account has signed it out. It keeps the data that it has.
+    #[serde(rename = "signed-out")]
+    SignedOut,
     /// It was a member. It keeps the data that it has.
     Removed,
 }
@@ -66,6 +69,7 @@ impl From<roster::Access> for Access {
             roster::Access::Waiting => Self::Waiting,
             roster::Access::Left => Self::Left,
             roster::Access::Refused(_) => Self::Refused,
+            roster::Access::SignedOut => Self::SignedOut,
             roster::Access::Removed => Self::Removed,
         }
     }

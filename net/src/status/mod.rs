@@ -42,7 +42,8 @@ pub struct Status {
     pub tab: TabRole,
     /// What this device may do: the role of its member, or else `joining` (no relay or member has
     /// accepted it yet; writes stay here until then), `waiting` (for an admin), `refused` (its
-    /// invitation lets nobody in), `left` or `removed`.
+    /// invitation lets nobody in), `left`, `removed` or `signed-out` (by another device of its
+    /// account; writes stay here until it signs in again).
     pub access: Access,
     /// Why the last invitation was of no use. A member keeps its role then.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -11,14 +11,17 @@ pub(crate) mod writer;
 
 #[cfg(any(test, feature = "contract"))]
 pub mod contract;
+mod labels;
 mod memory;
 #[cfg(not(target_arch = "wasm32"))]
 mod redb;
+mod sealed;
 
 use std::{fmt, future::pending, sync::Arc};
 
 use gossipstore_core::disk::Transaction;
 pub use memory::MemoryStorage;
+pub use sealed::SealedStorage;
 
 #[cfg(not(target_arch = "wasm32"))]
 pub use self::redb::RedbStorage;

@@ -5,7 +5,7 @@ use core::fmt;
 
 use super::{
     Column, Credential, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role, Seat, Table,
-    Value, bug::Bugs, evaluation::evaluate, groups::Groups, read_operations,
+    Value, bug::Bugs, evaluation::evaluate, groups::Groups, read_operations, row::note_id,
 };
 use crate::bytes::{DecodeError, Writer as _};
 
@@ -329,6 +329,11 @@ impl Log {
     pub fn notes(&self) -> impl Iterator<Item = &[u8]> {
         let rows = self.table.under(OperationId::default()).iter();
         rows.filter(|row| row.value == Value::Note).map(|row| &row.data[..])
+    }
+
+    /// Returns whether [`Self::notes`] has a note.
+    pub fn has_note(&self, note: &[u8]) -> bool {
+        self.table.get(Seat::uninvited(note_id(note)), Column::Note).is_some()
     }
 
     /// Returns whether an admin's sheet or a writer's rekey lists a pack.

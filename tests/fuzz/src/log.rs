@@ -86,7 +86,7 @@ fn remove_all(log: &Log) {
 fn sign_any(tape: &mut Tape<'_>, made: &[Arc<Operation>], log: &Log) -> Arc<Operation> {
     let store = log.store();
     let number = tape.below(4);
-    let signer = MEMBERS[number].at(tape.below(3) as u64);
+    let signer = MEMBERS[number].at(tape.below(3) as u64).unwrap();
     let body = match tape.below(5) {
         0 => {
             let mut table = Table::default();
@@ -98,8 +98,12 @@ fn sign_any(tape: &mut Tape<'_>, made: &[Arc<Operation>], log: &Log) -> Arc<Oper
                 .join(Some(&TICKETS[tape.below(4)]), store)
                 .cosign(&MEMBERS[tape.below(4)].pair.signing, store);
         }
-        2 => return signer.rekey(tape.below(2) == 1, &[], store),
-        3 => return signer.handover(any_seat(tape), made[tape.below(made.len())].id, log),
+        2 => return signer.rekey(tape.below(2) == 1, &[], store).unwrap(),
+        3 => {
+            return signer
+                .handover(any_seat(tape), made[tape.below(made.len())].id, log)
+                .unwrap();
+        }
         _ => Body::Leave(any_seat(tape).invitation),
     };
     Draft::new(signer.identity(), body).sign(&signer.pair.signing, store)

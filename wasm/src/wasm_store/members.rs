@@ -14,8 +14,9 @@ use crate::{convert, error::Failure, promise::promise};
 #[derive(Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 enum MemberChange {
-    /// The role, the number of uses, the expiry in seconds since 1970, and whether it is public.
-    Invite(Option<MemberRole>, Option<u32>, Option<f64>, bool),
+    /// The role, the number of uses, the expiry in seconds since 1970, whether it is public, and
+    /// the name of the store.
+    Invite(Option<MemberRole>, Option<u32>, Option<f64>, bool, String),
     /// The last flag of each change says whether to force it.
     SetRole(String, MemberRole, bool),
     /// The members, and whether to purge them.
@@ -51,9 +52,10 @@ impl WasmStore {
         let (members, change) = (self.handle()?.members(), serde_wasm_bindgen::from_value(change)?);
         Ok(promise(async move {
             match change {
-                MemberChange::Invite(role, uses, expires, is_public) => {
+                MemberChange::Invite(role, uses, expires, is_public, name) => {
                     let expires = expires.map(|at| at as u64);
                     return Ok(members
+                        .named(&name)
                         .invite(InviteOptions {
                             role,
                             uses,
@@ -103,6 +105,6 @@ impl WasmStore {
     }
 }
 
-fn id_of(text: &str) -> Result<MemberId, MembersError> {
+pub(super) fn id_of(text: &str) -> Result<MemberId, MembersError> {
     MemberId::parse(text).ok_or(MemberError::NoSuchMember.into())
 }

@@ -1,5 +1,6 @@
 //! One open store, as the facade uses it.
 
+pub mod account;
 mod backups;
 mod files;
 mod inspection;

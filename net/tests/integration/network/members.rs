@@ -440,7 +440,7 @@ async fn a_relay_stamps_no_join_in_a_mailbox_that_no_admin_reads() {
     let invitation = Person::owner(&relay).invite(once(MemberRole::Writer)).await;
     let member = Membership::by_invitation(Secret::new([2; 32]), invitation.clone());
     let elsewhere = Membership {
-        discovery: member.secret.discovery("other"),
+        discovery: member.secret().unwrap().discovery("other"),
         ..member.clone()
     };
     let mut offer = exchange(&relay, &member, &[]).await.encode(&[], Names::Omitted);

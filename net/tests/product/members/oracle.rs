@@ -316,7 +316,10 @@ impl World {
             let me = keys.identity();
             let mut offered = vec![self.forge(&keys)];
             if let Some(heir) = log.member(&me).filter(|_| me == self.store() && offered[0].is_sheet()) {
-                offered.push(keys.handover(heir.joins[0].seat(), offered[0].id, &Log::new(me)));
+                offered.push(
+                    keys.handover(heir.joins[0].seat(), offered[0].id, &Log::new(me))
+                        .unwrap(),
+                );
             }
             let Some(after) = log.merge(&offered).ok().flatten().filter(|_| me != log.owner()) else {
                 continue;

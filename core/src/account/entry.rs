@@ -1,0 +1,146 @@
+//! The entry of one store in the list of an account.
+//!
+//! ```text
+//! entry = generation, seconds since 1970, length, name, length, membership,
+//!         ephemeral X25519 key (32), the member's seed, sealed to the recovery key (48)
+//! ```
+//!
+//! The key of the last field depends on all bytes before the ephemeral key. So a thief cannot give
+//! the member of a real store another name or other relays, because it lacks the member's seed.
+
+use alloc::{string::String, sync::Arc, vec::Vec};
+
+use zeroize::Zeroizing;
+
+use super::{Note, note};
+use crate::{
+    membership::{
+        Delegation, EncryptionKey, KeyPair, KeySource, Keys, Membership, Operation, OperationId, Secret,
+        authority::store_seed, keys::identity_key, secret::derive,
+    },
+    mutation::{Mutated, Mutation},
+    pack::PackCipher,
+    wire::bytes::{Reader, Writer as _},
+};
+
+const SEALED_SEED_BYTES: usize = 32 + 32 + 16;
+
+/// Names an entry: the hash of its bytes. It reveals nothing about the store.
+pub type Slot = OperationId;
+
+/// A store of an account.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// Its name in the list.
+    pub slot: Slot,
+    /// The name under which it was added.
+    pub name: String,
+    /// When it was added, in seconds since 1970.
+    pub added: u64,
+    /// The generation of the account at that time. Devices of older ones never had its keys.
+    pub generation: u64,
+    membership: Membership,
+    note: Note,
+}
+
+impl Entry {
+    /// Returns the sealed note that adds a member to an account. `member` are its present keys, and
+    /// `ephemeral` must be random. `None` if `account` is no account, or `member` is in one.
+    pub fn seal(
+        name: &str,
+        membership: &Membership,
+        member: &Keys,
+        account: &Keys,
+        ephemeral: &[u8; 32],
+        seconds: u64,
+    ) -> Option<Vec<u8>> {
+        let mut delegation = member.delegation().clone();
+        delegation.add_seed(member.generation(), member.present_seed());
+        let delegated = Membership {
+            source: KeySource::Delegation(delegation),
+            ..membership.clone()
+        };
+        let delegated = Zeroizing::new(delegated.encode());
+        let mut out = Zeroizing::new(Vec::new());
+        out.varint(account.generation());
+        out.varint(seconds);
+        out.text(name);
+        out.varint(delegated.len() as u64);
+        out.put(&delegated);
+        let ephemeral = KeyPair::new(ephemeral);
+        let shared = ephemeral.agree(account.delegation().recovery.as_ref()?)?;
+        let sealed = cipher(&shared, &out).seal(0, member.seed()?.bytes().into());
+        out.put(&ephemeral.public.encryption.0);
+        out.put(&sealed);
+        Some(note::seal(&out, account))
+    }
+
+    /// Reads a note. `None` for a marker, and for one that modified software has written.
+    pub fn read(note: Note) -> Option<Self> {
+        let mut reader = Reader::new(&note.contents);
+        // A claim to a later generation would keep a lock-out away, once the note is renewed.
+        let generation = reader.varint().ok().filter(|claimed| *claimed <= note.generation)?;
+        let added = reader.varint().ok()?;
+        let name = reader.text(usize::MAX).ok()?.into();
+        let length = reader.length("membership", usize::MAX).ok()?;
+        let membership = Membership::decode(reader.take(length).ok()?).ok()?;
+        let is_valid = membership.delegation().is_some_and(|keys| !keys.is_of_account());
+        (is_valid && reader.rest().len() == SEALED_SEED_BYTES).then(|| Self {
+            slot: OperationId(derive(&note.contents, b"gossipstore 1 slot")),
+            name,
+            added,
+            generation,
+            membership,
+            note,
+        })
+    }
+
+    /// Seals an entry again for the present generation, which all devices that are signed in can
+    /// read. A marker stays in its own. `None` for any other note.
+    pub fn renew(note: Note, account: &Keys) -> Option<Vec<u8>> {
+        match note.contents.is_empty() {
+            true => Some(Note::marker(&account.at(note.generation)?)),
+            false => Some(note::seal(&Self::read(note)?.note.contents, account)),
+        }
+    }
+
+    /// Returns whether an operation is the member's rekey to this generation.
+    pub fn is_rekey(&self, rekey: &Operation, generation: u64) -> bool {
+        rekey.generation() == generation
+            && self
+                .membership
+                .delegation()
+                .is_some_and(|keys| keys.identity_key == rekey.signer)
+            && rekey.verify(self.membership.first_owner())
+    }
+
+    /// Returns the membership with the keys of all generations that a device of the account has.
+    pub fn membership(&self, account: &Keys, rekey: Option<Arc<Operation>>, mutated: Mutated) -> Membership {
+        let mut membership = self.membership.clone();
+        if let KeySource::Delegation(keys) = &mut membership.source {
+            let is_kept =
+                |generation: u64| generation == account.generation() || !mutated.is(Mutation::OldSeedsDropped);
+            for (generation, seed) in &account.delegation().later {
+                if *generation > self.generation && is_kept(*generation) {
+                    keys.add_seed(*generation, store_seed(seed, keys.identity_key));
+                }
+            }
+            keys.rekey = rekey.filter(|_| !mutated.is(Mutation::RekeyNotRepeated));
+        }
+        membership
+    }
+
+    /// Decrypts the member's seed. `None` if the entry is forged.
+    pub(super) fn member_seed(&self, recovery: &KeyPair) -> Option<Secret> {
+        let (head, sealed) = self.note.contents.split_last_chunk::<SEALED_SEED_BYTES>()?;
+        let (ephemeral, sealed) = sealed.split_first_chunk()?;
+        let shared = recovery.agree(&EncryptionKey(*ephemeral))?;
+        let seed = Secret::new(cipher(&shared, head).open(0, sealed)?.try_into().ok()?);
+        let is_of = |keys: &Delegation| keys.identity_key == identity_key(&seed).public();
+        self.membership.delegation().is_some_and(is_of).then_some(seed)
+    }
+}
+
+fn cipher(shared: &[u8; 32], head: &[u8]) -> PackCipher {
+    PackCipher::new(&Zeroizing::new(derive(shared, b"gossipstore 1 member seed")), head)
+}

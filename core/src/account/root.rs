@@ -1,0 +1,98 @@
+//! The root of an account: the entropy of its phrase, or the secret of an application's login.
+
+use super::{Entry, Note};
+use crate::{
+    id::StoreId,
+    membership::{Authority, KeyPair, KeySource, Keys, Log, Membership, Secret, keys::device_seed, secret::derive},
+};
+
+/// The name under which the root derives the account's store.
+const STORE_NAME: &str = "account";
+
+/// The root of an account, and the secrets that only it yields.
+#[derive(Clone, Debug)]
+pub struct Root {
+    /// The owner of the account's store.
+    owner: Membership,
+    keys: Keys,
+    /// The seed of that owner.
+    seed: Secret,
+    recovery: KeyPair,
+}
+
+impl Root {
+    /// Takes the 16 bytes of a phrase, or the 32 of an application. They must be random.
+    pub fn new(bytes: &[u8]) -> Self {
+        let secret = Secret::new(derive(bytes, b"gossipstore 1 account"));
+        let recovery = KeyPair::new(Secret::new(derive(bytes, b"gossipstore 1 recovery")).bytes());
+        let owner = Membership::of_owner(secret, STORE_NAME);
+        let keys = owner.keys();
+        let seed = keys.seed().expect("a secret yields its seed").clone();
+        Self {
+            owner,
+            keys,
+            seed,
+            recovery,
+        }
+    }
+
+    /// Returns the id of the account, which is that of its store.
+    pub fn id(&self) -> StoreId {
+        self.owner.store
+    }
+
+    /// Returns the membership of a stranger with a random secret. It can read the account's log at
+    /// a relay and offers nothing, so a wrong phrase leaves no trace there.
+    pub fn stranger(&self, secret: Secret) -> Membership {
+        Membership {
+            source: KeySource::Secret(secret),
+            ..self.owner.clone()
+        }
+    }
+
+    /// Returns whether a log is that of an account. Its first note marks it.
+    pub fn is_marked(&self, log: &Log) -> bool {
+        log.notes().any(|note| Note::open(note, &self.keys).is_some())
+    }
+
+    /// Returns the membership of a device that signs in. It has the present generation of the log,
+    /// and each one that has sealed an authentic note there or in `rows`.
+    pub fn sign_in<'a>(&self, log: &'a Log, rows: impl Iterator<Item = &'a [u8]>) -> Membership {
+        let mut delegation = self.keys.delegation().clone();
+        delegation.recovery = Some(self.recovery.public.encryption);
+        let notes = log.notes().chain(rows).filter_map(|note| Note::open(note, &self.keys));
+        let present = log.member(&self.keys.identity());
+        for generation in notes
+            .map(|note| note.generation)
+            .chain(present.map(|me| me.generation()))
+        {
+            delegation.add_seed(generation, device_seed(&self.seed, generation));
+        }
+        Membership {
+            source: KeySource::Delegation(delegation),
+            ..self.owner.clone()
+        }
+    }
+
+    /// Returns the authority over the account's own store, for a lock-out to a generation.
+    pub fn own_authority(&self, generation: u64) -> Authority {
+        Authority {
+            member: self.seed.clone(),
+            account: self.seed.clone(),
+            generation,
+        }
+    }
+
+    /// Returns the authority over the member of an entry. `None` if the entry is forged.
+    pub fn authority(&self, entry: &Entry, generation: u64) -> Option<Authority> {
+        Some(Authority {
+            member: entry.member_seed(&self.recovery)?,
+            ..self.own_authority(generation)
+        })
+    }
+
+    /// Derives the key that encrypts the stored data of one device. `salt` is that device's.
+    pub fn storage_key(&self, salt: &[u8]) -> Secret {
+        Secret::new(derive(self.seed.bytes(), &[b"gossipstore 1 storage", salt].concat()))
+    }
+}

@@ -1,0 +1,152 @@
+//! The roster of a device in an account: it is given its keys, and a lock-out takes them away.
+
+use alloc::{sync::Arc, vec, vec::Vec};
+
+use super::{MemberError, Roster, RosterOutput};
+use crate::{
+    membership::{Authority, Delegation, KeySource, Log, Operation, PackHash, Role, keys::device_seed},
+    mutation::Mutation,
+    time::Timestamp,
+};
+
+/// The most lost notes that a device keeps: those of the sheets that one key has room for.
+const LOST_NOTES_MAX: usize = 8_192;
+
+impl Roster {
+    /// Takes further keys of this member, after its account has signed in again.
+    pub fn use_delegation(&mut self, given: &Delegation, now: Timestamp) {
+        let KeySource::Delegation(delegation) = &mut self.membership.source else {
+            return;
+        };
+        let before = delegation.clone();
+        delegation.merge(given);
+        if *delegation == before {
+            return;
+        }
+        self.keys.merge(delegation);
+        self.record.delegation = Some(delegation.clone());
+        self.follow_log();
+        self.update_access(now);
+        self.store();
+        self.announce(&Arc::clone(&self.log), None, now);
+        self.outputs.push_back(RosterOutput::Changed);
+    }
+
+    /// Takes the keys that the log names, so that a lock-out can read the mailboxes. Another
+    /// lock-out may have chosen a generation that this device has never heard of.
+    pub fn use_authority(&mut self, authority: &Authority, now: Timestamp) {
+        let Some(rekey) = self.record.rekey.clone().filter(|_| self.is_signed_out()) else {
+            return;
+        };
+        let generation = rekey.generation();
+        // The second is for an adopted member, whose former secret is still in use somewhere.
+        for seed in [
+            authority.device_seed(generation),
+            device_seed(&authority.member, generation),
+        ] {
+            let mut keys = self.keys.clone();
+            let mut delegation = keys.delegation().clone();
+            delegation.add_seed(generation, seed);
+            keys.merge(&delegation);
+            if keys.after(&rekey).is_some() && generation <= authority.generation {
+                self.use_delegation(&delegation, now);
+            }
+        }
+    }
+
+    /// Returns whether the member has newer keys than this device.
+    pub fn is_signed_out(&self) -> bool {
+        self.last_generation() != self.keys.generation()
+    }
+
+    /// Returns the member's last rekey.
+    pub fn last_rekey(&self) -> Option<&Arc<Operation>> {
+        self.record.rekey.as_ref()
+    }
+
+    /// Returns the generation for a rekey now. `random` keeps two devices from choosing the same,
+    /// and the clock lets the later choice win.
+    ///
+    /// # Errors
+    /// If modified software has used the last generation.
+    pub fn next_generation(&self, random: u32, now: Timestamp) -> Result<u64, MemberError> {
+        let unless = |bug, value| if self.mutated.is(bug) { 0 } else { value };
+        let seconds = unless(Mutation::GenerationIsCounter, self.earliest_seconds(now));
+        let seconds = seconds.max((self.last_generation() >> 32) + 1);
+        let high = seconds.checked_mul(1 << 32).ok_or(MemberError::Overruled)?;
+        Ok(high | unless(Mutation::GenerationNotRandom, random.into()))
+    }
+
+    /// Returns the notes that this device has seen, and that a rekey has dropped from the log.
+    pub fn lost_notes(&self) -> &[Vec<u8>] {
+        &self.record.lost_notes
+    }
+
+    /// Forgets a lost note, because it was written again or is forged.
+    pub fn forget_lost_note(&mut self, note: &[u8]) {
+        self.update_record(&|record| record.lost_notes.retain(|other| other != note));
+    }
+
+    /// Keeps the notes of an account that its log had before and lacks now.
+    pub(super) fn keep_lost_notes(&mut self, before: &Log) {
+        if !self.keys.delegation().is_of_account() || self.mutated.is(Mutation::NoteNotRepeated) {
+            return;
+        }
+        let lost = before.notes().filter(|note| !self.log.has_note(note));
+        let room = LOST_NOTES_MAX.saturating_sub(self.record.lost_notes.len());
+        self.record.lost_notes.extend(lost.take(room).map(Vec::from));
+    }
+
+    /// Returns the operations of a lock-out. There are none if it is done already.
+    pub(super) fn lock_out(
+        &self,
+        authority: &Authority,
+        packs: &[PackHash],
+        now: Timestamp,
+    ) -> Result<Vec<Arc<Operation>>, MemberError> {
+        let keys = self.keys.with_authority(authority).ok_or(MemberError::NeedsRoot)?;
+        let next = keys.at(authority.generation).ok_or(MemberError::NeedsRoot)?;
+        if self.last_generation() > authority.generation {
+            return Err(MemberError::LaterKeys);
+        }
+        match self.log.member(&keys.identity()) {
+            Some(me) if me.generation() == authority.generation => Ok(Vec::new()),
+            Some(me) if me.role.is_some() => self.rekey_to(&next, me, packs, now),
+            // The sheets of an admin count even after it has left. A new key takes a leave back.
+            Some(me) if me.granted == Role::Admin => {
+                Ok([self.rekey_to(&next, me, packs, now)?, self.leaves(&next, me)].concat())
+            }
+            // No log stores this one. It is offered with the next join.
+            _ => Ok(vec![
+                next.rekey(false, &[], self.log.store()).ok_or(MemberError::NeedsRoot)?,
+            ]),
+        }
+    }
+
+    /// Makes a lock-out, given the result of [`Self::lock_out`].
+    pub(super) fn decide_lock_out(
+        &mut self,
+        authority: &Authority,
+        operations: &[Arc<Operation>],
+        now: Timestamp,
+    ) -> Result<(), MemberError> {
+        let mut delegation = self.keys.delegation().clone();
+        delegation.add_seed(authority.generation, authority.device_seed(authority.generation));
+        let me = self.log.member(&self.keys.identity());
+        let is_logged = me.is_some_and(|me| me.role.is_some() || me.granted == Role::Admin);
+        if !is_logged {
+            delegation.rekey = operations.first().cloned();
+        }
+        // First, so that this device is never signed out by its own rekey.
+        self.use_delegation(&delegation, now);
+        if is_logged {
+            self.decide(operations, now)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn last_generation(&self) -> u64 {
+        self.last_rekey().map_or(0, |rekey| rekey.generation())
+    }
+}

@@ -1,0 +1,288 @@
+//! The store of an account (PROTOCOL.md, section 13). `gossipstore_core::account` has the formats.
+//! This module adds what takes time: the mailboxes and the disk.
+//!
+//! The log of that store lists the person's stores, because a thief can delete keys but no notes.
+//! Its keys hold only what a lock-out can make again:
+//!
+//! ```text
+//! rekey/<slot>/<generation>   the rekey of a listed member, once its mailboxes have it
+//! note/<nonce>                a note for which the log had no room
+//! ```
+
+mod error;
+
+use std::sync::Arc;
+
+use gossipstore_core::{
+    account::{Entry, Note, Root, Slot},
+    membership::{Authority, Invitation, Keys, Membership, Operation, OperationId, Secret, read_operations},
+    ordered::OrderedMap,
+    replica::{Scan, Value, Write},
+    roster::{Change, MemberError},
+};
+
+pub use self::error::AccountError;
+use crate::{handle::Handle, members::MembersError, replica::SharedReplica, transport::address};
+
+const NOTE_PREFIX: &str = "note/";
+
+/// The most keys with notes that are read: more than a flooded log can lose.
+const NOTE_ROWS_MAX: usize = 10_000;
+
+/// The open store of an account. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Account {
+    handle: Handle,
+    store: Arc<SharedReplica>,
+}
+
+/// A store of an account.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AccountStore {
+    /// Names it in the account.
+    pub slot: Slot,
+    /// The name under which it was added. Two devices may have added the same one.
+    pub name: String,
+    /// Whether the last lock-out has yet to reach it.
+    pub is_exposed: bool,
+    /// Opens it; see [`Options::membership`](crate::Options::membership).
+    pub membership: Membership,
+}
+
+/// The member that [`Account::add`] lists.
+#[derive(Clone, Debug)]
+pub enum NewMember {
+    /// The owner of a new store.
+    Owner,
+    /// A newcomer with an invitation.
+    Invited(Box<Invitation>),
+    /// A member from before signing in, and the present generation of its keys.
+    Adopted(Box<Membership>, u64),
+}
+
+impl Account {
+    pub(crate) fn new(handle: Handle, store: Arc<SharedReplica>) -> Self {
+        Self { handle, store }
+    }
+
+    /// Returns the membership of a device that signs in. Open this store in memory, with
+    /// [`Root::stranger`]. With `creates`, the account need not exist.
+    ///
+    /// # Errors
+    /// Fails if there is no such account, or if a relay that might have it does not answer.
+    pub async fn find(&self, root: &Root, creates: bool) -> Result<Membership, AccountError> {
+        let reading = self.handle.members().ask_for(None).await;
+        let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
+        if !root.is_marked(&log) {
+            reading.check(false)?;
+            creates.then_some(()).ok_or(AccountError::NoSuchAccount)?;
+        }
+        Ok(root.sign_in(&log, [].into_iter()))
+    }
+
+    /// Gives this device the present keys of the account, and marks the account as existing. That
+    /// is durable when this returns. It needs no network, but knows only the log that is here.
+    ///
+    /// # Errors
+    /// Fails if the root is another account's.
+    pub async fn sign_in(&self, root: &Root) -> Result<(), AccountError> {
+        self.check_root(root)?;
+        let rows = self.note_rows().await?;
+        let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
+        let membership = root.sign_in(&log, rows.iter().map(|row| &row[..]));
+        self.handle.members().use_keys(&membership)?;
+        self.publish(Note::marker(&self.keys())).await
+    }
+
+    /// Returns whether the list has arrived. It lacks only after an interrupted first sign-in.
+    pub fn is_complete(&self) -> bool {
+        self.store
+            .read_roster(|roster, _| roster.log().notes().next().is_some())
+    }
+
+    /// Returns the stores, the oldest first. It also writes the notes again that a lock-out on
+    /// another device has not seen.
+    ///
+    /// # Errors
+    /// Fails if the storage cannot be read.
+    pub async fn stores(&self) -> Result<Vec<AccountStore>, AccountError> {
+        // A full disk must not hide the list. The next call tries again.
+        let _ = self.repeat_lost_notes().await;
+        let (entries, keys) = (self.entries().await?, self.keys());
+        let mut stores = OrderedMap::new();
+        for entry in entries.values() {
+            let generation = keys.generation();
+            let stored = self.handle.get(&rekey_key(entry.slot, generation)).await?;
+            let rekey = stored.and_then(|bytes| read_operations(&bytes).ok()?.pop());
+            let rekey = rekey.filter(|rekey| entry.is_rekey(rekey, generation));
+            let store = AccountStore {
+                slot: entry.slot,
+                name: entry.name.clone(),
+                is_exposed: entry.generation < generation && rekey.is_none(),
+                membership: entry.membership(&keys, rekey, self.store.mutated()),
+            };
+            stores.insert((entry.added, entry.slot), store);
+        }
+        Ok(stores.values().cloned().collect())
+    }
+
+    /// Lists a member under a name. Its secret is then in the account only, sealed for the root.
+    /// The entry is durable when this returns.
+    ///
+    /// # Errors
+    /// Fails if this device is signed out, or if an address is invalid.
+    pub async fn add(&self, name: &str, member: NewMember, relays: Vec<String>) -> Result<Slot, AccountError> {
+        address::parse(&relays).map_err(MembersError::Setup)?;
+        let members = self.handle.members();
+        let secret = Secret::new(members.random_bytes()?);
+        let (membership, generation) = match member {
+            NewMember::Owner => (Membership::of_owner(secret, name), 0),
+            NewMember::Invited(invitation) => (Membership::by_invitation(secret, *invitation), 0),
+            NewMember::Adopted(membership, generation) => (*membership, generation),
+        };
+        let membership = Membership { relays, ..membership };
+        let keys = self.keys();
+        let seconds = self.store.read_roster(|roster, now| roster.seconds(now));
+        let ephemeral = members.random_bytes()?;
+        let seal = |member: Keys| Entry::seal(name, &membership, &member, &keys, &ephemeral, seconds);
+        let note = membership.keys().at(generation).and_then(seal);
+        let note = note.ok_or(AccountError::AlreadyAdopted)?;
+        let entry = Note::open(&note, &keys).and_then(Entry::read);
+        self.publish(note).await?;
+        Ok(entry.ok_or(AccountError::NoSuchEntry)?.slot)
+    }
+
+    /// Replaces the keys of the account's own store, which is the first step of a lock-out. All
+    /// [`Self::stores`] are exposed afterwards. With `resumes`, it only completes the last one.
+    ///
+    /// # Errors
+    /// Fails like [`Members::lock_out`](crate::Members::lock_out), and for another account's root.
+    pub async fn lock_out(&self, root: &Root, resumes: bool, force: bool) -> Result<(), AccountError> {
+        self.check_root(root)?;
+        let members = self.handle.members();
+        members.reach_mailboxes(force).await?;
+        self.sign_in(root).await?;
+        let random = u32::from_le_bytes(members.random_bytes()?);
+        let generation = match resumes {
+            true => self.keys().generation(),
+            false => self
+                .store
+                .read_roster(|roster, now| roster.next_generation(random, now))?,
+        };
+        if generation > 0 {
+            members.lock_out(&root.own_authority(generation), force).await?;
+        }
+        self.publish(Note::marker(&self.keys())).await
+    }
+
+    /// Returns the authority over a listed member, for [`Members::lock_out`] and
+    /// [`Members::hand_over_with`].
+    ///
+    /// [`Members::lock_out`]: crate::Members::lock_out
+    /// [`Members::hand_over_with`]: crate::Members::hand_over_with
+    ///
+    /// # Errors
+    /// Fails for another account's root, and if the entry is missing or forged.
+    pub async fn authority(&self, root: &Root, slot: Slot) -> Result<Authority, AccountError> {
+        self.check_root(root)?;
+        self.check_signed_in()?;
+        let entries = self.entries().await?;
+        let authority = |entry| root.authority(entry, self.keys().generation());
+        entries.get(&slot).and_then(authority).ok_or(AccountError::NoSuchEntry)
+    }
+
+    /// Records the result of [`Members::lock_out`](crate::Members::lock_out), so that the store is
+    /// no longer exposed.
+    ///
+    /// # Errors
+    /// Fails if the storage refuses it.
+    pub async fn on_locked_out(&self, slot: Slot, rekey: &Operation) -> Result<(), AccountError> {
+        self.put(rekey_key(slot, rekey.generation()), rekey.bytes()).await
+    }
+
+    async fn entries(&self) -> Result<OrderedMap<Slot, Entry>, AccountError> {
+        let rows = self.note_rows().await?;
+        Ok(self.store.read_roster(|roster, _| {
+            let lost = roster.lost_notes().iter().map(Vec::as_slice);
+            let notes = roster.log().notes().chain(lost).chain(rows.iter().map(|row| &row[..]));
+            let entries = notes.filter_map(|note| Entry::read(Note::open(note, roster.keys())?));
+            entries.map(|entry| (entry.slot, entry)).collect()
+        }))
+    }
+
+    async fn note_rows(&self) -> Result<Vec<Value>, AccountError> {
+        let scan = Scan {
+            prefix: NOTE_PREFIX,
+            ..Scan::default()
+        };
+        let keys: Vec<_> = self.handle.read(|replica| {
+            let items = replica.scan(&scan).take(NOTE_ROWS_MAX);
+            items.map(|item| item.key.clone()).collect()
+        });
+        let mut rows = Vec::new();
+        for key in keys {
+            rows.extend(self.handle.get(&key).await?);
+        }
+        Ok(rows)
+    }
+
+    async fn repeat_lost_notes(&self) -> Result<(), AccountError> {
+        self.check_signed_in()?;
+        for lost in self.store.read_roster(|roster, _| roster.lost_notes().to_vec()) {
+            let keys = self.keys();
+            if let Some(note) = Note::open(&lost, &keys).and_then(|note| Entry::renew(note, &keys)) {
+                self.publish(note).await?;
+            }
+            self.store.update_roster(|roster, _| roster.forget_lost_note(&lost))?;
+        }
+        Ok(())
+    }
+
+    /// Adds a note to the log, or to the keys if a thief has filled the log.
+    async fn publish(&self, note: Vec<u8>) -> Result<(), AccountError> {
+        let nonce = note.get(8..).and_then(|rest| rest.first_chunk().copied());
+        let key = format!("{NOTE_PREFIX}{}", OperationId(nonce.unwrap_or_default()));
+        if self.store.read_roster(|roster, _| roster.log().has_note(&note)) {
+            // The keys that have sealed it may be new.
+            return Ok(self.handle.members().commit(&Change::Vouch, &[]).await?);
+        }
+        let added = self.handle.members().commit(&Change::AddNote(note.clone()), &[]).await;
+        let is_logged = self.store.read_roster(|roster, _| roster.log().has_note(&note));
+        match added {
+            Ok(()) if is_logged => Ok(()),
+            // A thief can also fill the room for sheets, which then takes no further one.
+            Ok(()) | Err(MembersError::Refused(MemberError::LogFull)) => self.put(key, &note).await,
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn put(&self, key: String, value: &[u8]) -> Result<(), AccountError> {
+        let put = Write::Put {
+            key: key.into(),
+            value: value.into(),
+            context: None,
+        };
+        Ok(self.handle.transact(vec![put]).await?)
+    }
+
+    fn keys(&self) -> Keys {
+        self.store.read_roster(|roster, _| roster.keys().clone())
+    }
+
+    fn check_root(&self, root: &Root) -> Result<(), AccountError> {
+        (root.id() == self.handle.store())
+            .then_some(())
+            .ok_or(AccountError::WrongRoot)
+    }
+
+    fn check_signed_in(&self) -> Result<(), MemberError> {
+        match self.store.read_roster(|roster, _| roster.is_signed_out()) {
+            true => Err(MemberError::SignedOut),
+            false => Ok(()),
+        }
+    }
+}
+
+fn rekey_key(slot: Slot, generation: u64) -> String {
+    format!("rekey/{slot}/{generation}")
+}

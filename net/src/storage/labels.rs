@@ -1,0 +1,96 @@
+//! Labels: keys for encrypted pages that have the order of the real keys, and none of their bytes.
+//!
+//! A label is a list of numbers, as in the Dewey order. A new page gets one between those of its
+//! neighbours. So a storage still returns the pages in their order, and needs no index.
+
+use gossipstore_core::{disk::PAGE_KIND, ordered::OrderedMap};
+
+/// The first number at each depth. It leaves room on both sides, so that neither ascending nor
+/// descending keys make labels longer.
+const MIDDLE: u32 = 1 << 31;
+
+/// The labels of the pages that were read or written, by their real keys. Both begin with
+/// [`PAGE_KIND`].
+#[derive(Debug, Default)]
+pub(super) struct Labels(OrderedMap<Vec<u8>, Vec<u8>>);
+
+impl Labels {
+    pub(super) fn get(&self, key: &[u8]) -> Option<&Vec<u8>> {
+        self.0.get(key)
+    }
+
+    pub(super) fn insert(&mut self, key: Vec<u8>, label: Vec<u8>) {
+        self.0.insert(key, label);
+    }
+
+    pub(super) fn remove(&mut self, key: &[u8]) {
+        self.0.remove(key);
+    }
+
+    /// Returns the label of the last known page up to a key, and that of the next one.
+    pub(super) fn around(&self, key: &[u8]) -> [Option<&Vec<u8>>; 2] {
+        use std::ops::Bound::{Excluded, Included, Unbounded};
+        let before = self.0.range::<[u8]>((Unbounded, Included(key))).next_back();
+        let after = self.0.range::<[u8]>((Excluded(key), Unbounded)).next();
+        [before, after].map(|page| page.map(|(_, label)| label))
+    }
+
+    /// Returns the label of a page, and gives it one if it is new. All pages must be known.
+    pub(super) fn assign(&mut self, key: &[u8]) -> Vec<u8> {
+        if let Some(label) = self.get(key) {
+            return label.clone();
+        }
+        let [low, high] = self
+            .around(key)
+            .map(|label| label.map_or_else(Vec::new, |label| numbers(label)));
+        let mut label = vec![PAGE_KIND];
+        label.extend(between(&low, &high).into_iter().flat_map(u32::to_be_bytes));
+        self.insert(key.into(), label.clone());
+        label
+    }
+}
+
+fn numbers(label: &[u8]) -> Vec<u32> {
+    let numbers = label.get(1..).unwrap_or_default().as_chunks().0;
+    numbers.iter().copied().map(u32::from_be_bytes).collect()
+}
+
+/// An empty list stands for no neighbour. A number overflows only after 2^31 pages at one place.
+fn between(low: &[u32], high: &[u32]) -> Vec<u32> {
+    let depth = low.iter().zip(high).take_while(|(low, high)| low == high).count();
+    let with = |head: &[u32], last: u32| [head, &[last]].concat();
+    match (low.get(depth), high.get(depth)) {
+        (None, None) => with(low, MIDDLE),
+        (None, Some(above)) => with(low, above.saturating_sub(1)),
+        (Some(below), Some(above)) if above.saturating_sub(*below) <= 1 => {
+            let next = low.get(depth + 1).map_or(MIDDLE, |next| next.saturating_add(1));
+            with(&low[..=depth], next)
+        }
+        (Some(below), _) => with(&low[..depth], below.saturating_add(1)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossipstore_core::sim::Random;
+
+    use super::*;
+
+    /// Returns the longest label after the keys were added in this order.
+    fn longest(keys: impl Iterator<Item = u64>) -> usize {
+        let mut labels = Labels::default();
+        for key in keys {
+            labels.assign(&key.to_be_bytes());
+        }
+        assert!(labels.0.values().is_sorted_by(|one, next| one < next));
+        labels.0.values().map(Vec::len).max().unwrap()
+    }
+
+    #[test]
+    fn labels_keep_the_order_of_the_keys_and_stay_short() {
+        let mut random = Random::new(1);
+        assert_eq!(longest([0, 20_000].into_iter().chain(1..10_000)), 9);
+        assert_eq!(longest([0, 20_000].into_iter().chain((1..10_000).rev())), 9);
+        assert!(longest((0..10_000).map(|_| u64::from_le_bytes(*random.bytes().first_chunk().unwrap()))) < 100);
+    }
+}

@@ -1,0 +1,178 @@
+//! The calls of `@gossipstore/core/account`. `root` is the entropy of a phrase, or a secret.
+
+use gossipstore_core::{
+    id::MemberId,
+    membership::{OperationId, read_operations},
+};
+use gossipstore_net::{AccountStore, Authority, Handle, Invitation, NewMember, Root, Slot};
+use js_sys::Promise;
+use serde::{Deserialize, Serialize};
+use tsify::Tsify;
+use wasm_bindgen::prelude::*;
+
+use super::{WasmStore, members::id_of};
+use crate::{
+    convert::{self, Bytes},
+    error::Failure,
+    invitation::{membership_of, secret_of},
+    promise::promise,
+};
+
+/// A call of an account. Up to `OnLockedOut` it goes to the account's own store, and the others to
+/// one of its stores. Flags at the end say whether to force it.
+#[derive(Deserialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+enum AccountCall {
+    /// The root, and whether the account need not exist. Replies with a membership.
+    Find(#[tsify(type = "Uint8Array")] Vec<u8>, bool),
+    SignIn(#[tsify(type = "Uint8Array")] Vec<u8>),
+    /// Replies with [`AccountList`].
+    List,
+    /// The name, the relays, and an invitation or the reply to `Member`. Replies with the slot.
+    Add(String, Vec<String>, Option<String>, Option<(String, String)>),
+    /// The root, and whether to resume the last lock-out.
+    BeginLockOut(#[tsify(type = "Uint8Array")] Vec<u8>, bool, bool),
+    /// The root and a slot. Replies with the authority.
+    Authority(#[tsify(type = "Uint8Array")] Vec<u8>, String),
+    /// The slot, and the reply to `LockOut`.
+    OnLockedOut(String, #[tsify(type = "Uint8Array")] Vec<u8>),
+    /// Replies with the membership and its generation.
+    Member,
+    UseKeys(String),
+    /// The authority. Replies with the rekey.
+    LockOut(String, bool),
+    /// The authority, and the next owner.
+    HandOver(String, String, bool),
+    Visit,
+}
+
+#[derive(Serialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+struct AccountList {
+    /// Whether the list has arrived.
+    is_complete: bool,
+    /// The oldest first.
+    stores: Vec<AccountEntry>,
+}
+
+#[derive(Serialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+struct AccountEntry {
+    slot: String,
+    id: String,
+    /// The id of the person's member there.
+    me: String,
+    name: String,
+    is_exposed: bool,
+    membership: String,
+    relays: Vec<String>,
+}
+
+/// The values that follow from a root without a network.
+#[derive(Serialize, Tsify)]
+#[serde(rename_all = "camelCase")]
+struct RootValues {
+    id: String,
+    /// The membership with which `Find` is called.
+    stranger: String,
+    storage_key: Bytes,
+}
+
+/// Derives the values of a root. `random` has 32 bytes, and `salt` is that of the device.
+#[wasm_bindgen(js_name = readRoot, unchecked_return_type = "RootValues")]
+pub fn read_root(root: &[u8], random: &[u8], salt: &str) -> Result<JsValue, Failure> {
+    let root = Root::new(root);
+    convert::to_js(&RootValues {
+        id: root.id().to_string(),
+        stranger: root.stranger(secret_of(random)?).to_text(),
+        storage_key: Bytes(root.storage_key(salt.as_bytes()).bytes()[..].into()),
+    })
+}
+
+#[wasm_bindgen]
+impl WasmStore {
+    /// Executes a call of an account. Its changes are durable when it resolves.
+    #[wasm_bindgen(unchecked_return_type = "Promise<unknown>")]
+    pub fn account(
+        &self,
+        #[wasm_bindgen(unchecked_param_type = "AccountCall")] call: JsValue,
+    ) -> Result<Promise, Failure> {
+        let (handle, call) = (self.handle()?.clone(), serde_wasm_bindgen::from_value(call)?);
+        Ok(promise(execute(handle, call)))
+    }
+}
+
+async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> {
+    let (account, members) = (handle.account(), handle.members());
+    match call {
+        AccountCall::Find(root, creates) => {
+            return Ok(account.find(&Root::new(&root), creates).await?.to_text().into());
+        }
+        AccountCall::SignIn(root) => account.sign_in(&Root::new(&root)).await?,
+        AccountCall::List => {
+            return convert::to_js(&AccountList {
+                is_complete: account.is_complete(),
+                stores: account.stores().await?.into_iter().map(entry_of).collect(),
+            });
+        }
+        AccountCall::Add(name, relays, invitation, adopted) => {
+            let member = match (invitation, adopted) {
+                (Some(text), _) => NewMember::Invited(Invitation::decode(&text)?.into()),
+                (_, Some((text, generation))) => {
+                    NewMember::Adopted(membership_of(&text)?.into(), hex(&generation)? as u64)
+                }
+                _ => NewMember::Owner,
+            };
+            return Ok(account.add(&name, member, relays).await?.to_string().into());
+        }
+        AccountCall::BeginLockOut(root, resumes, force) => account.lock_out(&Root::new(&root), resumes, force).await?,
+        AccountCall::Authority(root, slot) => {
+            let authority = account.authority(&Root::new(&root), slot_of(&slot)?).await?;
+            return Ok(authority.to_text().into());
+        }
+        AccountCall::OnLockedOut(slot, rekey) => {
+            for rekey in read_operations(&rekey).map_err(Failure::internal)? {
+                account.on_locked_out(slot_of(&slot)?, &rekey).await?;
+            }
+        }
+        AccountCall::Member => {
+            return convert::to_js(&[handle.membership().to_text(), format!("{:x}", handle.generation())]);
+        }
+        AccountCall::UseKeys(text) => members.use_keys(&membership_of(&text)?)?,
+        AccountCall::LockOut(authority, force) => {
+            let rekey = members.lock_out(&authority_of(&authority)?, force).await?;
+            return convert::to_js(&Bytes(rekey.bytes().into()));
+        }
+        AccountCall::HandOver(authority, heir, force) => {
+            members
+                .hand_over_with(authority_of(&authority)?, id_of(&heir)?, force)
+                .await?;
+        }
+        AccountCall::Visit => members.visit().await?,
+    }
+    Ok(JsValue::UNDEFINED)
+}
+
+fn entry_of(store: AccountStore) -> AccountEntry {
+    AccountEntry {
+        slot: store.slot.to_string(),
+        id: store.membership.store.to_string(),
+        me: MemberId::of(&store.membership.keys().identity()).to_string(),
+        name: store.name,
+        is_exposed: store.is_exposed,
+        membership: store.membership.to_text(),
+        relays: store.membership.relays,
+    }
+}
+
+fn authority_of(text: &str) -> Result<Authority, Failure> {
+    Authority::from_text(text).ok_or_else(|| Failure::internal("an authority is damaged"))
+}
+
+fn slot_of(text: &str) -> Result<Slot, Failure> {
+    Ok(OperationId(hex(text)?.to_be_bytes()))
+}
+
+fn hex(text: &str) -> Result<u128, Failure> {
+    u128::from_str_radix(text, 16).map_err(Failure::internal)
+}
