@@ -92,6 +92,22 @@ pub(crate) struct Arguments {
     pub(crate) timeout: u32,
 }
 
+#[derive(Args)]
+pub(crate) struct AccountArguments {
+    /// The directory for the stores and their keys.
+    #[arg(default_value = "gossipstore-account")]
+    pub(crate) directory: PathBuf,
+
+    /// The twelve words of the account. Only a start that signs in needs them, and they are not
+    /// stored. Prefer the variable: other users of this machine can see flags.
+    #[arg(long, env = "GOSSIPSTORE_PHRASE", hide_env_values = true)]
+    pub(crate) phrase: Option<String>,
+
+    /// In place of a phrase: the 32 bytes that an app's login keeps, in hexadecimal.
+    #[arg(long, env = "GOSSIPSTORE_SECRET", hide_env_values = true, conflicts_with = "phrase")]
+    pub(crate) secret: Option<String>,
+}
+
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// Becomes a member, and prints a value for GOSSIPSTORE_KEY. Keep that secret.
@@ -111,6 +127,8 @@ pub(crate) enum Command {
         #[arg(value_name = "INVITATION")]
         link: Option<String>,
     },
+    /// Signs in as a device of an account, and replicates all its stores, until it is stopped.
+    ReplicateAccount(AccountArguments),
     /// Prints the value of a key.
     Get { key: String },
     /// Sets a key to a JSON value, such as 5, '"milk"' or '{"done":true}'. Reads standard input for

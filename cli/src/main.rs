@@ -1,5 +1,6 @@
 //! The command `gossipstore`: a member of a store for servers and scripts (`docs/command-line.md`).
 
+mod account;
 mod arguments;
 mod backup;
 mod files;
@@ -61,6 +62,16 @@ async fn run(mut arguments: Arguments) -> Result<ExitCode> {
         }
         _ => {}
     }
+    if let Command::ReplicateAccount(account) = &arguments.command {
+        let mut device = account::Device::open(&arguments, account).await?;
+        let outcome = tokio::select! {
+            biased;
+            Ok(()) = stop_signal() => Ok(()),
+            outcome = device.replicate() => outcome,
+        };
+        device.close().await;
+        return outcome.map(|()| ExitCode::SUCCESS);
+    }
     let member = Member::open(&arguments).await?;
     let runs_until_signal = matches!(arguments.command, Command::Replicate { .. } | Command::Watch { .. });
     let outcome = tokio::select! {
@@ -76,6 +87,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
     let store = &member.store;
     match command {
         Command::Replicate { .. } => report_status(store).await,
+        Command::ReplicateAccount(_) => unreachable!("it opens no single member"),
         Command::Join { .. } => {
             member.sync_log().await?;
             if let Some(refusal) = store.status().invitation_refused {

@@ -5,8 +5,8 @@ use std::{fs::File, io, path::Path, time::Duration};
 use futures::StreamExt as _;
 use gossipstore_core::replica::{Operation, WriteBatch};
 use gossipstore_net::{
-    Access, FileLimit, FilesStatus, Handle, Invitation, InvitationRefusal, MailboxState, MemberRole, Membership,
-    Network, OpenError, Options, PeerStatus, Status, StorageKind,
+    Access, Endpoints, FileLimit, FilesStatus, Handle, Invitation, InvitationRefusal, MailboxState, MemberRole,
+    Membership, Network, OpenError, Options, PeerStatus, Status, StorageKind,
     mailbox::{Mailboxes, NativeHttpClient, Referrals},
     storage::RedbStorage,
 };
@@ -61,18 +61,37 @@ impl Member {
             None if has_joined || key.is_some() => Options::default(),
             None => return Err("no store is named; set GOSSIPSTORE_KEY to what `gossipstore join <invitation>` prints".into()),
         };
-        options.name = STORE_NAME.into();
         options.member_name.clone_from(&arguments.name);
-        options.secret = key.as_ref().map(|key| key.secret.clone());
         options.relays = key.as_ref().map(|key| key.relays.clone());
-        options.recovery = key;
+        options.membership = key;
         if matches!(arguments.command, Command::Replicate { .. }) {
             options.files = FileLimit::All;
         }
         if !arguments.relay.is_empty() {
-            options = options.relays(&arguments.relay);
+            options.relays = None;
         }
-        let token = token::read(arguments)?;
+        Self::start(options, file, arguments, &Endpoints::default()).await
+    }
+
+    /// Opens a store in a file or in memory. Unless `options` name relays, it takes those of the
+    /// arguments. The token is shown to no others.
+    pub(crate) async fn start(
+        mut options: Options,
+        file: Option<&Path>,
+        arguments: &Arguments,
+        endpoints: &Endpoints,
+    ) -> Result<Self> {
+        let has_joined = file.is_some_and(Path::exists);
+        options.name = STORE_NAME.into();
+        if !arguments.relay.is_empty() {
+            options.relays.get_or_insert_with(|| arguments.relay.clone());
+        }
+        let is_trusted = options
+            .relays
+            .iter()
+            .flatten()
+            .all(|relay| arguments.relay.contains(relay));
+        let token = token::read(arguments)?.filter(|_| is_trusted);
         options.needs_token = token.is_some();
         let (node, store) = match file {
             Some(file) => {
@@ -95,7 +114,7 @@ impl Member {
             None if arguments.no_wait => return Err("--no-wait needs a --file with the data".into()),
             None => gossipstore_net::open(options)?,
         };
-        tokio::spawn(node.run());
+        tokio::spawn(node.sharing(endpoints).run());
         if let Some(token) = token {
             token::supply(&store, token, arguments.token_file.clone());
         }
@@ -347,6 +366,7 @@ fn shut_out(status: &Status) -> Option<&'static str> {
         // The first contact may show that the member is back, by an invitation on another device.
         Access::Removed | Access::Waiting if is_reading || status.network == Network::Connecting => None,
         Access::Removed => Some("this member was removed; ask an admin for a new invitation"),
+        Access::SignedOut => Some("another device of the account has signed this one out; sign in again"),
         Access::Left => Some("this member has left; ask an admin for a new invitation"),
         Access::Waiting => Some(
             status

@@ -46,7 +46,7 @@ fn read_file(file: &Path) -> std::result::Result<Token, String> {
 fn parse(text: &str) -> std::result::Result<Token, String> {
     match text.trim() {
         "" => Err("the token is empty".into()),
-        // The process has one store, so it shares its connections with no other user.
+        // The process has one user, so it shares its connections with no other user.
         text => Token::new(text, ""),
     }
 }
