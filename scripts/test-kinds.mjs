@@ -38,7 +38,7 @@ export const KINDS = {
   rust: { title: 'Rust', parts: ['testPrograms'], takesFilters: true, run: rust },
   s3: { title: 'relay with a bucket', tools: ['s3'], isLongOnly: true, run: s3 },
   fuzz: { title: 'fuzzing', tools: ['fuzz'], run: fuzzBriefly },
-  facade: { title: 'API', tools: ['chromium'], parts: ['package'], ...vitest('wasm') },
+  facade: { title: 'API', tools: ['chromium'], parts: ['package', 'testPrograms'], ...vitest('wasm') },
   demo: { title: 'demo', parts: ['package'], ...vitest('web-demo') },
   wasm: {
     title: 'wasm in browsers and Node',

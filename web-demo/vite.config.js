@@ -17,6 +17,19 @@ const placeholder = {
   },
 };
 
+/** The scripts that the service worker imports. Their names are known after bundling. */
+const workerScripts = [];
+
+/** Adds `account-cache.js` to the service worker. */
+const accountCache = {
+  name: 'account-cache',
+  generateBundle(_, bundle) {
+    const chunk = Object.keys(bundle).find((file) => file.includes('account-chunk'));
+    const source = readFileSync(join(HERE, 'account-cache.js'), 'utf8').replace('ACCOUNT_CHUNK', chunk);
+    workerScripts.push(this.getFileName(this.emitFile({ type: 'asset', name: 'account-cache.js', source })));
+  },
+};
+
 /** With these hashes, a server in the middle of its update cannot install a mix of two versions. */
 const addIntegrity = (entries) => ({
   manifest: entries.map((entry) => ({ ...entry, integrity: integrityOf(readFileSync(join(HERE, 'dist', entry.url))) })),
@@ -35,6 +48,7 @@ export default defineConfig({
     placeholder,
     preloadEngine(),
     securityPolicy,
+    accountCache,
     VitePWA({
       includeManifestIcons: false,
       manifest: {
@@ -49,6 +63,8 @@ export default defineConfig({
       },
       workbox: {
         globPatterns: ['**/*.{html,js,css,svg,woff2,wasm}'],
+        globIgnores: ['**/account-{chunk,cache}-*.js'],
+        importScripts: workerScripts,
         // The engine of a development build has about 10 MB.
         maximumFileSizeToCacheInBytes: 100 * 1024 * 1024,
         manifestTransforms: [addIntegrity],

@@ -49,6 +49,14 @@ const SECTIONS = {
     Debugging: 'guides/debugging',
     LRUCache: 'guides/lru-cache',
   },
+  Accounts: {
+    'Create and sign in': 'guides/accounts',
+    'Link a device': 'guides/link-device',
+    'A lost or stolen device': 'guides/lost-device',
+    'Sign out': 'guides/sign-out',
+    'Encryption at rest': 'guides/encryption',
+    'Apps with a login': 'guides/login',
+  },
   Concepts: {
     'Replicas and gossip': 'concepts/gossip',
     'Version vectors': 'concepts/version-vectors',

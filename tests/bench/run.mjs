@@ -28,6 +28,7 @@ const NAMES = [
   'direct',
   'stores',
   'members',
+  'accounts',
   'networks',
   'engine',
   'frames',

@@ -113,6 +113,11 @@ interface VisitOptions extends BrowserContextOptions {
   path?: string;
   /** The relays of the site. Default: the test's relay. */
   relays?: string[];
+  /**
+   * Whether the visitor uses an account. The site is then at `localhost`, because a passkey needs a
+   * domain. A board of an account is reached by the line of the device that has added it.
+   */
+  usesAccount?: boolean;
   setUp?(page: Page): Promise<unknown>;
 }
 
@@ -124,17 +129,22 @@ export const test = base.extend<{
   visit: async ({ launched, relay }, use) => {
     const errors: string[] = [];
     const pages: Page[] = [];
+    const linePorts: number[] = [];
     const resources: { close(): Promise<unknown> }[] = [];
-    await use(async ({ path = '', relays, setUp, ...options } = {}) => {
+    await use(async ({ path = '', relays, usesAccount, setUp, ...options } = {}) => {
       const line = await Line.open(relay.port);
       const site = await serve(SITE, 0, { settings: { relays: relays ?? [`ws://127.0.0.1:${line.port}`] } });
       const [browser] = launched.values();
       const context = await browser?.newContext({ viewport: { width: 1440, height: 1000 }, ...options });
       if (!context) throw new Error('no browser was launched');
       resources.push(context, site, line);
+      const linePort = line.port;
+      linePorts.push(linePort);
+      const origin = usesAccount ? `http://localhost:${site.port}` : site.origin;
       const checkAddress = (url: string) => {
         const { protocol, host } = new URL(url);
-        const isOwn = [site.port, line.port].some((port) => host === `127.0.0.1:${port}`);
+        const isRelay = (usesAccount ? linePorts : [linePort]).some((port) => host === `127.0.0.1:${port}`);
+        const isOwn = isRelay || host === new URL(origin).host;
         if (!['data:', 'blob:'].includes(protocol) && !isOwn) errors.push(`a request to ${url}`);
       };
       context.on('request', (request) => checkAddress(request.url()));
@@ -145,7 +155,7 @@ export const test = base.extend<{
       page.setDefaultTimeout(30_000);
       page.on('websocket', (socket) => checkAddress(socket.url()));
       await setUp?.(page);
-      await page.goto(`${site.origin}/${path}`);
+      await page.goto(`${origin}/${path}`);
       return new Visitor(page, line);
     });
     const boards = pages.filter((page) => !page.isClosed() && new URL(page.url()).pathname === '/');

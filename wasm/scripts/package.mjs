@@ -97,17 +97,21 @@ async function bundleInto(folder, { engine, debug }) {
   // Adapters use the objects that they are passed, or import the store's bundle, but never copy it.
   const adapters = readdirSync(join(MODULES, 'adapters')).filter((name) => name.endsWith('.js'));
   await bundle(
-    adapters.map((name) => join('adapters', name)),
-    { packages: 'external', plugins: [storeIsExternal] },
+    adapters.filter((name) => name !== 'account.js').map((name) => join('adapters', name)),
+    { packages: 'external', plugins: [external(/replicated-store\.js$/)] },
   );
+  // It contains its word list, so that other apps install none. Its errors have the store's class.
+  await bundle([join('adapters', 'account.js')], { plugins: [external(/(replicated-store|\/errors)\.js$/)] });
   copyFileSync(join(MODULES, 'index.js'), join(folder, 'index.js'));
 }
 
-const storeIsExternal = {
-  name: 'store is external',
-  setup: (build) =>
-    build.onResolve({ filter: /replicated-store\.js$/ }, () => ({ path: '../replicated-store.js', external: true })),
-};
+/** Returns a plugin that takes the matching modules from the store's bundle. */
+function external(filter) {
+  return {
+    name: 'store is external',
+    setup: (build) => build.onResolve({ filter }, () => ({ path: '../replicated-store.js', external: true })),
+  };
+}
 
 /** Returns the `package.json` for `dist`, without the fields that only the workspace needs. */
 function manifest(profile) {

@@ -2,7 +2,17 @@
 
 import { resolveObjectURL } from 'node:buffer';
 import type { Collection, Sibling, StoredFile } from '@gossipstore/core';
-import { type FieldProps, useDoc, useField, useFileUrl, useStatus, useStore, useView } from '@gossipstore/core/react';
+import { Account } from '@gossipstore/core/account';
+import {
+  type FieldProps,
+  useAccount,
+  useDoc,
+  useField,
+  useFileUrl,
+  useStatus,
+  useStore,
+  useView,
+} from '@gossipstore/core/react';
 import { connect } from '@gossipstore/core/testing';
 import type { OpenDoc } from '@gossipstore/core/yjs';
 import { type ReactElement, StrictMode } from 'react';
@@ -32,6 +42,26 @@ async function render(element: ReactElement): Promise<{
   });
   return rendered as never;
 }
+
+it('renders the account of the device, from signing in to signing out', async () => {
+  let account: Account | undefined;
+  function Person() {
+    const { data, loading } = useAccount(async () => (account?.status === 'closed' ? undefined : account));
+    const names = useView(data?.stores).data?.map(({ name }) => name);
+    return loading ? 'loading' : data ? `${data.name}: ${names}` : 'nobody';
+  }
+  const page = await render(<Person />);
+  expect(page.toJSON()).toBe('nobody');
+  await act(async () => {
+    ({ account } = await Account.create({ relays: [], storage: 'memory' }));
+    await account.setName('Ann');
+    await open({ account }, 'notes');
+  });
+  expect(page.toJSON()).toBe('Ann: notes');
+  await act(() => account?.signOut());
+  expect(page.toJSON()).toBe('nobody');
+  page.unmount();
+});
 
 it('renders rows, values, status and others, and follows each change', async () => {
   const store = await open({ relays: [], storage: 'memory' });

@@ -17,6 +17,7 @@ const HASHES: Record<number, string> = {
   20: 'c5908df67bfbf1e5',
   21: 'a261d9b060a21209',
   22: '6677d3995372227c',
+  23: '8c5357c48f0e3732',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -23,6 +23,7 @@ import { Transactions } from './operations/transactions.js';
 import { Updates } from './operations/updates.js';
 import { WatchedPrefixes } from './operations/watched-prefixes.js';
 import { type Access, type Commit, Writer } from './operations/writer.js';
+import type { AccountOption } from './options.js';
 import type { SchemaDefinition } from './schema.js';
 import type { Schema } from './schema-types.js';
 import { Arrival } from './views/arrival.js';
@@ -106,7 +107,9 @@ export function assemble(
   );
   /** The errors of the last `error` events, the oldest first. */
   const errors: { readonly at: number; readonly error: GossipStoreError }[] = [];
-  const opening = { schema, presence, host, shared, state, place, simulation };
+  /** The account that has opened the store. It enters itself, for `/inspect`. */
+  const openedBy: { account?: AccountOption } = {};
+  const opening = { name, schema, presence, host, shared, state, place, simulation };
   return {
     ...base,
     ...opening,
@@ -119,5 +122,6 @@ export function assemble(
     arrival,
     streams,
     errors,
+    openedBy,
   };
 }

@@ -1,6 +1,7 @@
 /** The options with which a store is opened, and their checks. */
 import { bytesOf, classOf } from './built-in.js';
 import { checkOptions, checkText, invalidOptions } from './check.js';
+import { ACCOUNT_PREFIX } from './engine/account-names.js';
 import { locateWasm, type WasmSource } from './engine/wasm-source.js';
 import { checkLimits } from './lru/limits.js';
 import type { Schema } from './schema-types.js';
@@ -53,6 +54,11 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
    * that member. It is stored and need not be passed again. By default the device draws its own.
    */
   secret?: Uint8Array | undefined;
+  /**
+   * An `Account` of `@gossipstore/core/account`. The name then stands for a store of that account,
+   * on all its devices. The account decides on `storage`, and gives the default for `relays`.
+   */
+  account?: AccountOption | undefined;
   /** The name that the other members see, up to 128 bytes. A member who has one keeps it. */
   memberName?: string | undefined;
   /**
@@ -102,6 +108,23 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
   connection?: 'shared' | 'own' | undefined;
 }
 
+/** An `Account` of `@gossipstore/core/account`. */
+export interface AccountOption {
+  readonly id: string;
+  readonly [Symbol.toStringTag]: 'Account';
+}
+
+/** The calls by which a store reaches its account, whose code is in another bundle. */
+export interface StoreOpener {
+  readonly storage: StorageOption;
+  /** Returns whether the account lists a store under a name. */
+  has(name: string): Promise<boolean>;
+  /** Returns where this device keeps a listed store. */
+  locate(name: string): Promise<Pick<EngineSettings, 'name' | 'storageKey'> | undefined>;
+  /** Resolves with the `GossipStore` of a name or an invitation. */
+  open(options: CheckedOptions): Promise<unknown>;
+}
+
 /** Returns an encoded JSON Web Token with the claims `sub`, `aud` and `exp`. */
 export type TokenProvider = () => Promise<string> | string;
 
@@ -114,6 +137,7 @@ export interface ForgetOptions extends EngineOptions, Pick<OpenOptions, 'storage
 export const OPEN_OPTIONS = [
   'schema',
   'secret',
+  'account',
   'memberName',
   'relays',
   'ice',
@@ -146,6 +170,9 @@ export interface IceServer {
 
 export interface CheckedOptions extends EngineSettings {
   readonly schema: Schema | undefined;
+  readonly account: StoreOpener | undefined;
+  /** The name that the application sees, if the store is kept under another. */
+  readonly label?: string | undefined;
 }
 
 /** The checked options that concern the engine. */
@@ -156,6 +183,10 @@ interface EngineSettings {
   /** For `join`: the invitation, and the id of its store. */
   readonly invitation?: string | undefined;
   readonly store?: string | undefined;
+  /** For a store of an account: its member, whether that is new, and the key for the disk. */
+  readonly membership?: string | undefined;
+  readonly isNewStore?: boolean | undefined;
+  readonly storageKey?: Uint8Array | undefined;
   readonly relays: readonly string[] | undefined;
   readonly ice: readonly CheckedIceServer[] | undefined;
   readonly storage: StorageOption;
@@ -178,12 +209,16 @@ export interface CheckedIceServer {
 export function checkOpen(name: unknown, options: OpenOptions | undefined): CheckedOptions {
   const checked = checkText('open', 'name', name);
   if (!checked) throw invalidOptions('open', 'the store has no name; pass one');
+  if (checked.startsWith(ACCOUNT_PREFIX)) {
+    throw invalidOptions('open', `names that begin with \`${ACCOUNT_PREFIX}\` are reserved; choose another`);
+  }
+  const account = checkAccount(options?.account);
   const {
     secret,
     memberName,
     relays,
     ice,
-    storage = 'indexeddb',
+    storage = account?.storage ?? 'indexeddb',
     cache,
     files,
     mailbox,
@@ -227,6 +262,7 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
   return {
     name: checked,
     schema: checkSchema(options?.schema),
+    account,
     secret: secretBytes?.slice(),
     memberName: checkMemberName('open', memberName),
     relays: relays && [...relays],
@@ -269,6 +305,12 @@ function checkIce(server: IceServer): CheckedIceServer {
     }
   }
   return { urls: [...urlList], username, credential };
+}
+
+function checkAccount(account: AccountOption | undefined): StoreOpener | undefined {
+  if (account === undefined) return undefined;
+  if (classOf(account) === 'Account') return (account as unknown as { opener: StoreOpener }).opener;
+  throw invalidOptions('open', '`account` must be an `Account`; await the call that returns it');
 }
 
 function checkSchema(schema: Schema | undefined): Schema | undefined {

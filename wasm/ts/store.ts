@@ -9,8 +9,9 @@ import { checkFile, checkFlag, checkFunction, checkOptions, invalidOptions } fro
 import { seedOrderKeys } from './collections/between.js';
 import type { Collection } from './collections/collection.js';
 import { revertDocuments } from './documents/revert.js';
-import { CLOSED, toError, toFailure } from './engine/failure.js';
+import { toError, toFailure } from './engine/failure.js';
 import type { Simulation } from './engine/host.js';
+import { loadWasm } from './engine/load.js';
 import { whenIdle } from './engine/tasks.js';
 import { GossipStoreError } from './errors.js';
 import {
@@ -32,11 +33,12 @@ import { KeyValueStore } from './key-value-store.js';
 import {
   checkInvitation,
   checkInvite,
+  decode,
   type Invitation,
   type JoinOptions,
   readInvitation,
 } from './membership/invitation.js';
-import { join } from './membership/join.js';
+import { hasStore, join } from './membership/join.js';
 import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } from './membership/link.js';
 import { checkMove, Members } from './membership/members.js';
 import { type AcquiredStore, acquire, acquireSimulated } from './openings/open-stores.js';
@@ -47,7 +49,7 @@ import type { Transaction } from './operations/transaction.js';
 import { type CheckedOptions, checkOpen, type EngineOptions, type ForgetOptions, type OpenOptions } from './options.js';
 import type { CollectionsOf, FieldsOf, IfUntyped, InputOf, KeysOf, Schema, ValueUnder } from './schema-types.js';
 import { forget } from './storage/forget.js';
-import { type ListedStore, type ListOptions, list } from './storage/list.js';
+import { allNamesIn, type ListedStore, type ListOptions, list } from './storage/list.js';
 import { rescue } from './storage/rescue.js';
 import { type UploadOptions, type UploadResult, upload } from './storage/upload.js';
 
@@ -81,10 +83,10 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    */
   readonly me: string;
 
-  private constructor({ name, schema }: CheckedOptions, acquired: AcquiredStore, simulation?: Simulation) {
+  private constructor({ name, label, schema }: CheckedOptions, acquired: AcquiredStore, simulation?: Simulation) {
     super((target) => assemble(name, schema, acquired, simulation, target as GossipStore));
     const { store, me, members } = acquired.state.opened;
-    this.name = name;
+    this.name = label ?? name;
     this.id = store;
     this.me = me;
     this.presence = this.internals.presence;
@@ -201,7 +203,20 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     whenIdle,
   };
 
+  /** @internal What `/account` needs of this bundle, whose modules have the state of the page. */
+  static readonly accounts = {
+    open: (checked: CheckedOptions) => GossipStore.#open<Schema>(checked),
+    allNamesIn,
+    checkOpen,
+    decode,
+    forget,
+    hasStore,
+    loadWasm,
+    toError: (error: unknown) => toError(toFailure(error)),
+  };
+
   static async #open<S extends Schema>(checked: CheckedOptions, simulation?: Simulation): Promise<GossipStore<S>> {
+    if (checked.account) return checked.account.open(checked) as Promise<GossipStore<S>>;
     try {
       const acquired = await (simulation ? acquireSimulated(checked, simulation) : acquire(checked));
       return new GossipStore<S>(checked, acquired, simulation);
@@ -234,7 +249,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    */
   async link(options?: LinkOptions): Promise<string> {
     const { page, invite } = checkLink(options);
-    return toLink(page, await this.#changeMembers(checkInvite(invite, this.status, this.internals.environment.now())));
+    return toLink(page, await this.#changeMembers(checkInvite(invite, this, this.internals.environment.now())));
   }
 
   /**
@@ -384,7 +399,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   ): AsyncIterableIterator<Change<ValueUnder<S, Prefix>>, undefined, undefined>;
   changes<T>(options?: ChangesOptions): AsyncIterableIterator<Change<T>, undefined, undefined> {
     const { prefix, signal } = checkChanges(options);
-    if (this.#closing) throw toError(CLOSED);
+    if (this.#closing) throw toError(this.internals.scheduler.closedFailure);
     return this.internals.streams.open<T>(prefix, signal, this.internals.files);
   }
 
@@ -445,14 +460,14 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */
   async forget(options?: Pick<ForgetOptions, 'discard'>): Promise<void> {
-    const { pending, scheduler, place } = this.internals;
+    const { pending, scheduler, name, place } = this.internals;
     const { discard } = checkOptions('forget', options, ['discard']);
     const settled = !discard && pending.allSettled();
     if (settled) await settled;
     const saved = !discard && this.internals.documents.save();
     if (saved) await saved;
     // A write between the check and the deletion would be lost.
-    await scheduler.exclusive(async () => forget(this.name, place, discard));
+    await scheduler.exclusive(async () => forget(name, place, discard));
   }
 
   /**
@@ -492,7 +507,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     const saved = documents.save();
     if (saved) await Promise.allSettled([saved]);
     views.end();
-    documents.end(toError(CLOSED));
+    documents.end(toError(scheduler.closedFailure));
     try {
       await scheduler.write(() => scheduler.callNow({ call: 'close' }));
     } catch (error) {

@@ -50,11 +50,6 @@ impl Root {
         }
     }
 
-    /// Returns whether a log is that of an account. Its first note marks it.
-    pub fn is_marked(&self, log: &Log) -> bool {
-        log.notes().any(|note| Note::open(note, &self.keys).is_some())
-    }
-
     /// Returns the membership of a device that signs in. It has the present generation of the log,
     /// and each one that has sealed an authentic note there or in `rows`.
     pub fn sign_in<'a>(&self, log: &'a Log, rows: impl Iterator<Item = &'a [u8]>) -> Membership {

@@ -4,13 +4,17 @@ use alloc::{sync::Arc, vec, vec::Vec};
 
 use super::{MemberError, Roster, RosterOutput};
 use crate::{
+    account::Note,
     membership::{Authority, Delegation, KeySource, Log, Operation, PackHash, Role, keys::device_seed},
     mutation::Mutation,
     time::Timestamp,
 };
 
-/// The most lost notes that a device keeps: those of the sheets that one key has room for.
+/// The most lost notes that a device keeps: the entries in the sheets that one key has room for.
 const LOST_NOTES_MAX: usize = 8_192;
+
+/// No note with an entry is shorter. A thief could sign more short ones than a device keeps.
+const ENTRY_NOTE_BYTES_MIN: usize = 256;
 
 impl Roster {
     /// Takes further keys of this member, after its account has signed in again.
@@ -82,9 +86,9 @@ impl Roster {
         &self.record.lost_notes
     }
 
-    /// Forgets a lost note, because it was written again or is forged.
-    pub fn forget_lost_note(&mut self, note: &[u8]) {
-        self.update_record(&|record| record.lost_notes.retain(|other| other != note));
+    /// Forgets lost notes, because they were written again or are forged.
+    pub fn forget_lost_notes(&mut self, notes: &[Vec<u8>]) {
+        self.update_record(&|record| record.lost_notes.retain(|note| !notes.contains(note)));
     }
 
     /// Keeps the notes of an account that its log had before and lacks now.
@@ -92,9 +96,18 @@ impl Roster {
         if !self.keys.delegation().is_of_account() || self.mutated.is(Mutation::NoteNotRepeated) {
             return;
         }
-        let lost = before.notes().filter(|note| !self.log.has_note(note));
+        let mut lost: Vec<_> = before.notes().filter(|note| !self.log.has_note(note)).collect();
+        if lost.is_empty() {
+            return;
+        }
+        let later = self.keys.delegation().later.iter().map(|(generation, _)| *generation);
+        let all_keys = later.chain([0]).filter_map(|generation| self.keys.at(generation));
+        let markers: Vec<_> = all_keys.map(|keys| Note::marker(&keys)).collect();
+        lost.retain(|note| note.len() >= ENTRY_NOTE_BYTES_MIN || markers.iter().any(|marker| marker == note));
         let room = LOST_NOTES_MAX.saturating_sub(self.record.lost_notes.len());
-        self.record.lost_notes.extend(lost.take(room).map(Vec::from));
+        self.record
+            .lost_notes
+            .extend(lost.into_iter().take(room).map(Vec::from));
     }
 
     /// Returns the operations of a lock-out. There are none if it is done already.

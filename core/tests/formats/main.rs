@@ -1,5 +1,6 @@
 //! Tests of the bytes on the wire and on the disk, against golden vectors.
 
+mod account;
 mod backup;
 mod cost;
 mod disk;

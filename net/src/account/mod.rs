@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! rekey/<slot>/<generation>   the rekey of a listed member, once its mailboxes have it
-//! note/<nonce>                a note for which the log had no room
+//! note/<generation>/<nonce>   a note for which the log had no room
 //! ```
 
 mod error;
@@ -26,8 +26,9 @@ use crate::{handle::Handle, members::MembersError, replica::SharedReplica, trans
 
 const NOTE_PREFIX: &str = "note/";
 
-/// The most keys with notes that are read: more than a flooded log can lose.
-const NOTE_ROWS_MAX: usize = 10_000;
+/// The most keys with notes that are read for one generation: as many as a flooded log can lose. A
+/// thief cannot fill those of a later generation, because it cannot guess the number.
+const NOTE_ROWS_MAX: usize = 5_000;
 
 /// The open store of an account. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -60,11 +61,18 @@ pub enum NewMember {
     Adopted(Box<Membership>, u64),
 }
 
-impl Account {
-    pub(crate) fn new(handle: Handle, store: Arc<SharedReplica>) -> Self {
-        Self { handle, store }
+impl Handle {
+    /// Returns this store as that of an account. It must have been opened with the membership that
+    /// [`Root::stranger`] or [`Account::find`] has returned.
+    pub fn account(&self) -> Account {
+        Account {
+            handle: self.clone(),
+            store: Arc::clone(self.shared()),
+        }
     }
+}
 
+impl Account {
     /// Returns the membership of a device that signs in. Open this store in memory, with
     /// [`Root::stranger`]. With `creates`, the account need not exist.
     ///
@@ -73,7 +81,8 @@ impl Account {
     pub async fn find(&self, root: &Root, creates: bool) -> Result<Membership, AccountError> {
         let reading = self.handle.members().ask_for(None).await;
         let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
-        if !root.is_marked(&log) {
+        // Any note counts, because a thief's notes can displace the markers from the log.
+        if !self.is_complete() {
             reading.check(false)?;
             creates.then_some(()).ok_or(AccountError::NoSuchAccount)?;
         }
@@ -87,7 +96,7 @@ impl Account {
     /// Fails if the root is another account's.
     pub async fn sign_in(&self, root: &Root) -> Result<(), AccountError> {
         self.check_root(root)?;
-        let rows = self.note_rows().await?;
+        let rows = self.note_rows(&|_| 1).await?;
         let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
         let membership = root.sign_in(&log, rows.iter().map(|row| &row[..]));
         self.handle.members().use_keys(&membership)?;
@@ -201,7 +210,10 @@ impl Account {
     }
 
     async fn entries(&self) -> Result<OrderedMap<Slot, Entry>, AccountError> {
-        let rows = self.note_rows().await?;
+        let keys = self.keys();
+        let rows = self
+            .note_rows(&|generation| keys.at(generation).map_or(0, |_| NOTE_ROWS_MAX))
+            .await?;
         Ok(self.store.read_roster(|roster, _| {
             let lost = roster.lost_notes().iter().map(Vec::as_slice);
             let notes = roster.log().notes().chain(lost).chain(rows.iter().map(|row| &row[..]));
@@ -210,38 +222,45 @@ impl Account {
         }))
     }
 
-    async fn note_rows(&self) -> Result<Vec<Value>, AccountError> {
+    /// Reads the notes in keys. `limit` returns how many of a generation are needed.
+    async fn note_rows(&self, limit: &(dyn Fn(u64) -> usize + Sync)) -> Result<Vec<Value>, AccountError> {
         let scan = Scan {
             prefix: NOTE_PREFIX,
             ..Scan::default()
         };
-        let keys: Vec<_> = self.handle.read(|replica| {
-            let items = replica.scan(&scan).take(NOTE_ROWS_MAX);
-            items.map(|item| item.key.clone()).collect()
-        });
+        let keys: Vec<_> = self
+            .handle
+            .read(|replica| replica.scan(&scan).map(|item| item.key.clone()).collect());
+        let generation = |key: &str| key.split('/').nth(1)?.parse::<u64>().ok();
         let mut rows = Vec::new();
-        for key in keys {
-            rows.extend(self.handle.get(&key).await?);
+        for group in keys.chunk_by(|one, next| generation(one) == generation(next)) {
+            for key in group.iter().take(generation(&group[0]).map_or(0, limit)) {
+                rows.extend(self.handle.get(key).await?);
+            }
         }
         Ok(rows)
     }
 
     async fn repeat_lost_notes(&self) -> Result<(), AccountError> {
         self.check_signed_in()?;
-        for lost in self.store.read_roster(|roster, _| roster.lost_notes().to_vec()) {
+        let lost = self.store.read_roster(|roster, _| roster.lost_notes().to_vec());
+        if lost.is_empty() {
+            return Ok(());
+        }
+        for note in &lost {
             let keys = self.keys();
-            if let Some(note) = Note::open(&lost, &keys).and_then(|note| Entry::renew(note, &keys)) {
+            if let Some(note) = Note::open(note, &keys).and_then(|note| Entry::renew(note, &keys)) {
                 self.publish(note).await?;
             }
-            self.store.update_roster(|roster, _| roster.forget_lost_note(&lost))?;
         }
-        Ok(())
+        Ok(self.store.update_roster(|roster, _| roster.forget_lost_notes(&lost))?)
     }
 
     /// Adds a note to the log, or to the keys if a thief has filled the log.
     async fn publish(&self, note: Vec<u8>) -> Result<(), AccountError> {
         let nonce = note.get(8..).and_then(|rest| rest.first_chunk().copied());
-        let key = format!("{NOTE_PREFIX}{}", OperationId(nonce.unwrap_or_default()));
+        let generation = u64::from_be_bytes(note.first_chunk().copied().unwrap_or_default());
+        let key = format!("{NOTE_PREFIX}{generation}/{}", OperationId(nonce.unwrap_or_default()));
         if self.store.read_roster(|roster, _| roster.log().has_note(&note)) {
             // The keys that have sealed it may be new.
             return Ok(self.handle.members().commit(&Change::Vouch, &[]).await?);

@@ -16,7 +16,6 @@ use gossipstore_core::{
 
 pub use self::backups::{Exported, RestoreOptions};
 use crate::{
-    account::Account,
     error::StoreError,
     files::Files,
     mailbox::{HttpClient, Mailboxes, Referrals},
@@ -82,10 +81,8 @@ impl Handle {
         self.replica.read_roster(|roster, _| roster.keys().generation())
     }
 
-    /// Returns this store as that of an account. It must have been opened with the membership that
-    /// [`Root::stranger`](crate::Root::stranger) or [`Account::find`] has returned.
-    pub fn account(&self) -> Account {
-        Account::new(self.clone(), Arc::clone(&self.replica))
+    pub(crate) fn shared(&self) -> &Arc<SharedReplica> {
+        &self.replica
     }
 
     /// Applies all the writes as one transaction: every replica shows all of them or none.

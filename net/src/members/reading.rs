@@ -70,7 +70,10 @@ impl Members {
 
     /// Merges the logs of all mailboxes. One counts as an answer only if it then has the operation.
     pub(crate) async fn ask_for(&self, operation: Option<OperationId>) -> Reading<()> {
-        self.ask(&|mailbox| mailbox.merge_logs(operation)).await
+        let mut reading = self.ask(&|mailbox| mailbox.merge_logs(operation)).await;
+        // Relays that keep no mailboxes must not pass for relays that have all answered.
+        reading.count = reading.count.max(usize::from(!self.store.relays().is_empty()));
+        reading
     }
 
     /// Merges the logs of all mailboxes, or with `force` of one. A relay that has failed earlier is

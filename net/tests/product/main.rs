@@ -5,6 +5,7 @@
 //! of one schedule.
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 
+mod accounts;
 mod cell;
 mod device;
 mod disk;

@@ -28,7 +28,7 @@ pub struct Network {
     pub now: u64,
     pub devices: Vec<Device>,
     pub relays: Vec<Relay>,
-    /// Whether devices at one relay link with each other.
+    /// Whether the devices of a store at one relay link with each other.
     pub has_links: bool,
     /// The hash of all bytes that have arrived.
     pub traffic: blake3::Hasher,
@@ -204,7 +204,10 @@ impl Network {
 
     fn update_link(&mut self, from: usize, to: usize) {
         let is_shared = |relay| self.reaches(from, relay) && self.reaches(to, relay);
-        let is_linked = self.has_links && from != to && (0..self.relays.len()).any(is_shared);
+        let is_linked = self.has_links
+            && from != to
+            && (0..self.relays.len()).any(is_shared)
+            && self.app(from).store.store() == self.app(to).store.store();
         if is_linked && !self.links.contains_key(&(from, to)) {
             self.links.insert((from, to), delay(&mut self.random));
             self.app(from)

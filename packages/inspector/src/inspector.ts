@@ -1,5 +1,6 @@
 import { pastErrors } from '@gossipstore/core/inspect';
 import { html, LitElement, nothing, type TemplateResult } from 'lit';
+import { AccountPane } from './account-pane.js';
 import { ActivityPane } from './activity-pane.js';
 import { CONFLICTS_MAX, ConflictsPane } from './conflicts-pane.js';
 import { DataPane } from './data-pane.js';
@@ -25,6 +26,7 @@ const createPanes = (session: Session, shell: Shell) => ({
   Conflicts: new ConflictsPane(session, shell),
   Network: new NetworkPane(session, shell),
   Members: new MembersPane(session, shell),
+  ...(session.account && { Account: new AccountPane(session.account, session.store) }),
   Activity: new ActivityPane(session, shell),
   Storage: new StoragePane(session, shell),
 });
@@ -101,7 +103,8 @@ export class Inspector extends LitElement {
     if (!this.#shown) return nothing;
     const { session, panes } = this.#shown;
     const { store } = session;
-    const { isOpen, isBelow, tab } = this.#preferences;
+    const { isOpen, isBelow } = this.#preferences;
+    const tab = this.#tabIn(panes);
     const { sync, peers, pending, disconnected } = store.status;
     const { problems } = session;
     const conflicts = panes.Conflicts.conflicts.length;
@@ -144,9 +147,14 @@ export class Inspector extends LitElement {
         ${Object.keys(panes).map((name) => html`<button aria-pressed=${name === tab} @click=${() => this.#prefer({ tab: name as keyof Panes })}>${name}${name === 'Conflicts' && conflicts > 0 ? ` ${conflicts}${conflicts >= CONFLICTS_MAX ? '+' : ''}` : ''}</button>`)}
       </div>
       <section class="pane" tabindex="0" aria-label="Inspector: ${tab}">
-        ${problems.map((problem) => this.#problem(problem, this.#shown as Inspected))} ${(panes[tab] ?? panes.Data).render()}
+        ${problems.map((problem) => this.#problem(problem, this.#shown as Inspected))} ${panes[tab]?.render()}
       </section>
     </aside>`;
+  }
+
+  /** Returns the preferred tab, if this store has it. */
+  #tabIn(panes: Panes): keyof Panes {
+    return this.#preferences.tab in panes ? this.#preferences.tab : 'Data';
   }
 
   #problem({ title, text, page, row }: Problem, { session, panes }: Inspected) {
@@ -260,7 +268,8 @@ export class Inspector extends LitElement {
     this.requestUpdate();
     if (!this.#shown) return;
     const { session, panes } = this.#shown;
-    const { isOpen, tab } = this.#preferences;
+    const { isOpen } = this.#preferences;
+    const tab = this.#tabIn(panes);
     try {
       await session.refresh(isOpen);
       for (const pane of new Set<Pane | undefined>([isOpen ? panes[tab] : undefined, panes.Conflicts])) {

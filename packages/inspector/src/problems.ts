@@ -1,6 +1,6 @@
 // What is wrong with a store, and what to do about it.
 import type { Status } from '@gossipstore/core';
-import { pastErrors, problemOf, storedRows } from '@gossipstore/core/inspect';
+import { accountOf, pastErrors, problemOf, storedRows } from '@gossipstore/core/inspect';
 import { hostOf } from './format.js';
 import type { Store } from './store.js';
 
@@ -26,6 +26,8 @@ export function problemsOf(store: Store, since: number): Problem[] {
   );
   // The status says these, for as long as they last.
   for (const code of ['SyncFailed', 'MailboxUnreachable', 'QuotaExceeded', 'NotDurable'] as const) errors.delete(code);
+  // That error outlasts a new sign-in. After `signOut` it is the only sign.
+  if (accountOf(store)?.status !== 'closed') errors.delete('SignedOut');
   return [
     ...(errors.has('Forgotten') ? [] : lastingProblems(store.status)),
     ...Array.from(errors.values(), ({ code, message }) => {
@@ -54,10 +56,14 @@ export async function recheck(store: Store, problem: Problem): Promise<Problem |
   return undefined;
 }
 
-function* lastingProblems({ relays, mailboxes, storage, files, disconnected }: Status): Iterable<Problem> {
+function* lastingProblems({ access, relays, mailboxes, storage, files, disconnected }: Status): Iterable<Problem> {
+  if (access === 'signed-out') {
+    const text = 'it keeps its data, but does not sync. Call `account.unlock` with the phrase, passkey or secret';
+    yield { title: 'Another device has signed this one out', text, page: 'guides/accounts.md' };
+  }
   if (storage.problem)
     yield { title: 'Writes are not stored on this device', text: storage.problem, page: 'guides/offline.md' };
-  if (disconnected) return;
+  if (disconnected || access === 'signed-out') return;
   if (files.problem) yield { title: 'Files get no copy', text: files.problem, page: 'guides/files.md' };
   for (const { address, state, error, refused, clockAheadMs } of relays) {
     const host = hostOf(address);

@@ -1,6 +1,8 @@
 // One store in the inspector: its activity, and the calls of the inspector's buttons.
 import { GossipStore, type GossipStoreError } from '@gossipstore/core';
+import type { Account } from '@gossipstore/core/account';
 import {
+  accountOf,
   collections,
   type ObservedChange,
   observe,
@@ -28,6 +30,7 @@ export class Session {
   readonly store: Store;
   /** `app`: the application's store. The others are the inspector's own, and are closed with it. */
   readonly kind: 'app' | 'peer' | 'export';
+  readonly account: Account | undefined;
   /** The newest first. */
   activity: Activity[] = [];
   isPaused = false;
@@ -45,12 +48,17 @@ export class Session {
   constructor(store: Store, kind: Session['kind'], onChange: () => void) {
     this.store = store;
     this.kind = kind;
+    this.account = accountOf(store);
     this.#onChange = onChange;
     const { signal } = this.#listening;
     const describe = ({ code, message }: GossipStoreError) => `${code}: ${message}`;
     for (const { at, error } of pastErrors(store)) this.activity.unshift({ at, kind: 'error', text: describe(error) });
     store.addEventListener('error', ({ error }) => this.#record('error', describe(error)), { signal });
     for (const type of ['status', 'conflict']) store.addEventListener(type, onChange, { signal });
+    // Both call their listener at once, when the caller does not have this session yet.
+    const onAccountChange = () => queueMicrotask(onChange);
+    for (const source of this.account ? [this.account, this.account.stores] : [])
+      signal.addEventListener('abort', source.subscribe(onAccountChange));
   }
 
   get problems(): Problem[] {

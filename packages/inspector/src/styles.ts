@@ -47,7 +47,7 @@ export const styles = css`
   .bar { display: flex; flex-wrap: wrap; gap: 6px; align-items: center; padding: 8px 10px; }
   .pane > .bar { position: sticky; left: 0; }
   .head { padding-bottom: 0; background: var(--card); }
-  .tabs { display: flex; padding: 4px 4px 0; border-bottom: 1px solid var(--line); background: var(--card); }
+  .tabs { display: flex; flex-wrap: wrap; padding: 4px 4px 0; border-bottom: 1px solid var(--line); background: var(--card); }
   .tabs button { padding: 7px min(10px, 1.5vw); border: 0; border-radius: 0; color: var(--soft); background: none; }
   .tabs [aria-pressed='true'] { color: var(--ink); box-shadow: inset 0 -2px var(--brand); }
   .pane { flex: 1; min-height: 0; overflow: auto; }

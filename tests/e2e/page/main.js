@@ -1,5 +1,6 @@
 // The page that the browser tests of the engine drive: a list of plain keys under `item/`. Its
-// address is `#join=INVITATION`, or `#list=NAME` with an optional `&relay=ADDRESS`.
+// address is `#join=INVITATION`, or `#list=NAME` with an optional `&relay=ADDRESS` and
+// `&storage=memory`.
 import { defineCollection, defineSchema, GossipStore } from '@gossipstore/core';
 import { rescue } from '@gossipstore/core/inspect';
 import { inviteRepeatably } from './repeatable-invitation.js';
@@ -8,6 +9,7 @@ import { inviteRepeatably } from './repeatable-invitation.js';
 const ROWS_MAX = 1_000;
 
 window.GossipStore = GossipStore;
+window.loadAccount = () => import('@gossipstore/core/account');
 
 const byId = (id) => document.getElementById(id);
 
@@ -25,7 +27,8 @@ function onEnter(input, submit) {
 async function open() {
   const link = new URLSearchParams(location.hash.slice(1));
   const relays = link.has('relay') ? link.getAll('relay') : undefined;
-  if (!link.has('join')) return GossipStore.open(link.get('list') ?? 'my-list', { relays });
+  const storage = link.get('storage') ?? undefined;
+  if (!link.has('join')) return GossipStore.open(link.get('list') ?? 'my-list', { relays, storage });
   const { name } = await GossipStore.readInvitation(link.get('join'));
   const secret = link.has('owner') ? Uint8Array.from(link.get('owner').split('.')) : undefined;
   const store = await GossipStore.join(link.get('join'), { name, secret });

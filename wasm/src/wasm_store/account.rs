@@ -89,6 +89,12 @@ pub fn read_root(root: &[u8], random: &[u8], salt: &str) -> Result<JsValue, Fail
     })
 }
 
+/// Returns whether an invitation leads to the store of a membership.
+#[wasm_bindgen(js_name = isInvitationTo)]
+pub fn is_invitation_to(membership: &str, invitation: &str) -> Result<bool, Failure> {
+    Ok(membership_of(membership)?.matches(&Invitation::decode(invitation)?))
+}
+
 #[wasm_bindgen]
 impl WasmStore {
     /// Executes a call of an account. Its changes are durable when it resolves.

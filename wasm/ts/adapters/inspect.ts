@@ -2,12 +2,12 @@
  * `@gossipstore/core/inspect`: a view into the engine, for inspectors and for teaching. It works in
  * every tab, and costs nothing until it is called.
  */
+import type { Account } from '../account/account.js';
 import { collectionPrefix, TRACE } from '../engine/prefixes.js';
 import type { DotRange, TracedMessage } from '../gossipstore.js';
 import { type Collection, GossipStore, type GossipStoreError, type Row } from '../replicated-store.js';
 import type { AnySchema } from '../schema-types.js';
-import type { ListOptions } from '../storage/list.js';
-import type { Rescued } from '../storage/rescue.js';
+import type { Rescued, RescueOptions } from '../storage/rescue.js';
 
 export type { DotRange, TracedMessage };
 
@@ -93,6 +93,11 @@ export function pastErrors(store: Store): { readonly at: number; readonly error:
   return [...store.internals.errors];
 }
 
+/** Returns the account that a store was opened with, if any. It loads no code of `/account`. */
+export function accountOf(store: Store): Account | undefined {
+  return store.internals.openedBy.account as Account | undefined;
+}
+
 /**
  * Calls `listener` after each change of the store, until the returned function is called. It gets
  * the changes of plain keys and of the named collections. Unlike a view, this holds no data.
@@ -122,7 +127,7 @@ export function observe(
  * `import`. The result lists the parts that are missing; the store itself is not changed. Resolves
  * with `undefined` if nothing is stored under the name.
  */
-export function rescue(name: string, options?: ListOptions): Promise<Rescued | undefined> {
+export function rescue(name: string, options?: RescueOptions): Promise<Rescued | undefined> {
   return GossipStore.rescue(name, options);
 }
 

@@ -3,6 +3,7 @@
  * under StrictMode, in concurrent rendering and with hot reload.
  */
 export type { Live } from '../react/live.js';
+export { useAccount } from '../react/use-account.js';
 export { useDoc } from '../react/use-doc.js';
 export { type FieldProps, useField } from '../react/use-field.js';
 export { useFileUrl } from '../react/use-file-url.js';

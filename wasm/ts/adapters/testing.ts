@@ -1,4 +1,5 @@
 /** `@gossipstore/core/testing`: several members in one process, without a relay. */
+import type { Account } from '../account/account.js';
 import type { LocalHost } from '../engine/local-host.js';
 import { GossipStore, type MemberRole } from '../replicated-store.js';
 import type { AnySchema, Schema } from '../schema-types.js';
@@ -20,6 +21,9 @@ interface AddMemberOptions {
 }
 
 let added = 0;
+
+/** For each account without relays, the stores that it and its other devices have opened. */
+const replicasOf = new WeakMap<Account, GossipStore[]>();
 
 /**
  * Invites another member to a store, whose own member must be an admin. Resolves with the new
@@ -46,6 +50,29 @@ export async function addMember<S extends Schema>(
   await member.synced();
   if (!connected) separate();
   return member;
+}
+
+/**
+ * Signs in another device of an account that was created with `{ relays: [], storage: 'memory' }`.
+ * The stores that the devices open are linked as by `connect`, and keep their data until the
+ * account is closed. Close the new device like any other.
+ */
+export async function addDevice(account: Account): Promise<Account> {
+  if (account.session.relays.length > 0) throw new TypeError('addDevice: the account has relays; use `Account.signIn`');
+  const all = replicasOf.get(account) ?? [];
+  const link = async (store: GossipStore) => {
+    const others = all.filter(({ id, internals }) => id === store.id && !internals.host.hasEnded);
+    all.push(store);
+    for (const other of others) await connect(other, store);
+  };
+  const device = await account.addDevice();
+  for (const one of [account, device].filter((one) => !replicasOf.has(one))) {
+    replicasOf.set(one, all);
+    await one.session.replicas.forEachInMemory(link);
+  }
+  await device.session.store.synced();
+  await device.session.refresh();
+  return device;
 }
 
 /**

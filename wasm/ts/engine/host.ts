@@ -9,6 +9,7 @@
 
 import type { ErrorCode } from '../errors.js';
 import type {
+  AccountCall,
   CatchUp,
   Changes,
   DotRange,
@@ -41,7 +42,7 @@ import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWrite, type Scop
  * with different versions cannot share a store, so the newer one takes it over.
  * `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
  */
-export const TABS_VERSION = 22;
+export const TABS_VERSION = 23;
 
 import type { Place } from './place.js';
 
@@ -99,6 +100,8 @@ export interface Calls {
     request: Omit<StoreOptions, 'recoveryCopy' | 'needsToken'> & {
       /** The store id of `invitation`. */
       store?: string | undefined;
+      /** The name that the application sees, if that is another. */
+      label?: string | undefined;
       storage: Place;
       /** Whether relays may keep encrypted copies. Default: `true`. */
       mailbox?: boolean | undefined;
@@ -175,6 +178,8 @@ export interface Calls {
   collections: { request: object; reply: readonly string[] };
   /** Changes the membership log. The reply to `invite` is the invitation. */
   changeMembers: { request: { change: MemberChange }; reply: string };
+  /** A call of `/account`, which knows the type of each reply. It may be repeated. */
+  account: { request: { account: AccountCall }; reply: unknown };
   /** Takes these options of a tab or an opening that has found the store open. */
   introduce: { request: Pick<StoreOptions, 'invitation' | 'memberName'>; reply: undefined };
   /** Switches the network off or on again. */
@@ -251,6 +256,7 @@ const CALLS = {
     kind: 'control',
     scope: ({ change }) => (typeof change === 'object' && 'leave' in change ? everything() : []),
   },
+  account: { kind: 'control' },
   introduce: { kind: 'control' },
   setDisconnected: { kind: 'control' },
   eraseMailbox: { kind: 'control' },
@@ -275,6 +281,11 @@ export function kindOf({ call }: Request): CallRule<never>['kind'] {
 
 export function scopeOf(request: Request): Scope {
   return (CALLS[request.call] as CallRule<Request>).scope?.(request) ?? [];
+}
+
+/** Returns whether a request may wait long for the network. `close` does not wait for it. */
+export function isSlow({ call }: Request): boolean {
+  return call === 'readChunk' || call === 'account';
 }
 
 export function isNotice(request: Request): boolean {

@@ -14,7 +14,15 @@ import { configuredWasm, dropConfiguredFile, findWasm, wasmNotFound } from './wa
 
 export type Bindings = Pick<
   typeof published,
-  'WasmStore' | 'limits' | 'isSecretOf' | 'readInvitation' | 'readRecoveryCopy' | 'rescue' | 'summarize'
+  | 'WasmStore'
+  | 'limits'
+  | 'isInvitationTo'
+  | 'isSecretOf'
+  | 'readInvitation'
+  | 'readRecoveryCopy'
+  | 'readRoot'
+  | 'rescue'
+  | 'summarize'
 >;
 
 let starting: Promise<Bindings> | undefined;

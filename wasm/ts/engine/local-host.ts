@@ -245,6 +245,11 @@ export class LocalHost implements StoreHost {
         this.#barrier.closeUntil(changed);
         return changed;
       }
+      case 'account': {
+        // An account reads after each report of the members.
+        const isReading = request.account === 'list' || request.account === 'member';
+        return store.account(request.account).finally(() => isReading || this.#emitMembers());
+      }
       case 'introduce':
         store.introduce(request.invitation, request.memberName);
         updateRecoveryCopy(running);

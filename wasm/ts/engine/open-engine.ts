@@ -1,5 +1,6 @@
 /** Opens the engine's store in the place that a request names. */
 import type { EngineEvent, WasmStore } from '../gossipstore.js';
+import { ACCOUNT_PREFIX } from './account-names.js';
 import { unlessDefect } from './defects.js';
 import { openDirectory, untilClosed } from './directory.js';
 import type { RequestOf } from './host.js';
@@ -22,9 +23,12 @@ export async function openEngine(
   return unlessDefect(WasmStore.openRecords(options, await openDirectory(storage.folder, name), onEvent));
 }
 
-/** Also true if the store should be stored and cannot be: the copy makes it the same store. */
-export function hasRecoveryCopy({ storage, problem }: RequestOf<'open'>): boolean {
-  return storage === 'indexeddb' || problem !== undefined;
+/**
+ * Also true if the store should be stored and cannot be: the copy makes it the same store. Those of
+ * an account have none, because Chromium keeps removed values of `localStorage` in its files.
+ */
+export function hasRecoveryCopy({ name, storage, problem }: RequestOf<'open'>): boolean {
+  return (storage === 'indexeddb' || problem !== undefined) && !name.startsWith(ACCOUNT_PREFIX);
 }
 
 /** Resolves when the open store of a request no longer locks or changes any files. */

@@ -11,7 +11,7 @@ const REFUSALS = {
 
 /** Returns whether nobody exchanges data with this device until an admin acts. */
 export function isShutOut(access: Status['access']): boolean {
-  return ['waiting', 'refused', 'left', 'removed'].includes(access);
+  return ['waiting', 'refused', 'left', 'removed', 'signed-out'].includes(access);
 }
 
 /** Returns what a status says about lost or refused rights, the gravest first. */
@@ -24,6 +24,10 @@ export function accessErrors(status: Status): GossipStoreError[] {
   if (access === 'removed') {
     const remedy = 'this device keeps the data that it has, and a new invitation lets it in again';
     errors.push(new GossipStoreError('Removed', `this member was removed from the store; ${remedy}`));
+  }
+  if (access === 'signed-out') {
+    const remedy = 'it keeps its data, and sends its writes when it has signed in again';
+    errors.push(new GossipStoreError('SignedOut', `another device has signed this one out; ${remedy}`));
   }
   if (writesRejected) {
     const remedy = 'they stay here until it is a writer again, and `export` saves them';

@@ -65,7 +65,11 @@ export const INVITE_OPTIONS = ['role', 'uses', 'ttl', 'public', 'withoutRelays']
 const USES_MAX = 1_000;
 
 /** Checks the options of `link`. `now` is in milliseconds since 1970. */
-export function checkInvite(options: InviteOptions | undefined, { relays }: Status, now: number): MemberChange {
+export function checkInvite(
+  options: InviteOptions | undefined,
+  { name, status: { relays } }: { name: string; status: Status },
+  now: number,
+): MemberChange {
   const { role, uses, ttl, public: isPublic, withoutRelays } = checkOptions('link', options, INVITE_OPTIONS);
   if (uses !== undefined && !(Number.isInteger(uses) && uses >= 1 && uses <= USES_MAX)) {
     throw invalidOptions('link', `\`uses\` must be a whole number from 1 to ${USES_MAX}`);
@@ -77,7 +81,7 @@ export function checkInvite(options: InviteOptions | undefined, { relays }: Stat
   // The clocks of relays decide when it ends.
   const aheadMs = relays.find(({ clockAheadMs }) => clockAheadMs)?.clockAheadMs ?? 0;
   const change: MemberChange = {
-    invite: [checkedRole, uses, checkExpiry(ttl, now + aheadMs), checkFlag('link', 'public', isPublic)],
+    invite: [checkedRole, uses, checkExpiry(ttl, now + aheadMs), checkFlag('link', 'public', isPublic), name],
   };
   if (checkFlag('link', 'withoutRelays', withoutRelays) || relays.length > 0) return change;
   const remedy = 'open it with `relays`, or pass `withoutRelays: true` if `join` is given them';

@@ -2,6 +2,8 @@
  * Joins the store of an invitation. The invitation may be a stranger's, who can read everything in
  * that store. So the store never gets a name under which the application would open its own.
  */
+
+import { ACCOUNT_PREFIX } from '../engine/account-names.js';
 import { engineChoice } from '../engine/engine-choice.js';
 import { toError, toFailure } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
@@ -46,6 +48,10 @@ export async function join<S>(
   // with the same first digits as another one, but not with the same id.
   const joinedNames = [base + nameSuffix(decoded.store), `${base} (${decoded.store})`];
   const freeNames = isNameExact && requested !== undefined ? [requested] : joinedNames;
+  if (checked.account) {
+    const isTaken = await checked.account.has(freeNames[0] as string);
+    return open({ ...checked, name: freeNames.at(isTaken ? -1 : 0) as string, invitation: text, store: decoded.store });
+  }
   // A link can give any name to a store that is here. A second replica would trust its relays.
   const others = freeNames === joinedNames && checked.storage !== 'memory' ? await storedNames(checked.storage) : [];
   for (const name of new Set([checked.name, ...others, ...freeNames])) {
@@ -69,6 +75,7 @@ export async function join<S>(
 
 /** Returns whether this device has a store, or can restore it from its recovery copy. */
 export async function hasStore(name: string, storage: StorageOption): Promise<boolean> {
+  if (name.startsWith(ACCOUNT_PREFIX)) return false;
   return recoveryOf(name, storage) !== undefined || exists(name, await placeOf(name, storage));
 }
 

@@ -2,7 +2,7 @@
 import { checkOptions, checkText, invalidOptions } from '../check.js';
 import { isServer } from '../engine/server.js';
 import { GossipStoreError } from '../errors.js';
-import { type CheckedOptions, checkOpen, type StorageOption } from '../options.js';
+import { type CheckedOptions, checkOpen } from '../options.js';
 import type { Schema } from '../schema-types.js';
 import { checkJoin, INVITATION_FIELD, INVITE_OPTIONS, type InviteOptions, type JoinOptions } from './invitation.js';
 import { hasStore, join } from './join.js';
@@ -52,7 +52,7 @@ export async function openLink<S extends { readonly name: string }>(
   if (isPageAddress) reloadOnNewLink();
   const invitation = readField(address, INVITATION_FIELD);
   if (invitation === undefined) {
-    const stored = await nameToOpen(address, name, own.storage);
+    const stored = await nameToOpen(address, name, own);
     return stored === undefined ? undefined : open({ ...own, name: stored });
   }
   const store = await join(invitation, { ...rest, name }, false, open);
@@ -72,11 +72,12 @@ export async function openLink<S extends { readonly name: string }>(
 async function nameToOpen(
   address: string,
   own: string | undefined,
-  storage: StorageOption,
+  { storage, account }: CheckedOptions,
 ): Promise<string | undefined> {
   const name = readName(address) ?? own;
   if (name === undefined || name === own) return name;
-  if (!isServer() && (own === undefined || name.startsWith(`${own} (`)) && (await hasStore(name, storage))) return name;
+  const has = () => account?.has(name) ?? hasStore(name, storage);
+  if (!isServer() && (own === undefined || name.startsWith(`${own} (`)) && (await has())) return name;
   const reason = 'this address names a store of another device, and has no invitation';
   throw new GossipStoreError('NoSuchStore', `${reason}; ask a member for the link that \`link()\` returns`);
 }
@@ -97,7 +98,7 @@ function readName(url: string): string | undefined {
   return name ?? (url.includes(`#${NAME_FIELD}=`) ? readField(url, NAME_FIELD) : undefined);
 }
 
-function withoutStore(url: string): string {
+export function withoutStore(url: string): string {
   const name = readName(url);
   return withoutField(withoutField(url, INVITATION_FIELD), NAME_FIELD, (value) => value === name);
 }

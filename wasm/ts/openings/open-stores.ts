@@ -3,6 +3,7 @@
  * last opening, and can be reopened only when that is done.
  */
 
+import { ACCOUNT_PREFIX } from '../engine/account-names.js';
 import type { Failure, Request, Simulation, StoreHost } from '../engine/host.js';
 import { loadWasm } from '../engine/load.js';
 import { LocalHost } from '../engine/local-host.js';
@@ -41,7 +42,7 @@ const deletions = new Map<string, Promise<unknown>>();
  * Opens a store, or shares the one that this page has open. If the store is being closed or
  * deleted, it waits for that first.
  */
-export async function acquire({ schema: _, ...options }: CheckedOptions): Promise<AcquiredStore> {
+export async function acquire({ schema: _, account: __, ...options }: CheckedOptions): Promise<AcquiredStore> {
   const { name } = options;
   while (deletions.has(name)) await deletions.get(name);
 
@@ -211,8 +212,9 @@ class OpenStore {
       return this.host.call({ ...request, storage: 'memory', problem: failure.message });
     });
     const state = this.host.state as StoreState;
+    const name = request.label ?? (request.name.startsWith(ACCOUNT_PREFIX) ? 'account' : request.name);
     // A process without `storage` has not asked for any.
-    const problems = new ProblemLog(request.name, request.storage !== 'indexeddb' || !isServer());
+    const problems = new ProblemLog(name, request.storage !== 'indexeddb' || !isServer());
     problems.update(state.status);
     this.host.subscribe((event) => {
       if (event.event === 'status') problems.update(this.host.hasEnded || this.closing ? undefined : event.status);

@@ -8,7 +8,9 @@
 import { Barrier } from '../engine/barrier.js';
 import { CLOSED, rethrow } from '../engine/failure.js';
 import {
+  type Failure,
   isNotice,
+  isSlow,
   type Reply,
   type Request,
   type RequestOf,
@@ -47,6 +49,8 @@ export class Scheduler {
   #isClosed = false;
   /** How many calls were made. It tells whether one came between two others. */
   count = 0;
+  /** The error of calls after `close`. An account gives its own reason. */
+  closedFailure: Failure = CLOSED;
 
   constructor(destination: Destination, close: Close) {
     this.#destination = destination;
@@ -139,13 +143,13 @@ export class Scheduler {
 
   #forward<R extends Request>(request: R): Promise<Reply<R>>;
   #forward(request: Request): Promise<unknown> {
-    if (this.#isClosed) return isNotice(request) ? Promise.resolve() : Promise.reject(CLOSED);
+    if (this.#isClosed) return isNotice(request) ? Promise.resolve() : Promise.reject(this.closedFailure);
     if (request.call === 'close') {
       this.#isClosed = true;
       return this.#close(this.#unanswered);
     }
     const reply = request.call === 'write' ? this.#forwardWrite(request) : flush(this.#destination).call(request);
-    if (this.#unanswered.has(reply) || request.call === 'readChunk') return reply;
+    if (this.#unanswered.has(reply) || isSlow(request)) return reply;
     this.#unanswered.add(reply);
     const onSettled = () => this.#unanswered.delete(reply);
     reply.then(onSettled, onSettled);

@@ -1,5 +1,6 @@
 /** Finds the stores of this device. */
 import { checkOptions, invalidOptions } from '../check.js';
+import { ACCOUNT_PREFIX } from '../engine/account-names.js';
 import { unlessDefect } from '../engine/defects.js';
 import { toError, toFailure } from '../engine/failure.js';
 import { isStore, storesIn } from '../engine/folder.js';
@@ -44,6 +45,12 @@ export async function exists(name: string, place: Place): Promise<boolean> {
 
 export async function namesIn(method: string, storage: StorageOption): Promise<string[]> {
   if (storage === 'memory') throw invalidOptions(method, 'stores in memory are not kept; leave `storage` out');
+  return (await allNamesIn(storage)).filter((name) => !name.startsWith(ACCOUNT_PREFIX));
+}
+
+/** Also returns the names under which the stores of an account are kept. */
+export async function allNamesIn(storage: StorageOption): Promise<string[]> {
+  if (storage === 'memory') return [];
   return (storage === 'indexeddb' ? await namesInBrowser() : await storesIn(storage.directory)).sort();
 }
 

@@ -5,7 +5,7 @@ import { type RecordStore, salvageDirectory } from '../engine/directory.js';
 import { toError, toFailure } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
 import { placeOf } from '../engine/place.js';
-import { checkOpen } from '../options.js';
+import { checkOpen, type OpenOptions } from '../options.js';
 import type { ListOptions } from './list.js';
 
 /** The readable part of a damaged store. */
@@ -18,19 +18,23 @@ export interface Rescued {
   readonly leftOut: readonly string[];
 }
 
-export async function rescue(name: string, options: ListOptions | undefined): Promise<Rescued | undefined> {
-  const { storage } = checkOpen('any', checkOptions('rescue', options, ['storage', 'wasm']));
+export interface RescueOptions extends ListOptions, Pick<OpenOptions, 'account'> {}
+
+export async function rescue(name: string, options: RescueOptions | undefined): Promise<Rescued | undefined> {
+  const { storage, account } = checkOpen('any', checkOptions('rescue', options, ['storage', 'account', 'wasm']));
   const checked = checkText('rescue', 'name', name);
   if (!checked) throw invalidOptions('rescue', 'the store has no name; pass one');
   try {
+    const kept = account ? await account.locate(checked) : { name: checked };
+    if (!kept) return undefined;
     const engine = await loadWasm();
     const read = async (records?: RecordStore, hasLatest = true) => {
-      const rescued = await unlessDefect(engine.rescue(checked, records));
+      const rescued = await unlessDefect(engine.rescue(kept.name, records, kept.storageKey));
       if (!rescued) return undefined;
       const leftOut = hasLatest ? rescued.leftOut : [...rescued.leftOut, 'the latest writes'];
       return { ...rescued, leftOut, file: new Blob([rescued.file], { type: 'application/octet-stream' }) };
     };
-    const place = await placeOf(checked, storage);
+    const place = await placeOf(kept.name, storage);
     if (place === 'memory') return undefined;
     return await (place === 'indexeddb' ? read() : salvageDirectory(place.folder, read));
   } catch (error) {

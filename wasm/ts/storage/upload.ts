@@ -1,20 +1,16 @@
 /** Sends the unsent writes of stores that the application has not opened. */
 import { checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../check.js';
 import { toError, toFailure } from '../engine/failure.js';
-import type { StoreHost } from '../engine/host.js';
 import { placeOf } from '../engine/place.js';
 import type { Status } from '../gossipstore.js';
-import { accessErrors } from '../membership/access.js';
 import { acquire, isOpen } from '../openings/open-stores.js';
-import { hasCopy, untilStatus } from '../operations/synced.js';
+import { hasCopy } from '../operations/synced.js';
 import { type CheckedOptions, checkOpen, type OpenOptions, type TokenProvider } from '../options.js';
 import { describe, exists, type ListedStore, namesIn } from './list.js';
+import { whyUnsaved } from './saving.js';
 
 /** How many stores are open at once. Each holds its keys in memory. */
 const CONCURRENCY = 4;
-
-/** How long a store may be offline or blocked before it is given up, in milliseconds. */
-const STALL_TIMEOUT_MS = 5_000;
 
 const OPEN_OPTIONS = ['storage', 'referrals', 'connection', 'ice', 'wasm'] as const;
 
@@ -107,9 +103,7 @@ async function uploadOne(
     // A store that this page has open keeps its options.
     const { host } = await acquire(isOpen(name, place) ? checkOpen(name, { storage }) : own);
     try {
-      const status = await untilSettled(host, verifies, signal);
-      if (!isSaved(status, verifies)) return reasonOf(status);
-      return (await host.call({ call: 'addingFiles' })) ? 'a file is still being added; try again later' : undefined;
+      return await whyUnsaved(host, (status) => isSaved(status, verifies), signal);
     } finally {
       await host.call({ call: 'close' });
     }
@@ -118,33 +112,8 @@ async function uploadOne(
   }
 }
 
-/** Waits until all is saved, or until nothing has been on its way for `STALL_TIMEOUT_MS`. */
-async function untilSettled(host: StoreHost, verifies: boolean, signal: AbortSignal | undefined): Promise<Status> {
-  const isStalled = (status: Status) => !isSaved(status, verifies) && !isBusy(status);
-  const isAtRest = (status: Status) => signal?.throwIfAborted() ?? (isSaved(status, verifies) || !isBusy(status));
-  for (;;) {
-    await untilStatus(host, isAtRest, signal);
-    const timeout = AbortSignal.timeout(STALL_TIMEOUT_MS);
-    const status = await untilStatus(host, (status) => timeout.aborted || !isStalled(status), timeout);
-    if (isSaved(status, verifies) || isStalled(status)) return status;
-  }
-}
-
 function isSaved(status: Status, verifies: boolean): boolean {
   const { mailboxes } = status;
   const isVerified = mailboxes.length > 0 && mailboxes.every(({ state }) => state === 'saved');
   return hasCopy(status) && (isVerified || !verifies);
-}
-
-function isBusy(status: Status): boolean {
-  const { sync, network, mailboxes } = status;
-  if (!hasCopy(status)) return sync === 'saving' || sync === 'checking';
-  return network === 'connecting' || mailboxes.some(({ state }) => state === 'reading' || state === 'saving');
-}
-
-function reasonOf(status: Status): string {
-  const { storage, files, mailboxes, relays } = status;
-  const errors = [...relays, ...mailboxes].map(({ error }) => error);
-  const reasons = [accessErrors(status)[0]?.message, storage.problem, ...errors, files.problem];
-  return reasons.find((reason) => reason !== undefined) ?? 'no relay keeps mailboxes, and no member is online';
 }

@@ -5,7 +5,16 @@
  * A write that may be sent twice has a request id, so that the engine does not execute it twice. It
  * also waits for earlier reads of its keys: repeated at the next leader, they would see the write.
  */
-import { type Failure, isWrite, kindOf, type Reply, type RequestId, scopeOf, type WriteReply } from '../engine/host.js';
+import {
+  type Failure,
+  isSlow,
+  isWrite,
+  kindOf,
+  type Reply,
+  type RequestId,
+  scopeOf,
+  type WriteReply,
+} from '../engine/host.js';
 import type { WriteOutcome } from '../gossipstore.js';
 import type { ForwardedRequest, ToFollower } from './messages.js';
 import type { TabId } from './names.js';
@@ -72,7 +81,7 @@ export class Outbox {
   /** Whether no call is waiting that `close` has to wait for. */
   get #isDrained(): boolean {
     for (const calls of [this.#sent.values(), this.#queue]) {
-      for (const { request } of calls) if (request.call !== 'readChunk') return false;
+      for (const { request } of calls) if (!isSlow(request)) return false;
     }
     return true;
   }

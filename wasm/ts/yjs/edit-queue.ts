@@ -9,7 +9,7 @@ const RETRY_DELAY_MS = 2_000;
 
 /** The failures that may end by themselves, and those after which no write can succeed. */
 const TRANSIENT: readonly ErrorCode[] = ['QuotaExceeded', 'NotDurable', 'Superseded'];
-const FINAL: readonly ErrorCode[] = ['NoSuchRow', 'Closed', 'Forgotten', 'Internal', 'Outdated'];
+const FINAL: readonly ErrorCode[] = ['NoSuchRow', 'Closed', 'Forgotten', 'Internal', 'Outdated', 'Locked', 'SignedOut'];
 
 export interface EditQueueEvents {
   /** A write is durable, and no read has returned it yet. */

@@ -27,9 +27,10 @@ export function WhereaboutsLine() {
   );
 }
 
-export function ProblemBanner() {
+export function ProblemBanner({ onSignIn }: { onSignIn?: () => void }) {
   const { store } = useBoard();
-  const problem = describeProblem(useStatus(store), navigator.onLine, store.me);
+  const status = useStatus(store);
+  const problem = describeProblem(status, navigator.onLine, store.me);
   return (
     <div role="status">
       {problem && (
@@ -38,6 +39,11 @@ export function ProblemBanner() {
           <span>
             <b>{problem.title}</b> {problem.text}
           </span>
+          {status.access === 'signed-out' && (
+            <button type="button" className="button small" onClick={onSignIn}>
+              Sign in again
+            </button>
+          )}
         </p>
       )}
     </div>

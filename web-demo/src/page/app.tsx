@@ -1,4 +1,5 @@
 // The page: the board, and on the visitor's own board the tour with Ben's phone.
+import type { Account } from '@gossipstore/core/account';
 import { Smartphone } from 'lucide-react';
 import { useState } from 'react';
 import { Bin } from '../board/bin.js';
@@ -8,20 +9,31 @@ import type { Delivery } from '../board/delivery.js';
 import { ProblemBanner, WhereaboutsLine } from '../board/status.js';
 import { TripTitle } from '../board/trip-title.js';
 import type { Board } from '../data/board.js';
+import { AccountButton } from './account-button.js';
 import { InspectButton } from './inspect-button.js';
 import { Invite } from './invite.js';
 import { OWN_BOARD, type Settings } from './open.js';
 import { People } from './people.js';
 import { Phone, usePhone } from './phone.js';
+import { startsWithList } from './reopen.js';
 import { load, save } from './saved.js';
 import { Toasts } from './toasts.js';
 import { Tour } from './tour.js';
 import { UndoButtons } from './undo-buttons.js';
 
-export function App({ board, delivery, settings }: { board: Board; delivery: Delivery; settings: Settings }) {
+interface Props {
+  readonly board: Board;
+  readonly delivery: Delivery;
+  readonly settings: Settings;
+  readonly account: Account | undefined;
+}
+
+export function App({ board, delivery, settings, account }: Props) {
   const [context] = useState({ board, delivery });
-  const isOwn = board.store.name === OWN_BOARD;
-  const [isTouring, setTouring] = useState(isOwn && load('isTouring', true));
+  const [isAccountOpen, setAccountOpen] = useState(startsWithList);
+  // Ben's phone is a member of its own, which signing out would not reach.
+  const hasTour = board.store.name === OWN_BOARD && !account;
+  const [isTouring, setTouring] = useState(hasTour && load('isTouring', true));
   const phone = usePhone(board, isTouring);
   const toggleTour = () => {
     save('isTouring', !isTouring);
@@ -35,10 +47,11 @@ export function App({ board, delivery, settings }: { board: Board; delivery: Del
         <main className="board">
           <header className="heading">
             <TripTitle />
+            <AccountButton account={account} settings={settings} isOpen={isAccountOpen} setOpen={setAccountOpen} />
             <div className="tools">
-              <People settings={settings} />
+              <People settings={settings} account={account} />
               <EditingTools />
-              {isOwn && !isTouring && (
+              {hasTour && !isTouring && (
                 <button type="button" className="icon framed" aria-label="Show Ben’s phone" onClick={toggleTour}>
                   <Smartphone />
                 </button>
@@ -48,7 +61,7 @@ export function App({ board, delivery, settings }: { board: Board; delivery: Del
             </div>
             <WhereaboutsLine />
           </header>
-          <ProblemBanner />
+          <ProblemBanner onSignIn={() => setAccountOpen(true)} />
           <Days partner={isTouring ? phone?.board.store.me : undefined} />
           {isTouring && <Tour phone={phone?.board} onEnd={toggleTour} />}
         </main>

@@ -75,7 +75,8 @@ export function Invite({ page }: { page: string | undefined }) {
   );
 }
 
-function Link({ link, text }: { link: string; text: string }) {
+/** Shows a link as a QR code, and to copy. */
+export function Link({ link, text }: { link: string; text: string }) {
   const field = useRef<HTMLInputElement>(null);
   const [result, setResult] = useState('');
   const copy = async () => {

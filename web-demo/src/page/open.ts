@@ -1,7 +1,9 @@
 // Opens the board of the page's address.
 import { GossipStore, GossipStoreError } from '@gossipstore/core';
+import type { Account } from '@gossipstore/core/account';
 import { Board, canEdit, type Store, schema, TRIP } from '../data/board.js';
 import { seed } from '../data/seed.js';
+import { reopen } from './reopen.js';
 import { load, save } from './saved.js';
 
 /** The name of the visitor's own store. */
@@ -18,6 +20,17 @@ export interface Settings {
   readonly page?: string;
 }
 
+export const relaysOf = ({ relays }: Settings) => (relays?.length ? relays : undefined);
+
+export const addressOf = (name: string) => (name === OWN_BOARD ? './' : `#store=${encodeURIComponent(name)}`);
+
+export const phoneNameOf = (storeId: string) => `phone of ${storeId}`;
+
+/** Returns whether this device has signed in. Unlike `Account.current`, it needs no download. */
+export const hasAccount = (): boolean => load('hasAccount', false);
+
+export const setHasAccount = (value: boolean): void => save('hasAccount', value);
+
 export async function loadSettings(): Promise<Settings> {
   const canSkip = navigator.serviceWorker?.controller && !location.hash.includes('join=');
   try {
@@ -30,22 +43,45 @@ export async function loadSettings(): Promise<Settings> {
   }
 }
 
-export function openStore(link: string, { relays }: Settings): Promise<Store> {
-  return GossipStore.openLink(link, { name: OWN_BOARD, schema, relays: relays?.length ? relays : undefined });
+export async function openStore(link: string, settings: Settings, account: Account | undefined): Promise<Store> {
+  const options = { name: OWN_BOARD, schema, relays: relaysOf(settings) };
+  return GossipStore.openLink(link, account && !(await isOnlyHere(link, account)) ? { ...options, account } : options);
 }
 
-export async function openBoard(settings: Settings, onError: (error: unknown) => void): Promise<Board> {
-  const store = await openStore(location.href, settings).catch((error) => {
-    if (!(error instanceof GossipStoreError) || error.code !== 'InvalidOptions') throw error;
+export async function openBoard(
+  settings: Settings,
+  account: Account | undefined,
+  onError: (error: unknown) => void,
+): Promise<Board> {
+  // The cards of such a board may still be on their way from another device.
+  const isOwnListed = account?.stores.current.some(({ name }) => name === OWN_BOARD);
+  const store = await openStore(location.href, settings, account).catch((error) => {
+    const code = error instanceof GossipStoreError && error.code;
+    const [first] = account?.stores.current ?? [];
+    if (code === 'NameTaken' && first && !location.hash) {
+      // After a lock-out, the account does not choose between several own boards. The person does.
+      reopen(addressOf(first.name), { showsList: true });
+      return new Promise<never>(() => {});
+    }
+    if (code !== 'InvalidOptions') throw error;
     onError({ code: 'InvalidRelay' });
     return GossipStore.openLink(location, { name: OWN_BOARD, schema, relays: [] });
   });
-  store.addEventListener('error', ({ error }) => onError(error));
+  store.addEventListener('error', ({ error }) => {
+    // The board has moved into the account, or this device signs out; perhaps in another tab.
+    if (error.code === 'Forgotten' && hasAccount()) reopen(location.href);
+    else if (error.code === 'SignedOut' && store.status.access !== 'signed-out') reopen('./');
+    else onError(error);
+  });
   const board = new Board(store);
   if (store.name === OWN_BOARD) {
-    // After a loss of the storage the cards come back from the others.
-    if (!store.status.storage.lost && !(await board.trips.get(TRIP))) await seed(board);
-    await board.introduce({ colour: 0 });
+    const fill = async () => {
+      // After a loss of the storage the cards come back from the others.
+      if (!store.status.storage.lost && !(await board.trips.get(TRIP))) await seed(board);
+      await board.introduce({ colour: 0 });
+    };
+    if (isOwnListed) store.synced().then(fill).catch(console.warn);
+    else await fill();
   } else {
     const introduce = async () => {
       if (!canEdit(store)) return;
@@ -65,7 +101,7 @@ export async function openBoard(settings: Settings, onError: (error: unknown) =>
 
 /** Opens a second replica of a board. It has no relay: its only link is to the first. */
 export async function openSecondReplica({ store }: Board): Promise<Board> {
-  const name = `phone of ${store.id}`;
+  const name = phoneNameOf(store.id);
   const isStored = (await GossipStore.list()).some((stored) => stored.name === name);
   const isMember = isStored && store.members.current.some(({ id }) => id === load('phone', ''));
   const board = new Board(
@@ -76,4 +112,12 @@ export async function openSecondReplica({ store }: Board): Promise<Board> {
   save('phone', board.store.me);
   if (!isMember) await board.introduce({ colour: 1 });
   return board;
+}
+
+/** Returns whether a link leads to a board that this device has, and the account has not. */
+async function isOnlyHere(link: string, account: Account): Promise<boolean> {
+  if (link.includes('join=')) return false;
+  const wanted = new URLSearchParams(new URL(link).hash.slice(1)).get('store') ?? OWN_BOARD;
+  const isWanted = ({ name }: { name: string }) => name === wanted;
+  return !account.stores.current.some(isWanted) && (await GossipStore.list()).some(isWanted);
 }

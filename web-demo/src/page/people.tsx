@@ -1,21 +1,18 @@
 // The people of this board, and the other boards of this browser.
+import type { Account } from '@gossipstore/core/account';
 import { useView } from '@gossipstore/core/react';
 import { useEffect, useState } from 'react';
 import { Face, useBoard, useNameOf, usePeople, usePresent } from '../board/context.js';
 import { useTripTitle } from '../board/trip-title.js';
 import { Dialog } from './dialog.js';
 import { MemberList } from './members.js';
-import { OWN_BOARD, openStore, type Settings } from './open.js';
+import { addressOf, OWN_BOARD, openStore, type Settings } from './open.js';
 import { load, save } from './saved.js';
+import { loadBoards } from './titles.js';
 import { showToast } from './toasts.js';
 import { describeError, describeRole, listOf } from './words.js';
 
 const FACES_MAX = 5;
-
-/** Returns the titles of this browser's boards by the names of their stores. */
-const loadBoards = () => load<Record<string, string>>('boards', {});
-
-const addressOf = (name: string) => (name === OWN_BOARD ? './' : `#store=${encodeURIComponent(name)}`);
 
 /**
  * The plain address always opens the visitor's own board, which looks like any other new one. So a
@@ -30,7 +27,12 @@ function offerLastBoard(name: string): void {
   showToast({ text, stays: true, action: { label: 'Go back', run: () => location.assign(addressOf(last)) } });
 }
 
-export function People({ settings }: { settings: Settings }) {
+interface Props {
+  readonly settings: Settings;
+  readonly account: Account | undefined;
+}
+
+export function People({ settings, account }: Props) {
   const { store } = useBoard();
   const [isOpen, setOpen] = useState(false);
   const present = usePresent();
@@ -64,9 +66,9 @@ export function People({ settings }: { settings: Settings }) {
       </button>
       {isOpen && (
         <Dialog title="People" onClose={() => setOpen(false)}>
-          <OwnName />
+          <OwnName account={account} />
           <MemberList present={present} />
-          <Boards current={store.name} settings={settings} />
+          <Boards current={store.name} settings={settings} account={account} />
         </Dialog>
       )}
     </>
@@ -74,14 +76,15 @@ export function People({ settings }: { settings: Settings }) {
 }
 
 /** A visitor is no member, and so has no name. */
-function OwnName() {
+function OwnName({ account }: Pick<Props, 'account'>) {
   const board = useBoard();
   const { store } = board;
   const me = useView(store.members).data?.find(({ id }) => id === store.me);
   const [typed, setTyped] = useState<string>();
   const rename = (name: string) => {
     setTyped(name);
-    return board.rename(name);
+    // An account gives its name to each board, and would replace one that is set only here.
+    return Promise.all([board.rename(name), account?.setName(name)]);
   };
   if (!me) return null;
   return (
@@ -103,7 +106,7 @@ function OwnName() {
 }
 
 /** An installed app has no address bar, so it needs this way to other boards. */
-function Boards({ current, settings }: { current: string; settings: Settings }) {
+function Boards({ current, settings, account }: Props & { current: string }) {
   const [problem, setProblem] = useState('');
   const others = Object.entries({ ...loadBoards(), [OWN_BOARD]: 'Your own board' }).filter(
     ([name]) => name !== current,
@@ -112,7 +115,7 @@ function Boards({ current, settings }: { current: string; settings: Settings }) 
     const link = String(form.get('link')).trim();
     if (!link.includes('join=')) return setProblem('This is no invitation. Press Invite on the other device.');
     try {
-      const store = await openStore(link, settings);
+      const store = await openStore(link, settings, account);
       await store.close();
       location.assign(addressOf(store.name));
     } catch (error) {

@@ -35,6 +35,7 @@ it.each<[object, boolean, string | undefined]>([
   [DOWN, true, 'The relay cannot be reached. Keep going.'],
   [{ ...DOWN, storage: { kind: 'indexeddb', problem: 'full' } }, true, 'This device cannot save at the moment.'],
   [{ sync: 'blocked', files: { problem: 'full' } }, true, 'The mailbox takes no photos at the moment.'],
+  [{ ...DOWN, access: 'signed-out' }, true, 'Another device has signed this one out.'],
   [{ sync: 'blocked' }, true, 'The mailbox takes no changes at the moment.'],
   [{ relays: [{ state: 'connected', clockAheadMs: 1e8 }] }, true, 'The clock of this device may be wrong.'],
 ])('names the worst problem: %j, online: %s', (changes, isOnline, title) => {

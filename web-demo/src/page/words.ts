@@ -116,6 +116,10 @@ export function describeProblem(status: Status, isOnline: boolean, me = ''): Pro
       text: 'You see it as it was then. A new link lets you in again.',
     };
   }
+  if (access === 'signed-out') {
+    const text = 'You see the board as it was then. Nothing here is lost.';
+    return { kind: 'fault', title: 'Another device has signed this one out.', text };
+  }
   if (access === 'left')
     return { kind: 'viewing', title: 'You have left this board.', text: 'You see it as it was then.' };
   if (access === 'waiting') {

@@ -1,0 +1,198 @@
+//! The calls of an account, in the order in which `wasm/ts/account` makes them.
+
+use futures::future::RemoteHandle;
+use gossipstore_net::{AccountError, MailboxState, Membership, NewMember, Options, Secret, Slot};
+
+use super::{World, client::Flow, oracle::Promise};
+use crate::device::address_of;
+
+impl World {
+    /// Signs in with the root, for the first time or again, and completes the last lock-out.
+    pub(super) fn sign_in(&mut self, client: usize) -> Flow {
+        self.clients[client].signed_in_after = self.oracle.lock_outs.len();
+        match self.clients[client].list {
+            Some(_) => self.use_root(client)?,
+            None => self.sign_in_first(client, false)?,
+        }
+        let list = self.list(client)?;
+        let _ = self.upload(list, |status| {
+            status.mailboxes.iter().all(|copy| copy.state != MailboxState::Reading)
+        });
+        self.refresh(client)?;
+        if !self.is_signed_in(client) {
+            self.use_root(client)?;
+            let _ = self.upload(list, |_| true);
+            self.refresh(client)?;
+        }
+        if self.clients[client].entries.iter().any(|entry| entry.is_exposed) {
+            let resumed = self.start_lock_out(client, true, false)?;
+            self.complete(resumed)?;
+            self.secure_stores(client, false)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn sign_in_first(&mut self, client: usize, creates: bool) -> Flow {
+        let options = Options {
+            membership: Some(self.root.stranger(Secret::new(self.random.bytes()))),
+            ..Options::new("stranger")
+        };
+        let stranger = self.add_node_of(client, options);
+        let (account, root) = (self.handle(stranger).account(), self.root.clone());
+        let found = self.call(stranger, async move { account.find(&root, creates).await });
+        self.network.crash(stranger);
+        let list = self.open_list(client, found?);
+        if creates || self.handle(list).account().is_complete() {
+            let signed_in = self.use_root(client);
+            if signed_in.is_ok() || self.crash.is_some() {
+                return signed_in;
+            }
+        }
+        self.erase(client);
+        Err("the list has not arrived".into())
+    }
+
+    /// Signs a device in with the keys of another.
+    pub(super) fn link(&mut self, client: usize, other: usize) -> Flow {
+        self.is_signed_in(other).then_some(()).ok_or("signed out")?;
+        let membership = self.handle(self.list(other)?).membership();
+        self.clients[client].signed_in_after = self.oracle.lock_outs.len();
+        if let Some(list) = self.clients[client].list {
+            self.handle(list).members().use_keys(&membership).unwrap();
+        } else {
+            let list = self.open_list(client, membership);
+            if !self.handle(list).account().is_complete() {
+                self.erase(client);
+            }
+        }
+        self.refresh(client)
+    }
+
+    /// Lists a member, and opens its store.
+    pub(super) fn add(&mut self, client: usize, member: NewMember) -> Flow<Slot> {
+        let list = self.list(client)?;
+        let is_new_store = matches!(member, NewMember::Owner);
+        let relays = (0..self.network.relays.len()).map(address_of).collect();
+        let account = self.handle(list).account();
+        let slot = self.call(list, async move { account.add("canary", member, relays).await })?;
+        self.refresh(client)?;
+        self.open_entry(client, slot, is_new_store)?;
+        Ok(slot)
+    }
+
+    /// Moves the store of a node into the account. The caller deletes that node.
+    pub(super) fn adopt(&mut self, client: usize, old: usize) -> Flow<Slot> {
+        self.upload(old, |_| true)?;
+        let store = self.handle(old);
+        let slot = self.add(
+            client,
+            NewMember::Adopted(store.membership().into(), store.generation()),
+        )?;
+        self.upload(self.list(client)?, |_| true)?;
+        let copy = self.open_entry(client, slot, false)?;
+        self.upload(copy, |status| status.arrived && status.partial.is_none())?;
+        self.upload(old, |_| true)?;
+        Ok(slot)
+    }
+
+    pub(super) fn lock_out(&mut self, client: usize, force: bool) -> Flow {
+        self.lock_out_lists(&[client], force)?;
+        self.secure_stores(client, force)
+    }
+
+    /// Takes the first step of a lock-out, on all these devices at the same time.
+    pub(super) fn lock_out_lists(&mut self, clients: &[usize], force: bool) -> Flow {
+        let calls = clients.iter().map(|client| self.start_lock_out(*client, false, force));
+        let calls: Vec<_> = calls.collect::<Flow<_>>()?;
+        let results = Vec::from_iter(calls.into_iter().map(|call| self.complete(call)));
+        for (client, result) in clients.iter().zip(&results) {
+            match result {
+                Ok(generation) => self.on_locked_out(*client, *generation),
+                // It may have signed in, with the keys of any of them.
+                Err(_) => self.clients[*client].signed_in_after = self.oracle.lock_outs.len() + clients.len(),
+            }
+        }
+        results.into_iter().try_for_each(|result| result.map(drop))
+    }
+
+    /// Replaces the keys of all exposed stores. Returns the last failure.
+    pub(super) fn secure_stores(&mut self, client: usize, force: bool) -> Flow {
+        self.refresh(client)?;
+        let mut outcome = Ok(());
+        for entry in self.clients[client].entries.clone() {
+            if entry.is_exposed {
+                outcome = self.secure(client, entry.slot, force).and(outcome);
+            }
+        }
+        let _ = self.upload(self.list(client)?, |_| true);
+        self.refresh(client).and(outcome)
+    }
+
+    /// Uploads all stores, and deletes them.
+    pub(super) fn sign_out(&mut self, client: usize) -> Flow {
+        self.refresh(client)?;
+        for slot in Vec::from_iter(self.clients[client].parts.keys().copied()) {
+            let node = self.open_entry(client, slot, false)?;
+            self.upload(node, |_| true)?;
+        }
+        self.upload(self.list(client)?, |_| true)?;
+        self.check_disks(client);
+        self.on_signing_out(client);
+        self.erase(client);
+        Ok(())
+    }
+
+    fn open_list(&mut self, client: usize, membership: Membership) -> usize {
+        let options = Options {
+            membership: Some(membership),
+            ..Options::new("list")
+        };
+        let list = self.add_node_of(client, options);
+        self.clients[client].list = Some(list);
+        self.excuse_uninformed_nodes();
+        // A thief may have damaged the data. The list is in the log.
+        let _ = self.upload(list, |status| status.arrived);
+        list
+    }
+
+    fn use_root(&mut self, client: usize) -> Flow {
+        let list = self.list(client)?;
+        let (account, root) = (self.handle(list).account(), self.root.clone());
+        self.call(list, async move { account.sign_in(&root).await })?;
+        self.refresh(client)
+    }
+
+    /// The call returns the generation that the device has afterwards.
+    fn start_lock_out(
+        &mut self,
+        client: usize,
+        resumes: bool,
+        force: bool,
+    ) -> Flow<RemoteHandle<Result<u64, AccountError>>> {
+        let list = self.list(client)?;
+        self.before_rekey(self.root.id(), force);
+        let (store, root) = (self.handle(list), self.root.clone());
+        Ok(self.start(list, async move {
+            let locked_out = store.account().lock_out(&root, resumes, force).await;
+            locked_out.map(|()| store.generation())
+        }))
+    }
+
+    pub(super) fn secure(&mut self, client: usize, slot: Slot, force: bool) -> Flow {
+        let list = self.list(client)?;
+        let (account, root) = (self.handle(list).account(), self.root.clone());
+        let authority = self.call(list, async move { account.authority(&root, slot).await })?;
+        let node = self.open_entry(client, slot, false)?;
+        self.before_rekey(self.handle(node).store(), force);
+        let members = self.handle(node).members();
+        let rekey = self.call(node, async move { members.lock_out(&authority, force).await })?;
+        let is_for_account = rekey.generation() == self.handle(list).generation();
+        self.check(
+            is_for_account,
+            Promise::LastLockOutWins,
+            "a store gets other keys than its account",
+        );
+        let account = self.handle(list).account();
+        self.call(list, async move { account.on_locked_out(slot, &rekey).await })
+    }
+}

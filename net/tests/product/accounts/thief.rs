@@ -1,0 +1,241 @@
+//! The thief. Each attack opens a new copy of a stolen disk and acts before it connects, so it
+//! does not know that it is signed out.
+
+use std::sync::Arc;
+
+use futures::executor::block_on;
+use gossipstore_core::{
+    disk::Transaction,
+    id::MemberId,
+    mailbox::{Action, ListQuery, LogOffer, Request},
+    membership::{Log, Names, OperationId},
+    testing::put,
+};
+use gossipstore_net::{Invitation, MemberRole, Options, Secret, storage::Storage as _};
+
+use super::{
+    World,
+    client::Flow,
+    oracle::{Promise, records_of},
+};
+use crate::{device::address_of, disk::Disk, network::SECOND};
+
+/// The time for which the thief stays connected.
+const ATTACK_DURATION: u64 = 4 * SECOND;
+
+/// The stolen data of one store.
+pub(super) struct Loot {
+    pub(super) store: usize,
+    options: Options,
+    disk: Disk,
+    /// The last generation whose keys the stolen device had.
+    generation: u64,
+    /// The invitations that the thief has found or made.
+    invitations: Vec<Invitation>,
+}
+
+/// The acts of an attack after a lock-out. They must have no effect.
+pub(super) struct LateAttack {
+    pub(super) store: usize,
+    pub(super) generation: u64,
+    pub(super) key: String,
+    pub(super) invitation: Option<OperationId>,
+}
+
+/// The help that the first relay gives to an attack.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Help {
+    None,
+    /// It shows the thief its old log, and all packs.
+    Reading,
+    /// It also keeps that log and the thief's packs, and shows them to the members.
+    Writing,
+}
+
+impl World {
+    /// Copies the disks of a device. If that is encrypted, it was unlocked.
+    pub(super) fn steal(&mut self, client: usize) -> Flow {
+        self.list(client)?;
+        let nodes = self.clients[client].nodes();
+        let generation = nodes.iter().map(|node| self.handle(*node).generation()).max();
+        let loot = (0..self.stores.len()).filter_map(|store| {
+            let node = self.node_of(client, store)?;
+            let found = self.network.app(node).node.read_roster(|roster| {
+                let ticket = roster.membership().ticket.clone();
+                ticket.map(|ticket| roster.invitation_for("stolen", ticket))
+            });
+            Some(Loot {
+                store,
+                options: self.network.devices[node].options.clone(),
+                disk: copy_of(&self.network.devices[node].disk),
+                generation: generation?,
+                invitations: Vec::from_iter(found),
+            })
+        });
+        self.loot = loot.collect();
+        Ok(())
+    }
+
+    pub(super) fn attack(&mut self, store: usize, help: Help) -> Flow {
+        let at = self.loot.iter().position(|loot| loot.store == store);
+        let at = at.ok_or("not stolen")?;
+        let generation = self.loot[at].generation;
+        let (is_at_nodes, is_at_relays) = self.spread_of_lock_out(store, generation);
+        let mut device = self.new_device(self.loot[at].options.clone());
+        device.disk = copy_of(&self.loot[at].disk);
+        device.is_online = false;
+        let thief = self.add_node(device);
+        self.offer_log(thief);
+        let key = format!("stolen {}", self.random.next_u64());
+        let _ = self.call(thief, self.handle(thief).transact(vec![put(&key, "stolen")]));
+        let invitation = self.invite(thief, MemberRole::Writer).ok();
+        let has_links = self.network.has_links;
+        if is_at_nodes || is_at_relays {
+            self.oracle.late_attacks.push(LateAttack {
+                store,
+                generation,
+                key,
+                invitation: invitation.as_ref().map(|invitation| invitation.ticket.id()),
+            });
+            self.destroy(thief, store);
+            self.network.has_links &= is_at_nodes;
+        }
+        self.loot[at].invitations.extend(invitation);
+        if is_at_nodes && help != Help::None {
+            self.connect_with_help(thief, help);
+        } else {
+            self.offer_log(thief);
+            self.network.set_online(thief, true);
+            self.network.wait(ATTACK_DURATION);
+        }
+        self.check_reads_nothing_new(thief, store, generation);
+        if !is_at_nodes && !is_at_relays {
+            self.damage(thief, store);
+        }
+        self.network.has_links = has_links;
+        self.network.crash(thief);
+        if is_at_nodes && self.spread_of_lock_out(store, generation).1 {
+            let invitations = std::mem::take(&mut self.loot[at].invitations);
+            invitations
+                .into_iter()
+                .for_each(|invitation| self.try_to_join(invitation));
+        }
+        Ok(())
+    }
+
+    /// Returns whether all honest nodes of a store, and whether all relays, have later keys.
+    pub(super) fn spread_of_lock_out(&self, store: usize, generation: u64) -> (bool, bool) {
+        let has_it = |log: &Arc<Log>| self.stores[store].generation_in(log) > Some(generation);
+        let nodes = self.nodes_of(store);
+        let is_at_nodes = !nodes.is_empty() && nodes.iter().all(|node| has_it(&self.log_of(*node)));
+        (is_at_nodes, self.relay_logs(store).iter().all(has_it))
+    }
+
+    /// Deletes all keys, and removes the friend or leaves.
+    fn destroy(&mut self, thief: usize, at: usize) {
+        let store = self.handle(thief);
+        let guest = self.guest_of(at).filter(|_| self.stores[at].is_owned);
+        let _ = self.call(thief, async move {
+            let _ = store.clear().await;
+            let _ = store.transact(vec![put("stolen", "stolen")]).await;
+            match guest {
+                Some(guest) => store.members().remove(vec![MemberId::of(&guest)], false, true).await,
+                None => store.members().leave(true).await,
+            }
+        });
+    }
+
+    /// Uses the time before the lock-out: erases the mailboxes, or the keys of the account's store.
+    fn damage(&mut self, thief: usize, store: usize) {
+        if self.random.chance(30) && self.may_lose_mailboxes() {
+            let mailboxes = self.network.app(thief).mailboxes.clone();
+            self.oracle.has_stale_relay = true;
+            let _ = self.call(thief, async move { mailboxes.erase(true).await });
+            self.reconnect();
+        } else if store == 0 {
+            let _ = self.call(thief, self.handle(thief).clear());
+            self.oracle.writes.retain(|write| write.store != 0);
+            let _ = self.upload(thief, |_| true);
+        }
+    }
+
+    /// Offers the relays the whole log, whatever they have.
+    fn offer_log(&self, thief: usize) {
+        self.offer(thief, &self.log_of(thief).encode(&[], Names::Included));
+    }
+
+    /// Offers the relays operations, with the keys of a node.
+    pub(super) fn offer(&self, thief: usize, operations: &[u8]) {
+        let membership = self.handle(thief).membership();
+        let keys = self.network.app(thief).node.read_roster(|roster| roster.keys().clone());
+        for relay in self.network.relays.iter().filter(|relay| relay.is_up) {
+            let offer = LogOffer {
+                ids: Vec::new(),
+                operations,
+            };
+            let request = Request {
+                access: membership.discovery.mailbox_access(&relay.peer.to_bytes()),
+                store: membership.first_owner(),
+                signer: keys.identity(),
+                time: self.network.now / SECOND,
+                action: Action::List(ListQuery::default(), Some(offer)),
+            };
+            let _ = relay
+                .mailboxes
+                .respond(&request.encode(&keys.pair.signing), request.time);
+        }
+    }
+
+    fn connect_with_help(&mut self, thief: usize, help: Help) {
+        let honest = self.network.relays.clone();
+        let was_online = Vec::from_iter(self.network.devices.iter().map(|device| device.is_online));
+        self.network
+            .devices
+            .iter_mut()
+            .for_each(|device| device.is_online = false);
+        self.network.relays.iter_mut().for_each(|relay| relay.is_up = false);
+        self.network.update_connections();
+        let discovery = self.handle(thief).membership().discovery;
+        let log = self.log_of(thief);
+        let relay = &mut self.network.relays[0];
+        let access = discovery.mailbox_access(&relay.peer.to_bytes());
+        relay.mailboxes.set_log(&access, &log, self.network.now / SECOND);
+        relay.is_up = true;
+        self.network.set_online(thief, true);
+        self.network.wait(ATTACK_DURATION);
+        self.network.set_online(thief, false);
+        let helper = std::mem::replace(&mut self.network.relays, honest).remove(0);
+        if help == Help::Writing && self.may_lose_mailboxes() {
+            self.network.relays[0].mailboxes = helper.mailboxes;
+            self.oracle.has_stale_relay = true;
+        }
+        for (device, was_online) in self.network.devices.iter_mut().zip(was_online) {
+            device.is_online = was_online;
+        }
+        self.network.update_connections();
+    }
+
+    fn try_to_join(&mut self, invitation: Invitation) {
+        let options = Options::join(invitation).secret(Secret::new(self.random.bytes()));
+        let device = self.new_device(options.relays([address_of(0)]));
+        let newcomer = self.add_node(device);
+        self.network.wait(ATTACK_DURATION);
+        let is_member = self.handle(newcomer).status().access.is_reader();
+        self.check(
+            !is_member,
+            Promise::StolenKeysEnd,
+            "a stolen invitation lets somebody in",
+        );
+        self.network.crash(newcomer);
+    }
+}
+
+fn copy_of(disk: &Disk) -> Disk {
+    let mut transaction = Transaction::default();
+    for (key, record) in records_of(disk) {
+        transaction.changes.insert(key, Some(record));
+    }
+    let mut copy = Disk::default();
+    block_on(copy.write(Arc::new(transaction))).unwrap();
+    copy
+}

@@ -1,0 +1,329 @@
+/** `Account`, the public API of `/account`. */
+import { checkFlag, checkOptions, checkSignal, checkText, invalidOptions } from '../check.js';
+import { GossipStoreError } from '../errors.js';
+import type { CheckedOptions, StorageOption, StoreOpener } from '../options.js';
+import type { GossipStore } from '../replicated-store.js';
+import type { AnySchema } from '../schema-types.js';
+import type { View } from '../views/view.js';
+import { adopt } from './adoption.js';
+import { call, core, type ProgressOptions, randomBytes } from './calls.js';
+import { CREDENTIALS, type Credentials, rootOf } from './credentials.js';
+import { type AccountStatus, Lifecycle, SIGNED_OUT } from './lifecycle.js';
+import { type LinkDeviceOptions, offerAccount, receiveAccount } from './linking.js';
+import type { SignOutOthersOptions, SignOutOthersResult } from './lock-out.js';
+import {
+  ACCOUNT_OPTIONS,
+  type AccountOptions,
+  type CreateOptions,
+  checkAccountOptions,
+  checkProgress,
+  checkRelays,
+  pickAccountOptions,
+  type SignInOptions,
+} from './options.js';
+import { checkPasskey, createPasskey } from './passkey.js';
+import { ROOT_BYTES, toPhrase } from './phrase.js';
+import type { Session } from './session.js';
+import { checkEncryption, type FirstSignIn, idOf, type Proof } from './sign-in.js';
+import { type SignOutOptions, uploadAll } from './sign-out.js';
+import { type AccountStore, toAccountStore } from './store-list.js';
+import { Tabs } from './tabs.js';
+
+/** The account of one storage in this page, and the turns of the calls that change it. */
+interface Seat {
+  readonly tabs: Tabs;
+  account?: Account | undefined;
+}
+
+const seats = new Map<string, Seat>();
+
+/**
+ * One person on all their devices. Pass it to `GossipStore.open`, `join` or `openLink`, and the
+ * store appears on the other devices, with the same member and role. An origin, or a directory,
+ * has one account at a time.
+ */
+export class Account {
+  /** The id of the account, in hexadecimal. It is the same on all devices, and is no secret. */
+  readonly id: string;
+  readonly #life: Lifecycle;
+
+  private constructor(life: Lifecycle) {
+    this.id = life.device.id;
+    this.#life = life;
+  }
+
+  /**
+   * Creates an account, and signs this device in. Show the phrase to the person: it is the only
+   * copy. With `passkey`, a new passkey works in its place. It rejects with
+   * `MailboxUnreachable` unless its relays answer.
+   */
+  static async create(options: CreateOptions): Promise<{ account: Account; phrase: string }> {
+    const all = [...ACCOUNT_OPTIONS, 'name', 'passkey', 'encrypt', 'signal'] as const;
+    const { name, passkey } = checkOptions('create', options, all);
+    const checked = checkAccountOptions(options ?? {});
+    checkRelays('create', checked);
+    core.checkOpen('any', { memberName: name });
+    const asked = checkPasskey('create', passkey);
+    // Before the browser makes a passkey that would be of no use.
+    if (await Account.current(pickAccountOptions(options))) throw taken();
+    const root = asked ? await createPasskey({ ...asked, name: asked.name ?? name }) : randomBytes(ROOT_BYTES);
+    const account = await Account.#signIn('create', checked, { root, creates: true }, options);
+    // The person must get the phrase in any case, and can set the name again.
+    if (name !== undefined) await account.setName(name).catch(() => {});
+    return { account, phrase: toPhrase(root) };
+  }
+
+  /**
+   * Signs this device in, by `phrase`, `passkey`, `secret` or `link`, and resolves when the list of
+   * stores is here. It never changes the stores that the device has already; see `adopt`.
+   *
+   * Rejects with `NoSuchAccount` for a wrong phrase, and with `NotAllowed` while the device has
+   * another account. Nothing is created then.
+   */
+  static async signIn(options: SignInOptions): Promise<Account> {
+    const all = [...ACCOUNT_OPTIONS, ...CREDENTIALS, 'create', 'link', 'onWords', 'encrypt', 'signal'] as const;
+    const { link, create, encrypt, secret } = checkOptions('signIn', options, all);
+    const checked = checkAccountOptions(options ?? {});
+    const creates = checkFlag('signIn', 'create', create);
+    if (creates && secret === undefined)
+      throw invalidOptions('signIn', '`create` needs `secret`; call `Account.create`');
+    if (link === undefined) {
+      checkRelays('signIn', checked);
+      return Account.#signIn('signIn', checked, { root: await rootOf('signIn', options), creates }, options);
+    }
+    if (encrypt || CREDENTIALS.some((name) => options[name])) {
+      throw invalidOptions('signIn', '`link` goes with neither `encrypt` nor a phrase, a passkey or a secret');
+    }
+    return Account.#signIn('signIn', checked, { membership: await receiveAccount(checked, options) }, options);
+  }
+
+  /**
+   * Returns the account of this device, or `undefined`. It needs no network. All calls in a page
+   * return the same object, which has the options of the first.
+   */
+  static async current(options?: AccountOptions): Promise<Account | undefined> {
+    const checked = checkAccountOptions(checkOptions('current', options, ACCOUNT_OPTIONS));
+    if (checked.relays) checkRelays('current', checked);
+    const seat = seatOf(checked.storage);
+    if (seat.account && seat.account.status !== 'closed') return seat.account;
+    return seat.tabs.inTurn(() => Account.#load(seat, checked));
+  }
+
+  /** @internal Signs in a device in memory, for `/testing`. */
+  async addDevice(): Promise<Account> {
+    const [membership] = await this.#life.open.call('member');
+    const options = {
+      ...this.#life.options,
+      relays: this.#life.open.relays,
+      storage: 'memory',
+      connection: 'own',
+    } as const;
+    return Account.#signIn('addDevice', options, { membership }, {});
+  }
+
+  /** @internal The open account, for `/testing`. */
+  get session(): Session {
+    return this.#life.open;
+  }
+
+  /** @internal */
+  get opener(): StoreOpener {
+    const find = async (name: string) => {
+      const session = await this.#life.whenOpen();
+      await session.refresh();
+      return session.find(name);
+    };
+    return {
+      storage: this.#life.device.storage,
+      has: async (name) => (await find(name)) !== undefined,
+      locate: async (name) => {
+        const entry = await find(name);
+        return entry && { name: this.#life.device.nameOf(entry.part), storageKey: this.#life.open.replicas.key };
+      },
+      open: async (options) => {
+        const store = await (await this.#life.whenOpen()).open(options, this.#life.tabs);
+        store.internals.openedBy.account = this;
+        return store;
+      },
+    };
+  }
+
+  get [Symbol.toStringTag](): 'Account' {
+    return 'Account';
+  }
+
+  /** What this device can do at present. */
+  get status(): AccountStatus {
+    return this.#life.status;
+  }
+
+  /** Whether this device encrypts the account's stores. */
+  get encrypted(): boolean {
+    return this.#life.device.isEncrypted;
+  }
+
+  /** The person's name. `undefined` if there is none, and while the account is locked. */
+  get name(): string | undefined {
+    return this.#life.name;
+  }
+
+  /** The stores of the account, the oldest first. It is empty and not `loaded` while locked. */
+  get stores(): View<readonly AccountStore[]> {
+    return this.#life.stores;
+  }
+
+  /** Calls `listener` at once, and when `status` or `name` changes. Returns its end. */
+  readonly subscribe = (listener: (account: Account) => void): (() => void) => {
+    const unsubscribe = this.#life.listeners.add(() => listener(this));
+    listener(this);
+    return unsubscribe;
+  };
+
+  /** Sets the person's name, up to 128 bytes. Each store takes it when it is open on any device. */
+  async setName(name: string): Promise<void> {
+    core.checkOpen('any', { memberName: name ?? null });
+    await this.#life.open.store.set('name', name);
+    await this.#life.open.refresh();
+  }
+
+  /**
+   * Marks a store as `hidden` on all devices, or no longer. The person stays a member. Of several
+   * stores with one name, the one that is not hidden gets that name.
+   * @param name as in `stores`
+   */
+  async hide(name: string, hidden = true): Promise<void> {
+    checkFlag('hide', 'hidden', hidden);
+    const entry = this.#life.open.find(name);
+    if (!entry) throw notListed();
+    await this.#life.open.setHidden(entry, hidden);
+  }
+
+  /**
+   * Moves a store that this device has opened without an account into the account. Its member and
+   * its role stay. Open it again with the returned name and with `account`: earlier openings end.
+   *
+   * The data moves through the store's mailbox. So it rejects with `UnsavedWrites` while offline,
+   * and the store stays as it is. Its files are fetched again when needed. After an
+   * interruption, call it again.
+   */
+  async adopt(name: string, options?: Pick<ProgressOptions, 'signal'>): Promise<AccountStore> {
+    const signal = checkSignal('adopt', checkOptions('adopt', options, ['signal']).signal);
+    return toAccountStore(await adopt(this.#life.open, this.#life.tabs, core.checkOpen(name, {}).name, signal));
+  }
+
+  /**
+   * Signs another device in without the phrase. Resolves with `false` if `confirm` declines it, and
+   * rejects with `InvitationEnded` after ten minutes.
+   */
+  async linkDevice(options: LinkDeviceOptions): Promise<boolean> {
+    if (this.#life.open.isSignedOut) throw core.toError(SIGNED_OUT);
+    return offerAccount(this.#life.open, options, this.#life.signal);
+  }
+
+  /**
+   * Signs all other devices out, in all stores: they can no longer write, invite, or read anything
+   * new. They keep the data that they have, and send their writes when they sign in again.
+   *
+   * It rejects with `MailboxUnreachable` if a relay of the account does not answer. A store that
+   * cannot be reached is in `failed`. The option `resume`, and each sign-in, tries those again.
+   */
+  async signOutOthers(options: SignOutOthersOptions): Promise<SignOutOthersResult> {
+    const { resume, force } = checkProgress('signOutOthers', options, [...CREDENTIALS, 'resume', 'force']);
+    checkFlag('signOutOthers', 'resume', resume);
+    checkFlag('signOutOthers', 'force', force);
+    return this.#life.signOutOthers(await rootOf('signOutOthers', options ?? {}), options);
+  }
+
+  /** Makes another member the owner of a store of this account; see `members.handOver`. */
+  async handOver(
+    store: GossipStore<AnySchema>,
+    member: string,
+    options: Credentials & { force?: boolean | undefined },
+  ): Promise<void> {
+    const force = checkFlag('handOver', 'force', checkOptions('handOver', options, [...CREDENTIALS, 'force']).force);
+    const entry = this.#life.open.entries.find(({ part }) => this.#life.device.nameOf(part) === store?.internals?.name);
+    if (!entry) throw notListed();
+    const authority = await this.#life.open.call({ authority: [await rootOf('handOver', options ?? {}), entry.slot] });
+    await call(store as GossipStore, { handOver: [authority, checkText('handOver', 'member', member) ?? '', force] });
+  }
+
+  /**
+   * Sends the unsent writes of all the account's stores, whether they are open or not. Rejects with
+   * `UnsavedWrites` unless each has a complete copy in a mailbox.
+   */
+  async upload(options?: ProgressOptions): Promise<void> {
+    await uploadAll(this.#life.open, checkProgress('upload', options, []));
+  }
+
+  /**
+   * Deletes the account and all its stores from this device, in all tabs. It first uploads them,
+   * and rejects with `UnsavedWrites` while anything exists only here, unless `discard` is set.
+   */
+  async signOut(options?: SignOutOptions): Promise<void> {
+    const { discard, ...progress } = checkProgress('signOut', options, ['discard']);
+    await this.#life.signOut(!checkFlag('signOut', 'discard', discard), progress);
+  }
+
+  /**
+   * Closes the account's stores in all tabs, and forgets the key of an encrypted device. Nothing
+   * syncs until `unlock`. Rejects with `NotAllowed` without encryption, which a lock would fake.
+   */
+  async lock(): Promise<void> {
+    if (!this.encrypted) {
+      throw new GossipStoreError('NotAllowed', 'only an encrypted device can be locked; sign in with `encrypt: true`');
+    }
+    await this.#life.lock();
+  }
+
+  /**
+   * Gives this device its keys again, in all tabs: when it is `locked`, also offline, or after
+   * another device has signed it out. Rejects with `NoSuchAccount` for another account's phrase.
+   */
+  async unlock(credentials: Credentials): Promise<void> {
+    await this.#life.unlock(rootOf('unlock', checkOptions('unlock', credentials, CREDENTIALS)));
+  }
+
+  /** Closes the account and its stores in this page or process. The device stays signed in. */
+  async close(): Promise<void> {
+    await this.#life.close();
+  }
+
+  static async #load(seat: Seat, options: CheckedOptions): Promise<Account | undefined> {
+    if (seat.account && seat.account.status !== 'closed') return seat.account;
+    const life = await Lifecycle.load(seat.tabs, options);
+    seat.account = life && new Account(life);
+    return seat.account;
+  }
+
+  static async #signIn(method: string, options: CheckedOptions, proof: Proof, given: SignInOptions): Promise<Account> {
+    const encrypts = checkFlag(method, 'encrypt', given.encrypt);
+    const first: FirstSignIn = { id: await idOf(proof), proof, encrypts, signal: checkSignal(method, given.signal) };
+    const seat = seatOf(options.storage);
+    return seat.tabs.inTurn(async () => {
+      const present = await Account.#load(seat, options);
+      if (present && present.id !== first.id) throw taken();
+      if (present) {
+        checkEncryption(present.#life.device, encrypts);
+        await present.#life.renew(proof);
+      }
+      seat.account = present ?? new Account(await Lifecycle.signIn(seat.tabs, options, first));
+      return seat.account;
+    });
+  }
+}
+
+/** Each account in memory is a device of its own. */
+function seatOf(storage: StorageOption): Seat {
+  const key = JSON.stringify(storage);
+  const seat = seats.get(key) ?? { tabs: new Tabs(storage) };
+  if (storage !== 'memory') seats.set(key, seat);
+  return seat;
+}
+
+function taken(): GossipStoreError {
+  return new GossipStoreError('NotAllowed', 'this device has another account; call its `signOut` first');
+}
+
+function notListed(): GossipStoreError {
+  return new GossipStoreError('NoSuchStore', 'the account has no such store; take one from `account.stores`');
+}

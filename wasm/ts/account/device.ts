@@ -1,0 +1,80 @@
+/**
+ * The stores that one device keeps for an account. Their names hold all that has to be readable
+ * before unlocking:
+ *
+ *     gossipstore-account_<id>_<salt>_<part>
+ *
+ * The salt is empty without encryption. The part is `list` for the account's own store, the slot of
+ * a listed one, or `leaving` for the marker of a deletion.
+ */
+import { ACCOUNT_PREFIX } from '../engine/account-names.js';
+import type { StorageOption } from '../options.js';
+import { core, withStore } from './calls.js';
+
+export const LIST = 'list';
+const LEAVING = 'leaving';
+
+export class Device {
+  readonly storage: StorageOption;
+  /** The id of the account. */
+  readonly id: string;
+  /** Makes the key for the disk differ from that of other devices. */
+  readonly salt: string;
+
+  constructor(storage: StorageOption, id: string, salt: string) {
+    this.storage = storage;
+    this.id = id;
+    this.salt = salt;
+  }
+
+  /** Returns the account that is signed in. It first completes an interrupted deletion. */
+  static async find(storage: StorageOption): Promise<Device | undefined> {
+    for (const device of await Device.#withPart(storage, (part) => part === LEAVING)) await device.#erase();
+    return (await Device.#withPart(storage, (part) => part === LIST))[0];
+  }
+
+  /** Returns the device of stores whose list the browser has lost. They may have unsent writes. */
+  static async findRemains(storage: StorageOption, id: string): Promise<Device | undefined> {
+    return (await Device.#withPart(storage, () => true)).find((device) => device.id === id);
+  }
+
+  get isEncrypted(): boolean {
+    return this.salt !== '' && this.storage !== 'memory';
+  }
+
+  nameOf(part: string): string {
+    return `${ACCOUNT_PREFIX}${this.id}_${this.salt}_${part}`;
+  }
+
+  /** Returns the parts that are stored. */
+  async parts(): Promise<string[]> {
+    const prefix = this.nameOf('');
+    const names = (await core.allNamesIn(this.storage)).filter((name) => name.startsWith(prefix));
+    return names.map((name) => name.slice(prefix.length));
+  }
+
+  forget(part: string): Promise<void> {
+    return core.forget(this.nameOf(part), this.storage, true);
+  }
+
+  /** Deletes all stores. After a crash, `find` does the rest. */
+  async erase(): Promise<void> {
+    const marker = { ...core.checkOpen(LEAVING, { storage: this.storage }), name: this.nameOf(LEAVING) };
+    // A full disk must not keep a person from signing out. Without the list, nobody is signed in.
+    await withStore(core.open(marker), async () => {}).catch(() => this.forget(LIST));
+    await this.#erase();
+  }
+
+  async #erase(): Promise<void> {
+    for (const part of await this.parts()) if (part !== LEAVING) await this.forget(part);
+    await this.forget(LEAVING);
+  }
+
+  static async #withPart(storage: StorageOption, accepts: (part: string) => boolean): Promise<Device[]> {
+    const names = (await core.allNamesIn(storage)).filter((name) => name.startsWith(ACCOUNT_PREFIX));
+    return names.flatMap((name) => {
+      const [id = '', salt = '', part = ''] = name.slice(ACCOUNT_PREFIX.length).split('_');
+      return accepts(part) ? [new Device(storage, id, salt)] : [];
+    });
+  }
+}

@@ -1,0 +1,251 @@
+/** The state of an account in one page: open, locked or ended. It follows the other tabs. */
+
+import type { Failure } from '../engine/host.js';
+import { GossipStoreError } from '../errors.js';
+import type { CheckedOptions } from '../options.js';
+import { Listeners } from '../views/listeners.js';
+import { core, type ProgressOptions } from './calls.js';
+import { notifyAccountChange, onAccountChange } from './changes.js';
+import { Device, LIST } from './device.js';
+import { lockOut, resumeLockOut, type SignOutOthersOptions, type SignOutOthersResult } from './lock-out.js';
+import { Replicas } from './replicas.js';
+import { Session } from './session.js';
+import { type FirstSignIn, idOf, keyOf, type Proof, signInFirst } from './sign-in.js';
+import { uploadAll } from './sign-out.js';
+import { StoreList } from './store-list.js';
+import type { Order, Tabs } from './tabs.js';
+
+/**
+ * `signed-in`: all works. `locked`: the device is encrypted, and waits for `unlock`. `signed-out`:
+ * another device has signed this one out; it keeps its data, and syncs again after `unlock`.
+ * `closed`: this object has ended, by `close`, or by `signOut` in any tab.
+ */
+export type AccountStatus = 'signed-in' | 'locked' | 'signed-out' | 'closed';
+
+const LOCKED: Failure = { code: 'Locked', message: 'the account is locked; call `unlock`, and open the store again' };
+export const SIGNED_OUT: Failure = { code: 'SignedOut', message: 'this device has signed out; sign in again' };
+const PAUSED: Failure = {
+  code: 'SignedOut',
+  message: 'this device is signing out; open the store again if that fails',
+};
+const CLOSED: Failure = { code: 'Closed', message: 'the account is closed; call `Account.current` again' };
+
+export class Lifecycle {
+  readonly device: Device;
+  readonly options: CheckedOptions;
+  readonly tabs: Tabs;
+  readonly stores = new StoreList();
+  /** Called when the status or the name changes. */
+  readonly listeners = new Listeners();
+  readonly #unsubscribe: () => void;
+  /** The open account, or else the error of calls. */
+  #state: Session | Failure = LOCKED;
+  /** Aborts when the session ends. */
+  #ended = new AbortController();
+  /** Ends the work that follows a sign-in, which has the root. */
+  #stopResuming = async () => {};
+  /** The status and the name that listeners have last seen. */
+  #reported = '';
+  /** Counts the calls of `lock`, which win over a pending `unlock`. */
+  #locks = 0;
+  /** Resolves when all calls of `signOutOthers` have ended. */
+  #lockOuts = Promise.resolve();
+
+  private constructor(tabs: Tabs, device: Device, options: CheckedOptions) {
+    this.tabs = tabs;
+    this.device = device;
+    this.options = options;
+    tabs.listen(
+      (order) => void this.#obey(order),
+      () => this.#session?.replicas.key,
+    );
+    // Another tab may have unlocked. After a failure, `unlock` reports the reason.
+    this.#unsubscribe = onAccountChange(
+      () => this.#state === LOCKED && this.#inTurn(() => this.#resume()).catch(() => {}),
+    );
+  }
+
+  /** Opens the account that a device has, or finds it locked. The caller has the turn. */
+  static async load(tabs: Tabs, options: CheckedOptions): Promise<Lifecycle | undefined> {
+    const device = await Device.find(options.storage);
+    if (!device) return undefined;
+    const account = new Lifecycle(tabs, device, options);
+    await account.#resume().catch((error) => account.#end(CLOSED).then(() => Promise.reject(error)));
+    if (account.#session?.isComplete !== false) return account.status === 'closed' ? undefined : account;
+    // A first sign-in was interrupted before anything could be written.
+    await account.#end(CLOSED);
+    await device.forget(LIST);
+    return undefined;
+  }
+
+  /** Signs in a device that has no account. The caller has the turn. */
+  static async signIn(tabs: Tabs, options: CheckedOptions, first: FirstSignIn): Promise<Lifecycle> {
+    const session = await signInFirst(options, first);
+    const account = new Lifecycle(tabs, session.replicas.device, options);
+    await account.#start(session);
+    account.#onSignedIn(first.proof);
+    return account;
+  }
+
+  get status(): AccountStatus {
+    if (this.#state instanceof Session) return this.#state.isSignedOut ? 'signed-out' : 'signed-in';
+    return this.#state === LOCKED || this.#state === PAUSED ? 'locked' : 'closed';
+  }
+
+  get name(): string | undefined {
+    return this.#session?.name;
+  }
+
+  /** The open account. Throws if it is locked or has ended. */
+  get open(): Session {
+    if (this.#state instanceof Session) return this.#state;
+    throw core.toError(this.#state);
+  }
+
+  /** Aborts when the open account is locked or ends. */
+  get signal(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  /** Returns the open account, after a sign-out that may still fail, or a pending `unlock`. */
+  async whenOpen(): Promise<Session> {
+    if (!this.#session || this.#session.replicas.isPaused) await this.#inTurn(async () => {});
+    return this.open;
+  }
+
+  /** Signs in a device that has the account already. The caller has the turn. */
+  async renew(proof: Proof): Promise<void> {
+    if ((await idOf(proof)) !== this.device.id) {
+      throw new GossipStoreError(
+        'NoSuchAccount',
+        'the phrase, passkey or secret is not that of this account; check it',
+      );
+    }
+    if (!this.#session) await this.#resume(await keyOf(this.device, proof));
+    const session = this.open;
+    await session.call('root' in proof ? { signIn: proof.root } : { useKeys: proof.membership });
+    await session.refresh();
+    this.#onSignedIn(proof);
+  }
+
+  async signOutOthers(root: Uint8Array, options: SignOutOthersOptions): Promise<SignOutOthersResult> {
+    if (this.#state === LOCKED) await this.#inTurn(() => this.renew({ root, creates: false }));
+    // A second generation would overtake the stores of the first.
+    const result = this.#lockOuts.then(() => this.#stopResuming()).then(() => lockOut(this.open, root, options));
+    this.#lockOuts = result.then(
+      () => {},
+      () => {},
+    );
+    return result;
+  }
+
+  async signOut(uploads: boolean, progress: ProgressOptions): Promise<void> {
+    if (this.#state === SIGNED_OUT) return;
+    if (this.#state === CLOSED) throw core.toError(CLOSED);
+    // First with the stores open, so that the usual refusal disturbs nobody.
+    if (uploads) await uploadAll(this.open, progress);
+    await this.#stopResuming();
+    const { tabs } = this;
+    await this.#inTurn(async () => {
+      if (this.status === 'closed') return;
+      const replicas = this.#session?.replicas;
+      await replicas?.pause(PAUSED);
+      tabs.leave();
+      await tabs.order('pause');
+      try {
+        if (uploads) await uploadAll(this.open, { signal: progress.signal });
+      } catch (error) {
+        if (replicas) await tabs.enter();
+        replicas?.resume();
+        throw error;
+      }
+      await this.#stop(PAUSED);
+      await this.device.erase().finally(() => this.#end(SIGNED_OUT));
+    });
+  }
+
+  async lock(): Promise<void> {
+    this.#locks += 1;
+    await this.#inTurn(async () => {
+      if (this.status !== 'closed') await this.#stop(LOCKED);
+      await this.tabs.order('lock');
+    });
+  }
+
+  async unlock(pendingRoot: Promise<Uint8Array>): Promise<void> {
+    const locks = this.#locks;
+    const root = await pendingRoot;
+    if (locks !== this.#locks) throw core.toError(LOCKED);
+    await this.#inTurn(() => this.renew({ root, creates: false }));
+  }
+
+  async close(): Promise<void> {
+    await this.#inTurn(async () => this.status === 'closed' || this.#end(CLOSED));
+  }
+
+  get #session(): Session | undefined {
+    return this.#state instanceof Session ? this.#state : undefined;
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    return this.tabs.inTurn(work);
+  }
+
+  /** Opens the account if that needs no root, or ends it if the device has signed out. */
+  async #resume(key?: Uint8Array): Promise<void> {
+    if (this.#state !== LOCKED && this.#state !== PAUSED) return;
+    const device = await Device.find(this.device.storage);
+    if (device?.nameOf('') !== this.device.nameOf('')) return this.#end(SIGNED_OUT);
+    const known = device.isEncrypted ? (key ?? (await this.tabs.askForKey())) : undefined;
+    if (known || !device.isEncrypted) await this.#start(await Session.start(new Replicas(device, this.options, known)));
+    else await this.#stop(LOCKED);
+  }
+
+  async #start(session: Session): Promise<void> {
+    await this.tabs.enter();
+    this.#state = session;
+    this.#ended = new AbortController();
+    session.onChanged = () => this.#report();
+    this.#report();
+  }
+
+  /** Uses the root once more when the relays have answered, for a lock-out that is incomplete. */
+  #onSignedIn(proof: Proof): void {
+    notifyAccountChange(true);
+    if (!('root' in proof)) return;
+    this.#stopResuming = resumeLockOut(this.open, proof.root, this.#stopResuming());
+  }
+
+  async #obey(order: Order): Promise<void> {
+    if (this.status === 'closed') return;
+    const key = this.#session?.replicas.key;
+    await this.#stop(order === 'lock' ? LOCKED : PAUSED);
+    // After a failure, `unlock` reports the reason.
+    if (order === 'pause') await this.#inTurn(async () => this.#state === PAUSED && this.#resume(key)).catch(() => {});
+  }
+
+  async #stop(failure: Failure): Promise<void> {
+    const session = this.#session;
+    this.#state = failure;
+    this.#ended.abort(core.toError(failure));
+    void this.#stopResuming();
+    await session?.end(failure);
+    this.tabs.leave();
+    if (failure !== PAUSED) this.#report();
+  }
+
+  async #end(failure: Failure): Promise<void> {
+    this.tabs.stopListening();
+    this.#unsubscribe();
+    await this.#stop(failure);
+  }
+
+  #report(): void {
+    this.stores.update(this.#session?.entries);
+    const state = JSON.stringify([this.status, this.name]);
+    if (state === this.#reported) return;
+    this.#reported = state;
+    this.listeners.notify();
+    notifyAccountChange(false);
+  }
+}

@@ -1,0 +1,100 @@
+/** A lock-out: gives the account and each of its stores keys that no other device has. */
+import { GossipStoreError } from '../errors.js';
+import type { Status } from '../gossipstore.js';
+import { untilStatus } from '../operations/synced.js';
+import type { GossipStore } from '../replicated-store.js';
+import { call, core, forEach, hostOf, type ProgressOptions, withStore } from './calls.js';
+import type { Credentials } from './credentials.js';
+import type { Session } from './session.js';
+import { whyNotInMailbox } from './sign-out.js';
+import type { Listed } from './store-list.js';
+
+export interface SignOutOthersOptions extends Credentials, ProgressOptions {
+  /**
+   * Whether to go on with the stores that are still `exposed`. Devices that have signed in since
+   * the last call then stay signed in. Default: `false`.
+   */
+  resume?: boolean | undefined;
+  /**
+   * Whether one mailbox is enough for a store, because its other relays are gone. Writes and
+   * changes of members that only those have may be lost.
+   */
+  force?: boolean | undefined;
+}
+
+export interface SignOutOthersResult {
+  /** The stores that other devices can still use. They stay `exposed`. */
+  readonly failed: readonly { readonly id: string; readonly name: string; readonly error: GossipStoreError }[];
+}
+
+export async function lockOut(
+  session: Session,
+  root: Uint8Array,
+  { resume = false, force = false, ...progress }: Omit<SignOutOthersOptions, keyof Credentials>,
+): Promise<SignOutOthersResult> {
+  // The account comes first. A thief could otherwise read the entries that are added meanwhile.
+  await session.call({ beginLockOut: [root, resume, force] });
+  await session.refresh();
+  // The thief can use each relay that the store has had, whichever this device uses.
+  const opening = (entry: Listed) => session.openEntry(entry, { relays: session.relaysOf(entry) });
+  const secure = async (entry: Listed) => {
+    const authority = await session.call({ authority: [root, entry.slot] });
+    const rekey = await withStore(opening(entry), async (store) => {
+      if (!force && (await session.isShared(entry))) await checkMembers(store);
+      return call(store, { lockOut: [authority, force] });
+    });
+    await session.call({ onLockedOut: [entry.slot, rekey] });
+  };
+  // A thief may have added many entries whose relays never answer. They must not delay the others.
+  const { relays } = session;
+  const isForeign = (entry: Listed) => Number(!entry.relays.every((relay) => relays.includes(relay)));
+  const exposed = session.entries.filter(({ isExposed }) => isExposed).sort((a, b) => isForeign(a) - isForeign(b));
+  const errors = await forEach(exposed, progress, secure);
+  // Without this upload, other devices only show more stores as exposed than there are.
+  await whyNotInMailbox(session.store, progress.signal);
+  await session.refresh();
+  return { failed: Array.from(errors, ([{ id, name }, error]) => ({ id, name, error: core.toError(error) })) };
+}
+
+/** The owner's new key would undo all invitations if the relays have lost them. */
+async function checkMembers(store: GossipStore): Promise<void> {
+  // The lock-out reports a relay that does not answer.
+  if (store.members.current.length <= 1) await call(store, 'visit').catch(() => {});
+  if (store.members.current.length !== 1) return;
+  const reason = 'the store had other members, whom no mailbox shows now, and who would lose their roles';
+  throw new GossipStoreError('MailboxUnreachable', `${reason}; resume after one of them was online, or pass \`force\``);
+}
+
+/**
+ * Completes the last lock-out in the background, after a sign-in. Returns a function that stops
+ * that. It holds no reference to the root, which must not outlast this work.
+ */
+export function resumeLockOut(session: Session, root: Uint8Array, earlier: Promise<void>): () => Promise<void> {
+  const stop = new AbortController();
+  return stopperOf(stop, resume(session, root.slice(), earlier, stop.signal));
+}
+
+function stopperOf(stop: AbortController, ended: Promise<void>): () => Promise<void> {
+  return () => {
+    stop.abort();
+    return ended;
+  };
+}
+
+async function resume(session: Session, root: Uint8Array, earlier: Promise<void>, signal: AbortSignal): Promise<void> {
+  const untilRead = async () => {
+    const isRead = ({ mailboxes }: Status) => mailboxes.every(({ state }) => state !== 'reading');
+    await untilStatus(hostOf(session.store), (status) => signal.throwIfAborted() ?? isRead(status), signal);
+    await session.refresh();
+  };
+  try {
+    await earlier;
+    await untilRead();
+    if (session.isSignedOut) await session.call({ signIn: root }).then(untilRead);
+    if (session.entries.some(({ isExposed }) => isExposed)) await lockOut(session, root, { resume: true, signal });
+  } catch {
+    // The stores stay `exposed`, which reports the failure.
+  } finally {
+    root.fill(0);
+  }
+}

@@ -1,0 +1,64 @@
+/** The options of an account, and their checks. */
+import { checkFunction, checkOptions, checkSignal, invalidOptions } from '../check.js';
+import type { CheckedOptions, OpenOptions } from '../options.js';
+import { core, type ProgressOptions } from './calls.js';
+import type { Credentials } from './credentials.js';
+
+export const ACCOUNT_OPTIONS = ['relays', 'storage', 'token', 'referrals', 'ice', 'connection', 'wasm'] as const;
+
+/**
+ * As in `GossipStore.open`. They apply to the account's list, and are the defaults for its stores.
+ * `token` is shown only to `relays`.
+ */
+export interface AccountOptions extends Pick<OpenOptions, (typeof ACCOUNT_OPTIONS)[number]> {}
+
+interface DeviceOptions extends AccountOptions {
+  /**
+   * Whether this device encrypts the stores of the account. Each visit then begins locked, until
+   * `unlock` is called in one tab. It is chosen once, when the device signs in. Default: `false`.
+   */
+  encrypt?: boolean | undefined;
+  /** Aborting it ends the wait for relays or for the other device, and throws its reason. */
+  signal?: AbortSignal | undefined;
+}
+
+export interface CreateOptions extends DeviceOptions, Pick<Credentials, 'passkey'> {
+  /** The person's name, up to 128 bytes. Each store shows it to its members. */
+  name?: string | undefined;
+}
+
+export interface SignInOptions extends DeviceOptions, Credentials {
+  /** With `secret`: whether to create the account if the relays have none. Default: `false`. */
+  create?: boolean | undefined;
+  /** The link that `linkDevice` has shown on a device that is signed in, such as `location`. */
+  link?: string | { readonly href: string } | undefined;
+  /** With `link`: show these four words, which the person compares with the other device's. */
+  onWords?: ((words: readonly string[]) => void) | undefined;
+}
+
+/** Checks those of the options that `open` has, too. */
+export function checkAccountOptions(options: AccountOptions): CheckedOptions {
+  return core.checkOpen('account', pickAccountOptions(options));
+}
+
+export function pickAccountOptions(options: AccountOptions): AccountOptions {
+  return Object.fromEntries(ACCOUNT_OPTIONS.map((name) => [name, options[name]]));
+}
+
+/** Checks that an account has a place to be found again. One in memory may do without. */
+export function checkRelays(method: string, { relays, storage }: CheckedOptions): void {
+  if (relays?.length || (relays && storage === 'memory')) return;
+  throw invalidOptions(method, 'an account is kept in the mailboxes of relays; pass `relays`');
+}
+
+/** Checks options that include those for progress. */
+export function checkProgress<T extends ProgressOptions>(
+  method: string,
+  options: T | undefined,
+  others: readonly (keyof T & string)[],
+): T {
+  const checked = checkOptions(method, options, [...others, 'onProgress', 'signal']);
+  if (checked.onProgress !== undefined) checkFunction(method, 'onProgress', checked.onProgress);
+  checkSignal(method, checked.signal)?.throwIfAborted();
+  return checked;
+}

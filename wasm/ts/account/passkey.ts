@@ -1,0 +1,92 @@
+/** The root of an account from a passkey, by the PRF extension of WebAuthn (Level 3, 10.1.4). */
+import { checkOptions, checkText, invalidOptions } from '../check.js';
+import { GossipStoreError } from '../errors.js';
+import { randomBytes } from './calls.js';
+import { ROOT_BYTES } from './phrase.js';
+
+export interface PasskeyOptions {
+  /** The label of a new passkey in the password manager. Default: the person's name. */
+  name?: string | undefined;
+  /** The domain that the passkey belongs to, such as `example.org`. Default: that of the page. */
+  rpId?: string | undefined;
+}
+
+/** Ed25519, ES256 and RS256. No signature is ever checked, so any will do. */
+const ALGORITHMS = [-8, -7, -257];
+
+const PURPOSE = 'gossipstore 1 passkey';
+
+export function checkPasskey(method: string, passkey: unknown): PasskeyOptions | undefined {
+  if (passkey === undefined || typeof passkey === 'boolean') return passkey ? {} : undefined;
+  if (typeof passkey !== 'object') throw invalidOptions(method, '`passkey` must be true, or `{ name, rpId }`');
+  const { name, rpId } = checkOptions(method, passkey as PasskeyOptions, ['name', 'rpId']);
+  return { name: checkText(method, 'name', name), rpId: checkText(method, 'rpId', rpId) };
+}
+
+/** Creates a passkey, and returns its root. */
+export async function createPasskey(options: PasskeyOptions): Promise<Uint8Array> {
+  const site = options.rpId ?? globalThis.location?.hostname;
+  const name = options.name ?? `${site}, ${new Date().toLocaleDateString()}`;
+  const created = await ask((credentials) =>
+    credentials.create({
+      publicKey: {
+        ...request(),
+        rp: { name: site, id: site },
+        // An id that was used before would replace that passkey, and so destroy its account.
+        user: { id: randomBytes(32), name, displayName: name },
+        pubKeyCredParams: ALGORITHMS.map((alg) => ({ type: 'public-key', alg })),
+        authenticatorSelection: { residentKey: 'required', userVerification: 'required' },
+      },
+    }),
+  );
+  const { enabled, results } = created.getClientExtensionResults().prf ?? {};
+  if (!enabled && !results) throw unsupported('this passkey cannot derive keys');
+  // Some password managers answer differently when creating and when signing in.
+  const root = await readPasskey(options, created.rawId);
+  if (results && String(await toRoot(results.first)) !== String(root)) {
+    throw unsupported('this passkey derives another key each time');
+  }
+  return root;
+}
+
+/** Asks for a passkey, and returns its root. */
+export async function readPasskey({ rpId }: PasskeyOptions, id?: ArrayBuffer): Promise<Uint8Array> {
+  const credential = await ask((credentials) =>
+    credentials.get({
+      publicKey: {
+        ...request(),
+        ...(rpId && { rpId }),
+        allowCredentials: id ? [{ type: 'public-key', id }] : [],
+        // An authenticator has another function for requests without verification.
+        userVerification: 'required',
+      },
+    }),
+  );
+  const output = credential.getClientExtensionResults().prf?.results?.first;
+  if (!output) throw unsupported('this passkey cannot derive keys in this browser');
+  return toRoot(output);
+}
+
+function request() {
+  return { challenge: randomBytes(32), extensions: { prf: { eval: { first: new TextEncoder().encode(PURPOSE) } } } };
+}
+
+async function ask(prompt: (credentials: CredentialsContainer) => Promise<unknown>): Promise<PublicKeyCredential> {
+  const credentials = globalThis.navigator?.credentials;
+  if (!credentials || !globalThis.PublicKeyCredential) throw unsupported('there are no passkeys here');
+  const credential = await prompt(credentials).catch((cause: Error) => {
+    if (cause.name !== 'NotAllowedError') throw unsupported(`the browser has refused (${cause.message})`, cause);
+  });
+  if (credential) return credential as PublicKeyCredential;
+  throw new GossipStoreError('NotAllowed', 'no passkey was confirmed; try again, or use the phrase');
+}
+
+async function toRoot(output: BufferSource): Promise<Uint8Array> {
+  const key = await crypto.subtle.importKey('raw', output, 'HKDF', false, ['deriveBits']);
+  const hkdf = { name: 'HKDF', hash: 'SHA-256', salt: new Uint8Array(), info: new TextEncoder().encode(PURPOSE) };
+  return new Uint8Array(await crypto.subtle.deriveBits(hkdf, key, ROOT_BYTES * 8));
+}
+
+function unsupported(problem: string, cause?: unknown): GossipStoreError {
+  return new GossipStoreError('PasskeyUnsupported', `${problem}; use the phrase instead`, { cause });
+}

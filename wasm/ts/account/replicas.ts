@@ -1,0 +1,120 @@
+/** Opens the stores that a device keeps for an account, and closes them all when it locks. */
+import type { Failure } from '../engine/host.js';
+import type { CheckedOptions } from '../options.js';
+import type { GossipStore } from '../replicated-store.js';
+import { core } from './calls.js';
+import type { Device } from './device.js';
+
+export class Replicas {
+  readonly device: Device;
+  /** The options of the account. */
+  readonly options: CheckedOptions;
+  /** The key for the disk. */
+  readonly key: Uint8Array | undefined;
+  /** The open stores, each with its part. */
+  readonly #open = new Map<GossipStore, string>();
+  /** One more opening of each store in memory, whose data would end with the last. */
+  readonly #retained = new Map<string, Promise<GossipStore>>();
+  readonly #opening = new Set<Promise<unknown>>();
+  #failure: Failure | undefined;
+  /** The error of the application's openings during a sign-out. */
+  #pause: Failure | undefined;
+  #onRetained = async (_: GossipStore) => {};
+
+  constructor(device: Device, options: CheckedOptions, key: Uint8Array | undefined) {
+    this.device = device;
+    this.options = options;
+    this.key = key;
+  }
+
+  /** The open stores, each with its part. */
+  get stores(): [store: GossipStore, part: string][] {
+    for (const store of this.#open.keys()) if (store.internals.host.hasEnded) this.#open.delete(store);
+    return [...this.#open];
+  }
+
+  get isPaused(): boolean {
+    return this.#pause !== undefined;
+  }
+
+  /** Returns the parts that this device has. */
+  async parts(): Promise<Set<string>> {
+    return new Set([...(await this.device.parts()), ...this.#retained.keys()]);
+  }
+
+  /**
+   * Opens a part. The account's token is used only if all relays are the account's.
+   * @param relays those that the store has unless the options name others
+   */
+  open(part: string, relays: readonly string[], options: Partial<CheckedOptions>): Promise<GossipStore> {
+    const failure = this.#failure ?? (options.label === undefined ? undefined : this.#pause);
+    if (failure) return Promise.reject(core.toError(failure));
+    const opening = this.#openNow(part, { ...this.admission(options.relays ?? relays), ...withoutUndefined(options) });
+    this.#opening.add(opening);
+    return opening.finally(() => this.#opening.delete(opening));
+  }
+
+  /** Returns the relays of a store that the account's token is for, or all if it is for none. */
+  usable(relays: readonly string[]): readonly string[] {
+    const trusted = relays.filter((relay) => this.options.token && this.options.relays?.includes(relay));
+    return trusted.length > 0 ? trusted : relays;
+  }
+
+  /** Returns the options of the account that apply to a store with these relays. */
+  admission(relays: readonly string[]): CheckedOptions {
+    const { token, relays: trusted } = this.options;
+    const isTrusted = token && relays.every((relay) => trusted?.includes(relay));
+    return { ...this.options, ...(isTrusted ? { relays } : { relays: undefined, token: undefined }) };
+  }
+
+  /** Calls `visit` with each store in memory, also with later ones. `/testing` links them. */
+  async forEachInMemory(visit: (store: GossipStore) => Promise<void>): Promise<void> {
+    this.#onRetained = visit;
+    for (const store of [...this.#retained.values()]) await visit(await store);
+  }
+
+  /** Closes the stores that the application has opened, and opens none for it until `resume`. */
+  async pause(failure: Failure): Promise<void> {
+    this.#pause = failure;
+    await Promise.allSettled(this.#opening);
+    const shown = this.stores.filter(([store]) => store.name !== store.internals.name);
+    await Promise.allSettled(shown.map(([store]) => close(store, failure)));
+  }
+
+  resume(): void {
+    this.#pause = undefined;
+  }
+
+  /** Closes all stores, and opens no further one. */
+  async end(failure: Failure): Promise<void> {
+    this.#failure = failure;
+    await Promise.allSettled(this.#opening);
+    await Promise.allSettled(this.stores.map(([store]) => close(store, failure)));
+  }
+
+  async #openNow(part: string, options: CheckedOptions): Promise<GossipStore> {
+    const open = async (more?: Partial<CheckedOptions>) => {
+      const store = await core.open({ ...options, name: this.device.nameOf(part), storageKey: this.key, ...more });
+      this.#open.set(store, part);
+      store.addEventListener('status', () => store.internals.host.hasEnded && this.#open.delete(store));
+      return store;
+    };
+    const store = await open({ account: undefined });
+    const isTemporary = options.storage !== this.options.storage && options.label === undefined;
+    if (store.status.storage.kind === 'memory' && !isTemporary && !this.#retained.has(part)) {
+      this.#retained.set(part, open({ account: undefined, label: undefined }));
+      await this.#onRetained((await this.#retained.get(part)) as GossipStore);
+    }
+    return store;
+  }
+}
+
+function close(store: GossipStore, failure: Failure): Promise<void> {
+  store.internals.scheduler.closedFailure = failure;
+  if (failure.code !== 'Closed') store.reportError(failure);
+  return store.close();
+}
+
+function withoutUndefined<T extends object>(options: T): T {
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as T;
+}

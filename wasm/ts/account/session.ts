@@ -1,0 +1,311 @@
+/**
+ * An account while it is open in this page: its own store, and the list that follows from that.
+ * Beside the engine's keys, that store has `name`, `visited`, and for each store `hidden/<slot>`,
+ * `relays/<slot>` and `shared/<slot>`.
+ */
+import { invalidOptions } from '../check.js';
+import type { Failure } from '../engine/host.js';
+import { GossipStoreError } from '../errors.js';
+import type { AccountCall } from '../gossipstore.js';
+import type { CheckedOptions } from '../options.js';
+import type { GossipStore } from '../replicated-store.js';
+import { call, core, forEach, withStore } from './calls.js';
+import { LIST } from './device.js';
+import type { Replicas } from './replicas.js';
+import { type Listed, nameEntries } from './store-list.js';
+import type { Tabs } from './tabs.js';
+
+const HIDDEN = 'hidden/';
+const RELAYS = 'relays/';
+const SHARED = 'shared/';
+
+/** How many relays are recorded for a store beside those of its entry. Two keep its copies. */
+const LATER_RELAYS_MAX = 4;
+/** The most relays that the engine takes. */
+const RELAYS_MAX = 16;
+
+const DAY_MS = 24 * 60 * 60_000;
+/** By default a relay deletes a mailbox after 90 days without a visit. */
+const VISIT_INTERVAL_MS = 30 * DAY_MS;
+
+export class Session {
+  readonly replicas: Replicas;
+  /** The account's own store. */
+  readonly store: GossipStore;
+  entries: readonly Listed[] = [];
+  name: string | undefined;
+  /** Whether the list has arrived. */
+  isComplete = false;
+  isSignedOut = false;
+  /** Called after each reading of the list. */
+  onChanged: () => void = () => {};
+  /** The name that each open store was last given. A name is set once, so that no devices fight. */
+  readonly #names = new WeakMap<GossipStore, string>();
+  /** The membership that each open store was last given. */
+  readonly #memberships = new WeakMap<GossipStore, string>();
+  #reading: Promise<unknown> = Promise.resolve();
+  #nextReading: Promise<void> | undefined;
+  #lastVisitAttempt = 0;
+  readonly #ended = new AbortController();
+  /** The parts of this device, and the account's generation, at the last reading. */
+  #parts = new Set<string>();
+  #generation = '0';
+  /** By slot, the relays that a store has moved to since it was listed. */
+  #laterRelays = new Map<string, readonly string[]>();
+
+  private constructor(replicas: Replicas, store: GossipStore) {
+    this.replicas = replicas;
+    this.store = store;
+    store.internals.watched.add('');
+    store.internals.host.subscribe((event) => {
+      const isNews = ['changed', 'members', 'reopened'].includes(event.event);
+      // A failure leaves the last list standing, and the next call of the account reports it.
+      if (isNews && !store.internals.host.hasEnded) this.refresh().catch(() => {});
+      if (event.event === 'status' && event.status.mailboxes.some(({ state }) => state === 'saved')) this.#visitIfDue();
+    });
+  }
+
+  /** Opens the account's own store. `membership` is needed if the device lacks that. */
+  static async start(replicas: Replicas, membership?: string): Promise<Session> {
+    const { relays } = replicas.options;
+    const session = new Session(replicas, await replicas.open(LIST, relays ?? [], { relays, membership }));
+    await session.refresh().catch(async (error) => {
+      await session.end(error);
+      throw error;
+    });
+    return session;
+  }
+
+  /** The relays of the account. */
+  get relays(): string[] {
+    return [...(this.replicas.options.relays ?? this.store.status.relays.map(({ address }) => address))];
+  }
+
+  call<C extends AccountCall>(account: C) {
+    return call(this.store, account);
+  }
+
+  /** Reads the list again, after all earlier calls. */
+  refresh(): Promise<void> {
+    this.#nextReading ??= this.#reading.then(() => {
+      this.#nextReading = undefined;
+      return this.#read();
+    });
+    this.#reading = this.#nextReading.catch(() => {});
+    return this.#nextReading;
+  }
+
+  find(name: string): Listed | undefined {
+    return this.entries.find((entry) => entry.name === name);
+  }
+
+  /** Adds an entry. The caller has the turn, so that two tabs do not add the same. */
+  async add(name: string, relays: string[], invitation?: string, adopted?: [string, string]): Promise<Listed> {
+    const slot = await this.call({ add: [name, relays, invitation, adopted] });
+    await this.refresh();
+    return this.entries.find((entry) => entry.slot === slot) as Listed;
+  }
+
+  /** Opens a store for the application, and lists it first if it is new. */
+  async open(options: CheckedOptions, tabs: Tabs): Promise<GossipStore> {
+    this.#checkOpen(options);
+    const { name, invitation } = options;
+    let isNewStore = false;
+    const add = async () => {
+      this.#checkFree(name, invitation !== undefined);
+      const named = options.relays ?? (invitation ? (await core.decode(invitation)).relays : []);
+      isNewStore = invitation === undefined;
+      return this.add(name, named.length > 0 ? [...named] : this.relays, invitation);
+    };
+    const entry =
+      (await this.#lookUp(options)) ?? (await tabs.inTurn(async () => (await this.#lookUp(options)) ?? add()));
+    const memberName = this.name ?? options.memberName;
+    const store = await this.openEntry(entry, { ...options, label: entry.name, memberName, isNewStore });
+    store.members.subscribe(() => this.#giveName(store));
+    return store;
+  }
+
+  async openEntry(entry: Listed, options: Partial<CheckedOptions> = {}): Promise<GossipStore> {
+    const { part, membership, slot } = entry;
+    const all = this.relaysOf(entry);
+    // A store that is here remembers its relays.
+    const hasNewRelay = all.some((relay) => !this.#knownRelays(entry).includes(relay));
+    const relays = options.relays ?? (this.#parts.has(part) && !hasNewRelay ? undefined : all);
+    const store = await this.replicas.open(part, all, { ...options, relays, membership });
+    if (options.storage !== 'memory') this.#parts.add(part);
+    store.addEventListener('status', () => this.#recordRelays(store, slot));
+    let wasShared = false;
+    store.members.subscribe(({ length }) => {
+      // After a failure, the next opening tries again.
+      if (wasShared !== length > 1) this.#setShared(slot, length > 1).catch(() => {});
+      wasShared = length > 1;
+    });
+    // Another opening or tab may have the store open with fewer keys.
+    this.#giveKeys(store, this.entries.find((other) => other.slot === slot) ?? entry);
+    return store;
+  }
+
+  /** Returns all relays that a store has used. One at a relay of the account follows that. */
+  relaysOf(entry: Listed): readonly string[] {
+    const known = this.#knownRelays(entry);
+    const own = this.replicas.options.relays ?? [];
+    const added = known.some((relay) => own.includes(relay)) ? own : [];
+    return this.replicas.usable([...new Set([...known, ...added])].slice(0, RELAYS_MAX));
+  }
+
+  /** Returns whether any device has seen other members in a store, and has not seen them go. */
+  isShared({ slot }: Listed): Promise<boolean> {
+    return this.store.has(SHARED + slot);
+  }
+
+  async setHidden({ slot }: Listed, isHidden: boolean): Promise<void> {
+    await this.refresh();
+    await (isHidden ? this.store.set(HIDDEN + slot, this.#generation) : this.store.delete(HIDDEN + slot));
+    await this.refresh();
+  }
+
+  end(failure: Failure): Promise<void> {
+    this.onChanged = () => {};
+    this.#ended.abort();
+    return this.replicas.end(failure);
+  }
+
+  async #read(): Promise<void> {
+    const [{ stores, isComplete }, [, generation], { access }, name, parts] = await Promise.all([
+      this.call('list'),
+      this.call('member'),
+      this.store.internals.scheduler.call({ call: 'status' }),
+      // A thief may have written any bytes.
+      this.store.get('name').catch(() => undefined),
+      this.replicas.parts(),
+    ]);
+    const valuesUnder = async (prefix: string) => {
+      const values = await Promise.all(stores.map(({ slot }) => this.store.get(prefix + slot).catch(() => undefined)));
+      return stores.flatMap(({ slot }, i) => (values[i] === undefined ? [] : [[slot, values[i]] as const]));
+    };
+    const [hidden, relays] = [new Map(await valuesUnder(HIDDEN)), await valuesUnder(RELAYS)];
+    this.#laterRelays = new Map(relays.flatMap(([slot, value]) => (isRelays(value) ? [[slot, value]] : [])));
+    this.#parts = parts;
+    this.#generation = generation;
+    this.entries = nameEntries(stores, { generation, hidden, parts });
+    this.isComplete = isComplete;
+    this.isSignedOut = access === 'signed-out';
+    this.name = isName(name) ? name : undefined;
+    for (const [store, part] of this.replicas.stores) {
+      const entry = this.entries.find((entry) => entry.part === part);
+      if (entry) this.#giveKeys(store, entry);
+      if (entry) this.#giveName(store);
+    }
+    this.onChanged();
+  }
+
+  /** Returns the entry for a name, or for the store of an invitation. */
+  async #lookUp({ name, invitation, store, relays }: CheckedOptions): Promise<Listed | undefined> {
+    await this.refresh();
+    if (invitation === undefined) return this.find(name);
+    const { isInvitationTo } = await core.loadWasm();
+    const named = relays ?? (await core.decode(invitation)).relays;
+    // An entry cannot be deleted, so hiding is the remedy for one of a thief or of a false link.
+    const isDoubted = (entry: Listed) =>
+      entry.isHidden && (this.#generation !== '0' || !entry.relays.some((relay) => named.includes(relay)));
+    const fits = (entry: Listed) =>
+      entry.id === store && !isDoubted(entry) && isInvitationTo(entry.membership, invitation);
+    const members = this.entries.filter(fits);
+    return members.find((entry) => entry.name === entry.addedName) ?? members[0];
+  }
+
+  #checkFree(name: string, isJoining: boolean): void {
+    if (isJoining && this.find(name)) {
+      const reason = `the account has a store named \`${name}\`, and it is not the store of the invitation`;
+      throw new GossipStoreError('NameTaken', `${reason}; give this one another name`);
+    }
+    if (!isJoining && this.entries.some(({ addedName }) => addedName === name)) {
+      const reason = `the account has several stores named \`${name}\`, and a stolen device may have added one`;
+      throw new GossipStoreError('NameTaken', `${reason}; look at each in \`account.stores\`, and \`hide\` the others`);
+    }
+  }
+
+  #knownRelays({ slot, relays }: Listed): string[] {
+    return [...relays, ...(this.#laterRelays.get(slot) ?? [])];
+  }
+
+  async #setShared(slot: string, isShared: boolean): Promise<void> {
+    if (this.isSignedOut || (await this.store.has(SHARED + slot)) === isShared) return;
+    await (isShared ? this.store.set(SHARED + slot, true) : this.store.delete(SHARED + slot));
+  }
+
+  /** Lets new devices find a store after the relays of its entry are gone. */
+  #recordRelays({ status }: GossipStore, slot: string): void {
+    const before = this.#laterRelays.get(slot) ?? [];
+    const known = [...(this.entries.find((entry) => entry.slot === slot)?.relays ?? []), ...before];
+    const found = status.mailboxes.filter(({ relay, state }) => state === 'saved' && !known.includes(relay));
+    if (found.length === 0 || this.isSignedOut) return;
+    const relays = [...found.map(({ relay }) => relay), ...before].slice(0, LATER_RELAYS_MAX);
+    if (String(relays) === String(before)) return;
+    this.#laterRelays.set(slot, relays);
+    // After a failure, the next status tries again.
+    this.store.set(RELAYS + slot, relays).catch(() => this.#laterRelays.set(slot, before));
+  }
+
+  #giveKeys(store: GossipStore, { membership }: Listed): void {
+    if (this.#memberships.get(store) === membership) return;
+    this.#memberships.set(store, membership);
+    // It fails only if the store has ended, which its next call reports.
+    call(store, { useKeys: membership }).catch(() => {});
+  }
+
+  #giveName(store: GossipStore): void {
+    const { name } = this;
+    const me = store.members.get(store.me);
+    const maySign = ['reader', 'writer', 'admin'].includes(store.status.access);
+    if (name === undefined || !me || !maySign || this.#names.get(store) === name) return;
+    this.#names.set(store, name);
+    // After a failure, the next change of the list or of the members tries again.
+    if (me.name !== name) store.members.setName(name).catch(() => this.#names.delete(store));
+  }
+
+  #visitIfDue(): void {
+    if (Date.now() - this.#lastVisitAttempt < DAY_MS) return;
+    this.#lastVisitAttempt = Date.now();
+    // The next day or the next page tries again.
+    this.#visit().catch(() => {});
+  }
+
+  /** Visits all mailboxes once a month, so that relays keep the stores that nobody opens. */
+  async #visit(): Promise<void> {
+    await this.refresh();
+    const visited = await this.store.get('visited').catch(() => undefined);
+    if (typeof visited === 'number' && Math.abs(Date.now() - visited) < VISIT_INTERVAL_MS) return;
+    const { entries } = this;
+    const errors = await forEach(entries, { signal: this.#ended.signal }, (entry) => {
+      const opening = this.openEntry(entry, this.#parts.has(entry.part) ? {} : { storage: 'memory' });
+      return withStore(opening, (store) => call(store, 'visit'));
+    });
+    // A relay that is gone for good must not cause a round at each visit.
+    if (errors.size === 0 || errors.size < entries.length) await this.store.set('visited', Date.now());
+  }
+
+  #checkOpen({ secret, storage, mailbox, relays }: CheckedOptions): void {
+    const refuse = (problem: string) => invalidOptions('open', `${problem}; leave out that option, or \`account\``);
+    if (secret) throw refuse('a store of an account has no `secret`');
+    if (JSON.stringify(storage) !== JSON.stringify(this.replicas.device.storage)) {
+      throw refuse('the stores of an account have its `storage`');
+    }
+    if (this.relays.length > 0 && (mailbox === false || relays?.length === 0)) {
+      throw refuse('the stores of an account need `relays` and their `mailbox`, to reach its other devices');
+    }
+  }
+}
+
+function isRelays(value: unknown): value is string[] {
+  const isAddress = (relay: unknown) => typeof relay === 'string' && /^(wss?:\/)?\/\S{1,500}$/.test(relay);
+  return Array.isArray(value) && value.length <= LATER_RELAYS_MAX && value.every(isAddress);
+}
+
+function isName(name: unknown): name is string {
+  try {
+    return core.checkOpen('any', { memberName: name as string }).memberName !== undefined;
+  } catch {
+    return false;
+  }
+}

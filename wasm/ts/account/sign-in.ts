@@ -1,0 +1,94 @@
+/** The first sign-in of a device. If it fails, the device is as it was before. */
+import { invalidOptions } from '../check.js';
+import { GossipStoreError } from '../errors.js';
+import type { CheckedOptions } from '../options.js';
+import { call, core, hostOf, randomHex, readRoot, withStore } from './calls.js';
+import { Device, LIST } from './device.js';
+import { Replicas } from './replicas.js';
+import { Session } from './session.js';
+import { whyNotInMailbox } from './sign-out.js';
+
+/** The proof with which a device signs in: the root, or the membership from another device. */
+export type Proof = { readonly root: Uint8Array; readonly creates: boolean } | { readonly membership: string };
+
+export interface FirstSignIn {
+  readonly id: string;
+  readonly proof: Proof;
+  readonly encrypts: boolean;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** Returns the id of the account that a proof is for. */
+export async function idOf(proof: Proof): Promise<string> {
+  const id =
+    'root' in proof ? (await readRoot(proof.root)).id : (await core.loadWasm()).readRecoveryCopy(proof.membership);
+  if (id !== undefined) return id;
+  throw new GossipStoreError('NoSuchAccount', 'the other device has sent no account; update the app there');
+}
+
+/** Returns the key for the disk of a device. */
+export async function keyOf(device: Device, proof: Proof): Promise<Uint8Array | undefined> {
+  if (!device.isEncrypted) return undefined;
+  if ('root' in proof) return (await readRoot(proof.root, device.salt)).storageKey;
+  throw invalidOptions(
+    'signIn',
+    'a link cannot encrypt or unlock a device; pass the phrase, the passkey or the secret',
+  );
+}
+
+export async function signInFirst(
+  options: CheckedOptions,
+  { id, proof, encrypts, signal }: FirstSignIn,
+): Promise<Session> {
+  const { storage } = options;
+  // In memory, the salt keeps the devices of one process apart.
+  const salt = encrypts || storage === 'memory' ? randomHex() : '';
+  const device = (await Device.findRemains(storage, id)) ?? new Device(storage, id, salt);
+  checkEncryption(device, encrypts);
+  const replicas = new Replicas(device, options, await keyOf(device, proof));
+  const membership = 'root' in proof ? await find(options, proof.root, proof.creates) : proof.membership;
+  try {
+    signal?.throwIfAborted();
+    const session = await Session.start(replicas, membership);
+    const wait = () => whyNotInMailbox(session.store, signal, ({ arrived }) => arrived);
+    let reason = await wait();
+    await session.refresh();
+    const isNew = !session.isComplete;
+    if ('root' in proof && (!isNew || proof.creates)) await session.call({ signIn: proof.root });
+    if (isNew && 'root' in proof && proof.creates) reason = await wait();
+    await session.refresh();
+    // A thief may have damaged the data of an account. Its list is in the log.
+    if (session.isComplete && !(isNew && reason !== undefined)) return session;
+    if (!('root' in proof) && session.relays.length === 0) return session;
+    throw unreachable(reason);
+  } catch (error) {
+    await replicas.end({ code: 'Closed', message: 'signing in has failed' });
+    await device.forget(LIST);
+    throw error;
+  }
+}
+
+export function checkEncryption(device: Device, encrypts: boolean): void {
+  if (!encrypts || device.salt !== '') return;
+  throw invalidOptions(
+    'signIn',
+    'this device keeps the account without encryption; sign out first, or leave out `encrypt`',
+  );
+}
+
+/** Reads the account's log as a stranger, so that a wrong phrase creates nothing anywhere. */
+async function find(options: CheckedOptions, root: Uint8Array, creates: boolean): Promise<string> {
+  const { stranger } = await readRoot(root);
+  const opening = core.open({ ...options, name: randomHex(), storage: 'memory', membership: stranger });
+  return withStore(opening, (store) =>
+    call(store, { find: [root, creates] }).catch(async (error) => {
+      if (error.code !== 'MailboxUnreachable') throw error;
+      const { relays, mailboxes } = await hostOf(store).call({ call: 'status' });
+      throw unreachable([...relays, ...mailboxes].find(({ error }) => error)?.error ?? 'it keeps no mailboxes');
+    }),
+  );
+}
+
+function unreachable(reason: string | undefined): GossipStoreError {
+  return new GossipStoreError('MailboxUnreachable', `a relay cannot be used (${reason}); mend that, and try again`);
+}

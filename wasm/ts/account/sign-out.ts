@@ -1,0 +1,78 @@
+/** Proves that the mailboxes have everything, before a device deletes its stores. */
+import { GossipStoreError } from '../errors.js';
+import type { Status } from '../gossipstore.js';
+import { isShutOut } from '../membership/access.js';
+import type { GossipStore } from '../replicated-store.js';
+import { whyUnsaved } from '../storage/saving.js';
+import { core, forEach, hostOf, type ProgressOptions, withStore } from './calls.js';
+import { LIST } from './device.js';
+import type { Session } from './session.js';
+
+export interface SignOutOptions extends ProgressOptions {
+  /** Whether to delete the stores even if some writes exist only on this device. */
+  discard?: boolean | undefined;
+}
+
+/**
+ * Uploads a store. Returns the reason if no mailbox has all of it.
+ * @param accepts a further condition to wait for
+ */
+export async function whyNotInMailbox(
+  store: GossipStore,
+  signal?: AbortSignal,
+  accepts: (status: Status) => boolean = () => true,
+): Promise<string | undefined> {
+  const { pending, documents } = store.internals;
+  await pending.allSettled(signal);
+  await documents.save();
+  return whyUnsaved(hostOf(store), (status) => isInMailbox(status) && accepts(status), signal);
+}
+
+/** Uploads all stores of this device. Rejects with `UnsavedWrites` if one has no complete copy. */
+export async function uploadAll(session: Session, options: ProgressOptions): Promise<void> {
+  await session.refresh();
+  const parts = [...(await session.replicas.parts())].filter((part) => part !== LIST);
+  const entryOf = (part: string) => session.entries.find((entry) => entry.part === part);
+  let hasStalled = false;
+  const check = async (store: GossipStore) => {
+    const reason = await whyNotInMailbox(store, options.signal);
+    hasStalled ||= reason !== undefined;
+    if (reason !== undefined) throw new GossipStoreError('UnsavedWrites', reason);
+  };
+  // Each store would wait for the same relays in turn.
+  const isOffline = () => session.store.status.relays.every(({ state, error }) => state !== 'connected' && error);
+  const errors = await forEach(parts, options, async (part) => {
+    const entry = entryOf(part);
+    if (hasStalled && isOffline() && entry?.relays.every((relay) => session.relays.includes(relay))) {
+      throw new GossipStoreError('UnsavedWrites', 'its relays cannot be reached');
+    }
+    if (!entry) throw new GossipStoreError('UnsavedWrites', 'the account does not list it');
+    // The application may have calls under way that have not reached the engine.
+    for (const [store, other] of session.replicas.stores)
+      if (other === part) await store.internals.pending.allSettled();
+    await withStore(session.openEntry(entry), check);
+  });
+  // Last, because a store without its entry cannot be found again.
+  const ofList = await whyNotInMailbox(session.store, options.signal);
+  const reasons = [...errors].map(
+    ([part, error]) => `\`${entryOf(part)?.name ?? part}\` (${core.toError(error).message})`,
+  );
+  if (ofList !== undefined) reasons.push(`the list of stores (${ofList})`);
+  if (reasons.length > 0) throw unsaved(reasons);
+}
+
+function unsaved(reasons: string[]): GossipStoreError {
+  const remedy = 'try again when online and signed in, or pass `{ discard: true }` to `signOut`';
+  return new GossipStoreError('UnsavedWrites', `no mailbox has all of ${reasons.join(', ')}; ${remedy}`);
+}
+
+/** The word of another device does not count: it may sign out at the same time. */
+function isInMailbox({ pending, access, mailboxes, relays, storage }: Status): boolean {
+  // An account for tests keeps nothing anyway.
+  if (relays.length === 0 && storage.kind === 'memory') return true;
+  // Until a mailbox is read, `pending` also counts the word of a device.
+  if (pending > 0 || access === 'signed-out') return false;
+  if (!mailboxes.every(({ state }) => state === 'saved' || state === 'waiting')) return false;
+  // Writes of others may be only here, too, after a relay has lost them.
+  return access === 'reader' || isShutOut(access) || mailboxes.some(({ state }) => state === 'saved');
+}

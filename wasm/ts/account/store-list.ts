@@ -1,0 +1,123 @@
+/** The stores of an account under the names that one device gives them. */
+import type { AccountEntry } from '../gossipstore.js';
+import { Listeners } from '../views/listeners.js';
+import type { View } from '../views/view.js';
+
+/** A store that the person has created or joined, on any device. */
+export interface AccountStore {
+  /** As in `store.id`. */
+  readonly id: string;
+  /** The name for `GossipStore.open`. Of two stores with one name, one has a suffix. */
+  readonly name: string;
+  /** Whether `hide` was called for it. It can still be opened. */
+  readonly hidden: boolean;
+  /** Whether the last `signOutOthers` has yet to reach it, so that a stolen device still has it. */
+  readonly exposed: boolean;
+}
+
+/** An entry with its name and its place on this device. */
+export interface Listed extends AccountEntry {
+  /** The name without a suffix. */
+  readonly addedName: string;
+  readonly isHidden: boolean;
+  /** See `Device`. */
+  readonly part: string;
+}
+
+/** The facts that decide on the names of the entries. */
+export interface Naming {
+  /** The present generation of the account, in hexadecimal. */
+  readonly generation: string;
+  /** For the slot of each hidden entry, the generation in which it was hidden. */
+  readonly hidden: ReadonlyMap<string, unknown>;
+  /** The parts that this device has. */
+  readonly parts: ReadonlySet<string>;
+}
+
+/** Ends the part of a store that this device has first opened while another had the same name. */
+const CONTESTED = '-contested';
+const SUFFIX_DIGITS = 8;
+
+/** Gives each entry a name of its own. */
+export function nameEntries(entries: readonly AccountEntry[], naming: Naming): Listed[] {
+  const groups = new Map<string, AccountEntry[]>();
+  for (const entry of entries) groups.set(entry.name, [...(groups.get(entry.name) ?? []), entry]);
+  const holders = new Set(Array.from(groups.values(), (group) => holderOf(group, naming)));
+  return entries.map((entry) => {
+    const { name, slot } = entry;
+    const stored = [slot, slot + CONTESTED].find((part) => naming.parts.has(part));
+    let shown = name;
+    // A thief may have added an entry with just this suffix.
+    while (!holders.has(entry) && groups.has(shown)) shown += ` (${slot.slice(0, SUFFIX_DIGITS)})`;
+    return {
+      ...entry,
+      name: shown,
+      addedName: name,
+      isHidden: naming.hidden.has(slot),
+      part: stored ?? (groups.get(name)?.length === 1 ? slot : slot + CONTESTED),
+    };
+  });
+}
+
+/**
+ * Returns the entry that keeps a name. Two devices may have added it concurrently. Then each keeps
+ * its own, and a new device takes the older one.
+ *
+ * A thief can add an entry with any name and age, and hide the real one. So after a lock-out only
+ * the person's later choice counts, and without one nobody keeps the name.
+ */
+function holderOf(group: AccountEntry[], { generation, hidden, parts }: Naming): AccountEntry | undefined {
+  const shown = group.filter(({ slot }) => hidden.get(slot) !== generation);
+  const candidates = shown.length > 0 ? shown : group;
+  const own = candidates.find(({ slot }) => parts.has(slot));
+  return own ?? (candidates.length === 1 || generation === '0' ? candidates[0] : undefined);
+}
+
+export function toAccountStore({ id, name, isHidden, isExposed }: Listed): AccountStore {
+  return { id, name, hidden: isHidden, exposed: isExposed };
+}
+
+/** The view `account.stores`. */
+export class StoreList implements View<readonly AccountStore[]> {
+  readonly initial: readonly AccountStore[] = Object.freeze([]);
+  readonly #listeners = new Listeners();
+  #current = this.initial;
+
+  get current(): readonly AccountStore[] {
+    return this.#current;
+  }
+
+  get loaded(): boolean {
+    return this.#current !== this.initial;
+  }
+
+  get ready(): Promise<readonly AccountStore[]> {
+    return new Promise((resolve) => {
+      if (this.loaded) return resolve(this.#current);
+      const stop = this.#listeners.add(() => {
+        if (!this.loaded) return;
+        stop();
+        resolve(this.#current);
+      });
+    });
+  }
+
+  readonly subscribe = (listener: (current: readonly AccountStore[]) => void): (() => void) => {
+    const unsubscribe = this.#listeners.add(() => listener(this.#current));
+    listener(this.#current);
+    return unsubscribe;
+  };
+
+  /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
+  get [Symbol.toStringTag](): string {
+    return 'StoreList';
+  }
+
+  /** @param entries `undefined` while the account is locked or closed */
+  update(entries: readonly Listed[] | undefined): void {
+    const next = entries?.map(toAccountStore) ?? this.initial;
+    if (this.loaded === (entries !== undefined) && JSON.stringify(next) === JSON.stringify(this.#current)) return;
+    this.#current = next;
+    this.#listeners.notify();
+  }
+}

@@ -1,0 +1,44 @@
+/** Waiting for the uploads of a store. */
+import type { StoreHost } from '../engine/host.js';
+import type { Status } from '../gossipstore.js';
+import { accessErrors } from '../membership/access.js';
+import { hasCopy, untilStatus } from '../operations/synced.js';
+
+/** How long a store may be offline or blocked before it is given up, in milliseconds. */
+const STALL_TIMEOUT_MS = 5_000;
+
+type Host = Pick<StoreHost, 'call' | 'subscribe'>;
+
+/**
+ * Waits until all is saved, or until nothing has been on its way for `STALL_TIMEOUT_MS`. Returns
+ * the reason if something is not saved then.
+ */
+export async function whyUnsaved(
+  host: Host,
+  isSaved: (status: Status) => boolean,
+  signal: AbortSignal | undefined,
+): Promise<string | undefined> {
+  const isStalled = (status: Status) => !isSaved(status) && !isBusy(status);
+  const isAtRest = (status: Status) => signal?.throwIfAborted() ?? (isSaved(status) || !isBusy(status));
+  for (;;) {
+    await untilStatus(host, isAtRest, signal);
+    const timeout = AbortSignal.timeout(STALL_TIMEOUT_MS);
+    const status = await untilStatus(host, (status) => timeout.aborted || !isStalled(status), timeout);
+    if (isStalled(status)) return reasonOf(status);
+    if (!isSaved(status)) continue;
+    return (await host.call({ call: 'addingFiles' })) ? 'a file is still being added; try again later' : undefined;
+  }
+}
+
+function isBusy(status: Status): boolean {
+  const { sync, network, mailboxes } = status;
+  if (!hasCopy(status)) return sync === 'saving' || sync === 'checking';
+  return network === 'connecting' || mailboxes.some(({ state }) => state === 'reading' || state === 'saving');
+}
+
+function reasonOf(status: Status): string {
+  const { storage, files, mailboxes, relays } = status;
+  const errors = [...relays, ...mailboxes].map(({ error }) => error);
+  const reasons = [accessErrors(status)[0]?.message, storage.problem, ...errors, files.problem];
+  return reasons.find((reason) => reason !== undefined) ?? 'no relay keeps mailboxes, and no member is online';
+}

@@ -1,0 +1,89 @@
+import type { Account, Credentials, SignOutOthersResult } from '@gossipstore/core/account';
+import { Check, ShieldAlert } from 'lucide-react';
+import { useState } from 'react';
+import { plural } from '../page/words.js';
+import { BoardRow } from './board-row.js';
+import { CredentialsForm } from './credentials-form.js';
+import type { Progress } from './device.js';
+import { Action, Step, TaskStatus } from './parts.js';
+import { useTask } from './task.js';
+
+interface Props {
+  readonly account: Account;
+  /** Whether to finish an earlier lock-out. */
+  readonly resumes: boolean;
+  readonly onDone: () => void;
+}
+
+export function SignOutOthers({ account, resumes, onDone }: Props) {
+  const [progress, setProgress] = useState<Progress>();
+  const [attempt, setAttempt] = useState<SignOutOthersResult & { credentials: Credentials }>();
+  const task = useTask();
+  // It has no signal: a lock-out should go on when the dialog is closed.
+  const start = (credentials: Credentials, resume: boolean) =>
+    task.run(async () => {
+      setProgress(undefined);
+      const onProgress = (...progress: Progress) => setProgress(progress);
+      setAttempt({ ...(await account.signOutOthers({ ...credentials, resume, onProgress })), credentials });
+    });
+  const status = <TaskStatus task={task} busy="Changing the keys of your boards…" progress={progress} />;
+  if (!attempt && progress && task.isBusy) {
+    return (
+      <Step key="busy">
+        <p>Please keep this page open.</p>
+        {status}
+      </Step>
+    );
+  }
+  if (!attempt) {
+    return (
+      <Step key="asked">
+        <p>
+          Do this if you have lost a device. Your other devices keep the cards that they have, but cannot change your
+          boards or see anything new.
+        </p>
+        <CredentialsForm task={task} onSubmit={(credentials) => start(credentials, resumes)} />
+        {status}
+        <p className="hint centred">
+          <button type="button" className="link" onClick={onDone}>
+            Back to my boards
+          </button>
+        </p>
+      </Step>
+    );
+  }
+  if (attempt.failed.length === 0) {
+    return (
+      <Step key="done">
+        <p className="banner done">
+          <Check /> <span>All other devices are signed out.</span>
+        </p>
+        <p>Sign in again on those that you still have. If one was stolen, check the people of each board.</p>
+        <Action onClick={onDone}>Done</Action>
+      </Step>
+    );
+  }
+  return (
+    <Step key="failed">
+      <p className="banner">
+        <ShieldAlert />
+        <span>
+          <b>{plural(attempt.failed.length, 'board')} could not be reached.</b> There, your other devices are still
+          signed in.
+        </span>
+      </p>
+      <ul className="boards" aria-label="Not reached">
+        {attempt.failed.map(({ name }) => (
+          <BoardRow key={name} name={name} account={account} />
+        ))}
+      </ul>
+      {status}
+      <div className="actions">
+        <Action onClick={onDone}>Later</Action>
+        <Action kind="primary" task={task} onClick={() => start(attempt.credentials, true)}>
+          Try again
+        </Action>
+      </div>
+    </Step>
+  );
+}
