@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { GossipStore, type OpenOptions } from '@gossipstore/core';
 import { Account, type CreateOptions, type SignInOptions } from '@gossipstore/core/account';
 import { rescue } from '@gossipstore/core/inspect';
-import { addDevice } from '@gossipstore/core/testing';
-import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { addDevice, connect } from '@gossipstore/core/testing';
+import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { programsFolder } from '../../scripts/paths.mjs';
 import { Relay } from './accounts.js';
 import { errorsOf, failure, open } from './store.js';
@@ -224,6 +224,44 @@ it('gives a contested name to nobody after a lock-out, until the person hides on
   await failure('NameTaken', () => open({ account: phone }, 'notes'));
   await phone.hide(phone.stores.current.find(({ id }) => id === stores[1]?.id)?.name as string);
   expect((await open({ account: phone }, 'notes')).id).toBe(stores[0]?.id);
+});
+
+it('takes the copy on another device as no reason to sign out', async () => {
+  const other = await new Relay().start();
+  onTestFinished(() => other.destroy());
+  const { account, phrase } = await create();
+  const here = await saved('notes', { account, relays: [other.url] });
+  await account.upload();
+  const there = await open({ account: await signIn({ phrase }) }, 'notes');
+  await there.synced();
+  await here.close();
+  await other.stop();
+  const offline = await open({ account }, 'notes');
+  await connect(offline, there);
+  await offline.set('key', 'only on devices');
+  await offline.synced({ peers: 1 });
+  await failure('UnsavedWrites', () => account.signOut());
+  expect(await offline.get('key')).toBe('only on devices');
+});
+
+it('visits the mailboxes of unopened stores after a month', async () => {
+  const other = await new Relay().start();
+  onTestFinished(() => other.destroy());
+  const { account, phrase } = await create();
+  await saved('far', { account, relays: [other.url] });
+  await account.signOut();
+  const now = Date.now;
+  const spies = [
+    vi.spyOn(Date, 'now').mockImplementation(() => now() + 31 * 86_400_000),
+    vi.spyOn(globalThis, 'fetch'),
+  ] as const;
+  onTestFinished(() => void spies.map((spy) => spy.mockRestore()));
+  const device = relay.device();
+  await signIn({ ...device, phrase });
+  await expect
+    .poll(() => spies[1].mock.calls.map(([url]) => url))
+    .toContain(`${other.url.replace('ws', 'http')}/mailbox`);
+  expect(readdirSync(device.storage.directory)).toHaveLength(1);
 });
 
 it('hands a store over only with the root', async () => {

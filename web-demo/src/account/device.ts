@@ -18,12 +18,12 @@ export const currentAccount = (settings: Settings) => Account.current({ relays: 
 /** Returns whether the person has yet to confirm the phrase. Such an account has no boards. */
 export const isUnconfirmed = (account: Account): boolean => !hasAccount() && account.stores.current.length === 0;
 
-/** Creates an account with a passkey. If the browser has none that fits, the phrase is its only key. */
-export async function createAccount(settings: Settings, name: string | undefined): Promise<Created> {
+/** Creates an account. Without a passkey that fits, the phrase is its only key. */
+export async function createAccount(settings: Settings, name: string | undefined, passkey: boolean): Promise<Created> {
   await discardUnconfirmed(settings);
   const options = { relays: relaysOf(settings), name };
   try {
-    return { ...(await Account.create({ ...options, passkey: true })), hasPasskey: true };
+    return { ...(await Account.create({ ...options, passkey })), hasPasskey: passkey };
   } catch (error) {
     if (!(error instanceof GossipStoreError) || error.code !== 'PasskeyUnsupported') throw error;
     return { ...(await Account.create(options)), hasPasskey: false };

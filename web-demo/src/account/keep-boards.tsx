@@ -19,7 +19,8 @@ interface WelcomeProps {
 export function Welcome({ settings, onCreated, onSignIn }: WelcomeProps) {
   const { store } = useBoard();
   const task = useTask();
-  const create = () => task.run(() => createAccount(settings, store.members.get(store.me)?.name).then(onCreated));
+  const create = (passkey: boolean) =>
+    task.run(() => createAccount(settings, store.members.get(store.me)?.name, passkey).then(onCreated));
   return (
     <Step>
       <p>At present, only this browser has the keys to your boards. An account keeps them for you.</p>
@@ -34,8 +35,11 @@ export function Welcome({ settings, onCreated, onSignIn }: WelcomeProps) {
           <Lock /> It needs no email and no password.
         </li>
       </ul>
-      <Action kind="primary" task={task} onClick={create}>
+      <Action kind="primary" task={task} onClick={() => create(true)}>
         <KeyRound /> Create a passkey
+      </Action>
+      <Action task={task} onClick={() => create(false)}>
+        Use only 12 words
       </Action>
       <TaskStatus task={task} busy="Creating your account…" />
       <p className="hint centred">
@@ -78,7 +82,7 @@ function Shown({ words, hasPasskey, onNext }: { words: string[]; hasPasskey: boo
       <p>
         {hasPasskey
           ? 'Your passkey is ready. If you ever lose it, these words bring your boards back.'
-          : 'This browser has no passkey that can keep boards, so these words are your only key.'}{' '}
+          : 'You have no passkey that can keep boards, so these words are your only key.'}{' '}
         <b>Write them down: they are not shown again.</b>
       </p>
       <WordList words={words} label="Your 12 words" />

@@ -19,7 +19,10 @@ export type Choice = 'add-device' | 'sign-out-others' | 'resume' | 'sign-out';
 export function MyBoards({ account, onChoose }: { account: Account; onChoose(choice: Choice): void }) {
   const stores = useView(account.stores).data ?? [];
   const [limit, setLimit] = useState(PAGE_SIZE);
-  const listed = stores.filter(({ hidden }) => !hidden);
+  const [showsHidden, setShowsHidden] = useState(false);
+  const task = useTask();
+  const listed = stores.filter(({ hidden }) => showsHidden || !hidden);
+  const hiddenCount = stores.length - listed.length;
   const exposed = stores.filter(({ exposed }) => exposed).length;
   return (
     <Step>
@@ -35,12 +38,24 @@ export function MyBoards({ account, onChoose }: { account: Account; onChoose(cho
         <p>Your account has no boards yet. Each board that you join appears here.</p>
       ) : (
         <ul className="boards" aria-label="My boards">
-          {listed.slice(0, limit).map(({ name }) => (
-            <BoardRow key={name} name={name} account={account} href={addressOf(name)} />
+          {listed.slice(0, limit).map(({ name, hidden }) => (
+            <BoardRow key={name} name={name} account={account} href={addressOf(name)}>
+              <button
+                type="button"
+                className="button small"
+                onClick={() => task.run(() => account.hide(name, !hidden))}
+              >
+                {hidden ? 'Show' : 'Hide'}
+              </button>
+            </BoardRow>
           ))}
         </ul>
       )}
       {listed.length > limit && <Action onClick={() => setLimit(limit + PAGE_SIZE)}>Show more</Action>}
+      {hiddenCount > 0 && (
+        <Action onClick={() => setShowsHidden(true)}>Show {plural(hiddenCount, 'hidden board')}</Action>
+      )}
+      <TaskStatus task={task} busy="Saving…" />
       <LocalBoards account={account} />
       <div className="menu">
         <button type="button" onClick={() => onChoose('add-device')}>

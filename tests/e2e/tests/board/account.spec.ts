@@ -117,6 +117,9 @@ test('boards follow a person to a second device, survive a lock-out, and return 
     await expect(boardsOf(laptop)).toHaveText([/Porto.*Owner/, /Madeira.*Can edit/]);
     await expect(boardsOf(laptop, 'Only on this device')).toHaveText([/Lisbon/]);
     await review(laptop, 'signed-in');
+    await boardsOf(laptop).first().getByRole('button', { name: 'Hide' }).click();
+    await expect(boardsOf(laptop)).toHaveText([/Madeira/]);
+    await expect(laptop.button('Show 1 hidden board')).toBeVisible();
     await dialogOf(laptop).getByRole('link', { name: 'Madeira' }).click();
     await expect(laptop.card('Pack light')).toBeVisible();
   });
