@@ -8,8 +8,11 @@ use crate::network::{MINUTE, SECOND};
 
 pub(super) type Story = fn(&mut World) -> Flow;
 
+/// Deliberate bugs, each with the promise that it breaks.
+pub(super) type Bugs = &'static [(Mutation, Promise)];
+
 /// Each story, its number of relays, and the bugs that it finds by the promises that they break.
-pub(super) const STORIES: [(Story, usize, &[(Mutation, Promise)]); 9] = [
+pub(super) const STORIES: [(Story, usize, Bugs); 9] = [
     (
         a_device_signs_out_before_a_lock_out,
         1,
