@@ -24,7 +24,8 @@ export function call<C extends AccountCall>(store: GossipStore, account: C): Pro
 }
 
 /** Returns the source of a store's status. Its calls follow those of the application. */
-export function hostOf({ internals: { scheduler, host } }: GossipStore): Pick<StoreHost, 'call' | 'subscribe'> {
+export function hostOf(store: GossipStore): Pick<StoreHost, 'call' | 'subscribe'> {
+  const { scheduler, host } = store.internals;
   return { call: (request) => scheduler.call(request), subscribe: (listener) => host.subscribe(listener) };
 }
 
