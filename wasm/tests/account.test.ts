@@ -153,6 +153,15 @@ it('lists a store that a lock-out cannot reach, and resumes without signing anyb
   expect(phone.status).toBe('signed-in');
 });
 
+it('signs others out of stores that know one relay by two addresses', async () => {
+  const { account, phrase } = await create();
+  const relays = [relay.url, relay.url.replace('127.0.0.1', 'localhost')];
+  for (const name of 'abcde') await (await open({ account, relays }, name)).close();
+  await account.upload();
+  const phone = await signIn({ phrase });
+  expect(await phone.signOutOthers({ phrase })).toEqual({ failed: [] });
+});
+
 it('expels no members when it signs others out after a relay has lost their store', async () => {
   const other = await new Relay().start();
   onTestFinished(() => other.destroy());

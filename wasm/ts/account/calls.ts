@@ -50,7 +50,7 @@ export interface ProgressOptions {
   signal?: AbortSignal | undefined;
 }
 
-/** Works on some items at a time. Returns the errors of those that have failed. */
+/** Works on some items at a time. Returns the errors of those that have failed, in their order. */
 export async function forEach<T>(
   items: readonly T[],
   { onProgress, signal }: ProgressOptions,
@@ -70,7 +70,7 @@ export async function forEach<T>(
   };
   await Promise.all(Array.from({ length: CONCURRENCY }, worker));
   signal?.throwIfAborted();
-  return errors;
+  return new Map(items.filter((item) => errors.has(item)).map((item) => [item, errors.get(item)]));
 }
 
 /** Runs some work with an open store, and closes it. */

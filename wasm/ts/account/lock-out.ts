@@ -41,7 +41,13 @@ export async function lockOut(
     const authority = await session.call({ authority: [root, entry.slot] });
     const rekey = await withStore(opening(entry), async (store) => {
       if (!force && (await session.isShared(entry))) await checkMembers(store);
-      return call(store, { lockOut: [authority, force] });
+      const attempt = () => call(store, { lockOut: [authority, force] });
+      return attempt().catch((error) => {
+        // Two addresses of one relay interrupt each other while they connect, and a lock-out waits
+        // for a lost connection only at its start.
+        if (error.code === 'MailboxUnreachable' && store.status.relays.length > 1) return attempt();
+        throw error;
+      });
     });
     await session.call({ onLockedOut: [entry.slot, rekey] });
   };
