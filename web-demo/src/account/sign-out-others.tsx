@@ -20,11 +20,11 @@ export function SignOutOthers({ account, resumes, onDone }: Props) {
   const [attempt, setAttempt] = useState<SignOutOthersResult & { credentials: Credentials }>();
   const task = useTask();
   // It has no signal: a lock-out should go on when the dialog is closed.
-  const start = (credentials: Credentials, resume: boolean) =>
+  const start = (credentials: Credentials, options: { resume: boolean; force?: boolean }) =>
     task.run(async () => {
       setProgress(undefined);
       const onProgress = (...progress: Progress) => setProgress(progress);
-      setAttempt({ ...(await account.signOutOthers({ ...credentials, resume, onProgress })), credentials });
+      setAttempt({ ...(await account.signOutOthers({ ...credentials, ...options, onProgress })), credentials });
     });
   const status = <TaskStatus task={task} busy="Changing the keys of your boards…" progress={progress} />;
   if (!attempt && progress && task.isBusy) {
@@ -42,7 +42,7 @@ export function SignOutOthers({ account, resumes, onDone }: Props) {
           Do this if you have lost a device. Your other devices keep the cards that they have, but cannot change your
           boards or see anything new.
         </p>
-        <CredentialsForm task={task} onSubmit={(credentials) => start(credentials, resumes)} />
+        <CredentialsForm task={task} onSubmit={(credentials) => start(credentials, { resume: resumes })} />
         {status}
         <p className="hint centred">
           <button type="button" className="link" onClick={onDone}>
@@ -80,10 +80,22 @@ export function SignOutOthers({ account, resumes, onDone }: Props) {
       {status}
       <div className="actions">
         <Action onClick={onDone}>Later</Action>
-        <Action kind="primary" task={task} onClick={() => start(attempt.credentials, true)}>
+        <Action kind="primary" task={task} onClick={() => start(attempt.credentials, { resume: true })}>
           Try again
         </Action>
       </div>
+      <p className="hint centred">
+        If this keeps failing, you can{' '}
+        <button
+          type="button"
+          className="link"
+          disabled={task.isBusy}
+          onClick={() => start(attempt.credentials, { resume: true, force: true })}
+        >
+          sign them out anyway
+        </button>
+        . Recent changes and invitations may then be lost.
+      </p>
     </Step>
   );
 }

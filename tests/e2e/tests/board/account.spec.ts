@@ -41,6 +41,7 @@ test('boards follow a person to a second device, survive a lock-out, and return 
     await review(laptop, 'device-added');
     await laptop.button('Done').click();
     await expect(boardsOf(phone)).toHaveText([/Porto.*Owner/]);
+    await expect(phone.whereabouts).toContainText('in the encrypted mailbox');
   });
 
   await test.step('a board that the phone joins appears on the laptop', async () => {
@@ -55,7 +56,7 @@ test('boards follow a person to a second device, survive a lock-out, and return 
     await review(laptop, 'my-boards');
   });
 
-  // The laptop reaches Madeira by the phone's line, so this also cuts it off from that board.
+  // A lock-out needs each address at which a board was saved, and the phone's line is one of them.
   await phone.setOnline(false);
   phone.line.cut();
   await phone.rename('Pack', 'Pack light');
@@ -76,8 +77,10 @@ test('boards follow a person to a second device, survive a lock-out, and return 
     await review(phone, 'sign-out-refused');
     await phone.page.keyboard.press('Escape');
     await expect(phone.button('My boards')).toBeFocused();
-    await expect(boardsOf(laptop, 'Not reached')).toHaveText([/Madeira/]);
+    await expect(boardsOf(laptop, 'Not reached')).toHaveText([/Porto/, /Madeira/]);
     await review(laptop, 'sign-out-others-failed');
+    await laptop.button('sign them out anyway').click();
+    await expect(boardsOf(laptop, 'Not reached')).toHaveText([/Madeira/]);
     phone.line.restore();
     await laptop.button('Try again').click();
     await expect(dialogOf(laptop)).toContainText('All other devices are signed out');
