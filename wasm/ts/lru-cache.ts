@@ -28,6 +28,7 @@ export const DEFAULT_MAX_MEMORY_BYTES = 64 * 1024 * 1024;
  */
 export type EvictionReason = 'max-items' | 'max-memory' | 'too-large';
 
+/** The limits and callbacks of an `LRUCache`. */
 export interface LRUCacheOptions<V, K = unknown> {
   /** The highest number of entries: an integer from 1, or `Infinity` for no limit. */
   maxItems?: number;

@@ -30,6 +30,7 @@ export interface EngineOptions {
 /** Where a store is kept. */
 export type StorageOption = 'indexeddb' | 'memory' | { readonly directory: string };
 
+/** The options of `GossipStore.open`: a store's relays, schema, storage and account. */
 export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
   /** A result of `defineSchema`. It applies to this opening, and is not stored or sent. */
   schema?: S | undefined;

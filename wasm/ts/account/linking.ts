@@ -27,6 +27,7 @@ const ANSWER = 'answer';
 
 const LINK_TTL_MS = 10 * 60_000;
 
+/** The options of `account.linkDevice`, whose link signs another device in. */
 export interface LinkDeviceOptions {
   /** Show this link as a QR code. It works once, for ten minutes. */
   onLink: (link: string) => void;

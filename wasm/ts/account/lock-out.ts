@@ -9,6 +9,7 @@ import type { Session } from './session.js';
 import { whyNotInMailbox } from './sign-out.js';
 import type { Listed } from './store-list.js';
 
+/** The options of `account.signOutOthers`, which locks all other devices out. */
 export interface SignOutOthersOptions extends Credentials, ProgressOptions {
   /**
    * Whether to go on with the stores that are still `exposed`. Devices that have signed in since
@@ -22,6 +23,7 @@ export interface SignOutOthersOptions extends Credentials, ProgressOptions {
   force?: boolean | undefined;
 }
 
+/** The outcome of `account.signOutOthers` for the stores of the account. */
 export interface SignOutOthersResult {
   /** The stores that other devices can still use. They stay `exposed`. */
   readonly failed: readonly { readonly id: string; readonly name: string; readonly error: GossipStoreError }[];

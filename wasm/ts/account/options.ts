@@ -22,11 +22,13 @@ interface DeviceOptions extends AccountOptions {
   signal?: AbortSignal | undefined;
 }
 
+/** The options of `Account.create`. */
 export interface CreateOptions extends DeviceOptions, Pick<Credentials, 'passkey'> {
   /** The person's name, up to 128 bytes. Each store shows it to its members. */
   name?: string | undefined;
 }
 
+/** The options of `Account.signIn`: the credentials, and the settings of this device. */
 export interface SignInOptions extends DeviceOptions, Credentials {
   /** With `secret`: whether to create the account if the relays have none. Default: `false`. */
   create?: boolean | undefined;

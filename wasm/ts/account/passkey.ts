@@ -4,6 +4,7 @@ import { GossipStoreError } from '../errors.js';
 import { randomBytes } from './calls.js';
 import { ROOT_BYTES } from './phrase.js';
 
+/** The options for creating or using a passkey. */
 export interface PasskeyOptions {
   /** The label of a new passkey in the password manager. Default: the person's name. */
   name?: string | undefined;

@@ -8,6 +8,7 @@ import { core, forEach, hostOf, type ProgressOptions, withStore } from './calls.
 import { LIST } from './device.js';
 import type { Session } from './session.js';
 
+/** The options of `account.signOut`, which removes the account from this device. */
 export interface SignOutOptions extends ProgressOptions {
   /** Whether to delete the stores even if some writes exist only on this device. */
   discard?: boolean | undefined;

@@ -1,4 +1,7 @@
-/** `@gossipstore/core/account`: one person with many devices and many stores, without a server. */
+/**
+ * Brings one person's stores to all of their devices, by a phrase or a passkey.
+ * @module
+ */
 export { Account } from '../account/account.js';
 export type { ProgressOptions } from '../account/calls.js';
 export type { Credentials } from '../account/credentials.js';

@@ -1,6 +1,8 @@
 /**
- * `@gossipstore/core/inspect`: a view into the engine, for inspectors and for teaching. It works in
- * every tab, and costs nothing until it is called.
+ * Shows the messages and the state of the engine, for inspectors and for teaching.
+ *
+ * It works in every tab, and costs nothing until it is called.
+ * @module
  */
 import type { Account } from '../account/account.js';
 import { collectionPrefix, TRACE } from '../engine/prefixes.js';

@@ -1,8 +1,8 @@
 /**
- * `@gossipstore/core/keyv`: a store as the storage of `keyv`, and so of the caches and sessions
- * that are built on it.
+ * Uses a store as the storage of Keyv, and so of the caches and sessions that are built on it.
  *
  * Experimental: it may change in a minor version.
+ * @module
  */
 import { keysIn } from '../operations/keys-in.js';
 import type { GossipStore } from '../replicated-store.js';

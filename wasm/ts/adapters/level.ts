@@ -1,8 +1,8 @@
 /**
- * `@gossipstore/core/level`: a store as an `abstract-level` database, for the packages that keep
- * their data in one.
+ * Uses a store as an `abstract-level` database, for packages that keep their data in one.
  *
  * Experimental: it may change in a minor version.
+ * @module
  */
 import { type AbstractDatabaseOptions, AbstractIterator, AbstractLevel } from 'abstract-level';
 import { keysIn } from '../operations/keys-in.js';

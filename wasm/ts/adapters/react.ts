@@ -1,6 +1,9 @@
 /**
- * `@gossipstore/core/react`: hooks that render live data. All accept `undefined`, and are safe
- * under StrictMode, in concurrent rendering and with hot reload.
+ * Renders live data in React: rows, fields, documents, files and the sync status.
+ *
+ * All hooks accept `undefined`, and are safe under StrictMode, in concurrent rendering and with hot
+ * reload.
+ * @module
  */
 export type { Live } from '../react/live.js';
 export { useAccount } from '../react/use-account.js';

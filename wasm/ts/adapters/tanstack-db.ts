@@ -1,8 +1,8 @@
 /**
- * `@gossipstore/core/tanstack-db`: the rows of a collection for TanStack DB, whose live queries
- * have joins and aggregates.
+ * Feeds the rows of a collection to TanStack DB, whose live queries have joins and aggregates.
  *
  * Experimental: it may change in a minor version.
+ * @module
  */
 import type { CollectionConfig } from '@tanstack/db';
 import type { Collection } from '../replicated-store.js';

@@ -1,4 +1,7 @@
-/** `@gossipstore/core/testing`: several members in one process, without a relay. */
+/**
+ * Tests an app with several members in one process, on a simulated network without a relay.
+ * @module
+ */
 import type { Account } from '../account/account.js';
 import type { LocalHost } from '../engine/local-host.js';
 import { GossipStore, type MemberRole } from '../replicated-store.js';

@@ -1,9 +1,11 @@
 /**
- * `@gossipstore/core/unstorage`: a store as a storage with `getItem` and `setItem`. It is a driver
- * of unstorage. Do not use it for a package that reads once and writes all its state, as Zustand's
- * `persist` does: that erases the changes of others. `@gossipstore/core/zustand` does not.
+ * Uses a store as a driver of unstorage, with `getItem` and `setItem`.
+ *
+ * Do not use it for a package that reads once and writes all its state, as Zustand's `persist`
+ * does: that erases the changes of others. `@gossipstore/core/zustand` does not.
  *
  * Experimental: it may change in a minor version.
+ * @module
  */
 import { keysIn } from '../operations/keys-in.js';
 import type { GossipStore } from '../replicated-store.js';
@@ -34,6 +36,7 @@ interface ItemStorage {
   watch(callback: (event: 'update' | 'remove', key: string) => void): () => void;
 }
 
+/** Returns a driver of unstorage that keeps each item under a key of the store. */
 export function itemStorage(
   store: GossipStore<AnySchema> | Promise<GossipStore<AnySchema>>,
   { prefix = 'item/' }: ItemStorageOptions = {},

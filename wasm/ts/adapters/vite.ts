@@ -1,5 +1,5 @@
 /**
- * A plug-in for Vite that makes the first visit faster.
+ * Makes the first visit of a Vite app faster, by starting the engine's download early.
  * @module
  */
 

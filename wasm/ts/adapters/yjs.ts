@@ -1,6 +1,8 @@
 /**
- * `@gossipstore/core/yjs`: Yjs documents as fields of rows, for text that several people edit. Any
- * editor with a binding for Yjs works with it.
+ * Stores Yjs documents in rows, for text that several people edit.
+ *
+ * Any editor with a binding for Yjs works with it.
+ * @module
  */
 import type { Awareness } from 'y-protocols/awareness';
 import { Doc, encodeStateAsUpdate } from 'yjs';

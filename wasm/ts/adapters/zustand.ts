@@ -1,10 +1,11 @@
 /**
- * `@gossipstore/core/zustand`: the state of a Zustand store, shared with all members.
+ * Shares the state of a Zustand store with all members.
  *
  * Zustand's `persist` reads once and then writes its whole state, which erases the changes of
  * others. Here each field is a key of its own, and changes go both ways.
  *
  * Experimental: it may change in a minor version.
+ * @module
  */
 import type { GossipStore } from '../replicated-store.js';
 import type { AnySchema } from '../schema-types.js';

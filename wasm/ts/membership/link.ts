@@ -8,6 +8,7 @@ import { checkJoin, INVITATION_FIELD, INVITE_OPTIONS, type InviteOptions, type J
 import { hasStore, join } from './join.js';
 import { readField, withField, withoutField } from './url-fields.js';
 
+/** The options of `store.link`: the role that a link gives, its limits and its page. */
 export interface LinkOptions extends InviteOptions {
   /** The address of the page that opens the store. Default: that of this page. */
   page?: string | URL | undefined;

@@ -6,6 +6,7 @@ import { Listeners } from '../views/listeners.js';
 import type { View } from '../views/view.js';
 import { checkRole } from './invitation.js';
 
+/** An entry of `store.members`, with its id, name and role. */
 export type Member = Readonly<MemberInfo>;
 export type WaitingMember = Readonly<WaitingInfo>;
 export type OpenInvitation = Readonly<InvitationInfo>;

@@ -23,6 +23,7 @@ export interface EncodedPresence {
   readonly bytes: Uint8Array;
 }
 
+/** A further presence value of each tab, such as the cursor in one editor. */
 export class PresenceChannel<P = unknown> {
   readonly #publish: (bytes: Uint8Array | undefined) => void;
   readonly #listeners = new Listeners();
