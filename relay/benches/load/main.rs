@@ -5,7 +5,7 @@
 //! argument `stores`, each client has many stores.
 
 #[expect(dead_code, reason = "the tests use the rest")]
-#[path = "../tests/integration/members/client.rs"]
+#[path = "../../tests/integration/members/client.rs"]
 mod client;
 
 use std::{
