@@ -4,6 +4,7 @@
  * Experimental: it may change in a minor version.
  * @module
  */
+
 import { keysIn } from '../operations/keys-in.js';
 import type { GossipStore } from '../replicated-store.js';
 import type { AnySchema } from '../schema-types.js';

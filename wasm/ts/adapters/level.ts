@@ -26,6 +26,8 @@ interface Bounds {
 type Change = { type: 'put'; key: Uint8Array; value: Uint8Array } | { type: 'del'; key: Uint8Array };
 
 /**
+ * An `abstract-level` database that keeps its entries in a store.
+ *
  * Keys are bytes. Each byte becomes a character with the same code, which keeps their order, so
  * ASCII keys are the same in the store. Values are `Uint8Array`s in the store.
  */

@@ -18,7 +18,7 @@ export interface RowInfo<T> {
   readonly conflicts: { readonly [K in keyof T]?: readonly Sibling<Read<T[K]>>[] };
 }
 
-/** A row is frozen, with its arrays and plain objects. Change it by `update`. */
+/** A row as it is read. It is frozen, with its arrays and plain objects: change it by `update`. */
 export type Row<T> = { readonly [K in keyof T]: Read<T[K]> } & RowInfo<T>;
 
 /** The fields of a new row. Its `id` is any text without U+0000, by default a new one. */
