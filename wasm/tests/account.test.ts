@@ -347,6 +347,46 @@ it('refuses a second account, and options that would keep a store from other dev
   expect(namesOf(account)).toEqual([]);
 });
 
+it('keeps an account for each scope of one storage', async () => {
+  const { account: ann, storage } = await create({ name: 'Ann', scope: 'notes' });
+  await saved('diary', { account: ann });
+  await ann.close();
+  expect(await Account.current({ storage })).toBeUndefined();
+  expect(await Account.current({ storage, scope: 'note' })).toBeUndefined();
+  await (await create({ storage })).account.signOut();
+
+  const again = (await Account.current({ storage, scope: 'notes' })) as Account;
+  accounts.push(again);
+  expect([again.name, namesOf(again)]).toEqual(['Ann', ['diary']]);
+  await failure('InvalidOptions', () => Account.current({ storage, scope: 'a_b' }));
+});
+
+it('has the name in the mailbox when `create` resolves', async () => {
+  const { account, phrase } = await create({ name: 'Ann' });
+  expect((account as unknown as { session: { store: GossipStore } }).session.store.status.pending).toBe(0);
+  await account.signOut({ discard: true });
+  expect((await signIn({ phrase })).name).toBe('Ann');
+});
+
+it('does not advise `force` after a forced lock-out has failed', async () => {
+  const gone = await new Relay().start();
+  onTestFinished(() => gone.destroy());
+  const { account, phrase } = await create({ relays: [gone.url] });
+  await gone.stop();
+  const { message } = await failure('MailboxUnreachable', () => account.signOutOthers({ phrase, force: true }));
+  expect(message).toContain('even a forced lock-out needs one');
+});
+
+it('names the erased mailbox as the reason why it cannot sign out', async () => {
+  const { account } = await create();
+  const store = await saved('notes', { account });
+  await store.eraseMailbox();
+  const { message } = await failure('UnsavedWrites', () => account.signOut());
+  expect(message).toContain('after `eraseMailbox`, write to the store');
+  await store.set('key', 'again');
+  await account.signOut();
+});
+
 it('has devices without a relay, for the tests of apps', async () => {
   const { account, phrase } = await create({ relays: [], storage: 'memory', name: 'Ann' });
   await (await open({ account }, 'notes')).set('key', 1);

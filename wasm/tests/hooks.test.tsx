@@ -11,6 +11,7 @@ import {
   useFileUrl,
   useStatus,
   useStore,
+  useText,
   useView,
 } from '@gossipstore/core/react';
 import { connect } from '@gossipstore/core/testing';
@@ -20,7 +21,7 @@ import { renderToString } from 'react-dom/server';
 // @ts-expect-error it has no types
 import { act, create } from 'react-test-renderer';
 import { describe, expect, it } from 'vitest';
-import { schema } from './notes.js';
+import { noteOf, editor as openNote, schema } from './notes.js';
 import { meet, member, open } from './store.js';
 
 Object.assign(globalThis, { IS_REACT_ACT_ENVIRONMENT: true });
@@ -203,6 +204,40 @@ it('keeps a document open through edits, and opens it again when its row returns
   await shows(body, '2 milk');
   await act(async () => body.unmount());
   await expect.poll(() => opened[1]?.signal.aborted).toBe(true);
+});
+
+describe('useText', () => {
+  it('follows the texts of a list, and keeps each text until the next is read', async () => {
+    const store = await member({ schema });
+    const notes = store.collection('notes');
+    const { text } = await openNote(store);
+    text.insert(0, 'milk');
+    const rendered = new Set<string>();
+    function Texts() {
+      const texts = useText(useView(notes.view()).data?.map(({ body }) => body) ?? []);
+      const shown = texts.map(({ data }) => `[${data ?? 'loading'}]`).join('');
+      rendered.add(shown);
+      return shown;
+    }
+    const list = await render(<Texts />);
+    await shows(list, '[milk]');
+    rendered.clear();
+    text.insert(0, 'oat ');
+    await shows(list, '[oat milk]');
+    expect(rendered).not.toContain('[loading]');
+    await act(() => notes.insert({ id: 'a' }));
+    await shows(list, '[][oat milk]');
+    await act(async () => list.unmount());
+  });
+
+  it('renders the error of a text that cannot be read', async () => {
+    const store = await member({ schema });
+    await store.collection('notes').insert({ id: 'r' });
+    const { body } = await noteOf(store);
+    await store.collection('notes').delete('r');
+    const Text = () => `${useText(body).error?.code} ${useText(undefined).loading}`;
+    await shows(await render(<Text />), 'NoSuchRow true');
+  });
 });
 
 describe('useField', () => {

@@ -1,13 +1,14 @@
 /** `Account`, the public API of `/account`. */
 import { checkFlag, checkOptions, checkSignal, checkText, invalidOptions } from '../check.js';
 import { GossipStoreError } from '../errors.js';
-import type { CheckedOptions, StorageOption, StoreOpener } from '../options.js';
+import type { CheckedOptions, StoreOpener } from '../options.js';
 import type { GossipStore } from '../replicated-store.js';
 import type { AnySchema } from '../schema-types.js';
 import type { View } from '../views/view.js';
 import { adopt } from './adoption.js';
 import { call, core, type ProgressOptions, randomBytes } from './calls.js';
 import { CREDENTIALS, type Credentials, rootOf } from './credentials.js';
+import type { AccountLocation } from './device.js';
 import { type AccountStatus, Lifecycle, SIGNED_OUT } from './lifecycle.js';
 import { type LinkDeviceOptions, offerAccount, receiveAccount } from './linking.js';
 import type { SignOutOthersOptions, SignOutOthersResult } from './lock-out.js';
@@ -18,6 +19,7 @@ import {
   checkAccountOptions,
   checkProgress,
   checkRelays,
+  checkScope,
   pickAccountOptions,
   type SignInOptions,
 } from './options.js';
@@ -29,7 +31,7 @@ import { type SignOutOptions, uploadAll } from './sign-out.js';
 import { type AccountStore, toAccountStore } from './store-list.js';
 import { Tabs } from './tabs.js';
 
-/** The account of one storage in this page, and the turns of the calls that change it. */
+/** The account of one location in this page, and the turns of the calls that change it. */
 interface Seat {
   readonly tabs: Tabs;
   account?: Account | undefined;
@@ -40,7 +42,7 @@ const seats = new Map<string, Seat>();
 /**
  * One person on all their devices. Pass it to `GossipStore.open`, `join` or `openLink`, and the
  * store appears on the other devices, with the same member and role. An origin, or a directory,
- * has one account at a time.
+ * has one account at a time in each `scope`.
  */
 export class Account {
   /** The id of the account, in hexadecimal. It is the same on all devices, and is no secret. */
@@ -68,8 +70,6 @@ export class Account {
     if (await Account.current(pickAccountOptions(options))) throw taken();
     const root = asked ? await createPasskey({ ...asked, name: asked.name ?? name }) : randomBytes(ROOT_BYTES);
     const account = await Account.#signIn('create', checked, { root, creates: true }, options);
-    // The person must get the phrase in any case, and can set the name again.
-    if (name !== undefined) await account.setName(name).catch(() => {});
     return { account, phrase: toPhrase(root) };
   }
 
@@ -104,7 +104,7 @@ export class Account {
   static async current(options?: AccountOptions): Promise<Account | undefined> {
     const checked = checkAccountOptions(checkOptions('current', options, ACCOUNT_OPTIONS));
     if (checked.relays) checkRelays('current', checked);
-    const seat = seatOf(checked.storage);
+    const seat = seatOf({ storage: checked.storage, scope: checkScope('current', options?.scope) });
     if (seat.account && seat.account.status !== 'closed') return seat.account;
     return seat.tabs.inTurn(() => Account.#load(seat, checked));
   }
@@ -295,10 +295,11 @@ export class Account {
     return seat.account;
   }
 
-  static async #signIn(method: string, options: CheckedOptions, proof: Proof, given: SignInOptions): Promise<Account> {
+  static async #signIn(method: string, options: CheckedOptions, proof: Proof, given: CreateOptions): Promise<Account> {
     const encrypts = checkFlag(method, 'encrypt', given.encrypt);
-    const first: FirstSignIn = { id: await idOf(proof), proof, encrypts, signal: checkSignal(method, given.signal) };
-    const seat = seatOf(options.storage);
+    const signal = checkSignal(method, given.signal);
+    const first: FirstSignIn = { id: await idOf(proof), proof, encrypts, name: given.name, signal };
+    const seat = seatOf({ storage: options.storage, scope: checkScope(method, given.scope) });
     return seat.tabs.inTurn(async () => {
       const present = await Account.#load(seat, options);
       if (present && present.id !== first.id) throw taken();
@@ -313,10 +314,10 @@ export class Account {
 }
 
 /** Each account in memory is a device of its own. */
-function seatOf(storage: StorageOption): Seat {
-  const key = JSON.stringify(storage);
-  const seat = seats.get(key) ?? { tabs: new Tabs(storage) };
-  if (storage !== 'memory') seats.set(key, seat);
+function seatOf(location: AccountLocation): Seat {
+  const key = JSON.stringify(location);
+  const seat = seats.get(key) ?? { tabs: new Tabs(location) };
+  if (location.storage !== 'memory') seats.set(key, seat);
   return seat;
 }
 

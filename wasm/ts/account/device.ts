@@ -2,7 +2,7 @@
  * The stores that one device keeps for an account. Their names hold all that has to be readable
  * before unlocking:
  *
- *     gossipstore-account_<id>_<salt>_<part>
+ *     gossipstore-account_[<scope>-]<id>_<salt>_<part>
  *
  * The salt is empty without encryption. The part is `list` for the account's own store, the slot of
  * a listed one, or `leaving` for the marker of a deletion.
@@ -14,28 +14,37 @@ import { core, withStore } from './calls.js';
 export const LIST = 'list';
 const LEAVING = 'leaving';
 
-export class Device {
+/** The place of one account. */
+export interface AccountLocation {
   readonly storage: StorageOption;
+  /** The result of `checkScope`. */
+  readonly scope: string;
+}
+
+export class Device implements AccountLocation {
+  readonly storage: StorageOption;
+  readonly scope: string;
   /** The id of the account. */
   readonly id: string;
   /** Makes the key for the disk differ from that of other devices. */
   readonly salt: string;
 
-  constructor(storage: StorageOption, id: string, salt: string) {
+  constructor({ storage, scope }: AccountLocation, id: string, salt: string) {
     this.storage = storage;
+    this.scope = scope;
     this.id = id;
     this.salt = salt;
   }
 
   /** Returns the account that is signed in. It first completes an interrupted deletion. */
-  static async find(storage: StorageOption): Promise<Device | undefined> {
-    for (const device of await Device.#withPart(storage, (part) => part === LEAVING)) await device.#erase();
-    return (await Device.#withPart(storage, (part) => part === LIST))[0];
+  static async find(location: AccountLocation): Promise<Device | undefined> {
+    for (const device of await Device.#withPart(location, (part) => part === LEAVING)) await device.#erase();
+    return (await Device.#withPart(location, (part) => part === LIST))[0];
   }
 
   /** Returns the device of stores whose list the browser has lost. They may have unsent writes. */
-  static async findRemains(storage: StorageOption, id: string): Promise<Device | undefined> {
-    return (await Device.#withPart(storage, () => true)).find((device) => device.id === id);
+  static async findRemains(location: AccountLocation, id: string): Promise<Device | undefined> {
+    return (await Device.#withPart(location, () => true)).find((device) => device.id === id);
   }
 
   get isEncrypted(): boolean {
@@ -43,7 +52,7 @@ export class Device {
   }
 
   nameOf(part: string): string {
-    return `${ACCOUNT_PREFIX}${this.id}_${this.salt}_${part}`;
+    return `${ACCOUNT_PREFIX}${this.scope}${this.id}_${this.salt}_${part}`;
   }
 
   /** Returns the parts that are stored. */
@@ -70,11 +79,13 @@ export class Device {
     await this.forget(LEAVING);
   }
 
-  static async #withPart(storage: StorageOption, accepts: (part: string) => boolean): Promise<Device[]> {
-    const names = (await core.allNamesIn(storage)).filter((name) => name.startsWith(ACCOUNT_PREFIX));
+  static async #withPart(location: AccountLocation, accepts: (part: string) => boolean): Promise<Device[]> {
+    const prefix = ACCOUNT_PREFIX + location.scope;
+    const names = (await core.allNamesIn(location.storage)).filter((name) => name.startsWith(prefix));
     return names.flatMap((name) => {
-      const [id = '', salt = '', part = ''] = name.slice(ACCOUNT_PREFIX.length).split('_');
-      return accepts(part) ? [new Device(storage, id, salt)] : [];
+      const [id = '', salt = '', part = ''] = name.slice(prefix.length).split('_');
+      const isOtherScope = id.includes('-');
+      return !isOtherScope && accepts(part) ? [new Device(location, id, salt)] : [];
     });
   }
 }

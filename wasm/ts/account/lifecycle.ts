@@ -16,6 +16,8 @@ import { StoreList } from './store-list.js';
 import type { Order, Tabs } from './tabs.js';
 
 /**
+ * Whether this device can use its account.
+ *
  * `signed-in`: all works. `locked`: the device is encrypted, and waits for `unlock`. `signed-out`:
  * another device has signed this one out; it keeps its data, and syncs again after `unlock`.
  * `closed`: this object has ended, by `close`, or by `signOut` in any tab.
@@ -67,7 +69,7 @@ export class Lifecycle {
 
   /** Opens the account that a device has, or finds it locked. The caller has the turn. */
   static async load(tabs: Tabs, options: CheckedOptions): Promise<Lifecycle | undefined> {
-    const device = await Device.find(options.storage);
+    const device = await Device.find(tabs.location);
     if (!device) return undefined;
     const account = new Lifecycle(tabs, device, options);
     await account.#resume().catch((error) => account.#end(CLOSED).then(() => Promise.reject(error)));
@@ -80,7 +82,7 @@ export class Lifecycle {
 
   /** Signs in a device that has no account. The caller has the turn. */
   static async signIn(tabs: Tabs, options: CheckedOptions, first: FirstSignIn): Promise<Lifecycle> {
-    const session = await signInFirst(options, first);
+    const session = await signInFirst(tabs.location, options, first);
     const account = new Lifecycle(tabs, session.replicas.device, options);
     await account.#start(session);
     account.#onSignedIn(first.proof);
@@ -194,7 +196,7 @@ export class Lifecycle {
   /** Opens the account if that needs no root, or ends it if the device has signed out. */
   async #resume(key?: Uint8Array): Promise<void> {
     if (this.#state !== LOCKED && this.#state !== PAUSED) return;
-    const device = await Device.find(this.device.storage);
+    const device = await Device.find(this.device);
     if (device?.nameOf('') !== this.device.nameOf('')) return this.#end(SIGNED_OUT);
     const known = device.isEncrypted ? (key ?? (await this.tabs.askForKey())) : undefined;
     if (known || !device.isEncrypted) await this.#start(await Session.start(new Replicas(device, this.options, known)));

@@ -34,8 +34,9 @@ export async function lockOut(
   root: Uint8Array,
   { resume = false, force = false, ...progress }: Omit<SignOutOthersOptions, keyof Credentials>,
 ): Promise<SignOutOthersResult> {
+  const explain = (error: GossipStoreError) => (force && error.code === 'MailboxUnreachable' ? noMailbox() : error);
   // The account comes first. A thief could otherwise read the entries that are added meanwhile.
-  await session.call({ beginLockOut: [root, resume, force] });
+  await session.call({ beginLockOut: [root, resume, force] }).catch((error) => Promise.reject(explain(error)));
   await session.refresh();
   // The thief can use each relay that the store has had, whichever this device uses.
   const opening = (entry: Listed) => session.openEntry(entry, { relays: session.relaysOf(entry) });
@@ -61,7 +62,12 @@ export async function lockOut(
   // Without this upload, other devices only show more stores as exposed than there are.
   await whyNotInMailbox(session.store, progress.signal);
   await session.refresh();
-  return { failed: Array.from(errors, ([{ id, name }, error]) => ({ id, name, error: core.toError(error) })) };
+  return { failed: Array.from(errors, ([{ id, name }, error]) => ({ id, name, error: explain(core.toError(error)) })) };
+}
+
+function noMailbox(): GossipStoreError {
+  const reason = 'no mailbox has answered, and even a forced lock-out needs one';
+  return new GossipStoreError('MailboxUnreachable', `${reason}; try again when a relay can be reached`);
 }
 
 /** The owner's new key would undo all invitations if the relays have lost them. */

@@ -4,13 +4,25 @@ import type { CheckedOptions, OpenOptions } from '../options.js';
 import { core, type ProgressOptions } from './calls.js';
 import type { Credentials } from './credentials.js';
 
-export const ACCOUNT_OPTIONS = ['relays', 'storage', 'token', 'referrals', 'ice', 'connection', 'wasm'] as const;
+const STORE_OPTIONS = ['relays', 'storage', 'token', 'referrals', 'ice', 'connection', 'wasm'] as const;
+export const ACCOUNT_OPTIONS = [...STORE_OPTIONS, 'scope'] as const;
+
+/** A scope becomes a part of the names of databases and folders. */
+const SCOPE = /^[a-z\d]{1,20}$/;
 
 /**
+ * The relays and the storage of an account.
+ *
  * As in `GossipStore.open`. They apply to the account's list, and are the defaults for its stores.
  * `token` is shown only to `relays`.
  */
-export interface AccountOptions extends Pick<OpenOptions, (typeof ACCOUNT_OPTIONS)[number]> {}
+export interface AccountOptions extends Pick<OpenOptions, (typeof STORE_OPTIONS)[number]> {
+  /**
+   * Separates the accounts of apps that share an origin or a directory: each scope signs in and out
+   * by itself. Up to 20 lowercase letters and digits. It is no security boundary.
+   */
+  scope?: string | undefined;
+}
 
 interface DeviceOptions extends AccountOptions {
   /**
@@ -40,7 +52,14 @@ export interface SignInOptions extends DeviceOptions, Credentials {
 
 /** Checks those of the options that `open` has, too. */
 export function checkAccountOptions(options: AccountOptions): CheckedOptions {
-  return core.checkOpen('account', pickAccountOptions(options));
+  return core.checkOpen('account', Object.fromEntries(STORE_OPTIONS.map((name) => [name, options[name]])));
+}
+
+/** Returns the scope as a prefix for names, which is empty by default. */
+export function checkScope(method: string, scope: unknown): string {
+  if (scope === undefined) return '';
+  if (typeof scope === 'string' && SCOPE.test(scope)) return `${scope}-`;
+  throw invalidOptions(method, '`scope` is not valid; pass up to 20 lowercase letters and digits');
 }
 
 export function pickAccountOptions(options: AccountOptions): AccountOptions {

@@ -3,7 +3,7 @@ import { invalidOptions } from '../check.js';
 import { GossipStoreError } from '../errors.js';
 import type { CheckedOptions } from '../options.js';
 import { call, core, hostOf, randomHex, readRoot, withStore } from './calls.js';
-import { Device, LIST } from './device.js';
+import { type AccountLocation, Device, LIST } from './device.js';
 import { Replicas } from './replicas.js';
 import { Session } from './session.js';
 import { whyNotInMailbox } from './sign-out.js';
@@ -15,6 +15,8 @@ export interface FirstSignIn {
   readonly id: string;
   readonly proof: Proof;
   readonly encrypts: boolean;
+  /** The person's name, for a new account. */
+  readonly name: string | undefined;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -37,13 +39,14 @@ export async function keyOf(device: Device, proof: Proof): Promise<Uint8Array | 
 }
 
 export async function signInFirst(
+  location: AccountLocation,
   options: CheckedOptions,
-  { id, proof, encrypts, signal }: FirstSignIn,
+  { id, proof, encrypts, name, signal }: FirstSignIn,
 ): Promise<Session> {
   const { storage } = options;
   // In memory, the salt keeps the devices of one process apart.
   const salt = encrypts || storage === 'memory' ? randomHex() : '';
-  const device = (await Device.findRemains(storage, id)) ?? new Device(storage, id, salt);
+  const device = (await Device.findRemains(location, id)) ?? new Device(location, id, salt);
   checkEncryption(device, encrypts);
   const replicas = new Replicas(device, options, await keyOf(device, proof));
   const membership = 'root' in proof ? await find(options, proof.root, proof.creates) : proof.membership;
@@ -55,6 +58,7 @@ export async function signInFirst(
     await session.refresh();
     const isNew = !session.isComplete;
     if ('root' in proof && (!isNew || proof.creates)) await session.call({ signIn: proof.root });
+    if (name !== undefined) await session.store.set('name', name);
     if (isNew && 'root' in proof && proof.creates) reason = await wait();
     await session.refresh();
     // A thief may have damaged the data of an account. Its list is in the log.

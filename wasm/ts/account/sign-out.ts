@@ -63,7 +63,7 @@ export async function uploadAll(session: Session, options: ProgressOptions): Pro
 }
 
 function unsaved(reasons: string[]): GossipStoreError {
-  const remedy = 'try again when online and signed in, or pass `{ discard: true }` to `signOut`';
+  const remedy = 'mend that and try again, or pass `{ discard: true }` to `signOut`';
   return new GossipStoreError('UnsavedWrites', `no mailbox has all of ${reasons.join(', ')}; ${remedy}`);
 }
 

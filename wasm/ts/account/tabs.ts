@@ -4,8 +4,8 @@
  */
 
 import { isServer } from '../engine/server.js';
-import type { StorageOption } from '../options.js';
 import { openChannel } from './changes.js';
+import type { AccountLocation } from './device.js';
 
 /** The lock under which the account of a device, or its list, is changed. */
 const TURN_LOCK = 'gossipstore:account/turn';
@@ -23,14 +23,16 @@ export type Order = 'lock' | 'pause';
 type Message = { type: Order } | { type: 'ask' } | { type: 'key'; key: Uint8Array };
 
 export class Tabs {
+  readonly location: AccountLocation;
   readonly #locks: LockManager | undefined;
   #channel: BroadcastChannel | undefined;
   #turn: Promise<unknown> = Promise.resolve();
   #release: (() => void) | undefined;
   #onKey: (key: Uint8Array) => void = () => {};
 
-  constructor(storage: StorageOption) {
-    this.#locks = storage === 'indexeddb' && !isServer() ? globalThis.navigator?.locks : undefined;
+  constructor(location: AccountLocation) {
+    this.location = location;
+    this.#locks = location.storage === 'indexeddb' && !isServer() ? globalThis.navigator?.locks : undefined;
   }
 
   /** Runs some work while no other call of any tab changes the account. */
@@ -42,7 +44,7 @@ export class Tabs {
 
   /** Obeys the other tabs, and gives them the key, until `stopListening`. */
   listen(onOrder: (order: Order) => void, key: () => Uint8Array | undefined): void {
-    this.#channel = this.#locks && openChannel(CHANNEL);
+    this.#channel = this.#locks && openChannel(this.#scoped(CHANNEL));
     this.#channel?.addEventListener('message', ({ data }: MessageEvent<Message>) => {
       const own = key();
       if (data.type === 'key') this.#onKey(data.key);
@@ -81,12 +83,16 @@ export class Tabs {
   /** Returns the key for the disk, if another tab is unlocked. */
   async askForKey(): Promise<Uint8Array | undefined> {
     const state = await this.#locks?.query().catch(() => undefined);
-    if (!state?.held?.some(({ name }) => name === SESSION_LOCK)) return undefined;
+    if (!state?.held?.some(({ name }) => name === this.#scoped(SESSION_LOCK))) return undefined;
     return new Promise((resolve) => {
       this.#onKey = resolve;
       this.#send({ type: 'ask' });
       setTimeout(resolve, KEY_TIMEOUT_MS, undefined);
     }).finally(() => (this.#onKey = () => {})) as Promise<Uint8Array | undefined>;
+  }
+
+  #scoped(name: string): string {
+    return this.location.scope + name;
   }
 
   #send(message: Message): void {
@@ -96,7 +102,7 @@ export class Tabs {
   /** Also runs the work if the browser refuses the lock, or its signal aborts. */
   async #withLock<T>(name: string, options: LockOptions, work: () => Promise<T>): Promise<T> {
     let result: Promise<T> | undefined;
-    await this.#locks?.request(name, options, () => (result = work())).catch(() => {});
+    await this.#locks?.request(this.#scoped(name), options, () => (result = work())).catch(() => {});
     return result ?? work();
   }
 }

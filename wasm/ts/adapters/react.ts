@@ -12,4 +12,5 @@ export { type FieldProps, useField } from '../react/use-field.js';
 export { useFileUrl } from '../react/use-file-url.js';
 export { useStatus } from '../react/use-status.js';
 export { useStore } from '../react/use-store.js';
+export { useText } from '../react/use-text.js';
 export { useView } from '../react/use-view.js';

@@ -27,12 +27,17 @@ export function useEach<Source, T>(
   given: Source | undefined | readonly (Source | undefined)[],
   observer: Observer<Source, T>,
 ): T | readonly T[] {
-  const last = useRef<readonly (Source | undefined)[]>([]);
-  const sources = reuse(last.current, Array.isArray(given) ? [...given] : [given]);
-  last.current = sources;
+  const sources = useStable<Source | undefined>(Array.isArray(given) ? [...given] : [given]);
   const { subscribe, read, readInitial } = useMemo(() => combine(sources, observer), [sources]);
   const values = useSyncExternalStore(subscribe, read, readInitial);
   return Array.isArray(given) ? values : (values[0] as T);
+}
+
+/** Returns the same array for as long as it has the same items. */
+export function useStable<T>(items: readonly T[]): readonly T[] {
+  const last = useRef(items);
+  last.current = reuse(last.current, items);
+  return last.current;
 }
 
 function combine<Source, T>(sources: readonly (Source | undefined)[], observer: Observer<Source, T>) {

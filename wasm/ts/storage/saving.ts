@@ -7,6 +7,10 @@ import { hasCopy, untilStatus } from '../operations/synced.js';
 /** How long a store may be offline or blocked before it is given up, in milliseconds. */
 const STALL_TIMEOUT_MS = 5_000;
 
+/** The status does not tell an erased mailbox from a relay that keeps none. */
+const NO_MAILBOX =
+  'the store has no mailbox: use a relay that keeps them, or after `eraseMailbox`, write to the store again';
+
 type Host = Pick<StoreHost, 'call' | 'subscribe'>;
 
 /**
@@ -40,5 +44,5 @@ function reasonOf(status: Status): string {
   const { storage, files, mailboxes, relays } = status;
   const errors = [...relays, ...mailboxes].map(({ error }) => error);
   const reasons = [accessErrors(status)[0]?.message, storage.problem, ...errors, files.problem];
-  return reasons.find((reason) => reason !== undefined) ?? 'no relay keeps mailboxes, and no member is online';
+  return reasons.find((reason) => reason !== undefined) ?? NO_MAILBOX;
 }
