@@ -10,7 +10,7 @@ import { ROOT } from './paths.mjs';
 import { setup } from './setup.mjs';
 import { packForApp } from './tarballs.mjs';
 
-const USAGE = `npm run app:create -- ../my-app [--template plain|react|vue|svelte]   makes a new app
+const USAGE = `npm run app:create -- ../my-app [--template plain|react|vue|svelte|notes]   makes a new app
     npm run app:add -- ../my-app   adds the packages to an app, or updates them
     With --no-build, both use the packages and the relay as they were last built.`;
 
@@ -40,7 +40,7 @@ await main(async ([command, ...args]) => {
   heading('Next');
   const next =
     command === 'create'
-      ? 'npm run dev   # press Invite, and open the link in a private window'
+      ? 'npm run dev   # invite somebody, and open the link in a private window'
       : 'npx @gossipstore/relay   # prints the address for `relays`';
   console.log(`  cd "${app}"\n  ${next}\n`);
   if (!isPackageBuilt('release'))

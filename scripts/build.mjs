@@ -13,6 +13,7 @@ import {
   EXAMPLES_DIST,
   INSPECTOR_DIST,
   INTEROP_DIST,
+  NOTES_DIST,
   npmBin,
   PACKAGE_DIST,
   PLAYGROUND_DIST,
@@ -35,7 +36,13 @@ export const WASM_TESTS = [
 ];
 
 /** The folders of the site by their paths. */
-export const SITE = { '/playground': PLAYGROUND_DIST, '/docs': DOCS_DIST, '/examples': EXAMPLES_DIST, '': DEMO_DIST };
+export const SITE = {
+  '/notes': NOTES_DIST,
+  '/playground': PLAYGROUND_DIST,
+  '/docs': DOCS_DIST,
+  '/examples': EXAMPLES_DIST,
+  '': DEMO_DIST,
+};
 
 const SITE_STYLE = 'web-demo/src/styles/site.css';
 const SITE_POLICY = 'scripts/security-policy.mjs';
@@ -51,6 +58,7 @@ const PARTS = {
     run('relay, command line and Rust tests', 'cargo', ['test', '--locked', '--workspace', '--no-run']),
   inspector: buildInspector,
   demo: () => buildInspector().then(() => buildPage('board', ['web-demo', 'packages/inspector'], DEMO_DIST)),
+  notes: () => buildPage('notes', ['packages/create/site', 'packages/create/templates', SITE_STYLE], NOTES_DIST),
   playground: () => buildPage('playground', ['docs/playground', SITE_STYLE], PLAYGROUND_DIST),
   testPage: () =>
     buildInspector().then(() => buildPage('test page', ['tests/e2e/page', 'packages/inspector'], TEST_PAGE_DIST)),
@@ -96,7 +104,7 @@ function buildPage(label, [folder, ...others], output) {
 
 function buildDocs() {
   const sources = fingerprint(
-    ['docs', 'core/PROTOCOL.md', SITE_POLICY],
+    ['docs', 'core/PROTOCOL.md', 'packages/create/templates/shared/src', SITE_POLICY],
     `${lastBuilt('package')} ${process.env.GOSSIPSTORE_BASE}`,
   );
   return unlessBuilt('docs', sources, DOCS_DIST, () => run('docs', 'npm', ['run', 'build', '--workspace', 'docs']));
@@ -106,7 +114,7 @@ async function buildSite(profile) {
   const relays = process.env.GOSSIPSTORE_RELAYS?.split(/[\s,]+/).filter(Boolean) ?? [];
   const invalid = relays.find((relay) => !/^(wss?:\/)?\/./.test(relay));
   if (invalid) throw new Failure(`'${invalid}' in GOSSIPSTORE_RELAYS is no relay`, 'use wss://relay.example.org');
-  await build({ profile, parts: ['package', 'demo', 'playground', 'docs', 'examples'] });
+  await build({ profile, parts: ['package', 'demo', 'notes', 'playground', 'docs', 'examples'] });
   rmSync(SITE_DIST, { recursive: true, force: true });
   for (const [path, folder] of Object.entries(SITE)) cpSync(folder, join(SITE_DIST, path), { recursive: true });
   writeFileSync(join(SITE_DIST, 'settings.json'), `${JSON.stringify({ relays })}\n`);

@@ -65,7 +65,16 @@ const CHECKS = [
       'gossipstore_debug.wasm',
     ],
   ],
-  ...['wasm', 'web-demo', 'docs/playground', 'packages/inspector', 'examples', 'tests/e2e', 'tests/interop']
+  ...[
+    'wasm',
+    'web-demo',
+    'docs/playground',
+    'packages/inspector',
+    'packages/create',
+    'examples',
+    'tests/e2e',
+    'tests/interop',
+  ]
     .filter((folder) => existsSync(join(ROOT, folder, 'tsconfig.json')))
     .map((folder) => [`tsc ${folder}`, npmBin('tsc'), ['--noEmit', '-p', folder]]),
 ];

@@ -36,8 +36,11 @@ export const DOCS_DIST = join(ROOT, 'docs', 'dist');
 export const PLAYGROUND_DIST = join(ROOT, 'docs', 'playground', 'dist');
 export const INSPECTOR_DIST = join(ROOT, 'packages', 'inspector', 'dist');
 export const EXAMPLES_DIST = join(ROOT, 'examples', 'dist');
-/** The board, the playground, the docs and the examples as one static site. */
+export const NOTES_DIST = join(ROOT, 'packages', 'create', 'site', 'dist');
+/** The board, the notes, the playground, the docs and the examples as one static site. */
 export const SITE_DIST = join(ROOT, 'dist');
+/** The files of a release: tarballs in `npm`, archives and Debian packages in `programs`. */
+export const RELEASE_DIST = join(ROOT, 'release');
 /** The page that the browser tests of the engine drive. */
 export const TEST_PAGE_DIST = join(ROOT, 'tests', 'e2e', 'page', 'dist');
 export const INTEROP_DIST = join(ROOT, 'tests', 'interop', 'dist');

@@ -68,7 +68,7 @@ if (isMain(import.meta.url)) {
     // The board does not wait for the other parts. Requests for them do.
     const site = { ...SITE };
     let last = Promise.resolve();
-    for (const part of ['playground', 'docs', 'examples']) {
+    for (const part of ['notes', 'playground', 'docs', 'examples']) {
       const built = last.then(() => build({ profile: 'dev', parts: [part] }));
       site[`/${part}`] = built.then(() => SITE[`/${part}`]);
       last = site[`/${part}`].catch((error) => console.error(error.message));

@@ -6,7 +6,13 @@ import { basename, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import * as prompts from '@clack/prompts';
 
-const TEMPLATES = { plain: 'No framework', react: 'React', vue: 'Vue', svelte: 'Svelte' };
+const TEMPLATES = {
+  plain: 'No framework',
+  react: 'React',
+  vue: 'Vue',
+  svelte: 'Svelte',
+  notes: 'React, as a complete notes app',
+};
 const USAGE = `npm create gossipstore <folder> -- --template <${Object.keys(TEMPLATES).join('|')}>`;
 
 function fail(message) {
@@ -32,7 +38,9 @@ function problemOf(folder) {
 /** Copies the files that all templates share, and over them those of one. */
 function create(folder, template) {
   const sources = ['shared', template].map((name) => join(import.meta.dirname, 'templates', name));
-  for (const source of sources) cpSync(source, folder, { recursive: true });
+  // The shared sources are those of the list.
+  const filter = (path) => template !== 'notes' || path !== join(sources[0], 'src');
+  for (const source of sources) cpSync(source, folder, { recursive: true, filter });
   // npm leaves this file out of packages.
   renameSync(join(folder, 'gitignore'), join(folder, '.gitignore'));
   const [manifest, own] = sources.map((source) => JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')));
@@ -75,7 +83,7 @@ try {
     `cd ${/^[\w./-]+$/.test(folder) ? folder : JSON.stringify(folder)}\n${manager} install\n${manager} run dev`,
     'Next',
   );
-  prompts.outro('Then press Invite in the app, and open the link in a private window.');
+  prompts.outro('Then invite somebody in the app, and open the link in a private window.');
 } catch (error) {
   fail(error.message);
 }

@@ -1,0 +1,44 @@
+import { Account } from '@gossipstore/core/account';
+import { useState } from 'react';
+import { accountOptions } from '../data/account';
+import cover from '../note/welcome.webp';
+import { Field, Form, PhraseField } from '../ui/form';
+import { useRoute } from '../ui/route';
+
+export function StartPage({ onPhrase }: { onPhrase(phrase: string | null): void }) {
+  const { isInvitation } = useRoute();
+  const [isNew, setNew] = useState(true);
+
+  async function signUp(name: string) {
+    const { phrase } = await Account.create({ ...accountOptions, name });
+    onPhrase(phrase);
+  }
+
+  async function signIn(phrase: string) {
+    onPhrase(null);
+    await Account.signIn({ ...accountOptions, phrase });
+  }
+
+  return (
+    <main className="sheet stack">
+      <img className="cover" src={cover} alt="" />
+      <h1>{isInvitation ? 'You are invited to a notebook' : 'Notes that stay yours'}</h1>
+      <p>Write alone or together, online or not. You need no email address, and no server can read your notes.</p>
+      {!accountOptions.relays && (
+        <p className="problem">Accounts need a relay, and this app knows none. Its README says how to set one.</p>
+      )}
+      {isNew ? (
+        <Form key="new" submit="Create account" onSubmit={({ name }) => signUp(name)}>
+          <Field label="Your name" name="name" autoComplete="given-name" maxLength={40} />
+        </Form>
+      ) : (
+        <Form submit="Sign in" onSubmit={({ phrase }) => signIn(phrase)}>
+          <PhraseField />
+        </Form>
+      )}
+      <button type="button" className="link" onClick={() => setNew(!isNew)}>
+        {isNew ? 'I have an account' : 'I am new here'}
+      </button>
+    </main>
+  );
+}

@@ -1,0 +1,69 @@
+import type { StoredFile } from '@gossipstore/core';
+import { useFileUrl, useView } from '@gossipstore/core/react';
+import { ImagePlus, X } from 'lucide-react';
+import { type Notebook, photosOf } from '../data/notebook';
+import { DialogButton } from '../ui/dialog';
+import { Form } from '../ui/form';
+import { Problem } from '../ui/problem';
+
+const TYPES = 'image/jpeg, image/png, image/webp, image/gif, image/avif';
+
+interface Props {
+  notebook: Notebook;
+  note: string;
+}
+
+export function AddPhotos({ notebook, note }: Props) {
+  function add(input: HTMLInputElement) {
+    for (const file of input.files ?? []) notebook.collection('photos').insert({ note, file });
+    // Otherwise the same file could not be chosen again.
+    input.value = '';
+  }
+  return (
+    <label className="button">
+      <ImagePlus /> Add photos
+      <input type="file" className="visually-hidden" accept={TYPES} multiple onChange={({ target }) => add(target)} />
+    </label>
+  );
+}
+
+export function Photos({ notebook, note, isEditable }: Props & { isEditable: boolean }) {
+  const { data: photos = [], error } = useView(photosOf(notebook, note));
+  if (photos.length === 0) return <Problem error={error} />;
+  return (
+    <ul className="photos" aria-label="Photos">
+      {photos.map(({ id, file }) => (
+        <li key={id}>
+          <Photo file={file} />
+          {isEditable && (
+            <DialogButton
+              className="icon close"
+              aria-label={`Remove ${file.name}`}
+              label={<X />}
+              heading="Remove this photo?"
+            >
+              {() => (
+                <Form
+                  submit="Remove for all members"
+                  tone="danger"
+                  onSubmit={() => notebook.collection('photos').delete(id)}
+                />
+              )}
+            </DialogButton>
+          )}
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+function Photo({ file }: { file: StoredFile }) {
+  const { url, progress, error } = useFileUrl(file);
+  if (error) return <Problem error={error} />;
+  if (!url) return <progress value={progress} aria-label={`Loading ${file.name}`} />;
+  return (
+    <a href={url} target="_blank" rel="noreferrer">
+      <img src={url} alt={file.name} />
+    </a>
+  );
+}

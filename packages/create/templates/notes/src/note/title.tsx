@@ -1,0 +1,39 @@
+import { useField } from '@gossipstore/core/react';
+import { type Note, type Notebook, nameOf } from '../data/notebook';
+
+/** A new note begins with its title. */
+function focusIfEmpty(input: HTMLInputElement | null) {
+  if (input?.value === '') input.focus();
+}
+
+export function Title({ notebook, note, isEditable }: { notebook: Notebook; note: Note; isEditable: boolean }) {
+  const notes = notebook.collection('notes');
+  const field = useField(notes, note, 'title');
+  return (
+    <>
+      <input
+        className="title"
+        aria-label="Title"
+        placeholder="Untitled"
+        readOnly={!isEditable}
+        ref={focusIfEmpty}
+        {...field}
+      />
+      {isEditable && note.conflicts.title && (
+        <div className="banner conflict">
+          <p role="alert">This note was renamed on several devices. Which title stays?</p>
+          {note.conflicts.title.map(({ value, by }) => (
+            <button
+              key={value}
+              type="button"
+              className="button"
+              onClick={() => notes.update(note.id, { title: value })}
+            >
+              {value || 'Untitled'} <small>by {nameOf(notebook, by)}</small>
+            </button>
+          ))}
+        </div>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,34 @@
+import type { Access, Status } from '@gossipstore/core';
+import { useStatus } from '@gossipstore/core/react';
+import { Check, CloudOff, Eye, type LucideIcon, RefreshCw, TriangleAlert } from 'lucide-react';
+import type { Notebook } from '../data/notebook';
+
+const NO_ACCESS: Partial<Record<Access, string>> = {
+  waiting: 'Your link has ended. Ask for a new one.',
+  refused: 'Your link was revoked. Ask for a new one.',
+  removed: 'You were removed. Ask for a new link.',
+  'signed-out': 'Not syncing. Sign in again.',
+};
+
+export function SyncStatus({ notebook }: { notebook: Notebook }) {
+  const [Icon, text, tone = ''] = describe(useStatus(notebook));
+  return (
+    <p className={`status ${tone}`}>
+      <Icon /> <span aria-live={tone ? 'polite' : 'off'}>{text}</span>
+    </p>
+  );
+}
+
+function describe({ access, sync, network, storage, outdated }: Status): [LucideIcon, string, tone?: 'warning'] {
+  if (NO_ACCESS[access]) return [TriangleAlert, NO_ACCESS[access], 'warning'];
+  if (outdated) return [TriangleAlert, 'There is a newer version. Reload this tab.', 'warning'];
+  if (storage.problem) return [TriangleAlert, 'This device cannot save. Free some space.', 'warning'];
+  if (sync === 'blocked') return [TriangleAlert, 'Not synced. Keep this tab open, and remove large photos.', 'warning'];
+  if (sync === 'offline' || network === 'offline')
+    return [CloudOff, 'Offline. Changes stay here, and sync later.', 'warning'];
+  if (sync === 'checking' || access === 'joining') return [RefreshCw, 'Connecting…'];
+  if (sync === 'saving') return [RefreshCw, 'Syncing…'];
+  return access === 'reader'
+    ? [Eye, 'View only. Ask the owner to let you edit.']
+    : [Check, 'Synced, end-to-end encrypted'];
+}

@@ -1,0 +1,74 @@
+import type { Account } from '@gossipstore/core/account';
+import { useStore, useView } from '@gossipstore/core/react';
+import { Search } from 'lucide-react';
+import { useEffect, useState } from 'react';
+import { AccountBanner } from './account/account-banner';
+import { AccountMenu } from './account/account-menu';
+import { openNotebook } from './data/account';
+import { NotePane } from './note/note-pane';
+import { JoinDialog } from './notebook/join-dialog';
+import { NotebookList } from './notebook/notebook-list';
+import { NotebookPane } from './notebook/notebook-pane';
+import { SearchResults } from './notebook/search-results';
+import { Pending } from './ui/problem';
+import { useRoute } from './ui/route';
+
+export function Workspace({ account }: { account: Account }) {
+  const route = useRoute();
+  const [query, setQuery] = useState('');
+
+  // All notebooks stay open, so that they sync and can be searched.
+  const { data: listed = [] } = useView(account.stores);
+  const names = listed.map(({ name }) => name);
+  const opened = useStore(names, (name) => openNotebook(account, name));
+  const entries = listed.map((entry, index) => ({ ...entry, ...opened[index] }));
+  const current = entries.find(({ id, hidden }) => (route.notebook ? id === route.notebook : !hidden));
+  const notebook = current?.data;
+
+  useEffect(() => {
+    if (!import.meta.env.DEV || !notebook) return;
+    const shown = import('@gossipstore/inspector').then(({ inspect }) => inspect(notebook));
+    return () => void shown.then((remove) => remove());
+  }, [notebook]);
+
+  function renderList() {
+    if (query) return <SearchResults notebooks={opened.flatMap(({ data }) => data ?? [])} query={query} />;
+    if (!current)
+      return <p className="empty">Choose a notebook, or create one. To open somebody else’s, ask them to share it.</p>;
+    if (!notebook) return <Pending error={current.error} />;
+    return <NotebookPane key={current.id} account={account} notebook={notebook} isArchived={current.hidden} />;
+  }
+
+  return (
+    <div className="workspace">
+      <header className="sidebar">
+        <p className="brand">
+          <img src="icon.svg" alt="" /> Notes
+        </p>
+        <label className="search">
+          <Search />
+          <input
+            type="search"
+            aria-label="Search all notes"
+            placeholder="Search"
+            value={query}
+            onChange={({ target }) => setQuery(target.value)}
+          />
+        </label>
+        <NotebookList account={account} entries={entries} current={current?.id} onChoose={() => setQuery('')} />
+        <AccountMenu account={account} />
+      </header>
+      <main>
+        <h1 className="visually-hidden">Notes</h1>
+        <AccountBanner account={account} />
+        <div className="list">{renderList()}</div>
+        {notebook && route.note ? (
+          <NotePane key={notebook.id + route.note} notebook={notebook} id={route.note} />
+        ) : (
+          <p className="empty no-note">Choose a note from the list.</p>
+        )}
+      </main>
+      {route.isInvitation && <JoinDialog account={account} />}
+    </div>
+  );
+}
