@@ -9,6 +9,7 @@ mod accounts;
 mod cell;
 mod device;
 mod disk;
+mod file_uploads;
 mod history;
 mod members;
 mod network;

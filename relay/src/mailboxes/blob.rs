@@ -39,7 +39,8 @@ pub(super) fn checksum(bytes: &[u8]) -> u64 {
 }
 
 pub(super) fn objects(blob: &[Piece]) -> impl Iterator<Item = ObjectId> + '_ {
-    blob.iter().filter_map(Piece::object)
+    blob.chunk_by(|one, next| one.object() == next.object())
+        .filter_map(|pieces| pieces[0].object())
 }
 
 impl Piece {
@@ -95,7 +96,7 @@ impl Blobs {
         Ok(bytes)
     }
 
-    /// Compares the objects in a range of a blob with their checksums. Returns whether the mark of
+    /// Compares the pieces in a range of a blob with their checksums. Returns whether the mark of
     /// one has changed.
     pub(super) fn mark_damaged(&self, blob: &mut [Piece], range: &Range<u64>) -> io::Result<bool> {
         let mut is_changed = false;
@@ -113,7 +114,7 @@ impl Blobs {
         Ok(is_changed)
     }
 
-    /// Reads an object. Returns `None` if it is damaged.
+    /// Reads a piece. Returns `None` if it is damaged.
     pub(super) fn read_verified(&self, piece: &Piece) -> io::Result<Option<Vec<u8>>> {
         let bytes = self.read(std::slice::from_ref(piece))?;
         Ok((checksum(&bytes) == piece.checksum).then_some(bytes))
@@ -121,8 +122,9 @@ impl Blobs {
 
     fn open(&self, piece: Piece, range: Range<u64>) -> io::Result<Box<dyn Read + Send>> {
         let count = range.end - range.start;
+        let in_object = piece.object_offset + range.start..piece.object_offset + range.end;
         let bytes = match piece.object() {
-            Some(id) => self.storage.open(self.name, id, range)?.unwrap_or_else(|| {
+            Some(id) => self.storage.open(self.name, id, in_object)?.unwrap_or_else(|| {
                 tracing::warn!(mailbox = %self.name, object = %id, "an object is missing");
                 Box::new(io::empty())
             }),

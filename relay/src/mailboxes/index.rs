@@ -66,21 +66,24 @@ pub(super) struct Notice {
 /// Bytes in pieces.
 pub(super) type Blob = Vec<Piece>;
 
-/// An object, or a few bytes that lie in the index itself.
+/// A range of an object, or a few bytes that lie in the index itself.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Piece {
     /// The id of the object, or the bytes.
     #[prost(bytes = "vec", tag = "1")]
     pub(super) bytes: Vec<u8>,
-    /// The length of the object, or 0 for bytes in the index.
+    /// The length of the range, or 0 for bytes in the index.
     #[prost(uint64, tag = "2")]
     pub(super) object_length: u64,
-    /// The first bytes of the object's BLAKE3 hash.
+    /// The first bytes of the range's BLAKE3 hash.
     #[prost(fixed64, tag = "3")]
     pub(super) checksum: u64,
-    /// Whether the object is missing, or has another checksum. Only VERIFY compares them.
+    /// Whether the range is missing, or has another checksum. Only VERIFY compares them.
     #[prost(bool, tag = "4")]
     pub(super) is_damaged: bool,
+    /// The start of the range. Only pieces of one file share an object.
+    #[prost(uint64, tag = "5")]
+    pub(super) object_offset: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]

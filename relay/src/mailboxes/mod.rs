@@ -7,7 +7,7 @@
 //!
 //! `visit` executes a request on a `mailbox`, whose state is an `index` and the objects of its
 //! `blob`s in a [storage](crate::storage). `quota` limits new bytes, by the figures of `usage` and
-//! `charges`. `sweep` deletes expired data.
+//! `charges`. `write_buffers` holds the ends of unfinished files. `sweep` deletes expired data.
 
 mod blob;
 mod charges;
@@ -25,6 +25,7 @@ mod sweep;
 mod tests;
 mod usage;
 mod visit;
+mod write_buffers;
 
 use std::{collections::HashMap, io, sync::Arc, time::SystemTime};
 
@@ -42,6 +43,7 @@ use self::{
     quota::Quota,
     reply::Content,
     visit::{MERGE_TIME, Visit},
+    write_buffers::WriteBuffers,
 };
 pub use self::{options::MailboxOptions, simulated::SimulatedMailboxes};
 pub(crate) use self::{
@@ -80,6 +82,7 @@ struct Shared {
     cluster: Option<Cluster>,
     locks: Locks,
     logs: Logs,
+    write_buffers: WriteBuffers,
     quota: Quota,
     merge_time: SiteBuckets,
     /// Closed when the relay stops.
@@ -193,6 +196,7 @@ impl Shared {
             options,
             locks: Locks::default(),
             logs: Logs::default(),
+            write_buffers: WriteBuffers::default(),
             merge_time: SiteBuckets::new(MERGE_TIME),
             tasks: Arc::new(Semaphore::new(STORAGE_TASKS_MAX as usize)),
         }
@@ -270,6 +274,7 @@ impl Shared {
             if mailbox.commit(subject)?.is_ok() {
                 report(&mailbox);
                 if is_emptied {
+                    self.write_buffers.erase(name);
                     self.storage.retire(name)?;
                 }
                 return result;

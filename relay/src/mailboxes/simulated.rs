@@ -95,6 +95,11 @@ impl SimulatedMailboxes {
         });
     }
 
+    /// Returns the number of writes to the storage. In a bucket, each is a PUT.
+    pub fn storage_writes(&self) -> usize {
+        self.storage.lock().writes
+    }
+
     /// Returns whether there is no mailbox.
     pub fn is_empty(&self) -> bool {
         self.storage.lock().indexes.is_empty()

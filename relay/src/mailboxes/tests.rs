@@ -2,6 +2,7 @@
 
 use std::{fs, path::PathBuf, sync::Arc};
 
+use gossipstore_core::files::{CHUNK_BYTES, FileKey};
 use gossipstore_relay_protocol::mailbox::{AccessKey, FileId, PackId, Part};
 use libp2p::PeerId;
 use tempfile::TempDir;
@@ -157,6 +158,28 @@ fn writes_of_any_length_replace_a_changed_short_or_missing_object() {
             assert!(fixture.read(IDS[0]) == bytes);
             assert_eq!(fixture.objects().len(), fixture.open().file(IDS[0]).unwrap().len());
         }
+    }
+}
+
+#[test]
+fn repairing_one_chunk_of_a_long_object_keeps_the_others() {
+    let chunk = FileKey([0; 32]).seal(0, vec![0; CHUNK_BYTES]).len();
+    let bytes = Vec::from_iter((0..3 * chunk + 200).map(|at| (at % 251) as u8));
+    let fixture = Fixture::new();
+    // The second object has three chunks and a short piece, which the last write replaces.
+    for range in [0..9, 9..3 * chunk + 100, 3 * chunk + 100..bytes.len()] {
+        fixture.write(IDS[0], range.start as u64, &bytes[range]).unwrap();
+    }
+    for (piece, objects) in [(1, 3), (0, 4), (2, 4)] {
+        let mut damaged = bytes.clone();
+        damaged[piece * chunk + 7] ^= 1;
+        fixture.set_object(piece, Some(&damaged));
+        let intact = fixture.verify();
+        assert_eq!(intact, (piece * chunk) as u64);
+        fixture.write(IDS[0], intact, &bytes[piece * chunk..][..chunk]).unwrap();
+        assert_eq!(fixture.verify(), bytes.len() as u64);
+        assert!(fixture.read(IDS[0]) == bytes);
+        assert_eq!(fixture.objects().len(), objects);
     }
 }
 

@@ -53,10 +53,18 @@ impl Visit<'_> {
             Action::Files {
                 all_of: Some(digest), ..
             } if *digest != mailbox.digest() => Err(Refusal::Conflict("the packs have changed")),
-            Action::Files { ids, all_of } => Ok(Content::numbers(match role >= Some(Role::Writer) {
-                true => mailbox.name_files(ids, all_of.is_some())?,
-                false => mailbox.file_lengths(ids)?,
-            })),
+            Action::Files { ids, all_of } => {
+                let stored = match role >= Some(Role::Writer) {
+                    true => mailbox.name_files(ids, all_of.is_some())?,
+                    false => mailbox.file_lengths(ids)?,
+                };
+                let received = |(id, stored)| {
+                    self.shared
+                        .write_buffers
+                        .received_length(mailbox.blobs.name, id, stored)
+                };
+                Ok(Content::numbers(ids.iter().copied().zip(stored).map(received)))
+            }
             Action::Inventory => Ok(Content::short(mailbox.inventory()?.into())),
             Action::Read { id, offset, length } => {
                 let (file, end) = (mailbox.file(*id)?, offset.saturating_add(*length as u64));
@@ -79,7 +87,10 @@ impl Visit<'_> {
                 total,
                 bytes,
             } => {
-                self.write_file(mailbox, *id, *offset..*total, bytes)?;
+                match self.shared.storage.charges_for_requests() {
+                    true => self.write_buffered(mailbox, *id, *offset..*total, bytes)?,
+                    false => self.write_file(mailbox, *id, *offset..*total, bytes)?,
+                }
                 Ok(Content::default())
             }
             Action::Get {
@@ -126,6 +137,7 @@ impl Visit<'_> {
             }
             Action::Erase => {
                 mailbox.erase()?;
+                self.shared.write_buffers.erase(mailbox.blobs.name);
                 Ok(Content::default())
             }
         }
@@ -134,6 +146,43 @@ impl Visit<'_> {
     /// Verifies the signature, and returns the role of the signer.
     fn role(&self, log: &Log) -> Option<Role> {
         log.role_for(self.request, self.signature, self.now)
+    }
+
+    /// Adds the first bytes of the rest of a file to its buffer. Stores the buffer if it is full,
+    /// or completes the file.
+    fn write_buffered(&self, mailbox: &mut Mailbox, id: FileId, rest: Range<u64>, bytes: &[u8]) -> Result<(), Refusal> {
+        let Shared {
+            write_buffers,
+            quota,
+            options,
+            ..
+        } = self.shared;
+        let name = mailbox.blobs.name;
+        let mut buffer = write_buffers.take(name, id, blob::length(&mailbox.file(id)?), self.now);
+        let buffered_before = buffer.bytes.len();
+        if !buffer.append(rest.start, bytes) {
+            // Stored bytes are repeated or repaired, or there is a gap.
+            drop(write_buffers.try_insert(name, id, buffer));
+            return self.write_file(mailbox, id, rest, bytes);
+        }
+        // A file that cannot fit is refused at its first byte.
+        let needed = rest.end.saturating_sub(buffer.offset);
+        let fits = mailbox.files_size().saturating_add(needed) <= options.files_bytes
+            && quota.check_subject(Growth::of(needed), self.payer).is_ok();
+        if fits && buffer.end() < rest.end {
+            match write_buffers.try_insert(name, id, buffer) {
+                Ok(()) => return Ok(()),
+                Err(full) => buffer = full,
+            }
+        }
+        let result = self.write_file(mailbox, id, buffer.offset..rest.end, &buffer.bytes);
+        if result.is_err() {
+            // The member retries with one part, and not with all of them.
+            buffer.bytes.truncate(buffered_before);
+            buffer.bytes.shrink_to_fit();
+            drop(write_buffers.try_insert(name, id, buffer));
+        }
+        result
     }
 
     /// Stores the first bytes of the rest of a file. If there is no room for that rest, garbage

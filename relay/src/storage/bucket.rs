@@ -190,6 +190,10 @@ impl Objects for Bucket {
         Ok(true)
     }
 
+    fn charges_for_requests(&self) -> bool {
+        true
+    }
+
     fn sweep_plan(&self) -> SweepPlan {
         // Each mailbox costs a request, which takes a round trip and is paid for.
         SweepPlan {

@@ -123,6 +123,10 @@ impl Objects for Folder {
         Ok(disk.available_space() >= reserve.saturating_add(new) && has_inodes(&self.root)?)
     }
 
+    fn charges_for_requests(&self) -> bool {
+        false
+    }
+
     fn sweep_plan(&self) -> SweepPlan {
         SweepPlan {
             interval: Duration::from_secs(60 * 60),

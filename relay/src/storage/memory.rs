@@ -19,6 +19,8 @@ pub(crate) struct Contents {
     pub(crate) indexes: HashMap<Name, Vec<u8>>,
     /// Oldest first. Their ids are random, so only this order is the same in each run.
     pub(crate) objects: Vec<(Name, ObjectId, Vec<u8>)>,
+    /// How many objects and indexes were written.
+    pub(crate) writes: usize,
 }
 
 impl Memory {
@@ -37,11 +39,13 @@ impl Objects for Memory {
     }
 
     fn swap_index(&self, name: Name, _: Option<&Version>, bytes: Vec<u8>) -> io::Result<bool> {
+        self.lock().writes += 1;
         self.lock().indexes.insert(name, bytes);
         Ok(true)
     }
 
     fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
+        self.lock().writes += 1;
         self.lock().objects.push((name, id, bytes));
         Ok(())
     }
@@ -59,7 +63,7 @@ impl Objects for Memory {
     }
 
     fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
-        let Contents { indexes, objects } = &*self.lock();
+        let Contents { indexes, objects, .. } = &*self.lock();
         let ids = |name| {
             objects
                 .iter()
@@ -78,6 +82,11 @@ impl Objects for Memory {
 
     fn has_room(&self, _: u64) -> io::Result<bool> {
         Ok(true)
+    }
+
+    /// Simulations run with write buffers, because those add ways to fail.
+    fn charges_for_requests(&self) -> bool {
+        true
     }
 
     fn sweep_plan(&self) -> SweepPlan {

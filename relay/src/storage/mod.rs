@@ -77,6 +77,9 @@ pub(crate) trait Objects: fmt::Debug + Send + Sync {
 
     fn sweep_plan(&self) -> SweepPlan;
 
+    /// Returns whether each request costs money, so that few long objects are better than many.
+    fn charges_for_requests(&self) -> bool;
+
     /// Gives up the storage after the last write.
     fn close(&self) {}
 }

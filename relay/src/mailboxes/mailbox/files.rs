@@ -149,6 +149,9 @@ impl Mailbox {
         self.repair(&mut table[at].data, offset, bytes)?;
         table[at].data = self.append(&table[at].data, new)?;
         table[at].garbage_since = None;
+        // A replaced piece may have shared its object with others.
+        self.dropped
+            .retain(|dropped| blob::objects(&table[at].data).all(|used| used != *dropped));
         Ok(self.set_table(shard, table)?)
     }
 

@@ -8,9 +8,9 @@ mod files;
 mod notices;
 mod packs;
 
-use std::{io, mem};
+use std::{io, iter, mem};
 
-use gossipstore_relay_protocol::mailbox::Locator;
+use gossipstore_relay_protocol::mailbox::{Locator, PART_BYTES_MAX};
 
 pub(super) use self::files::GARBAGE_RETENTION;
 use super::{
@@ -27,6 +27,10 @@ const INLINE_TOTAL_BYTES_MAX: usize = 128 * 1024;
 
 /// A shorter piece is rewritten together with the bytes that follow. That bounds the index.
 const PIECE_BYTES_MIN: u64 = 64 * 1024;
+
+/// The length of a sealed chunk of a file. An object of several requests has a piece for each, so
+/// that a member can repair one chunk without having the others.
+const SEALED_CHUNK_BYTES: u64 = 512 * 1024 + 16;
 
 /// Interval at which a visit is recorded at most, in seconds. So reading the list seldom writes.
 const VISIT_RECORD_INTERVAL: u64 = 24 * 60 * 60;
@@ -246,15 +250,26 @@ impl Mailbox {
         let mut object = short.unwrap_or_default();
         object.extend_from_slice(bytes);
         let id = ObjectId::random()?;
-        let piece = Piece {
-            bytes: id.0.into(),
-            object_length: object.len() as u64,
-            checksum: blob::checksum(&object),
-            is_damaged: false,
+        let first_length = match bytes.len() > PART_BYTES_MAX {
+            true => (SEALED_CHUNK_BYTES - blob::length(kept) % SEALED_CHUNK_BYTES) as usize,
+            false => object.len(),
         };
+        let (first, rest) = object.split_at(first_length);
+        let mut pieces = kept.to_vec();
+        let mut object_offset = 0;
+        for range in iter::once(first).chain(rest.chunks(SEALED_CHUNK_BYTES as usize)) {
+            pieces.push(Piece {
+                bytes: id.0.into(),
+                object_offset,
+                object_length: range.len() as u64,
+                checksum: blob::checksum(range),
+                is_damaged: false,
+            });
+            object_offset += range.len() as u64;
+        }
         self.blobs.storage.put(self.blobs.name, id, object)?;
         self.drop_blob(rewritten);
-        Ok([kept, &[piece]].concat())
+        Ok(pieces)
     }
 
     fn drop_blob(&mut self, blob: &[Piece]) {

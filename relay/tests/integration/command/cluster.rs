@@ -3,7 +3,7 @@
 use std::{io::BufRead as _, time::Duration};
 
 use futures::StreamExt as _;
-use gossipstore_core::replica::Write;
+use gossipstore_core::{id::PresenceId, replica::Write};
 use gossipstore_net::{
     Handle, MailboxState, Options, Secret, Status,
     mailbox::{NativeHttpClient, Referrals},
@@ -118,6 +118,20 @@ async fn members_of_different_relays_meet_and_go_on_when_a_relay_stops() {
         status.storage.used_bytes > 0 && status.peers.iter().any(|peer| peer.in_sync)
     })
     .await;
+}
+
+#[tokio::test]
+async fn members_who_met_at_a_killed_relay_meet_again() {
+    let mut relays = start([(); 3].map(|()| folder()));
+    let [ann, ben] = [(); 2].map(|()| member(&relays[0]));
+    for store in [&ann, &ben] {
+        until(store, |status| status.peers.len() == 1).await;
+        until_saved(store, "").await;
+    }
+    relays.remove(0).relay.stop("-KILL");
+    // Only a link carries a presence.
+    ann.set_presence(PresenceId(1), Some(vec![1].into())).unwrap();
+    until(&ben, |_| ben.presences(0).present.contains(&PresenceId(1))).await;
 }
 
 #[tokio::test]

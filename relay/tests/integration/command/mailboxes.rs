@@ -304,7 +304,16 @@ async fn files_grow_resume_and_survive_a_restart_until_the_mailbox_is_erased() {
     let relay = RelayProcess::with_data(data.path(), &[]);
     let mailbox = Mailbox::at(&relay, 1).await;
     assert_eq!(mailbox.send(read(150_000, 100_000)).await.unwrap(), b"");
+    // With a bucket, the unfinished file was only in memory.
+    if std::env::var_os("GOSSIPSTORE_TEST_STORAGE").is_some() {
+        assert_eq!(mailbox.send(write(200_000..300_000)).await, Err(Some(STATUS_OUTDATED)));
+        mailbox.send(write(0..200_000)).await.unwrap();
+    }
     mailbox.send(write(200_000..300_000)).await.unwrap();
+    drop(relay);
+
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    let mailbox = Mailbox::at(&relay, 1).await;
     assert!(mailbox.send(read(99_999, 150_000)).await.unwrap() == bytes[99_999..249_999]);
     mailbox.send(Action::Erase).await.unwrap();
     assert_eq!(mailbox.send(read(0, 1)).await.unwrap(), b"");

@@ -1,0 +1,127 @@
+//! Collects the parts of unfinished files in memory, so that many become one object.
+//!
+//! A bucket charges for each request. Losing a buffer loses no data: members count a file as saved
+//! only when the mailbox has its last byte, and that byte is never buffered. The next write then
+//! leaves a gap, and its member resumes at the stored length.
+
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use gossipstore_relay_protocol::mailbox::FileId;
+
+use crate::storage::Name;
+
+/// The most bytes of one buffer. A member repeats at most these after a restart of the relay.
+const BUFFER_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// The most bytes and the greatest number of all buffers. Further parts are stored one by one.
+const TOTAL_BYTES_MAX: usize = 128 * 1024 * 1024;
+const BUFFERS_MAX: usize = 256;
+
+/// Seconds without a write after which a buffer is evicted, if another one needs its room.
+const IDLE_TIMEOUT: u64 = 10 * 60;
+
+/// The buffers of all mailboxes. A caller holds the lock of the mailbox that it names.
+#[derive(Debug, Default)]
+pub(super) struct WriteBuffers(Mutex<HashMap<(Name, FileId), WriteBuffer>>);
+
+/// The bytes of a file that follow its stored ones.
+#[derive(Debug)]
+pub(super) struct WriteBuffer {
+    pub(super) offset: u64,
+    pub(super) bytes: Vec<u8>,
+    /// The time of the last write, in seconds since 1970.
+    modified: u64,
+}
+
+impl WriteBuffers {
+    /// Takes out the buffer that continues a file of `stored` bytes. It may be empty.
+    pub(super) fn take(&self, name: Name, id: FileId, stored: u64, now: u64) -> WriteBuffer {
+        let known = self.lock().remove(&(name, id)).filter(|known| known.offset == stored);
+        WriteBuffer {
+            offset: stored,
+            bytes: known.map(|known| known.bytes).unwrap_or_default(),
+            modified: now,
+        }
+    }
+
+    /// Keeps a buffer, or returns it if there is no room.
+    pub(super) fn try_insert(&self, name: Name, id: FileId, buffer: WriteBuffer) -> Result<(), WriteBuffer> {
+        if buffer.bytes.is_empty() {
+            return Ok(());
+        }
+        let mut buffers = self.lock();
+        let has_room = |buffers: &HashMap<_, WriteBuffer>| {
+            let total: usize = buffers.values().map(|other| other.bytes.len()).sum();
+            buffers.len() < BUFFERS_MAX && total + buffer.bytes.len() <= TOTAL_BYTES_MAX
+        };
+        if !has_room(&buffers) {
+            buffers.retain(|_, other| other.modified + IDLE_TIMEOUT > buffer.modified);
+        }
+        if buffer.bytes.len() > BUFFER_BYTES_MAX || !has_room(&buffers) {
+            return Err(buffer);
+        }
+        buffers.insert((name, id), buffer);
+        Ok(())
+    }
+
+    /// Returns the length of a file of `stored` bytes together with its buffer.
+    pub(super) fn received_length(&self, name: Name, id: FileId, stored: u64) -> u64 {
+        let buffers = self.lock();
+        let buffer = buffers.get(&(name, id)).filter(|buffer| buffer.offset == stored);
+        buffer.map_or(stored, WriteBuffer::end)
+    }
+
+    /// Drops the buffers of a mailbox.
+    pub(super) fn erase(&self, name: Name) {
+        self.lock().retain(|(other, _), _| *other != name);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<(Name, FileId), WriteBuffer>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl WriteBuffer {
+    /// Returns the position in the file after the last byte.
+    pub(super) fn end(&self) -> u64 {
+        self.offset + self.bytes.len() as u64
+    }
+
+    /// Appends the new bytes of a write. Returns false if it begins before the buffer or after it.
+    pub(super) fn append(&mut self, offset: u64, bytes: &[u8]) -> bool {
+        if !(self.offset..=self.end()).contains(&offset) {
+            return false;
+        }
+        let new = bytes.get((self.end() - offset) as usize..).unwrap_or_default();
+        self.bytes.reserve_exact(new.len());
+        self.bytes.extend_from_slice(new);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use gossipstore_relay_protocol::{mailbox::AccessKey, members::OperationId};
+
+    use super::*;
+
+    #[test]
+    fn buffers_are_bounded_and_only_idle_ones_are_evicted() {
+        let name = Name::of(&AccessKey([1; 32]), OperationId(Default::default()));
+        for (length, capacity) in [(1, 256), (BUFFER_BYTES_MAX, 16), (BUFFER_BYTES_MAX + 1, 0)] {
+            let buffers = WriteBuffers::default();
+            let insert = |file: u128, now| {
+                let id = FileId(file.to_le_bytes());
+                let mut buffer = buffers.take(name, id, 0, now);
+                buffer.bytes = vec![0; length];
+                buffers.try_insert(name, id, buffer).is_ok()
+            };
+            assert_eq!((0..300).take_while(|file| insert(*file, 0)).count(), capacity);
+            assert!(!insert(300, IDLE_TIMEOUT - 1));
+            assert_eq!(insert(300, IDLE_TIMEOUT), capacity > 0);
+        }
+    }
+}
