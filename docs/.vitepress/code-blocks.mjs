@@ -6,10 +6,14 @@
  *   other blocks of the page can import that file. A later block with the same name replaces it.
  * - A block that imports from `@gossipstore/core` or one of its subpaths begins a program, too.
  * - Any other block continues the program of the block before it.
+ * - A page with the comment `<!-- template: react -->` starts from the files of that template.
  *
- * A comment `// → 42` shows a line that the program prints, and lines that begin with `//   `
- * continue it. If a program shows any output, it must show all of it, in order.
+ * A comment `// → 42` shows a line that the program prints, as Node formats it. If a program shows
+ * any output, it must show all of it, in order.
  */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { ROOT } from '../../scripts/paths.mjs';
 
 /**
  * @typedef {object} CodeBlock
@@ -42,12 +46,13 @@ export function programs(markdown) {
     if (groups.length === 0 || fileName(block.code) || /['"]@gossipstore\/core/.test(block.code)) groups.push([]);
     groups.at(-1).push(block);
   }
+  const template = templateSources(markdown);
   const sources = groups.map(joinCode);
   return groups.map((group, index) => {
-    const code = sources[index];
+    const code = joinCode(group);
     const path = fileName(code) ?? `src/example.${group.some(({ language }) => language === 'tsx') ? 'tsx' : 'ts'}`;
     // Of several entries with one path, the last wins.
-    const others = [...sources.slice(index + 1).reverse(), ...sources.slice(0, index)];
+    const others = [...sources.slice(index + 1).reverse(), ...template, ...sources.slice(0, index)];
     /** @type {Record<string, string>} */
     const files = Object.fromEntries(others.filter(fileName).map((source) => [fileName(source), source]));
     delete files[path];
@@ -68,6 +73,16 @@ export function fences(markdown) {
   }));
 }
 
+/** Returns the modules of the page's template, each with its name in the first line. */
+function templateSources(markdown) {
+  const name = /<!-- template: (\w+) -->/.exec(markdown)?.[1];
+  return (name ? ['shared', name] : []).flatMap((part) => {
+    const folder = join(ROOT, 'packages', 'create', 'templates', part, 'src');
+    const modules = readdirSync(folder).filter((file) => /(?<!\.test)\.tsx?$/.test(file));
+    return modules.map((file) => `// src/${file}\n${readFileSync(join(folder, file), 'utf8')}`);
+  });
+}
+
 /** @returns {string | undefined} */
 function fileName(code) {
   return /^\/\/ (src\/\S+)\n/.exec(code)?.[1];
@@ -80,5 +95,5 @@ function joinCode(blocks) {
 
 /** @param {string} code */
 function shownOutput(code) {
-  return Array.from(code.matchAll(/\/\/ → (.*(?:\n *\/\/ {3}.*)*)/g), ([, text]) => text.replace(/\n *\/\/ +/g, ' '));
+  return Array.from(code.matchAll(/\/\/ → (.*)/g), ([, text]) => text);
 }

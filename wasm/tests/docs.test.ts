@@ -1,25 +1,47 @@
 /**
- * The code blocks of the READMEs and the docs compile and run, in Node or in a page. A block whose
- * first line names a file, as in `// src/store.ts`, can be imported by the others of its page.
+ * The code of the READMEs and the docs compiles, runs in Node or in a page, and prints the output
+ * that it shows. `docs/.vitepress/code-blocks.mjs` defines how blocks form programs.
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import { build, transformSync } from 'esbuild';
-import { afterAll, expect, it } from 'vitest';
+import { format, promisify } from 'node:util';
+import { GossipStore, increment, type StoredFile } from '@gossipstore/core';
+import { build } from 'esbuild';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { fences, programs } from '../../docs/.vitepress/code-blocks.mjs';
+import { Relay } from './accounts.js';
 import { emptyTab } from './tabs.js';
+
+/** A longer line makes its block scroll sideways on the site. */
+const COLUMNS_MAX = 80;
+/** Code that needs a page's globals or its IndexedDB. */
+const BROWSER_API = /\b(document\.|location|localStorage|GossipStore\.list)\b/;
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'gossipstore-docs-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
+const [relay, secondRelay] = await Promise.all([new Relay().start(), new Relay().start()]);
+afterAll(() => Promise.all([relay.destroy(), secondRelay.destroy()]));
+
 // The blocks import the package by its name, as an application does.
 mkdirSync(join(folder, 'node_modules', '@gossipstore'), { recursive: true });
 symlinkSync(join(ROOT, 'wasm', 'dist'), join(folder, 'node_modules', '@gossipstore', 'core'));
-for (const name of ['@tanstack', '@types', 'classic-level', 'keyv', 'react', 'react-dom', 'yjs', 'zod', 'zustand'])
+for (const name of [
+  '@tanstack',
+  '@types',
+  'classic-level',
+  'keyv',
+  'minisearch',
+  'react',
+  'react-dom',
+  'yjs',
+  'zod',
+  'zustand',
+])
   symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
 
 const docs = readdirSync(join(ROOT, 'docs')).flatMap((name) => {
@@ -28,36 +50,79 @@ const docs = readdirSync(join(ROOT, 'docs')).flatMap((name) => {
   return isSection ? readdirSync(join(ROOT, 'docs', name)).map((page) => `docs/${name}/${page}`) : [];
 });
 
-const blocks = ['README.md', 'wasm/README.md', ...docs].flatMap((page) => {
-  const found = readFileSync(join(ROOT, page), 'utf8').matchAll(/^```(tsx?)\n(.*?)^```/gms);
-  return Array.from(found, ([, type, code = ''], i) => {
-    const name = `${page}/${/^\/\/ (src\/\S+)\n/.exec(code)?.[1] ?? `${i + 1}.${type}`}`;
-    const file = join(folder, name);
-    mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(file, `${code}\nexport {};\n`);
-    return { name, file, code, needsPage: type === 'tsx' || /\b(document\.|location|localStorage)\b/.test(code) };
-  });
+const pages = ['README.md', 'wasm/README.md', ...docs].map((page) => ({
+  page,
+  text: readFileSync(join(ROOT, page), 'utf8'),
+}));
+
+const examples = pages.flatMap(({ page, text }) =>
+  programs(text).map(({ line, path, code, files, output }) => {
+    const root = join(folder, page, String(line));
+    for (const [name, source] of Object.entries({ ...files, [path]: code })) writeModule(join(root, name), source);
+    const needsPage = path.endsWith('.tsx') || BROWSER_API.test(code);
+    return { name: `${page}:${line}`, page, root, file: join(root, path), output, needsPage };
+  }),
+);
+
+function writeModule(file: string, source: string) {
+  const code = source.replaceAll('ws://localhost:9091', relay.url).replaceAll('ws://localhost:9093', secondRelay.url);
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, `${code}\nexport {};\n`);
+}
+
+/** Returns the path of a file as it is at the end of a page. */
+function finalFile(page: string, path: string) {
+  const last = examples.filter((example) => example.page === page).at(-1);
+  if (!last) throw new Error(`${page} has no code`);
+  return join(last.root, path);
+}
+
+it('has no line of code over 80 columns', () => {
+  const tooLong = pages.flatMap(({ page, text }) =>
+    fences(text).flatMap(({ line, code }) =>
+      code.split('\n').flatMap((row, at) => ([...row].length > COLUMNS_MAX ? `${page}:${line + 1 + at}` : [])),
+    ),
+  );
+  expect(tooLong).toEqual([]);
 });
 
 it('has code blocks that compile', () => {
-  expect(blocks.length).toBeGreaterThan(25);
+  expect(examples.length).toBeGreaterThan(25);
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   const options = ['--noEmit', '--strict', '--target', 'es2022', '--module', 'esnext', '--moduleResolution', 'bundler'];
-  const files = blocks.map(({ name }) => name);
+  // The template's store reads Vite's variables, and loads the inspector in development.
+  const ambient = "interface ImportMeta { env: Record<string, string> } declare module '@gossipstore/inspector';";
+  writeFileSync(join(folder, 'template.d.ts'), ambient);
+  const files = ['template.d.ts', ...examples.map(({ file }) => file)];
   const tsc = join(ROOT, 'node_modules', '.bin', 'tsc');
   const all = [...options, '--jsx', 'react-jsx', '--lib', 'es2022,dom,dom.iterable', '--types', 'node,react', ...files];
   const { stdout, status } = spawnSync(tsc, all, { cwd: folder, encoding: 'utf8' });
   expect([stdout, status]).toEqual(['', 0]);
 });
 
-it.each(blocks.filter(({ needsPage }) => !needsPage))('runs $name', async ({ file, code }) => {
+/** Bundles a module with the other files of its page, and returns the path of the result. */
+async function bundleForNode(file: string, footer = '') {
+  const outfile = join(mkdtempSync(join(folder, 'bundle-')), 'index.mjs');
+  await build({
+    entryPoints: [file],
+    outfile,
+    bundle: true,
+    format: 'esm',
+    packages: 'external',
+    footer: { js: footer },
+  });
+  return outfile;
+}
+
+it.for(examples.filter(({ needsPage }) => !needsPage))('runs $name', async ({ file, output }) => {
   // A store of which the example does not dispose would keep the process alive.
-  writeFileSync(`${file}.mjs`, `${transformSync(code, { loader: 'ts' }).code}\nprocess.exit(0);`);
+  const bundle = await bundleForNode(file, 'process.exit(0);');
   // Vitest fails a file whose tests together block the event loop for a minute.
-  await promisify(execFile)(process.execPath, [`${file}.mjs`], { cwd: folder, timeout: 30_000 });
+  const { stdout } = await promisify(execFile)(process.execPath, [bundle], { cwd: folder, timeout: 50_000 });
+  if (output.length > 0) expect(stdout.trimEnd().split('\n')).toEqual(output);
 });
 
-/** Runs a block in a new page, with the package as the page serves it. */
+/** Runs a module in a new page, with the package as the page serves it. `logged` has its output. */
 async function runInPage(file: string) {
   const { outputFiles } = await build({
     entryPoints: [file],
@@ -65,6 +130,7 @@ async function runInPage(file: string) {
     write: false,
     format: 'esm',
     jsx: 'automatic',
+    define: { 'import.meta.env.VITE_RELAY': JSON.stringify(relay.url), 'import.meta.env.DEV': 'false' },
     plugins: [
       {
         name: 'package',
@@ -74,26 +140,74 @@ async function runInPage(file: string) {
     ],
   });
   const page = await emptyTab();
+  // Chromium counts a routed page as public, and would keep it from the relay.
+  await page.context().grantPermissions(['local-network-access']);
   await page.route('**/block.js', (route) =>
     route.fulfill({ contentType: 'text/javascript', body: outputFiles[0]?.text ?? '' }),
   );
-  await page.evaluate(`document.body.innerHTML = '<div id="root"></div>'; import('/block.js').then(() => {})`);
+  await page.evaluate('globalThis.logged = []; console.log = (...values) => logged.push(values); undefined');
+  await page.evaluate(`document.body.innerHTML = '<div id="app"></div>'; import('/block.js').then(() => {})`);
   return page;
 }
 
-it.each(blocks.filter(({ needsPage }) => needsPage))('runs $name in a page', async ({ file }) => {
-  await runInPage(file);
+it.for(examples.filter(({ needsPage }) => needsPage))('runs $name in a page', async ({ file, output }) => {
+  const page = await runInPage(file);
+  if (output.length === 0) return;
+  const logged = await page.evaluate<unknown[][]>('logged');
+  expect(logged.flatMap((values) => format(...values).split('\n'))).toEqual(output);
 });
 
-it('builds a working board in the tutorial', async () => {
-  const page = await runInPage(join(folder, 'docs/start/tutorial.md/src/main.tsx'));
+it.for(['moveStore', 'untilCopied'])('moves a file that only the old relay has, by %s of the guide', async (step) => {
+  const guide = await import(await bundleForNode(finalFile('docs/guides/move-relay.md', 'src/move.ts')));
+  const old = await new Relay().start();
+  onTestFinished(() => old.destroy());
+  const adasDevice = old.device();
+  const text = 'more than one chunk '.repeat(30_000);
+
+  await using created = await GossipStore.open('trip', adasDevice);
+  const link = await created.link();
+  await created.synced();
+  await created.close();
+  await using ben = await GossipStore.join(link, old.device());
+  await ben.set('plan', new Blob([text]));
+  await ben.synced();
+  await ben.close();
+
+  const relays = step === 'moveStore' ? [old.url] : [old.url, relay.url];
+  await using ada = await GossipStore.open('trip', { ...adasDevice, relays });
+  await guide[step](ada, relay.url);
+  await ada.close();
+  await old.stop();
+
+  await using newcomer = await GossipStore.join(link, relay.device());
+  await newcomer.synced();
+  const plan = await newcomer.get<StoredFile>('plan');
+  expect(await plan?.text()).toBe(text);
+  expect(newcomer.members.get(ben.me)?.role).toBe('writer');
+});
+
+it('turns the React template into a shared board in the tutorial', async () => {
+  const page = await runInPage(finalFile('docs/start/tutorial.md', 'src/main.tsx'));
   const [ideas, done] = [page.getByRole('region', { name: 'Ideas' }), page.getByRole('region', { name: 'Done' })];
-  await page.getByRole('button', { name: 'Go offline' }).click();
-  await ideas.getByRole('button', { name: 'Add a card' }).click();
-  await ideas.getByLabel('Title').fill('Lisbon');
+  await page.getByLabel('New card').fill('Lisbon');
+  await page.keyboard.press('Enter');
+  const [dialog] = await Promise.all([
+    page.waitForEvent('dialog').then((shown) => shown.dismiss().then(() => shown)),
+    page.getByRole('button', { name: 'Invite' }).click(),
+  ]);
+  await using friend = await GossipStore.join(dialog.defaultValue(), relay.device());
+  const items = friend.collection('items');
+  const id = await new Promise<string>((resolve) => items.view().subscribe(([row]) => row && resolve(row.id)));
+
+  await friend.disconnect();
+  await items.update(id, { text: 'Lisboa', likes: increment(1) });
+  await ideas.getByLabel('Text').fill('Lisbon in May');
   await ideas.getByRole('button', { name: '♥ 0' }).click();
   await ideas.getByLabel('Column').selectOption('Done');
-  await done.getByRole('button', { name: '♥ 1' }).waitFor();
-  expect(await done.getByLabel('Title').inputValue()).toBe('Lisbon');
-  await page.getByRole('button', { name: 'Go online' }).waitFor();
+  await friend.reconnect();
+
+  await done.getByRole('button', { name: '♥ 2' }).waitFor();
+  await done.getByRole('button', { name: 'Keep “Lisboa”' }).click();
+  await done.getByRole('button', { name: 'Keep “Lisbon in May”' }).waitFor({ state: 'detached' });
+  expect(await done.getByLabel('Text').inputValue()).toBe('Lisboa');
 });
