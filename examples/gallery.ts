@@ -1,5 +1,9 @@
 // Shows the example that the address names, twice, above its source.
-const SOURCES = import.meta.glob<string>('./*/*.{ts,tsx}', { query: '?raw', import: 'default', eager: true });
+const SOURCES = import.meta.glob<string>(['./*/*.{ts,tsx}', '!**/sample.ts'], {
+  query: '?raw',
+  import: 'default',
+  eager: true,
+});
 
 const examples = Object.entries(SOURCES).map(([path, source]) => ({ name: path.split('/')[1], path, source }));
 const shown = examples.find(({ name }) => location.search === `?${name}`) ?? examples[0];

@@ -3,7 +3,9 @@ import { between, defineCollection, defineSchema, GossipStore, increment, type R
 import { useField, useView } from '@gossipstore/core/react';
 import { type DragEvent, StrictMode, useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
+import { seed } from '../seed.js';
 import { relays } from '../settings.js';
+import { sample } from './sample.js';
 
 const CARD = { title: '', notes: '', assignee: '', done: false, column: '', order: '', likes: 0 };
 const collections = {
@@ -12,6 +14,7 @@ const collections = {
 };
 const schema = defineSchema({ collections, presence: typed<string>() });
 const store = await GossipStore.openLink(location, { name: 'tasks', relays, schema });
+await seed(store, sample);
 const cards = store.collection('cards');
 const comments = store.collection('comments');
 

@@ -1,6 +1,8 @@
 // A chat with presence: it lists the people online, and marks those that are typing.
 import { defineSchema, GossipStore, typed } from '@gossipstore/core';
+import { seed } from '../seed.js';
 import { relays } from '../settings.js';
+import { sample } from './sample.js';
 
 /** The presence of one tab. */
 interface Me {
@@ -14,6 +16,7 @@ const text = element<HTMLInputElement>('text');
 
 const schema = defineSchema({ presence: typed<Me>() });
 const store = await GossipStore.openLink(location, { name: 'chat', relays, schema });
+await seed(store, sample);
 const messages = store.collection<{ from: string; text: string }>('messages');
 
 // Ids begin with the time, so the rows are in the order in which they were written.

@@ -2,13 +2,16 @@
 import { defineCollection, defineSchema, GossipStore, increment, typed } from '@gossipstore/core';
 import { useView } from '@gossipstore/core/react';
 import { createRoot } from 'react-dom/client';
+import { seed } from '../seed.js';
 import { relays } from '../settings.js';
+import { sample } from './sample.js';
 
 const schema = defineSchema({
   collections: { options: defineCollection(typed<{ text: string; votes: number }>(), { defaults: { votes: 0 } }) },
   keys: typed<{ question: string }>(),
 });
 const store = await GossipStore.openLink(location, { name: 'poll', relays, schema });
+await seed(store, sample);
 const options = store.collection('options');
 
 function Poll() {

@@ -6,9 +6,12 @@ import type { ExcalidrawElement as Shape } from '@excalidraw/excalidraw/element/
 import type { ExcalidrawImperativeAPI } from '@excalidraw/excalidraw/types';
 import { GossipStore } from '@gossipstore/core';
 import { createRoot } from 'react-dom/client';
+import { seed } from '../seed.js';
 import { relays } from '../settings.js';
+import { sample } from './sample.js';
 
 const store = await GossipStore.openLink(location, { name: 'whiteboard', relays });
+await seed(store, sample);
 const shapes = store.collection('shapes');
 
 function share(board: ExcalidrawImperativeAPI) {
@@ -25,7 +28,8 @@ function share(board: ExcalidrawImperativeAPI) {
   shapes.view().subscribe((_, { changed }) => {
     const elements = new Map<string, Shape>(board.getSceneElementsIncludingDeleted().map((shape) => [shape.id, shape]));
     for (const { updatedAt, updatedBy, conflicts, ...fields } of structuredClone(changed)) {
-      const shape = mutateElement(elements.get(fields.id) ?? ({ version: 0 } as Shape), fields as never, false);
+      const shape = elements.get(fields.id) ?? ({ ...fields, version: 0 } as Shape);
+      mutateElement(shape, fields as never, false);
       elements.set(shape.id, shape);
       sharedVersions.set(shape.id, shape.version);
     }

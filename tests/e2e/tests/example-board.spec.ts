@@ -8,6 +8,8 @@ const keepButtons = (page: Page) => page.getByRole('button', { name: /Keep title
 
 test('two people edit one board', async ({ openExample, browsers }) => {
   const { ann, follow } = await openExample('board');
+  for (const name of ['To do', 'Doing', 'Done'])
+    await ann.getByRole('region', { name }).getByRole('button', { name: 'Delete' }).click();
   await ann.getByRole('region', { name: 'To do' }).getByRole('button', { name: 'Add card' }).click();
   await title(ann).pressSequentially('Buy milk');
   const ben = await follow();

@@ -14,12 +14,14 @@ test('chat: messages arrive, and others see who is typing', { tag: '@long' }, as
   await expect(ann.getByText('Here: Ben', { exact: true })).toBeVisible();
   await ann.getByPlaceholder('Message').pressSequentially('Hi Ben');
   await ann.getByPlaceholder('Message').press('Enter');
-  for (const page of [ann, ben]) await expect(page.getByRole('listitem')).toHaveText(['Ben: Hello', 'Ann: Hi Ben']);
+  const messages = [/Picnic/, /cake/, /blanket/, 'Ben: Hello', 'Ann: Hi Ben'];
+  for (const page of [ann, ben]) await expect(page.getByRole('listitem')).toHaveText(messages);
 });
 
 test('poll: votes of two people add up', { tag: '@long' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('poll');
-  await ann.getByLabel('Question').pressSequentially('Lunch?');
+  await expect(ann.getByLabel('Question')).toHaveValue('What shall we eat?');
+  await replace(ann.getByLabel('Question'), 'Lunch?');
   await ann.getByPlaceholder('Option').pressSequentially('Soup');
   await ann.getByPlaceholder('Option').press('Enter');
   const ben = await follow();
@@ -41,6 +43,8 @@ function editorText(page: Page): Promise<string> {
 test('editor: two people write into one text, and see each other', async ({ openExample }) => {
   const { ann, follow } = await openExample('editor');
   const text = (page: Page) => page.locator('.cm-content');
+  await expect(text(ann)).toContainText('Leek soup');
+  await text(ann).press('Control+a');
   await text(ann).pressSequentially('Hello world');
   const ben = await follow();
   await expect(text(ben)).toContainText('Hello world');
@@ -54,9 +58,23 @@ test('editor: two people write into one text, and see each other', async ({ open
   await expect.poll(() => editorText(ann)).toBe('1. Hello world, and all');
 });
 
+test('document: an invited person sees the sample once', { tag: '@long' }, async ({ openExample }) => {
+  const { ann, follow } = await openExample('document');
+  await ann.getByRole('heading').waitFor();
+  const ben = await follow();
+  await ben.getByText('Sunday is still open').click();
+  await ben.keyboard.type('Beach');
+  await expect(ann.getByText('Beach')).toBeVisible();
+  await ben.reload();
+  for (const page of [ann, ben]) await expect(page.getByRole('heading')).toHaveText([/A weekend in Porto/]);
+});
+
 test('document: two people format one text, online and offline', { tag: '@long' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('document');
   const text = (page: Page) => page.locator('.tiptap');
+  await text(ann).getByRole('heading', { name: 'A weekend in Porto' }).click();
+  await text(ann).press('Control+a');
+  await text(ann).press('Backspace');
   await text(ann).pressSequentially('Hello ');
   await ann.getByRole('button', { name: 'Bold' }).click();
   await ann.keyboard.type('world');
@@ -92,6 +110,9 @@ async function drag(page: Page, from: [number, number], to: [number, number]): P
 
 test('whiteboard: one moves a shape while another colours it offline', { tag: '@long' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('whiteboard');
+  await ann.locator('canvas.interactive').click();
+  await expect.poll(() => shapesOf(ann)).toHaveLength(4);
+  await ann.keyboard.press('Delete');
   await ann.getByTitle('Rectangle').click();
   await drag(ann, [400, 200], [600, 300]);
   const ben = await follow();
