@@ -5,6 +5,7 @@ import llmsTxt from 'vitepress-plugin-llms';
 import { ROOT } from '../../scripts/paths.mjs';
 import { withSecurityPolicy } from '../../scripts/security-policy.mjs';
 import api from '../api/typedoc-sidebar.json' with { type: 'json' };
+import { markIdentifiers, typeHovers } from './type-hovers.mjs';
 
 const REPOSITORY = 'https://github.com/gossipstore/gossipstore';
 
@@ -20,34 +21,41 @@ const SECTIONS = {
     'Vue, Svelte and Solid': 'start/frameworks',
     'Bundlers, or none': 'start/loading',
     'Node, Bun and Deno': 'node',
+    'Native Rust': 'guides/native-rust',
     Examples: 'examples',
   },
-  Guides: {
+  'Store data': {
     'Model your data': 'guides/data',
     'Describe your data': 'guides/types',
     'Queries and views': 'guides/queries',
     'Keys and transactions': 'guides/keys',
+    'Rows that refer to rows': 'guides/relations',
+    Files: 'guides/files',
+    'Full-text search': 'guides/search',
+    Expiry: 'guides/expiry',
+    'Large data': 'guides/large-data',
+    LRUCache: 'guides/lru-cache',
+  },
+  'Edit together': {
     Conflicts: 'guides/conflicts',
     Counters: 'guides/counters',
     'Ordered lists': 'guides/ordered-lists',
     'Shared text': 'guides/text',
-    Files: 'guides/files',
-    Expiry: 'guides/expiry',
     Presence: 'guides/presence',
+    Undo: 'guides/undo',
+  },
+  Share: {
     Invitations: 'guides/invitations',
     'Members and roles': 'guides/members',
     'Administering a store': 'guides/administration',
+    'Several stores': 'guides/several-stores',
+  },
+  'Keep data safe': {
     'Offline and PWA': 'guides/offline',
     'Sync status': 'guides/sync-status',
-    Undo: 'guides/undo',
     'Backup and restore': 'guides/backup',
+    'Restore points': 'guides/restore-points',
     'Change a schema': 'guides/schemas',
-    'Several stores': 'guides/several-stores',
-    'Large data': 'guides/large-data',
-    'Test your app': 'guides/testing',
-    Inspector: 'guides/inspector',
-    Debugging: 'guides/debugging',
-    LRUCache: 'guides/lru-cache',
   },
   Accounts: {
     'Create and sign in': 'guides/accounts',
@@ -56,6 +64,11 @@ const SECTIONS = {
     'Sign out': 'guides/sign-out',
     'Encryption at rest': 'guides/encryption',
     'Apps with a login': 'guides/login',
+  },
+  'Test and debug': {
+    'Test your app': 'guides/testing',
+    Inspector: 'guides/inspector',
+    Debugging: 'guides/debugging',
   },
   Concepts: {
     'Replicas and gossip': 'concepts/gossip',
@@ -71,6 +84,7 @@ const SECTIONS = {
     Deploy: 'deploy',
     'Before you go live': 'go-live',
     Relay: 'relay',
+    'Move to another relay': 'guides/move-relay',
     Networks: 'networks',
     'Command line': 'command-line',
   },
@@ -78,6 +92,7 @@ const SECTIONS = {
     API: 'api/',
     Errors: 'errors',
     Limits: 'limits',
+    'Edge cases': 'edge-cases',
     Integrations: 'integrations',
     Glossary: 'glossary',
     Versions: 'versions',
@@ -99,6 +114,8 @@ const sidebar = Object.entries(SECTIONS).map(([text, pages]) => ({
   items: Object.entries(pages).map(([text, page]) => ({ text, link: `/${page}` })),
 }));
 
+const apiSidebar = api.map((module) => ({ ...module, text: module.text.replace('@gossipstore/', '') }));
+
 export default defineConfig({
   title: 'GossipStore',
   description: 'A replicated store for web apps: offline first, peer to peer, end-to-end encrypted.',
@@ -108,7 +125,8 @@ export default defineConfig({
   head: [['link', { rel: 'icon', href: `${SITE}docs/icon.svg` }]],
   // These code themes have enough contrast for their comments.
   markdown: {
-    config: (markdown) => markdown.use(adaptLinks).use(adaptTables),
+    config: (markdown) => markdown.use(adaptLinks).use(adaptTables).use(typeHovers).use(adaptCode),
+    codeTransformers: [markIdentifiers],
     theme: { light: 'github-light-high-contrast', dark: 'github-dark-high-contrast' },
   },
   vue: { template: { compilerOptions: { isCustomElement: (tag) => tag.startsWith('gossipstore-') } } },
@@ -118,16 +136,20 @@ export default defineConfig({
   themeConfig: {
     logo: { src: '/icon.svg', alt: '' },
     outline: [2, 3],
-    search: { provider: 'local' },
+    search: {
+      provider: 'local',
+      options: { _render: (text, env, markdown) => markdown.render(text, { ...env, isForSearch: true }) },
+    },
     nav: [
       { text: 'Board', link: '/../', target: '_self' },
+      { text: 'Notes', link: '/../notes/', target: '_self' },
       { text: 'Playground', link: '/../playground/', target: '_self' },
       { text: 'Start', link: '/start/five-minutes' },
       { text: 'Guides', link: '/guides/data' },
       { text: 'Concepts', link: '/concepts/gossip' },
       { text: 'API', link: '/api/' },
     ],
-    sidebar: { '/': sidebar, '/api/': api },
+    sidebar: { '/': sidebar, '/api/': apiSidebar },
     socialLinks: [{ icon: 'github', link: REPOSITORY }],
   },
 });
@@ -140,6 +162,8 @@ function adaptLinks(markdown) {
   markdown.core.ruler.push('repository links', ({ tokens, env }) => {
     for (const token of tokens.flatMap(({ children }) => children ?? [])) {
       const [path, fragment] = token.attrGet('href')?.split('#') ?? [];
+      // Unlike GitHub, VitePress puts an underscore before an anchor that begins with a digit.
+      if (/^\d/.test(fragment) && !path.includes(':')) token.attrSet('href', `${path}#_${fragment}`);
       if (!path?.startsWith('..') || !env.path) continue;
       const file = relative(ROOT, resolve(dirname(env.path), path));
       if (file.startsWith('docs')) continue;
@@ -156,6 +180,13 @@ function adaptTables(markdown) {
       if (token.type === 'th_open' && !tokens[index + 1].content) token.tag = tokens[index + 2].tag = 'td';
     }
   });
+}
+
+/** Shows indented blocks like fenced ones. The search index needs neither highlighted. */
+function adaptCode({ renderer: { rules }, utils }) {
+  const { fence } = rules;
+  rules.fence = rules.code_block = (tokens, index, options, env, self) =>
+    env.isForSearch ? utils.escapeHtml(tokens[index].content) : fence(tokens, index, options, env, self);
 }
 
 /** Makes the relative links in the copies for coding assistants lead somewhere on the site. */

@@ -1,8 +1,9 @@
 import '@fontsource-variable/fraunces';
 import '@fontsource-variable/inter';
 import '@fontsource-variable/jetbrains-mono';
-import { onContentUpdated, withBase } from 'vitepress';
+import { inBrowser, onContentUpdated, withBase } from 'vitepress';
 import theme from 'vitepress/theme-without-fonts';
+import { useTypeHover } from './type-hover.js';
 import './style.css';
 
 /** Mends the roles of the default theme for screen readers. */
@@ -21,4 +22,9 @@ function onPageShown() {
     void import(/* @vite-ignore */ withBase('/../playground/element.js'));
 }
 
-export default { extends: theme, setup: () => onContentUpdated(onPageShown) };
+function setup() {
+  onContentUpdated(onPageShown);
+  if (inBrowser) useTypeHover();
+}
+
+export default { extends: theme, setup };

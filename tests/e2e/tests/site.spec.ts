@@ -13,6 +13,12 @@ const MORE_PAGES = [
   'docs/errors.html',
 ];
 
+/** One page for each source of code blocks: fences, indented blocks and generated signatures. */
+const WIDE_PAGES = ['node.html', 'protocol.html', 'api/@gossipstore/core/functions/defineCollection.html'];
+
+const pagesIn = (folder: string) =>
+  readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.html'));
+
 test.beforeEach(({ browsers }) => chromiumOnly(browsers));
 
 test('the board leads to the docs, their search finds a guide, and they lead back', async ({ visit }) => {
@@ -29,11 +35,41 @@ test('the board leads to the docs, their search finds a guide, and they lead bac
   await expect(page).toHaveTitle(/^Lisbon/);
 });
 
-test('an example runs twice beside its source', async ({ visit }) => {
+test('an example runs twice beside its source, and gets its sample data once', async ({ visit }) => {
   const { page } = await visit({ path: 'examples/?poll' });
-  await page.frameLocator('[title="First tab"]').getByLabel('Question').fill('Lunch?');
-  await expect(page.frameLocator('[title="Second tab"]').getByLabel('Question')).toHaveValue('Lunch?');
+  const first = page.frameLocator('[title="First tab"]');
+  const second = page.frameLocator('[title="Second tab"]');
+  await expect(first.getByLabel('Question')).toHaveValue('What shall we eat?');
+  await first.getByLabel('Question').fill('Lunch?');
+  await expect(second.getByLabel('Question')).toHaveValue('Lunch?');
   await expect(page.locator('pre')).toContainText('increment(1)');
+  await page.reload();
+  for (const tab of [first, second]) await expect(tab.getByRole('paragraph')).toHaveText([/Pizza/, /Ramen/, /Falafel/]);
+});
+
+test('code shows its types on hover, also those from an earlier block', async ({ visit }) => {
+  const { page } = await visit({ path: 'docs/start/five-minutes.html' });
+  // The page reacts to the pointer only after its hydration.
+  await page.waitForFunction(() => '__vue_app__' in (document.getElementById('app') ?? {}));
+  await page.locator('pre').getByText('insert', { exact: true }).hover();
+  await expect(page.getByRole('tooltip')).toContainText(/NewRow<\{\s+text: string/);
+  await expectAccessible(page, '[role=tooltip]');
+  await page.keyboard.press('Escape');
+  await expect(page.getByRole('tooltip')).toBeHidden();
+});
+
+test('no code block scrolls sideways at 1,280 pixels', async ({ visit }) => {
+  test.slow(isLong());
+  const { page } = await visit({ path: 'docs/' });
+  await page.setViewportSize({ width: 1280, height: 720 });
+  for (const name of isLong() ? pagesIn(SITE['/docs']) : WIDE_PAGES) {
+    await page.goto(new URL(`/docs/${name}`, page.url()).href);
+    const scrolling = await page.locator('pre').evaluateAll(async (blocks) => {
+      await document.fonts.load('1em "JetBrains Mono Variable"');
+      return blocks.filter((block) => block.scrollWidth > block.clientWidth).map((block) => block.textContent);
+    });
+    expect.soft(scrolling, name).toEqual([]);
+  }
 });
 
 for (const [size, options] of Object.entries({ 'on a desktop': {}, 'at 360 pixels': SMALL_PHONE })) {
@@ -46,9 +82,21 @@ for (const [size, options] of Object.entries({ 'on a desktop': {}, 'at 360 pixel
   });
 }
 
+test('every link to a section of the docs finds it', () => {
+  const folder = SITE['/docs'];
+  const pages = new Map(pagesIn(folder).map((name) => [`/docs/${name}`, readFileSync(join(folder, name), 'utf8')]));
+  for (const [path, html] of pages) {
+    const dead = (html.match(/(?<=href=")[^":#]*#[^"]+/g) ?? []).filter((link) => {
+      const { pathname, hash } = new URL(link, `file://${path}`);
+      return !pages.get(pathname.replace(/\/$/, '/index.html'))?.includes(`id="${decodeURI(hash.slice(1))}"`);
+    });
+    expect.soft(dead, path).toEqual([]);
+  }
+});
+
 test('every page has a Content Security Policy before all else', () => {
   for (const folder of Object.values(SITE)) {
-    const pages = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.html'));
+    const pages = pagesIn(folder);
     const hasPolicy = (name: string) =>
       readFileSync(join(folder, name), 'utf8').includes('<head><meta http-equiv="Content-Security-Policy"');
     expect(pages).not.toEqual([]);
