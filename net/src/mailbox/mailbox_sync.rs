@@ -189,6 +189,10 @@ impl MailboxSync {
     }
 
     pub(super) fn last_requests(&mut self) -> Vec<(String, Vec<u8>)> {
+        // A copy would use a connection that it has just lost.
+        if self.store.is_disconnected() {
+            return Vec::new();
+        }
         let now = self.store.now();
         self.waker.wake_by_ref();
         self.copies

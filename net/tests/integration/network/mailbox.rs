@@ -132,6 +132,17 @@ async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_
 }
 
 #[tokio::test]
+async fn a_closing_page_sends_nothing_while_its_store_is_disconnected() {
+    let relay = start().await;
+    let member = Member::open("mailbox", &[&relay]);
+    let mailboxes = spawn_sync(&member);
+    until_saved(&member).await;
+    member.handle.set_disconnected(true);
+    member.put("draft", "private").await;
+    assert!(mailboxes.last_requests().is_empty());
+}
+
+#[tokio::test]
 async fn writes_stay_pending_after_an_offline_opening_until_a_mailbox_has_acknowledged_them() {
     let relay = start().await;
     let folder = tempfile::tempdir().unwrap();
