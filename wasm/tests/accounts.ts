@@ -8,9 +8,16 @@ import { freePort, startRelay } from '../../scripts/relay.mjs';
 /** A relay that can be stopped and started with its mailboxes. */
 export class Relay {
   readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'gossipstore-accounts-')));
-  #port = 0;
+  #port: number;
   #running: { stop(): Promise<void> } | undefined;
   #devices = 0;
+  readonly #options: string[];
+
+  /** `options` are further arguments for the command. The default `port` is a free one. */
+  constructor({ port = 0, options = [] as string[] } = {}) {
+    this.#port = port;
+    this.#options = options;
+  }
 
   get url(): string {
     return `ws://127.0.0.1:${this.#port}`;
@@ -22,7 +29,7 @@ export class Relay {
       binary: join(programsFolder('dev'), 'gossipstore-relay'),
       port: this.#port,
       identity: join(this.folder, 'identity'),
-      options: ['--data', join(this.folder, 'data'), '--no-stun'],
+      options: ['--data', join(this.folder, 'data'), '--no-stun', ...this.#options],
     });
     return this;
   }

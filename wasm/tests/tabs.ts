@@ -44,9 +44,14 @@ afterEach(async () => {
   profile = undefined;
 });
 
+/** The local storage and the databases of an origin. */
+export type SiteData = Awaited<ReturnType<BrowserContext['storageState']>>['origins'][number];
+
 /** Makes a browser profile. A test that runs beside others needs its own, and closes it. */
-export async function newProfile(): Promise<BrowserContext> {
-  const context = await browser.newContext();
+export async function newProfile(data?: SiteData): Promise<BrowserContext> {
+  const context = await browser.newContext(
+    data && { storageState: { cookies: [], origins: [{ ...data, origin: site.origin }] } },
+  );
   await context.route('**/tab', (route) => route.fulfill({ contentType: 'text/html', body: PAGE }));
   await context.route('**/worker.js', (route) => route.fulfill({ contentType: 'text/javascript', body: WORKER }));
   return context;
