@@ -2,7 +2,6 @@
 
 use std::{fs, path::PathBuf, sync::Arc};
 
-use gossipstore_core::files::{CHUNK_BYTES, FileKey};
 use gossipstore_relay_protocol::mailbox::{AccessKey, FileId, PackId, Part};
 use libp2p::PeerId;
 use tempfile::TempDir;
@@ -66,7 +65,7 @@ impl Fixture {
     }
 
     fn write(&self, id: FileId, offset: u64, bytes: &[u8]) -> Result<(), Refusal> {
-        self.update(|mailbox| mailbox.write_file(id, offset, bytes, |_, _| Ok(())))
+        self.update(|mailbox| mailbox.write_file(id, offset, bytes, &[], |_, _| Ok(())))
     }
 
     /// Sends a byte of a pack, which the quota answers with `admitted`. Returns the stored length.
@@ -163,13 +162,15 @@ fn writes_of_any_length_replace_a_changed_short_or_missing_object() {
 
 #[test]
 fn repairing_one_chunk_of_a_long_object_keeps_the_others() {
-    let chunk = FileKey([0; 32]).seal(0, vec![0; CHUNK_BYTES]).len();
+    let chunk = 70_000;
     let bytes = Vec::from_iter((0..3 * chunk + 200).map(|at| (at % 251) as u8));
     let fixture = Fixture::new();
     // The second object has three chunks and a short piece, which the last write replaces.
-    for range in [0..9, 9..3 * chunk + 100, 3 * chunk + 100..bytes.len()] {
-        fixture.write(IDS[0], range.start as u64, &bytes[range]).unwrap();
-    }
+    fixture.write(IDS[0], 0, &bytes[..9]).unwrap();
+    let cuts = [1, 2, 3].map(|number| number * chunk - 9);
+    let long = &bytes[9..3 * chunk + 100];
+    fixture.update(|mailbox| mailbox.write_file(IDS[0], 9, long, &cuts, |_, _| Ok(())).unwrap());
+    fixture.write(IDS[0], 0, &bytes).unwrap();
     for (piece, objects) in [(1, 3), (0, 4), (2, 4)] {
         let mut damaged = bytes.clone();
         damaged[piece * chunk + 7] ^= 1;
@@ -240,7 +241,9 @@ fn the_sweep_deletes_the_objects_of_an_unfinished_request_and_changes_the_index_
     let fixture = Fixture::new();
     fixture.write(IDS[0], 0, b"kept").unwrap();
     let mut at_another_relay = fixture.open();
-    at_another_relay.write_file(IDS[1], 0, b"late", |_, _| Ok(())).unwrap();
+    at_another_relay
+        .write_file(IDS[1], 0, b"late", &[], |_, _| Ok(()))
+        .unwrap();
     fixture.sweep();
     assert_eq!(fixture.objects().len(), 1);
     // In a bucket, that makes the commit of the request fail.

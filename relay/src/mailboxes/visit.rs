@@ -89,7 +89,7 @@ impl Visit<'_> {
             } => {
                 match self.shared.storage.charges_for_requests() {
                     true => self.write_buffered(mailbox, *id, *offset..*total, bytes)?,
-                    false => self.write_file(mailbox, *id, *offset..*total, bytes)?,
+                    false => self.write_file(mailbox, *id, *offset..*total, bytes, &[])?,
                 }
                 Ok(Content::default())
             }
@@ -158,12 +158,12 @@ impl Visit<'_> {
             ..
         } = self.shared;
         let name = mailbox.blobs.name;
-        let mut buffer = write_buffers.take(name, id, blob::length(&mailbox.file(id)?), self.now);
+        let mut buffer = write_buffers.take(name, id, blob::length(&mailbox.file(id)?), self.payer.source, self.now);
         let buffered_before = buffer.bytes.len();
         if !buffer.append(rest.start, bytes) {
             // Stored bytes are repeated or repaired, or there is a gap.
             drop(write_buffers.try_insert(name, id, buffer));
-            return self.write_file(mailbox, id, rest, bytes);
+            return self.write_file(mailbox, id, rest, bytes, &[]);
         }
         // A file that cannot fit is refused at its first byte.
         let needed = rest.end.saturating_sub(buffer.offset);
@@ -175,11 +175,10 @@ impl Visit<'_> {
                 Err(full) => buffer = full,
             }
         }
-        let result = self.write_file(mailbox, id, buffer.offset..rest.end, &buffer.bytes);
+        let result = self.write_file(mailbox, id, buffer.offset..rest.end, &buffer.bytes, &buffer.cuts);
         if result.is_err() {
             // The member retries with one part, and not with all of them.
-            buffer.bytes.truncate(buffered_before);
-            buffer.bytes.shrink_to_fit();
+            buffer.truncate(buffered_before);
             drop(write_buffers.try_insert(name, id, buffer));
         }
         result
@@ -187,7 +186,14 @@ impl Visit<'_> {
 
     /// Stores the first bytes of the rest of a file. If there is no room for that rest, garbage
     /// goes before its time.
-    fn write_file(&self, mailbox: &mut Mailbox, id: FileId, rest: Range<u64>, bytes: &[u8]) -> Result<(), Refusal> {
+    fn write_file(
+        &self,
+        mailbox: &mut Mailbox,
+        id: FileId,
+        rest: Range<u64>,
+        bytes: &[u8],
+        cuts: &[usize],
+    ) -> Result<(), Refusal> {
         let (quota, max) = (&self.shared.quota, self.shared.options.files_bytes);
         let size_before = mailbox.files_size();
         let admit = |size: u64, added: u64| {
@@ -215,10 +221,10 @@ impl Visit<'_> {
                 self.payer,
             )
         };
-        match mailbox.write_file(id, rest.start, bytes, admit) {
+        match mailbox.write_file(id, rest.start, bytes, cuts, admit) {
             Err(Refusal::FilesFull { .. } | Refusal::TooManyFiles { .. } | Refusal::SubjectFull { .. }) => {
                 mailbox.collect_garbage(0)?;
-                mailbox.write_file(id, rest.start, bytes, admit)
+                mailbox.write_file(id, rest.start, bytes, cuts, admit)
             }
             result => result,
         }

@@ -11,7 +11,8 @@ use std::{
 
 use gossipstore_relay_protocol::mailbox::FileId;
 
-use crate::storage::Name;
+use super::mailbox::PIECE_BYTES_MIN;
+use crate::{source::Source, storage::Name};
 
 /// The most bytes of one buffer. A member repeats at most these after a restart of the relay.
 const BUFFER_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -19,6 +20,9 @@ const BUFFER_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The most bytes and the greatest number of all buffers. Further parts are stored one by one.
 const TOTAL_BYTES_MAX: usize = 128 * 1024 * 1024;
 const BUFFERS_MAX: usize = 256;
+
+/// The most buffers of one address or subject, so that it cannot take the room of all.
+const BUFFERS_PER_SOURCE: usize = 4;
 
 /// Seconds without a write after which a buffer is evicted, if another one needs its room.
 const IDLE_TIMEOUT: u64 = 10 * 60;
@@ -32,17 +36,25 @@ pub(super) struct WriteBuffers(Mutex<HashMap<(Name, FileId), WriteBuffer>>);
 pub(super) struct WriteBuffer {
     pub(super) offset: u64,
     pub(super) bytes: Vec<u8>,
+    /// The positions in `bytes` at which later writes begin. Each gets a checksum of its own, so
+    /// that a member can repair one chunk without having the others.
+    pub(super) cuts: Vec<usize>,
+    /// The sender of the last write.
+    source: Source,
     /// The time of the last write, in seconds since 1970.
     modified: u64,
 }
 
 impl WriteBuffers {
     /// Takes out the buffer that continues a file of `stored` bytes. It may be empty.
-    pub(super) fn take(&self, name: Name, id: FileId, stored: u64, now: u64) -> WriteBuffer {
+    pub(super) fn take(&self, name: Name, id: FileId, stored: u64, source: Source, now: u64) -> WriteBuffer {
         let known = self.lock().remove(&(name, id)).filter(|known| known.offset == stored);
+        let (bytes, cuts) = known.map(|known| (known.bytes, known.cuts)).unwrap_or_default();
         WriteBuffer {
             offset: stored,
-            bytes: known.map(|known| known.bytes).unwrap_or_default(),
+            bytes,
+            cuts,
+            source,
             modified: now,
         }
     }
@@ -55,7 +67,12 @@ impl WriteBuffers {
         let mut buffers = self.lock();
         let has_room = |buffers: &HashMap<_, WriteBuffer>| {
             let total: usize = buffers.values().map(|other| other.bytes.len()).sum();
-            buffers.len() < BUFFERS_MAX && total + buffer.bytes.len() <= TOTAL_BYTES_MAX
+            let own = buffers
+                .values()
+                .filter(|other| other.source.site() == buffer.source.site());
+            own.count() < BUFFERS_PER_SOURCE
+                && buffers.len() < BUFFERS_MAX
+                && total + buffer.bytes.len() <= TOTAL_BYTES_MAX
         };
         if !has_room(&buffers) {
             buffers.retain(|_, other| other.modified + IDLE_TIMEOUT > buffer.modified);
@@ -96,9 +113,19 @@ impl WriteBuffer {
             return false;
         }
         let new = bytes.get((self.end() - offset) as usize..).unwrap_or_default();
+        let last_piece = self.bytes.len() - self.cuts.last().unwrap_or(&0);
+        if !new.is_empty() && last_piece as u64 >= PIECE_BYTES_MIN {
+            self.cuts.push(self.bytes.len());
+        }
         self.bytes.reserve_exact(new.len());
         self.bytes.extend_from_slice(new);
         true
+    }
+
+    pub(super) fn truncate(&mut self, length: usize) {
+        self.bytes.truncate(length);
+        self.bytes.shrink_to_fit();
+        self.cuts.retain(|cut| *cut < length);
     }
 }
 
@@ -108,16 +135,36 @@ mod tests {
 
     use super::*;
 
+    fn name() -> Name {
+        Name::of(&AccessKey([1; 32]), OperationId(Default::default()))
+    }
+
+    #[test]
+    fn each_long_write_becomes_a_piece_also_after_a_retry() {
+        let mut buffer = WriteBuffers::default().take(name(), FileId([0; 16]), 7, Source::subject(""), 0);
+        for (offset, length) in [(7, 10), (17, 69_990), (17, 69_990), (70_007, 70_000), (140_007, 5)] {
+            assert!(buffer.append(offset, &vec![0; length]));
+        }
+        assert_eq!(buffer.cuts, [70_000, 140_000]);
+        buffer.truncate(140_000);
+        assert_eq!(buffer.cuts, [70_000]);
+        assert!(!buffer.append(6, &[0]) && !buffer.append(140_008, &[0]));
+    }
+
     #[test]
     fn buffers_are_bounded_and_only_idle_ones_are_evicted() {
-        let name = Name::of(&AccessKey([1; 32]), OperationId(Default::default()));
-        for (length, capacity) in [(1, 256), (BUFFER_BYTES_MAX, 16), (BUFFER_BYTES_MAX + 1, 0)] {
+        for (length, sources, capacity) in [
+            (1, 1, 4),
+            (1, 300, 256),
+            (BUFFER_BYTES_MAX, 300, 16),
+            (BUFFER_BYTES_MAX + 1, 300, 0),
+        ] {
             let buffers = WriteBuffers::default();
             let insert = |file: u128, now| {
                 let id = FileId(file.to_le_bytes());
-                let mut buffer = buffers.take(name, id, 0, now);
+                let mut buffer = buffers.take(name(), id, 0, Source::subject(&(file % sources).to_string()), now);
                 buffer.bytes = vec![0; length];
-                buffers.try_insert(name, id, buffer).is_ok()
+                buffers.try_insert(name(), id, buffer).is_ok()
             };
             assert_eq!((0..300).take_while(|file| insert(*file, 0)).count(), capacity);
             assert!(!insert(300, IDLE_TIMEOUT - 1));

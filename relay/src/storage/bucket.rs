@@ -27,6 +27,9 @@ use super::{Found, INDEX, Name, ObjectId, Objects, SweepPlan, Version};
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRIES_MAX: usize = 3;
 
+/// The upload of an object gets that time again for so many bytes.
+const BYTES_PER_TIMEOUT: usize = 1024 * 1024;
+
 /// Time for a download, which is only as fast as the member that reads it.
 const DOWNLOAD_TIMEOUT: &str = "10m";
 
@@ -140,7 +143,8 @@ impl Objects for Bucket {
 
     fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
         let path = self.path(name, &id.to_string());
-        self.run(self.store.put(&path, bytes.into()))?
+        let timeout = OPERATION_TIMEOUT * (1 + bytes.len() / BYTES_PER_TIMEOUT) as u32;
+        run_within(timeout, &self.runtime, self.store.put(&path, bytes.into()))?
             .map(drop)
             .map_err(io::Error::other)
     }
@@ -252,7 +256,11 @@ impl Read for Download {
 }
 
 fn run<T>(runtime: &Handle, operation: impl Future<Output = T>) -> io::Result<T> {
-    let timed = runtime.block_on(async { tokio::time::timeout(OPERATION_TIMEOUT, operation).await });
+    run_within(OPERATION_TIMEOUT, runtime, operation)
+}
+
+fn run_within<T>(timeout: Duration, runtime: &Handle, operation: impl Future<Output = T>) -> io::Result<T> {
+    let timed = runtime.block_on(async { tokio::time::timeout(timeout, operation).await });
     timed.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the bucket does not answer"))
 }
 

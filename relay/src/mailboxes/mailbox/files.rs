@@ -105,12 +105,14 @@ impl Mailbox {
     }
 
     /// Stores the bytes that a file lacks of these. `admit` gets the present size of all files and
-    /// the room that the bytes add, and may refuse them.
+    /// the room that the bytes add, and may refuse them. For `cuts`, see
+    /// [`Self::append_pieces`].
     pub(in crate::mailboxes) fn write_file(
         &mut self,
         id: FileId,
         offset: u64,
         bytes: &[u8],
+        cuts: &[usize],
         admit: impl FnOnce(u64, u64) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         if self.index.shards.is_empty() {
@@ -147,11 +149,12 @@ impl Mailbox {
             at
         });
         self.repair(&mut table[at].data, offset, bytes)?;
-        table[at].data = self.append(&table[at].data, new)?;
+        let cuts = if known == 0 { cuts } else { &[] };
+        table[at].data = self.append_pieces(&table[at].data, new, cuts)?;
         table[at].garbage_since = None;
         // A replaced piece may have shared its object with others.
-        self.dropped
-            .retain(|dropped| blob::objects(&table[at].data).all(|used| used != *dropped));
+        let used: HashSet<_> = blob::objects(&table[at].data).collect();
+        self.dropped.retain(|object| !used.contains(object));
         Ok(self.set_table(shard, table)?)
     }
 

@@ -8,9 +8,9 @@ mod files;
 mod notices;
 mod packs;
 
-use std::{io, iter, mem};
+use std::{io, mem};
 
-use gossipstore_relay_protocol::mailbox::{Locator, PART_BYTES_MAX};
+use gossipstore_relay_protocol::mailbox::Locator;
 
 pub(super) use self::files::GARBAGE_RETENTION;
 use super::{
@@ -26,11 +26,7 @@ const INLINE_BYTES_MAX: usize = 4 * 1024;
 const INLINE_TOTAL_BYTES_MAX: usize = 128 * 1024;
 
 /// A shorter piece is rewritten together with the bytes that follow. That bounds the index.
-const PIECE_BYTES_MIN: u64 = 64 * 1024;
-
-/// The length of a sealed chunk of a file. An object of several requests has a piece for each, so
-/// that a member can repair one chunk without having the others.
-const SEALED_CHUNK_BYTES: u64 = 512 * 1024 + 16;
+pub(super) const PIECE_BYTES_MIN: u64 = 64 * 1024;
 
 /// Interval at which a visit is recorded at most, in seconds. So reading the list seldom writes.
 const VISIT_RECORD_INTERVAL: u64 = 24 * 60 * 60;
@@ -238,6 +234,12 @@ impl Mailbox {
 
     /// Returns a blob with more bytes at its end, which are stored as an object.
     fn append(&mut self, blob: &[Piece], bytes: &[u8]) -> io::Result<Blob> {
+        self.append_pieces(blob, bytes, &[])
+    }
+
+    /// Like [`Self::append`], and begins a further piece at each of the `cuts`: ascending positions
+    /// inside the bytes.
+    fn append_pieces(&mut self, blob: &[Piece], bytes: &[u8], cuts: &[usize]) -> io::Result<Blob> {
         if bytes.is_empty() {
             return Ok(blob.into());
         }
@@ -250,22 +252,18 @@ impl Mailbox {
         let mut object = short.unwrap_or_default();
         object.extend_from_slice(bytes);
         let id = ObjectId::random()?;
-        let first_length = match bytes.len() > PART_BYTES_MAX {
-            true => (SEALED_CHUNK_BYTES - blob::length(kept) % SEALED_CHUNK_BYTES) as usize,
-            false => object.len(),
-        };
-        let (first, rest) = object.split_at(first_length);
         let mut pieces = kept.to_vec();
-        let mut object_offset = 0;
-        for range in iter::once(first).chain(rest.chunks(SEALED_CHUNK_BYTES as usize)) {
+        let rewritten_length = object.len() - bytes.len();
+        let mut start = 0;
+        for end in cuts.iter().map(|cut| rewritten_length + cut).chain([object.len()]) {
             pieces.push(Piece {
                 bytes: id.0.into(),
-                object_offset,
-                object_length: range.len() as u64,
-                checksum: blob::checksum(range),
+                object_offset: start as u64,
+                object_length: (end - start) as u64,
+                checksum: blob::checksum(&object[start..end]),
                 is_damaged: false,
             });
-            object_offset += range.len() as u64;
+            start = end;
         }
         self.blobs.storage.put(self.blobs.name, id, object)?;
         self.drop_blob(rewritten);
