@@ -36,6 +36,16 @@ describe('a simulated network', () => {
     for (const store of [ada, ben, cy]) expect((await store.getSiblings('lunch')).values).toHaveLength(2);
   });
 
+  it.each(['removed', 'left'])('settles beside a member whose access is %s', async (access) => {
+    const { network, ada, ben, cy } = await open();
+    await network.settle();
+    await network.run(access === 'left' ? ben.members.leave() : ada.members.remove(ben.me));
+    await network.settle();
+    await ada.set('lunch', 'soup');
+    await network.settle();
+    expect([ben.status.access, await ben.get('lunch'), await cy.get('lunch')]).toEqual([access, undefined, 'soup']);
+  });
+
   it('repairs lost gossip by anti-entropy, along a chain', async () => {
     const { network, ada, cy } = await open({ seed: 1, loss: 1 });
     network.cut(ada, cy);

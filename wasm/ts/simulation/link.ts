@@ -1,4 +1,5 @@
 import type { TracedMessage } from '../gossipstore.js';
+import { isShutOut } from '../membership/access.js';
 import type { Member, Store } from './member.js';
 
 /** A message between two members that has not arrived yet. Times are those of `Network.now`. */
@@ -53,7 +54,9 @@ export class Link {
   /** Whether it is down, or has nothing to carry and both ends know that they are in sync. */
   get isSettled(): boolean {
     const isInSync = ({ from, to }: Direction) => from.engine?.isInSync(to.number);
-    return !this.#isUp || (this.nextArrival === Infinity && this.#directions().every(isInSync));
+    // A member that has left or was removed never gets in sync.
+    const hasOutsider = this.ends.some(({ store }) => isShutOut(store.status.access));
+    return !this.#isUp || (this.nextArrival === Infinity && (hasOutsider || this.#directions().every(isInSync)));
   }
 
   /** Goes up or down, as `isCut` and its ends require. */
