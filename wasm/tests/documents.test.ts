@@ -1,8 +1,9 @@
 /** Documents as fields, by examples. `notes-model.test.ts` checks random schedules. */
 import { GossipStore } from '@gossipstore/core';
 import { addMember, connect } from '@gossipstore/core/testing';
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { Doc, type Text, XmlElement, XmlText, Map as YMap } from 'yjs';
+import { Relay } from './accounts.js';
 import { engineOf, skipTime } from './cards.js';
 import { editor, type Notebook, noteOf, schema, storedUpdates, textOf } from './notes.js';
 import { errorsOf, failure, meet, member, open, temporaryFolder } from './store.js';
@@ -227,4 +228,27 @@ it.each([
   const user = { name: 'Eve', ...(isKept && colours) };
   await expect.poll(() => mine.awareness.getStates().get(theirs.doc.clientID)).toEqual({ user });
   await Promise.all([mine.close(), theirs.close()]);
+});
+
+it('keeps the text that is typed right after `disconnect` in a row that is deleted and restored', async () => {
+  const relay = await new Relay().start();
+  onTestFinished(() => relay.destroy());
+  const ada = await GossipStore.open('notes', { ...relay.device(), schema });
+  const ben = await GossipStore.join(await ada.link(), { ...relay.device(), schema });
+  for (const store of [ada, ben]) onTestFinished(() => store.close());
+  const adas = await editor(ada);
+  const backup = await ada.export();
+  adas.text.insert(0, 'after the backup');
+  await adas.close();
+  await expect.poll(() => textOf(ben)).toBe('after the backup');
+  await expect.poll(() => ben.status.peers).toHaveLength(1);
+
+  const bens = await editor(ben);
+  await ben.disconnect();
+  bens.text.insert(bens.text.length, ', offline');
+  await bens.close();
+  await ada.collection('notes').delete('r');
+  await ada.restore(backup);
+  await ben.reconnect();
+  await expect.poll(() => textOf(ada)).toContain(', offline');
 });

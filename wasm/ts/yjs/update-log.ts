@@ -96,6 +96,7 @@ export class UpdateLog {
   }
 }
 
-function isOffline({ network }: Status): boolean {
-  return network === 'offline' || network === 'connecting';
+/** After `disconnect`, `network` changes only when the links have closed. */
+function isOffline({ disconnected, network }: Status): boolean {
+  return disconnected || network === 'offline' || network === 'connecting';
 }
