@@ -128,8 +128,9 @@ export class Session {
   async openEntry(entry: Listed, options: Partial<CheckedOptions> = {}): Promise<GossipStore> {
     const { part, membership, slot } = entry;
     const all = this.relaysOf(entry);
-    // A store that is here remembers its relays.
-    const hasNewRelay = all.some((relay) => !this.#knownRelays(entry).includes(relay));
+    // A store that is here remembers its relays, but may have missed a move of the account.
+    const own = this.replicas.options.relays ?? [];
+    const hasNewRelay = all.some((relay) => own.includes(relay) && !entry.relays.includes(relay));
     const relays = options.relays ?? (this.#parts.has(part) && !hasNewRelay ? undefined : all);
     const store = await this.replicas.open(part, all, { ...options, relays, membership });
     if (options.storage !== 'memory') this.#parts.add(part);

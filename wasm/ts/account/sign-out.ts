@@ -31,6 +31,9 @@ export async function whyNotInMailbox(
 
 /** Uploads all stores of this device. Rejects with `UnsavedWrites` if one has no complete copy. */
 export async function uploadAll(session: Session, options: ProgressOptions): Promise<void> {
+  // The list may name new relays of a store. A failure is reported below.
+  if (session.store.status.mailboxes.some(({ state }) => state === 'reading'))
+    await whyNotInMailbox(session.store, options.signal);
   await session.refresh();
   const parts = [...(await session.replicas.parts())].filter((part) => part !== LIST);
   const entryOf = (part: string) => session.entries.find((entry) => entry.part === part);

@@ -58,7 +58,8 @@ function* problemsOf(status: Status): Generator<[place: string, text: string]> {
     if (error) {
       // A refusal names its own remedy, and so does a missing token.
       const advice = isRefused || error.includes('`token`') ? '' : ' Check the address, and that the relay runs.';
-      const remedy = `Writes stay on this device meanwhile.${advice}`;
+      const hasOther = relays.some((other) => other.state === 'connected' && !other.error);
+      const remedy = `${hasOther ? 'Another relay is used' : 'Writes stay on this device'} meanwhile.${advice}`;
       yield [`relay ${address}`, `the relay ${address} cannot be used: ${error}. ${remedy}`];
     } else if (mailbox?.error) {
       const remedy =
