@@ -88,3 +88,16 @@ test('signing out refuses while a write is unsaved, and then ends all tabs and l
   await first.saved('notes');
   expect(await first.get('notes', 'key')).toBe('written offline');
 });
+
+test('a tab that cannot open the storage leaves the device signed in', async ({ newDevice }) => {
+  const tab = await newDevice();
+  await tab.create({ name: 'Ada' });
+  const outcome = await tab.page.evaluate(async () => {
+    await window.account.close();
+    navigator.locks.request = () => Promise.reject(new DOMException('the page is unloading', 'InvalidStateError'));
+    return window.outcomeOf(() => window.Account.current());
+  });
+  await tab.load();
+  expect(await tab.page.evaluate(() => window.account?.name)).toBe('Ada');
+  expect(outcome).toMatch(/^StorageUnreadable: /);
+});

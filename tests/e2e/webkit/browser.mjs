@@ -54,6 +54,10 @@ export class WebKit {
     return this.#send('POST', '/url', { url });
   }
 
+  reload() {
+    return this.#send('POST', '/refresh', {});
+  }
+
   back() {
     return this.#send('POST', '/back', {});
   }
@@ -93,6 +97,10 @@ export class WebKit {
 
   async click(selector) {
     await this.#send('POST', `/element/${await this.#find(selector)}/click`, {});
+  }
+
+  select(selector, value) {
+    return this.click(`${selector} option[value="${value}"]`);
   }
 
   async #find(selector) {

@@ -102,3 +102,24 @@ test('a tab that returns from the back/forward cache does not take the lead', TI
     assert.deepEqual(await browser.run(role), before);
   }),
 );
+
+test('a reloaded page does not get a store that its predecessor opens late', TIMEOUT, (t) =>
+  withBrowser(t, async (browser) => {
+    await browser.run(async () => {
+      const { GossipStore } = await import('/package/index.js');
+      // WebKit answers this request even after the reload, when `globalThis` is the next page.
+      const openLate = async () => {
+        while (globalThis.document === document) await indexedDB.databases();
+        await GossipStore.open('late', { relays: [] });
+      };
+      void openLate();
+    });
+    await browser.reload();
+    const kind = await browser.run(async () => {
+      await window.opened();
+      const { GossipStore } = await import('/package/index.js');
+      return (await GossipStore.open('late', { relays: [] })).status.storage.kind;
+    });
+    assert.equal(kind, 'indexeddb');
+  }),
+);

@@ -199,8 +199,14 @@ export class Lifecycle {
     const device = await Device.find(this.device);
     if (device?.nameOf('') !== this.device.nameOf('')) return this.#end(SIGNED_OUT);
     const known = device.isEncrypted ? (key ?? (await this.tabs.askForKey())) : undefined;
-    if (known || !device.isEncrypted) await this.#start(await Session.start(new Replicas(device, this.options, known)));
-    else await this.#stop(LOCKED);
+    if (device.isEncrypted && !known) return this.#stop(LOCKED);
+    const session = await Session.start(new Replicas(device, this.options, known));
+    const { kind, problem } = session.store.status.storage;
+    if (kind !== 'memory') return this.#start(session);
+    // The browser has refused the storage, as WebKit does while a page unloads. The empty list in
+    // memory would pass for an interrupted sign-in, and `load` would delete the stored one.
+    await session.end(CLOSED);
+    throw new GossipStoreError('StorageUnreadable', `the account is unchanged, but cannot be read now: ${problem}`);
   }
 
   async #start(session: Session): Promise<void> {

@@ -9,6 +9,12 @@ import type { StoreState } from '../engine/store-state.js';
 
 const OPEN_STORES = Symbol.for(`@gossipstore/core open stores ${TABS_VERSION}`);
 
+/**
+ * Looked up at import. After a reload, WebKit may resume code of the old page, whose `globalThis`
+ * is then the new page. That code cannot store anything, so the new page must not share its stores.
+ */
+const stores = /* @__PURE__ */ findRegistry();
+
 export interface EngineHost extends StoreHost {
   /** The host that runs the engine, if that is in this thread. */
   readonly local?: LocalHost | undefined;
@@ -22,7 +28,11 @@ export interface RegisteredStore {
 }
 
 export function openStores<T extends RegisteredStore>(): Map<string, T> {
-  const page = globalThis as { [OPEN_STORES]?: Map<string, T> };
+  return stores as Map<string, T>;
+}
+
+function findRegistry(): Map<string, RegisteredStore> {
+  const page = globalThis as { [OPEN_STORES]?: Map<string, RegisteredStore> };
   page[OPEN_STORES] ??= new Map();
   return page[OPEN_STORES];
 }
