@@ -71,6 +71,8 @@ export default defineConfig({
         ignoreURLParametersMatching: [/.*/],
         // The docs and the examples lie below the board, and are not its pages.
         navigateFallback: null,
+        // It would also delete the cache of the notes app, whose scope begins with the board's.
+        cleanupOutdatedCaches: false,
         clientsClaim: true,
         inlineWorkboxRuntime: true,
       },

@@ -1,7 +1,7 @@
 import { useSortable } from '@dnd-kit/react/sortable';
-import { useView } from '@gossipstore/core/react';
+import { useText, useView } from '@gossipstore/core/react';
 import { Clock, GripVertical, Heart } from 'lucide-react';
-import { type KeyboardEvent, memo, type RefObject, useEffect, useMemo, useRef, useState } from 'react';
+import { type KeyboardEvent, memo, type RefObject, useEffect, useMemo, useRef } from 'react';
 import type { Card } from '../data/board.js';
 import { dayOf } from '../data/place.js';
 import { CardEditor, TitleField } from './card-editor.js';
@@ -56,7 +56,7 @@ export const CardView = memo((props: Props) => {
   const canEdit = useCanEdit();
   const { ref } = useSortable({ id, index, group: day, data, disabled: !canEdit });
   const { data: items = [] } = useView(board.itemsOf(id));
-  const note = useExcerpt(card);
+  const note = useText(card.note).data?.slice(0, EXCERPT_CHARS).trim() ?? '';
   const { unsentSince = Infinity } = useDelivery();
   const isUnsent = [card, ...items].some((row) => row.updatedBy === board.store.me && row.updatedAt > unsentSince);
   const title = titleOf(card);
@@ -166,18 +166,4 @@ function Grip({ card, index, isLast, actions, title }: Props & { title: string }
       <GripVertical />
     </button>
   );
-}
-
-function useExcerpt({ note }: Card): string {
-  const [excerpt, setExcerpt] = useState('');
-  useEffect(() => {
-    let isCurrent = true;
-    // The card may be erased meanwhile.
-    const text = note.text().catch(() => '');
-    void text.then((text) => isCurrent && setExcerpt(text.slice(0, EXCERPT_CHARS).trim()));
-    return () => {
-      isCurrent = false;
-    };
-  }, [note]);
-  return excerpt;
 }
