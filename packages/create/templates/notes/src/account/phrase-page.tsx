@@ -30,7 +30,7 @@ export function PhrasePage({
 
   async function start() {
     if (!isInvitation && account.stores.current.length === 0) {
-      location.replace(hrefOf(await createNotebook(account, 'My notes', addWelcomeNote), WELCOME_NOTE));
+      location.replace(hrefOf(await createNotebook(account, `${account.name}’s notes`, addWelcomeNote), WELCOME_NOTE));
     }
     onConfirmed();
   }

@@ -25,7 +25,9 @@ export function StartPage({ onPhrase }: { onPhrase(phrase: string | null): void 
       <h1>{isInvitation ? 'You are invited to a notebook' : 'Notes that stay yours'}</h1>
       <p>Write alone or together, online or not. You need no email address, and no server can read your notes.</p>
       {!accountOptions.relays && (
-        <p className="problem">Accounts need a relay, and this app knows none. Its README says how to set one.</p>
+        <p className="problem">
+          This app has found no relay. Reload when you are online, or set one as its README says.
+        </p>
       )}
       {isNew ? (
         <Form key="new" submit="Create account" onSubmit={({ name }) => signUp(name)}>

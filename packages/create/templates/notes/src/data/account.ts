@@ -15,15 +15,20 @@ export async function openNotebook(account: Account, name: string): Promise<Note
 
 /** Adds a notebook to the account, and returns its id. */
 export async function createNotebook(account: Account, title: string, fill?: (notebook: Notebook) => Promise<void>) {
-  await using notebook = await openNotebook(account, `notebook ${Date.now()}`);
-  await notebook.set('title', title);
-  await fill?.(notebook);
-  return notebook.id;
+  const notebook = await openNotebook(account, `notebook ${Date.now()}`);
+  try {
+    await notebook.set('title', title);
+    await fill?.(notebook);
+    return notebook.id;
+  } finally {
+    await notebook.close();
+  }
 }
 
 /** Adds the notebook of an invitation to the account, and returns its id. */
 export async function joinNotebook(account: Account, link: string) {
   // With `relays`, a stranger's link cannot choose the server.
-  await using notebook = await GossipStore.join(link, { account, relays, schema });
+  const notebook = await GossipStore.join(link, { account, relays, schema });
+  await notebook.close();
   return notebook.id;
 }

@@ -1,5 +1,5 @@
 import { useDoc, useStatus, useView } from '@gossipstore/core/react';
-import { ArrowLeft, Trash2 } from 'lucide-react';
+import { ArrowLeft, Trash2, Undo2 } from 'lucide-react';
 import { canEdit, deleteForever, type Notebook, nameOf } from '../data/notebook';
 import { SyncStatus } from '../notebook/sync-status';
 import { DialogButton } from '../ui/dialog';
@@ -59,7 +59,7 @@ export function NotePane({ notebook, id }: { notebook: Notebook; id: string }) {
         {isEditable && <AddPhotos notebook={notebook} note={id} />}
         {mayEdit && note && (
           <button type="button" className="button" onClick={() => notes.update(id, { isTrashed: !note.isTrashed })}>
-            <Trash2 /> {note.isTrashed ? 'Restore' : 'Delete'}
+            {note.isTrashed ? <Undo2 /> : <Trash2 />} {note.isTrashed ? 'Restore' : 'Delete'}
           </button>
         )}
       </div>

@@ -54,7 +54,7 @@ function Invite({ notebook }: { notebook: Notebook }) {
   return link ? (
     <Form submit={isCopied ? 'Copied' : 'Copy link'} onSubmit={copy}>
       <Field
-        label="Link for one person, valid for seven days"
+        label="Link for one person, valid for a week"
         value={link}
         readOnly
         onFocus={({ target }) => target.select()}

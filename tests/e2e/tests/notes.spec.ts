@@ -1,0 +1,187 @@
+// The template `notes`, as the site runs it.
+import type { Browser, BrowserContext, BrowserContextOptions, Locator, Page } from '@playwright/test';
+import { expectAccessible, SMALL_PHONE } from '../board.ts';
+import { Deployment } from '../notes/deployment.mjs';
+import { Device } from '../notes/device.mjs';
+import { PlaywrightDriver } from '../notes/playwright-driver.ts';
+import { Story } from '../notes/story.mjs';
+import { test as base, chromiumOnly, expect, PEER_LEFT_EARLY, RELAY_NOT_REACHED } from '../world.ts';
+
+interface Fixtures {
+  deployment: Deployment;
+  /** Opens a browser profile. An uncaught error in it fails the test. */
+  open(name: string, options?: BrowserContextOptions): Promise<Device>;
+}
+
+const EXPECTED_ERRORS = [RELAY_NOT_REACHED, PEER_LEFT_EARLY, /this member was removed/];
+
+const test = base.extend<Fixtures>({
+  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
+  deployment: async ({}, use) => {
+    const deployment = new Deployment();
+    await deployment.start();
+    await use(deployment);
+    await deployment.destroy();
+  },
+  open: async ({ launched }, use) => {
+    const contexts: BrowserContext[] = [];
+    const errors: string[] = [];
+    await use(async (name, options) => {
+      const context = await ([...launched.values()][0] as Browser).newContext(options);
+      contexts.push(context);
+      context.on('weberror', (event) => errors.push(`${name}: ${event.error()}`));
+      return new Device(name, new PlaywrightDriver(await context.newPage()));
+    });
+    for (const context of contexts) await context.close();
+    expect(errors.filter((error) => !EXPECTED_ERRORS.some((pattern) => pattern.test(error)))).toEqual([]);
+  },
+});
+
+test('two people share a notebook, edit it offline, and restore a deleted note', async ({ deployment, open }) => {
+  const story = new Story(deployment, await open('Ada'), await open('Ben'));
+  await story.share();
+  await story.editOffline();
+  await story.deleteAndRestore();
+});
+
+test.describe(() => {
+  test.describe.configure({ timeout: 600_000 });
+
+  test('three browsers share, work offline, lock a phone out, and update the app @long', async ({
+    browsers,
+    deployment,
+    open,
+  }) => {
+    const story = new Story(deployment, await open('Ada'), await open('Ben'));
+    if (browsers[0] === 'chromium') story.inspect = ({ driver }) => expectAccessible(driver.tab());
+    await story.runAll(await open('phone'));
+  });
+
+  test('the board at the same origin leaves the account and the cache of the notes alone @long', async ({
+    deployment,
+    open,
+  }) => {
+    const ada = await open('Ada');
+    const page: Page = ada.driver.tab();
+    await ada.signUp(deployment.url);
+    await ada.shows('.title', 'Welcome');
+    await ada.untilCached();
+    // With this flag, the board looks for its account, and clears the flag if there is none.
+    await page.evaluate(() => localStorage.setItem('hasAccount', 'true'));
+    await page.getByRole('link', { name: 'Board' }).click();
+    await ada.expectResult(() => localStorage.getItem('hasAccount')).toBe('false');
+    await ada.expectResult(() => navigator.serviceWorker.controller?.state).toBe('activated');
+    await deployment.stop();
+    await page.goto(deployment.url);
+    await ada.shows('.sidebar nav a', 'Ada’s notes');
+  });
+
+  test('a visitor who comes from the board gets the offline start, and no update prompt @long', async ({
+    deployment,
+    open,
+  }) => {
+    const ada = await open('Ada');
+    await ada.driver.goto(`${deployment.url}../`);
+    await ada.expectResult(() => navigator.serviceWorker.controller?.state).toBe('activated');
+    await ada.signUp(deployment.url);
+    await ada.untilCached();
+    await ada.shows('.title', 'Welcome');
+    await ada.shows('.toast');
+  });
+
+  for (const screen of [{ viewport: { width: 1_280, height: 800 } }, SMALL_PHONE]) {
+    test(`works by keyboard at ${screen.viewport.width} pixels, and axe finds nothing @long`, async ({
+      browsers,
+      deployment,
+      open,
+    }) => {
+      chromiumOnly(browsers);
+      const ada = await open('Ada', screen);
+      const page: Page = ada.driver.tab();
+      const { keyboard } = page;
+      const press = async (name: string, role: 'button' | 'link' = 'button') => {
+        await tabTo(page.getByRole(role, { name: new RegExp(`^${name}\\b`) }).last());
+        await keyboard.press('Enter');
+      };
+      const type = (label: string, text: string) =>
+        tabTo(page.getByLabel(label, { exact: true })).then(() => keyboard.type(text));
+      const back = async () => screen === SMALL_PHONE && press('Back to the list', 'link');
+      const check = async (text: string) => {
+        await expect(page.getByText(text).last()).toBeVisible();
+        await expectAccessible(page);
+        const overflows = (boxes: Element[]) => boxes.some((box) => box.scrollWidth > box.clientWidth);
+        expect(await page.locator('#app, .list, .note').evaluateAll(overflows)).toBe(false);
+      };
+
+      await page.goto(deployment.url);
+      await check('Notes that stay yours');
+      await type('Your name', 'Ada\n');
+      const phrase = await ada.read('.phrase');
+      await page.reload();
+      await check(phrase);
+      await type('I have written them down', ' \n');
+      await check('Things to try');
+      expect(await page.evaluate(() => JSON.stringify(localStorage))).not.toContain(phrase);
+
+      await back();
+      await press('Share');
+      await press('Create link');
+      const ben = await open('Ben');
+      await ben.signUp(await ada.read('dialog input'));
+      await ben.press('Join');
+      await check('Ben');
+      await keyboard.press('Escape');
+      await expect(page.getByRole('button', { name: 'Share' })).toBeFocused();
+      await ben.driver.tab().close();
+
+      await press('New note');
+      await expect(page.getByLabel('Title')).toBeFocused();
+      await keyboard.type('Soup');
+      await press('Bold');
+      await expect(page.getByLabel('Text', { exact: true })).toBeFocused();
+      await keyboard.type('Leeks');
+      await ada.shows('.tiptap strong', 'Leeks');
+      await press('Delete');
+      await check('This note is in the trash');
+      await press('Restore');
+      await back();
+      await check('Welcome');
+
+      await press('New notebook');
+      await type('Name', 'Lisbon\n');
+      await check('No notes yet');
+      await press('Notebook settings');
+      await press('Archive');
+      await ada.shows('nav details a', 'Lisbon');
+      await type('Search all notes', 'leek');
+      await check('1 found');
+      await press('Soup', 'link');
+      await press('Delete');
+      await press('Delete forever');
+      await deployment.stop();
+      await press('Delete for all members');
+      await expect(page.getByText('Nothing found')).toBeVisible();
+
+      await press('Account of Ada');
+      await type('Recovery phrase', 'wrong\n');
+      await expect(page.getByText('This recovery phrase is wrong')).toBeVisible();
+      await press('Sign out');
+      await check('Some changes may exist only on this device');
+      await press('Sign out and lose');
+      await ada.shows('h1', 'Notes that stay yours');
+    });
+  }
+});
+
+/** Moves the focus to a control with Tab or Shift+Tab. */
+async function tabTo(control: Locator): Promise<void> {
+  await expect(control).toBeVisible();
+  await expect(async () => {
+    const key = await control.evaluate((element) => {
+      const position = element.compareDocumentPosition(document.activeElement as Element);
+      return position === 0 ? undefined : position & Node.DOCUMENT_POSITION_FOLLOWING ? 'Shift+Tab' : 'Tab';
+    });
+    if (key) await control.page().keyboard.press(key);
+    expect(key).toBeUndefined();
+  }).toPass({ intervals: [0], timeout: 30_000 });
+}
