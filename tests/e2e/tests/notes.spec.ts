@@ -1,5 +1,6 @@
 // The template `notes`, as the site runs it.
 import type { Browser, BrowserContext, BrowserContextOptions, Locator, Page } from '@playwright/test';
+import { isLong } from '../../../scripts/form.mjs';
 import { expectAccessible, SMALL_PHONE } from '../board.ts';
 import { Deployment } from '../notes/deployment.mjs';
 import { Device } from '../notes/device.mjs';
@@ -38,6 +39,7 @@ const test = base.extend<Fixtures>({
 });
 
 test('two people share a notebook, edit it offline, and restore a deleted note', async ({ deployment, open }) => {
+  test.skip(isLong(), 'the whole story begins with these chapters');
   const story = new Story(deployment, await open('Ada'), await open('Ben'));
   await story.share();
   await story.editOffline();
