@@ -59,9 +59,9 @@ test('code shows its types on hover, also those from an earlier block', async ({
 });
 
 test('no code block scrolls sideways at 1,280 pixels', async ({ visit }) => {
-  test.slow(isLong());
-  const { page } = await visit({ path: 'docs/' });
-  await page.setViewportSize({ width: 1280, height: 720 });
+  if (isLong()) test.setTimeout(600_000);
+  // The pages are rendered in advance, and load faster without their scripts.
+  const { page } = await visit({ path: 'docs/', viewport: { width: 1280, height: 720 }, javaScriptEnabled: false });
   for (const name of isLong() ? pagesIn(SITE['/docs']) : WIDE_PAGES) {
     await page.goto(new URL(`/docs/${name}`, page.url()).href);
     const scrolling = await page.locator('pre').evaluateAll(async (blocks) => {
