@@ -3,6 +3,7 @@
 import type { BrowserContext, Locator, Page } from '@playwright/test';
 import { SITE } from '../../scripts/build.mjs';
 import { serve } from '../../scripts/serve.mjs';
+import { RELAY_NOT_REACHED } from './browsers.ts';
 import { test as base, expect } from './world.ts';
 
 declare global {
@@ -54,7 +55,7 @@ export const test = base.extend<{ openExample: (name: string) => Promise<OpenedE
     });
     for (const context of contexts) await context.close();
     await server?.close();
-    expect(errors).toEqual([]);
+    expect(errors.filter((error) => !RELAY_NOT_REACHED.test(String(error)))).toEqual([]);
   },
 });
 
