@@ -1,5 +1,6 @@
 /** Documents as fields, by examples. `notes-model.test.ts` checks random schedules. */
 import { GossipStore } from '@gossipstore/core';
+import { Account } from '@gossipstore/core/account';
 import { addMember, connect } from '@gossipstore/core/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Doc, type Text, XmlElement, XmlText, Map as YMap } from 'yjs';
@@ -104,6 +105,15 @@ it.each(['synced', 'forget', 'close'] as const)('rejects `%s` while an edit cann
   await failure('TooLarge', () => store[method]());
   expect(store.status.sync).toBe('blocked');
   await failure('TooLarge', () => store.close());
+});
+
+it('rejects closing an account while an edit cannot be stored', async () => {
+  const { account } = await Account.create({ storage: 'memory', relays: [] });
+  const store = await GossipStore.open('notes', { schema, account });
+  errorsOf(store);
+  (await editor(store)).text.insert(0, 'x'.repeat(17 * 2 ** 20));
+  await failure('TooLarge', () => account.close());
+  expect(account.status).toBe('closed');
 });
 
 it.each([[[255]], [[1, 1, 200]]])('reports the damaged update %j, and keeps it and all others', async (bytes) => {

@@ -283,7 +283,10 @@ export class Account {
     await this.#life.unlock(rootOf('unlock', checkOptions('unlock', credentials, CREDENTIALS)));
   }
 
-  /** Closes the account and its stores in this page or process. The device stays signed in. */
+  /**
+   * Closes the account and its stores in this page or process. The device stays signed in. If an
+   * edit to a document cannot be stored, it closes and rejects with that error.
+   */
   async close(): Promise<void> {
     await this.#life.close();
   }

@@ -182,7 +182,10 @@ export class Lifecycle {
   }
 
   async close(): Promise<void> {
+    const stores = this.#session?.replicas.stores ?? [];
     await this.#inTurn(async () => this.status === 'closed' || this.#end(CLOSED));
+    // They are closed by now, so this only reports their failures.
+    await Promise.all(stores.map(([store]) => store.close()));
   }
 
   get #session(): Session | undefined {
