@@ -33,18 +33,22 @@ async function installSeaweedFs() {
   return WEED;
 }
 
-/** Starts a server with one bucket. Returns the variables with which the tests reach it. */
+/** Starts a server with one bucket. Returns its `url`, and the variables for its clients. */
 export async function startS3(folder) {
   const config = join(folder, 's3.json');
   writeFileSync(config, JSON.stringify({ identities: [{ name: 'test', credentials: [KEYS], actions: ['Admin'] }] }));
-  const ports = {};
+  const ports = { metricsPort: await freePort() };
   for (const service of ['master', 'volume', 'filer', 's3']) {
     for (const flag of ['port', 'port.grpc']) ports[`${service}.${flag}`] = await freePort();
   }
   const args = [
     ...['server', `-dir=${folder}`, '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-master.telemetry=false'],
     ...['-master.volumeSizeLimitMB=256', '-volume.max=32', '-filer', '-s3', `-s3.config=${config}`],
-    ...['-s3.port.iceberg=0', ...Object.entries(ports).map(([flag, port]) => `-${flag}=${port}`)],
+    ...[
+      '-s3.port.iceberg=0',
+      '-metricsIp=127.0.0.1',
+      ...Object.entries(ports).map(([flag, port]) => `-${flag}=${port}`),
+    ],
   ];
   const server = start((await findSeaweedFs()) ?? (await installSeaweedFs()), args);
   let log = '';
@@ -63,11 +67,13 @@ export async function startS3(folder) {
     }
     await sleep(ATTEMPT_INTERVAL_MS);
   }
+  const url = `s3://${BUCKET}/mailboxes`;
   const env = {
     AWS_ENDPOINT: endpoint,
     AWS_ACCESS_KEY_ID: KEYS.accessKey,
     AWS_SECRET_ACCESS_KEY: KEYS.secretKey,
-    GOSSIPSTORE_TEST_STORAGE: `s3://${BUCKET}/mailboxes`,
+    GOSSIPSTORE_TEST_STORAGE: url,
+    GOSSIPSTORE_TEST_S3_METRICS: `127.0.0.1:${ports.metricsPort}`,
   };
-  return { env, stop };
+  return { url, env, stop };
 }

@@ -35,6 +35,7 @@ const NAMES = [
   'joining',
   'relay',
   'devices',
+  'cluster',
   'lru',
 ];
 const SUITES = new Map();

@@ -2,11 +2,13 @@
 //!
 //! The relay is a process of its own. Its clients are real members: each reserves, registers,
 //! searches and pings like a tab. `GOSSIPSTORE_RELAY` may name another build of the relay. With the
-//! argument `stores`, each client has many stores.
+//! argument `stores`, each client has many stores. `cluster <devices>` spreads such clients over
+//! several relays.
 
 #[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../../tests/integration/members/client.rs"]
 mod client;
+mod cluster;
 
 use std::{
     io::{BufRead as _, BufReader, Write as _},
@@ -97,15 +99,11 @@ impl Relay {
 
     /// Returns the sum of a metric over all its labels.
     fn metric(&self, name: &str) -> u64 {
-        let mut socket = std::net::TcpStream::connect(&self.host).unwrap();
-        socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
-        let text = std::io::read_to_string(socket).unwrap();
-        let lines = text
-            .lines()
-            .filter(|line| line.starts_with(&format!("gossipstore_relay_{name}")));
-        lines
-            .map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap())
-            .sum()
+        sum_metric(&self.host, &format!("gossipstore_relay_{name}"), "")
+    }
+
+    fn url(&self) -> String {
+        format!("ws://{}", self.host)
     }
 }
 
@@ -116,9 +114,22 @@ impl Drop for Relay {
     }
 }
 
+/// Returns the sum of the lines of a server's metrics that begin with a name and have a label.
+fn sum_metric(host: &str, name: &str, label: &str) -> u64 {
+    let mut socket = std::net::TcpStream::connect(host).unwrap();
+    socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+    let text = std::io::read_to_string(socket).unwrap();
+    let lines = text
+        .lines()
+        .filter(|line| line.starts_with(name) && line.contains(label));
+    lines
+        .map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap() as u64)
+        .sum()
+}
+
 /// Opens a member, and waits for its reservation at the first relay.
 async fn member(store: String, relays: &[&Relay]) -> Handle {
-    let urls = relays.iter().map(|relay| format!("ws://{}", relay.host));
+    let urls = relays.iter().map(|relay| relay.url());
     let (node, store) = open(Options::new(&store).secret(Secret::from_name(&store)).relays(urls)).unwrap();
     tokio::spawn(node.run());
     until(&store, |status| status.relays[0].state == RelayState::Connected).await;
@@ -128,7 +139,8 @@ async fn member(store: String, relays: &[&Relay]) -> Handle {
 async fn until(store: &Handle, condition: impl Fn(&Status) -> bool) {
     let mut events = store.events();
     while !condition(&store.status()) {
-        tokio::time::timeout(TIMEOUT, events.next()).await.unwrap();
+        let event = tokio::time::timeout(TIMEOUT, events.next()).await;
+        assert!(event.is_ok(), "no progress: {:#?}", store.status());
     }
 }
 
@@ -206,28 +218,44 @@ async fn time_newcomers(relay: &Relay) -> (Vec<Duration>, Vec<Duration>) {
     times.into_iter().unzip()
 }
 
-/// Opens the stores of one user, and waits until the mailbox of each has a write.
-async fn device(number: usize, relay: &Relay) -> Vec<Handle> {
-    let claims = json!({ "sub": format!("user {number}"), "aud": "relay", "exp": u32::MAX });
-    let key = EncodingKey::from_secret(TOKEN_SECRET.as_bytes()).unwrap();
-    let token = Token::new(&jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap(), "");
-    let (endpoints, http) = (Endpoints::default(), NativeHttpClient::default());
-    let mut stores = Vec::new();
-    for name in (0..STORES_EACH).map(|store| format!("{number}/{store}")) {
+/// A user with a token, whose stores share their connections.
+struct User {
+    token: Token,
+    endpoints: Endpoints,
+    http: NativeHttpClient,
+}
+
+impl User {
+    fn new(subject: &str) -> Self {
+        let claims = json!({ "sub": subject, "aud": "relay", "exp": u32::MAX });
+        let key = EncodingKey::from_secret(TOKEN_SECRET.as_bytes()).unwrap();
+        Self {
+            token: Token::new(&jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap(), "").unwrap(),
+            endpoints: Endpoints::default(),
+            http: NativeHttpClient::default(),
+        }
+    }
+
+    fn open(&self, name: &str, relays: &[&Relay], referrals: Referrals) -> Handle {
         let options = Options {
             needs_token: true,
-            ..Options::new(&name)
+            ..Options::new(name).secret(Secret::from_name(name))
         };
-        let (node, store) = open(
-            options
-                .secret(Secret::from_name(&name))
-                .relays([format!("ws://{}", relay.host)]),
-        )
-        .unwrap();
-        store.set_token(token.clone());
-        tokio::spawn(node.sharing(&endpoints).run());
+        let (node, store) = open(options.relays(relays.iter().map(|relay| relay.url()))).unwrap();
+        store.set_token(Ok(self.token.clone()));
+        tokio::spawn(node.sharing(&self.endpoints).run());
+        tokio::spawn(store.mailboxes(self.http.clone(), referrals).run());
+        store
+    }
+}
+
+/// Opens the stores of one user, and waits until the mailbox of each has a write.
+async fn device(number: usize, relays: Vec<&Relay>, referrals: Referrals) -> Vec<Handle> {
+    let user = User::new(&format!("user {number}"));
+    let mut stores = Vec::new();
+    for index in 0..STORES_EACH {
+        let store = user.open(&format!("{number}/{index}"), &relays, referrals.clone());
         put(&store, "key", vec![1; 100]).await;
-        tokio::spawn(store.mailboxes(http.clone(), Referrals::default()).run());
         stores.push(store);
     }
     for store in &stores {
@@ -251,7 +279,7 @@ async fn many_stores() -> Value {
         TOKEN_SECRET,
         "--token-audience=relay",
     ]);
-    let devices = stream::iter(0..DEVICES).map(|number| device(number, &relay));
+    let devices = stream::iter(0..DEVICES).map(|number| device(number, vec![&relay], Referrals::default()));
     let devices: Vec<_> = devices.buffer_unordered(16).collect().await;
     let ticks = relay.ticks();
     tokio::time::sleep(POLL_PERIOD).await;
@@ -278,6 +306,10 @@ async fn main() {
     if std::env::args().any(|argument| argument == "stores") {
         println!("{}", many_stores().await);
         // Closing so many stores takes minutes.
+        std::process::exit(0);
+    }
+    if let Some(devices) = std::env::args().skip_while(|argument| argument != "cluster").nth(1) {
+        println!("{}", cluster::measure(devices.parse().unwrap()).await);
         std::process::exit(0);
     }
     let drain_time = drain().await;

@@ -180,9 +180,10 @@ export class Harness {
    * Runs a Rust bench of a crate, and returns the JSON objects that it prints, one on each line.
    * These benches use tiny sizes in the `dev` profile.
    */
-  async cargoBench(crate, bench, args = []) {
+  async cargoBench(crate, bench, args = [], options = {}) {
     const target = ['--locked', '--profile', this.#profile, '-p', `gossipstore-${crate}`, '--bench', bench];
-    const env = { CRITERION_HOME: join(this.folder, 'criterion') };
+    if (options.features) target.push('--features', options.features);
+    const env = { ...options.env, CRITERION_HOME: join(this.folder, 'criterion') };
     const { output } = await run(bench, 'cargo', ['bench', ...target, '--', ...args], { env });
     this.versions.add((await run('version of Rust', 'rustc', ['--version'])).output.trim());
     return (output.match(/^\{.*\}$/gm) ?? []).map((line) => JSON.parse(line));
