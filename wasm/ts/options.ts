@@ -73,7 +73,7 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
    * Limits on the values that are held in memory, 64 MiB by default. Beyond them the least recently
    * used values are evicted: they are on the disk only and are read from there when needed. Values
    * that are not on the disk yet count, but are never evicted; the same applies to all values if
-   * `status.storage.kind` is `'memory'`. Keys, about 200 bytes of metadata for each key, and values
+   * `status.storage.kind` is `'memory'`. Keys, the metadata for each key, and values
    * of up to 36 bytes always stay in memory.
    */
   cache?: CacheOptions | undefined;
