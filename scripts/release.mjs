@@ -1,5 +1,5 @@
-// Compiles the relay and the command line for a release, and packs them: for npm into
-// `relay/npm/dist`, as archives and Debian packages into `relay/dist`.
+// Builds all files of a release into the folder `release`: the tarballs for npm, and the relay and
+// the command line as archives and Debian packages. `publish.mjs` uploads the tarballs.
 //
 // `npm run release -- linux-x64 win32-x64` chooses platforms. The default is all on macOS, and all
 // but macOS elsewhere, because only a Mac has Apple's SDK.
@@ -7,10 +7,13 @@ import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { packDebian } from '../relay/deploy/debian.mjs';
 import { packRelay } from '../relay/npm/build.mjs';
+import { build } from './build.mjs';
 import { Failure, heading, main, outputOf, run } from './console.mjs';
-import { LICENCES, programNames, ROOT, TARGET } from './paths.mjs';
+import { LICENCES, PACKAGE_DIST, programNames, RELEASE_DIST, ROOT, TARGET, withFolder } from './paths.mjs';
+import { setup } from './setup.mjs';
 
-const DIST = join(ROOT, 'relay', 'dist');
+const PROGRAMS = join(RELEASE_DIST, 'programs');
+const TARBALLS = join(RELEASE_DIST, 'npm');
 
 /** The platforms as Node names them. musl is linked statically, so programs run on any Linux. */
 const PLATFORMS = {
@@ -33,6 +36,19 @@ async function compile(platform) {
   return join(TARGET, target, 'release');
 }
 
+/** Returns the version of the release. Fails unless all packages and crates name it. */
+function readVersion() {
+  const read = (path) => readFileSync(join(ROOT, path), 'utf8');
+  const { version } = JSON.parse(read('package.json'));
+  const manifests = ['wasm', 'relay/npm', 'packages/inspector', 'packages/create', 'packages/create/templates/shared'];
+  for (const path of ['Cargo.toml', ...manifests.map((folder) => `${folder}/package.json`)]) {
+    const named = read(path).match(/(?<=^version = "|"(?:version|@gossipstore\/\w+)": "\^?)\d[^"]*/gm);
+    const other = named.find((one) => one !== version);
+    if (other) throw new Failure(`${path} names version ${other}`, `change it to ${version}`);
+  }
+  return version;
+}
+
 await main(async (args) => {
   const supported = Object.keys(PLATFORMS).filter((platform) => !isApple(platform) || isApple(process.platform));
   const platforms = args.length > 0 ? args : supported;
@@ -41,18 +57,24 @@ await main(async (args) => {
   if (!platforms.every(isApple) && (await outputOf('cargo-zigbuild', ['--version'])) === undefined) {
     throw new Failure('cargo-zigbuild was not found', 'install it with `pip install cargo-zigbuild ziglang`');
   }
-  heading('Building the programs');
-  const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  rmSync(DIST, { recursive: true, force: true });
-  mkdirSync(DIST);
+  const version = readVersion();
+  await setup(['release']);
+  heading(`Building version ${version}`);
+  await build({ profile: 'release', parts: ['package', 'inspector'] });
+  rmSync(RELEASE_DIST, { recursive: true, force: true });
+  for (const folder of [PROGRAMS, TARBALLS]) mkdirSync(folder, { recursive: true });
   const folders = {};
   for (const platform of platforms) {
     const programs = await compile(platform);
     folders[platform] = programs;
     const files = ['-C', programs, ...programNames(platform.split('-')[0]), '-C', ROOT, ...LICENCES];
-    await run('archive', 'tar', ['-czf', join(DIST, `gossipstore-${version}-${platform}.tar.gz`), ...files]);
+    await run('archive', 'tar', ['-czf', join(PROGRAMS, `gossipstore-${version}-${platform}.tar.gz`), ...files]);
     const architecture = PLATFORMS[platform].debian;
-    if (architecture) await packDebian({ programs, version, architecture, into: DIST });
+    if (architecture) await packDebian({ programs, version, architecture, into: PROGRAMS });
   }
-  for (const folder of [...packRelay(folders), DIST]) console.log(`  ${folder}`);
+  await withFolder((folder) => {
+    const packages = [...packRelay(folders, folder), PACKAGE_DIST, './packages/inspector', './packages/create'];
+    return run('tarballs', 'npm', ['pack', '--pack-destination', TARBALLS, ...packages]);
+  });
+  console.log(`  ${RELEASE_DIST}`);
 });

@@ -25,7 +25,7 @@ import { BARE_TARGET } from './versions.mjs';
 /** Ends a runner that hangs. Several times the longest duration, with compilation. */
 const SHORT_FORM_TIMEOUT_MS = 30 * 60_000;
 
-const PAGES_AND_RELAY = ['package', 'testPrograms', 'demo', 'testPage', 'playground', 'examples'];
+const PAGES_AND_RELAY = ['package', 'testPrograms', 'demo', 'notes', 'testPage', 'playground', 'examples'];
 
 /**
  * The kinds in the order in which they run: those that fail quickly come first. `tools` are set up
@@ -92,6 +92,7 @@ export const KINDS = {
     parts: PAGES_AND_RELAY,
     run: () => nodeTests(['tests/e2e/webkit'], ['xvfb-run', '-a'], isLong() ? '' : 'two people share a list'),
   },
+  release: { title: 'rehearsal of a release', tools: ['chromium', 's3'], isLongOnly: true, run: rehearse },
 };
 
 /** The checks of the published engine, which another compiler builds with other options. */
@@ -128,6 +129,13 @@ function s3() {
     const args = ['-p', 'gossipstore-relay', '--features', 's3', '--test', 'integration', '--', 'command::'];
     return runner(['cargo', 'test', '--locked', ...args], { env: server.env }, readLibtest).finally(server.stop);
   });
+}
+
+/** Builds a release for this platform, and uses it through a registry on this machine. */
+async function rehearse() {
+  const args = [join('scripts', 'release.mjs'), `${process.platform}-${process.arch}`];
+  await run('release', process.execPath, args, { show: true });
+  return nodeTests(['tests/e2e/release']);
 }
 
 /**

@@ -30,6 +30,9 @@ export const CARGO_TOOLS = {
   crawk: { version: '0.6.0' },
 };
 
+/** The npm registry for the rehearsal of a release. Later versions need Node 22. */
+export const VERDACCIO = '6.8.0';
+
 export const WASM32 = 'wasm32-unknown-unknown';
 
 /**

@@ -19,20 +19,11 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 24
-      - name: Compare the tag with the versions of the packages
-        run: |
-          for manifest in wasm/package.json relay/npm/package.json packages/inspector/package.json packages/create/package.json; do
-            test "v$(jq -r .version "$manifest")" = "$GITHUB_REF_NAME"
-          done
-      - run: npm run build -- package inspector
+      - name: Compare the tag with the version
+        run: test "v$(jq -r .version package.json)" = "$GITHUB_REF_NAME"
       - run: CHROMEDRIVER="$CHROMEWEBDRIVER/chromedriver" npm test -- --published
       - run: brew install cargo-zigbuild dpkg mingw-w64
       - run: npm run release
-      - name: Pack the packages
-        run: |
-          mkdir -p release/npm
-          mv relay/dist release/programs
-          npm pack --pack-destination release/npm ./relay/npm/dist/* ./wasm/dist ./packages/*
       - uses: actions/upload-artifact@v4
         with:
           name: release
@@ -68,6 +59,7 @@ jobs:
       contents: write
       id-token: write
     steps:
+      - uses: actions/checkout@v6
       - uses: actions/setup-node@v6
         with:
           node-version: 24
@@ -75,18 +67,13 @@ jobs:
       - uses: actions/download-artifact@v5
         with:
           name: release
-      # Each package comes after those that it needs.
-      - name: Publish the versions that npm does not have
+          path: release
+      - run: node scripts/publish.mjs "$(npm config get registry)" --provenance
+      - name: Make the release on GitHub, or complete it
         run: |
-          for tarball in ./npm/gossipstore-{relay-[a-z],relay-[0-9],core,inspector}*.tgz ./npm/create-*.tgz; do
-            package=$(tar -xOf "$tarball" package/package.json | jq -r '.name + "@" + .version')
-            if [ -n "$(npm view "$package" version 2>/dev/null)" ]; then
-              echo "$package is already published"
-            else
-              npm publish "$tarball" --provenance --access public
-            fi
-          done
-      - run: gh release view "$GITHUB_REF_NAME" || gh release create "$GITHUB_REF_NAME" programs/* --notes "See CHANGELOG.md."
+          gh release view "$GITHUB_REF_NAME" || gh release create "$GITHUB_REF_NAME" --draft --notes "See CHANGELOG.md."
+          gh release upload "$GITHUB_REF_NAME" release/programs/* --clobber
+          gh release edit "$GITHUB_REF_NAME" --draft=false
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

@@ -40,6 +40,8 @@ jobs:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/prepare
       # It installs the S3 server.
-      - if: matrix.kind == 's3'
+      - if: matrix.kind == 's3' || matrix.kind == 'release'
         uses: mamba-org/setup-micromamba@v2
+      - if: matrix.kind == 'release'
+        run: apt-get update && apt-get install -y python3-pip && pip install --break-system-packages cargo-zigbuild ziglang
       - run: npm run test:long -- ${{ matrix.kind }}

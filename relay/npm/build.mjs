@@ -1,11 +1,10 @@
-// Builds the npm packages of the relay into `relay/npm/dist`: the launcher, and one package with
-// the programs for each platform. `scripts/release.mjs` compiles them.
+// Builds the npm packages of the relay: the launcher, and one package with the programs for each
+// platform. `scripts/release.mjs` compiles them.
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LICENCES, programNames, ROOT } from '../../scripts/paths.mjs';
 
 const HERE = join(ROOT, 'relay', 'npm');
-export const RELAY_PACKAGES = join(HERE, 'dist');
 
 /** Writes a package. `files` are the paths of its files by their names in the package. */
 function pack(path, manifest, files) {
@@ -20,10 +19,10 @@ function pack(path, manifest, files) {
  * Builds the packages from the programs of these platforms.
  * @param {Record<string, string>} programs the folders of the programs by platform, as Node names
  * it
- * @param {string} [into] a folder, which is emptied
+ * @param {string} into a folder, which is emptied
  * @returns {string[]} the folders of the packages, that of the launcher first
  */
-export function packRelay(programs, into = RELAY_PACKAGES) {
+export function packRelay(programs, into) {
   rmSync(into, { recursive: true, force: true });
   const launcher = JSON.parse(readFileSync(join(HERE, 'package.json'), 'utf8'));
   const { version, license, repository } = launcher;

@@ -18,9 +18,13 @@ const HERE = import.meta.dirname;
 /** Ends a program that a closed store keeps running. */
 const COMMAND_TIMEOUT_MS = 300_000;
 
-/** Runs a command and returns its output. The error of a failed one has all that it printed. */
-export function runIn(cwd, command, ...args) {
-  const env = { ...process.env, NEXT_TELEMETRY_DISABLED: '1', NUXT_TELEMETRY_DISABLED: '1' };
+/**
+ * Runs a command and returns its output. The error of a failed one has all that it printed.
+ * @param {string | { cwd: string, env?: object }} place a folder, optionally with variables
+ */
+export function runIn(place, command, ...args) {
+  const cwd = place.cwd ?? place;
+  const env = { ...process.env, NEXT_TELEMETRY_DISABLED: '1', NUXT_TELEMETRY_DISABLED: '1', ...place.env };
   try {
     return execFileSync(command, args, { cwd, env, encoding: 'utf8', stdio: 'pipe', timeout: COMMAND_TIMEOUT_MS });
   } catch (error) {

@@ -1,27 +1,24 @@
 /**
  * The ways to a first app: `npm run app:create`, `npm run app:add` and `npm create gossipstore`.
- * The apps sync between two browsers. The short form tests only the first template.
+ * The apps sync between two browsers.
  */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { cpSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { after, before, test } from 'node:test';
 import { brotliCompressSync } from 'node:zlib';
-import { chromium, expect } from '@playwright/test';
+import { expect } from '@playwright/test';
 import { buildSync } from 'esbuild';
-import { CHROMIUM_FLAGS } from '../../../scripts/chromium.mjs';
-import { start } from '../../../scripts/console.mjs';
+import { programs } from '../../../docs/.vitepress/code-blocks.mjs';
 import { isLong } from '../../../scripts/form.mjs';
-import { findChromium, INSPECTOR_DIST, ROOT } from '../../../scripts/paths.mjs';
+import { INSPECTOR_DIST, ROOT } from '../../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../../scripts/relay.mjs';
 import { pack } from '../../../scripts/tarballs.mjs';
 import { runIn } from './consumer.mjs';
+import { checkApp, develop, openTwoBrowsers, TEMPLATES, WAIT } from './templates.mjs';
 
-const TEMPLATES = ['react', 'plain', 'vue', 'svelte'];
 const INSPECTOR_BYTES_MAX = 40_000;
-const WAIT = { timeout: 60_000 };
 
 let folder;
 
@@ -35,65 +32,12 @@ after(() => rmSync(folder, { recursive: true, force: true }));
 const npmRun = (script, app, ...args) =>
   runIn(ROOT, 'npm', 'run', script, '--', relative(ROOT, app), ...args, '--no-build');
 
-/** Runs `npm run dev` until the test ends. Returns the address of the app. */
-async function develop(t, app) {
-  const port = await freePort();
-  const child = start('npm', ['run', 'dev', '--', '--port', `${port}`], { cwd: app, detached: true });
-  t.after(() => process.kill(-child.pid) && once(child, 'close'));
-  let output = '';
-  await new Promise((resolve, reject) => {
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.on('data', (chunk) => {
-        output += chunk;
-        if (output.includes('Local')) resolve();
-      });
-    }
-    child.once('exit', () => reject(new Error(`npm run dev ended:\n${output}`)));
-  });
-  return `http://localhost:${port}/`;
-}
-
-async function openTwoBrowsers(t) {
-  const browser = await chromium.launch({ executablePath: findChromium(), args: CHROMIUM_FLAGS });
-  t.after(() => browser.close());
-  return [await browser.newPage(), await browser.newPage()];
-}
-
-async function syncTwoBrowsers(t, url) {
-  const [ada, ben] = await openTwoBrowsers(t);
-  const errors = [];
-  for (const page of [ada, ben]) page.on('pageerror', (error) => errors.push(error));
-  await ada.goto(url);
-  await expect(ada.getByRole('button', { name: /^GossipStore/ })).toBeVisible(WAIT);
-  await ada.getByLabel('New item').fill('milk');
-  await ada.keyboard.press('Enter');
-  const link = new Promise((resolve) =>
-    ada.once('dialog', (dialog) => dialog.dismiss().then(() => resolve(dialog.defaultValue()))),
-  );
-  await ada.getByRole('button', { name: 'Invite' }).click();
-  await ben.goto(await link);
-  await ben.getByLabel('milk').check(WAIT);
-  await ben.getByRole('button', { name: '♥ 0' }).click();
-  await expect(ada.getByLabel('milk')).toBeChecked(WAIT);
-  await expect(ada.getByRole('button', { name: '♥ 1' })).toBeVisible(WAIT);
-  assert.deepEqual(errors, []);
-}
-
-for (const template of isLong() ? TEMPLATES : TEMPLATES.slice(0, 1)) {
-  test(`the template ${template} syncs two browsers, passes its checks, and builds without the inspector`, async (t) => {
-    const startedAt = Date.now();
-    const app = join(folder, template);
-    npmRun('app:create', app, '--template', template);
-    await syncTwoBrowsers(t, await develop(t, app));
-    t.diagnostic(`from the command to two windows in sync: ${Math.round((Date.now() - startedAt) / 1_000)} s`);
-    for (const script of ['check', 'test', 'build']) runIn(app, 'npm', 'run', script);
-    const assets = join(app, 'dist', 'assets');
-    const scripts = readdirSync(assets).filter((name) => name.endsWith('.js'));
-    assert.notEqual(scripts.length, 0);
-    for (const name of scripts)
-      assert.ok(!readFileSync(join(assets, name), 'utf8').includes('gossipstore-inspector'), name);
-  });
-}
+// The rehearsal of a release checks all templates.
+test('app:create makes an app that syncs two browsers, passes its checks, and builds', async (t) => {
+  const cwd = join(folder, 'react');
+  npmRun('app:create', cwd, '--template', 'react');
+  await checkApp(t, { cwd }, 'react');
+});
 
 test('app:add replaces an earlier build in an app, and the code of the first page syncs two browsers', async (t) => {
   const app = join(folder, 'existing app');
@@ -114,10 +58,10 @@ test('app:add replaces an earlier build in an app, and the code of the first pag
   const binary = join(app, 'node_modules', '.bin', 'gossipstore-relay');
   const relay = await startRelay({ binary, port, identity: join(folder, 'relay.key') });
   t.after(() => relay.stop());
-  const [, code] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(ROOT, 'docs', 'start', 'five-minutes.md'), 'utf8'));
+  const [{ code }] = programs(readFileSync(join(ROOT, 'docs', 'start', 'five-minutes.md'), 'utf8'));
   writeFileSync(join(app, 'list.ts'), code.replace('9091', port));
   writeFileSync(join(app, 'main.js'), "import './list.ts';");
-  const url = await develop(t, app);
+  const url = await develop(t, { cwd: app });
   const [ada, ben] = await openTwoBrowsers(t);
   const link = ada.waitForEvent('console', { predicate: (message) => message.text().startsWith(url), ...WAIT });
   await ada.goto(url);

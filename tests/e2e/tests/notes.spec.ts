@@ -4,7 +4,7 @@ import { isLong } from '../../../scripts/form.mjs';
 import { expectAccessible, SMALL_PHONE } from '../board.ts';
 import { Deployment } from '../notes/deployment.mjs';
 import { Device } from '../notes/device.mjs';
-import { PlaywrightDriver } from '../notes/playwright-driver.ts';
+import { PlaywrightDriver } from '../notes/playwright-driver.mjs';
 import { Story } from '../notes/story.mjs';
 import { test as base, chromiumOnly, expect, PEER_LEFT_EARLY, RELAY_NOT_REACHED } from '../world.ts';
 

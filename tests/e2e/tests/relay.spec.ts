@@ -16,7 +16,7 @@ let relay: ChildProcessWithoutNullStreams;
 test.beforeEach(() => {
   folder = mkdtempSync(path(tmpdir(), 'gossipstore-npm-'));
   const program = process.env.GOSSIPSTORE_RELAY ?? relayBinary('dev');
-  const packages = packRelay({ [`${process.platform}-${process.arch}`]: dirname(program) });
+  const packages = packRelay({ [`${process.platform}-${process.arch}`]: dirname(program) }, path(folder, 'packages'));
   const npm = (...args: string[]) => execFileSync('npm', args, { cwd: folder, encoding: 'utf8' });
   const tarballs = npm('pack', '--silent', ...packages)
     .trim()

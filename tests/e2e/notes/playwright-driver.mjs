@@ -1,46 +1,46 @@
-import type { Page } from '@playwright/test';
-
 /** Gives a page the methods of the class `WebKit`, so that one story runs in all browsers. */
 export class PlaywrightDriver {
-  constructor(private page: Page) {}
+  constructor(page) {
+    this.page = page;
+  }
 
-  async goto(url: string): Promise<void> {
+  async goto(url) {
     await this.page.goto(url);
   }
 
-  async reload(): Promise<void> {
+  async reload() {
     await this.page.reload();
   }
 
-  tab(): Page {
+  tab() {
     return this.page;
   }
 
-  async switchTo(tab: Page): Promise<void> {
+  async switchTo(tab) {
     this.page = tab;
     await tab.bringToFront();
   }
 
-  async newTab(): Promise<Page> {
+  async newTab() {
     await this.switchTo(await this.page.context().newPage());
     return this.page;
   }
 
-  run(action: (argument: unknown) => unknown, argument?: unknown): Promise<unknown> {
+  run(action, argument) {
     return this.page.evaluate(action, argument);
   }
 
-  async click(selector: string): Promise<void> {
+  async click(selector) {
     // In Firefox, an editor takes no text while another window has the focus.
     await this.page.bringToFront();
     await this.page.click(selector);
   }
 
-  async select(selector: string, value: string): Promise<void> {
+  async select(selector, value) {
     await this.page.selectOption(selector, value);
   }
 
-  async type(selector: string, text: string): Promise<void> {
+  async type(selector, text) {
     const field = this.page.locator(selector);
     if ((await field.getAttribute('type')) === 'file') return field.setInputFiles(text);
     await this.click(selector);
