@@ -11,7 +11,8 @@ function pack(path, manifest, files) {
   mkdirSync(path, { recursive: true });
   for (const licence of LICENCES) copyFileSync(join(ROOT, licence), join(path, licence));
   for (const [name, source] of Object.entries(files)) copyFileSync(source, join(path, name));
-  writeFileSync(join(path, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`);
+  const withLicences = { ...manifest, files: [...manifest.files, ...LICENCES] };
+  writeFileSync(join(path, 'package.json'), `${JSON.stringify(withLicences, undefined, 2)}\n`);
   return path;
 }
 
