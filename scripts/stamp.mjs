@@ -2,7 +2,7 @@
 // times, because switching to another branch and back changes only the times.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { dim, green } from './console.mjs';
 import { ROOT, STATE } from './paths.mjs';
 
@@ -31,7 +31,7 @@ export function fingerprint(paths, salt = '') {
 
 /** Returns the fingerprint from which `name` was last built, or '' if that build has failed. */
 export function lastBuilt(name) {
-  return existsSync(stampOf(name)) ? readFileSync(stampOf(name), 'utf8') : '';
+  return readStamp(stampOf(name));
 }
 
 /**
@@ -41,18 +41,23 @@ export function lastBuilt(name) {
  * @param {string} sources
  * @param {string} output
  * @param {() => Promise<unknown>} build
+ * @param {string} [stamp] the file for the fingerprint, if checkouts share the output
  * @returns {Promise<boolean>} whether `build` was called
  */
-export async function unlessBuilt(name, sources, output, build) {
-  if (existsSync(output) && lastBuilt(name) === sources) {
+export async function unlessBuilt(name, sources, output, build, stamp = stampOf(name)) {
+  if (existsSync(output) && readStamp(stamp) === sources) {
     console.log(`  ${green('✓')} ${name} ${dim('unchanged')}`);
     return false;
   }
-  rmSync(stampOf(name), { force: true });
+  rmSync(stamp, { force: true });
   await build();
-  mkdirSync(STATE, { recursive: true });
-  writeFileSync(stampOf(name), sources);
+  mkdirSync(dirname(stamp), { recursive: true });
+  writeFileSync(stamp, sources);
   return true;
+}
+
+function readStamp(stamp) {
+  return existsSync(stamp) ? readFileSync(stamp, 'utf8') : '';
 }
 
 function stampOf(name) {

@@ -1,5 +1,5 @@
 // Compiles the engine and generates its bindings. `docs/download.md` tells what each setting of the
-// published engine saves.
+// published engine costs.
 import { createHash } from 'node:crypto';
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -12,12 +12,12 @@ import { shrink } from './shrink.mjs';
 
 /** @typedef {keyof typeof ENGINES} Engine */
 
-export const GENERATED = join(ROOT, 'wasm', 'generated');
-
 const CRATES = ['core', 'net', 'protocol', 'wasm', 'wasm/bindgen', 'webrtc'];
 const SOURCES = [
   ...['Cargo.toml', 'Cargo.lock', ...CRATES.flatMap((crate) => [`${crate}/Cargo.toml`, `${crate}/src`])],
   ...['engine.mjs', 'shrink.mjs', 'similarity.mjs', 'wasm-file.mjs'].map((name) => `wasm/scripts/${name}`),
+  // The compiler's wrapper, and the versions of the compiler and of wasm-opt.
+  ...['wasm/scripts/without-features.sh', 'scripts/versions.mjs', 'wasm/package.json'],
 ];
 
 const CRATE = ['--locked', '--lib', '--package', 'gossipstore-wasm', '--target', WASM32];
@@ -76,21 +76,23 @@ export function engineSources() {
  * @param {Engine} name
  */
 export async function buildEngine(name) {
-  const output = join(GENERATED, name);
+  // Beside Cargo's output, which CI keeps between its clones.
+  const output = join(TARGET, 'engines', name);
   const files = {
     wasm: join(output, 'gossipstore_bg.wasm'),
     bindings: join(output, 'gossipstore.js'),
     types: join(output, 'gossipstore.d.ts'),
     symbols: join(output, 'gossipstore.symbols'),
   };
-  await unlessBuilt(`${name} engine`, engineSources(), output, async () => {
+  const build = async () => {
     const { folder, args, env } = ENGINES[name];
     await run(`${name} engine`, 'cargo', args, { env });
     rmSync(output, { recursive: true, force: true });
     await bindgen(join(TARGET, WASM32, folder, 'gossipstore_wasm.wasm'), output, 'gossipstore');
     if (name === 'published') await shrink(files);
     adaptBindings(files, markWasm(files.wasm));
-  });
+  };
+  await unlessBuilt(`${name} engine`, engineSources(), output, build, `${output}.stamp`);
   return files;
 }
 

@@ -16,7 +16,7 @@ import { run } from '../../scripts/console.mjs';
 import { LICENCES, npmBin, PACKAGE_DIST, ROOT } from '../../scripts/paths.mjs';
 import { fingerprint, lastBuilt, unlessBuilt } from '../../scripts/stamp.mjs';
 import { printDownload } from './download.mjs';
-import { buildEngine, engineSources, GENERATED } from './engine.mjs';
+import { buildEngine, engineSources } from './engine.mjs';
 
 const HERE = join(ROOT, 'wasm');
 /** The compiled TypeScript and the bindings, from which the package is bundled. */
@@ -45,7 +45,7 @@ export function buildPackage(profile) {
     const engine = profile === 'dev' ? debug : await buildEngine('published');
 
     // `tsconfig.json` finds the declarations here.
-    cpSync(debug.types, join(GENERATED, 'types', 'gossipstore.d.ts'));
+    cpSync(debug.types, join(HERE, 'generated', 'types', 'gossipstore.d.ts'));
     rmSync(MODULES, { recursive: true, force: true });
     await run('TypeScript', npmBin('tsc'), ['--project', join(HERE, 'tsconfig.build.json'), '--outDir', MODULES]);
     copyFileSync(debug.types, join(MODULES, 'gossipstore.d.ts'));
