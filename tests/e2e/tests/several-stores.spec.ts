@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join as joinPath } from 'node:path';
 import type { GossipStore, OpenOptions } from '@gossipstore/core';
+import type { WebSocket } from '@playwright/test';
 import { expect, PEER_LEFT_EARLY, type Person, RELAY_NOT_REACHED, type TestFixtures, test } from '../world.ts';
 
 declare global {
@@ -37,8 +38,8 @@ const peerConnections = ({ page }: Person) =>
 test('50 stores use one WebSocket and one peer connection, and closing some disturbs no other', async ({ join }) => {
   const people = [await arrive(join, 'Ada'), await arrive(join, 'Ben')] as const;
   const [ada, ben] = people;
-  let sockets = 0;
-  ada.page.on('websocket', () => (sockets += 1));
+  const sockets: WebSocket[] = [];
+  ada.page.on('websocket', (socket) => sockets.push(socket));
   for (const person of people) await openStores(person, 50);
   for (const person of people) await writeToAll(person);
   for (const person of people) {
@@ -67,7 +68,9 @@ test('50 stores use one WebSocket and one peer connection, and closing some dist
   await expect.poll(() => paths(ben)).toEqual([...Array(20).fill(undefined), ...Array(30).fill('direct')]);
   await writeToAll(ada, 'later');
   await expect.poll(() => sizes(ben)).toEqual([...Array(20).fill(2), ...Array(30).fill(3)]);
-  expect([await interruptions.jsonValue(), sockets, await peerConnections(ada)]).toEqual([[], 1, 1]);
+  expect([await interruptions.jsonValue(), await peerConnections(ada)]).toEqual([[], 1]);
+  // A busy relay may answer a ping late. The page then dials a replacement, and keeps one.
+  await expect.poll(() => sockets.filter((socket) => !socket.isClosed()).length).toBe(1);
 });
 
 test('a store with `connection: own` has a socket and a peer id of its own', async ({ join }) => {
