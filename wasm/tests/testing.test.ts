@@ -70,6 +70,14 @@ it.each(['chain', 'ring'])('forwards writes and presences along a %s', async (sh
   await present;
 });
 
+it('is offline as soon as `disconnect` resolves', async () => {
+  const [ada, ben] = [await member(), await member()];
+  await connect(ada, ben);
+  await ada.synced();
+  await ada.disconnect();
+  expect(ada.status.network).toBe('offline');
+});
+
 it('exchanges nothing between `disconnect` and `reconnect`', async () => {
   const [ada, ben] = [await member(), await member()];
   await connect(ada, ben);

@@ -96,7 +96,6 @@ export class UpdateLog {
   }
 }
 
-/** After `disconnect`, `network` changes only when the links have closed. */
-function isOffline({ disconnected, network }: Status): boolean {
-  return disconnected || network === 'offline' || network === 'connecting';
+function isOffline({ network }: Status): boolean {
+  return network === 'offline' || network === 'connecting';
 }
