@@ -151,12 +151,7 @@ impl Visit<'_> {
     /// Adds the first bytes of the rest of a file to its buffer. Stores the buffer if it is full,
     /// or completes the file.
     fn write_buffered(&self, mailbox: &mut Mailbox, id: FileId, rest: Range<u64>, bytes: &[u8]) -> Result<(), Refusal> {
-        let Shared {
-            write_buffers,
-            quota,
-            options,
-            ..
-        } = self.shared;
+        let write_buffers = &self.shared.write_buffers;
         let name = mailbox.blobs.name;
         let mut buffer = write_buffers.take(name, id, blob::length(&mailbox.file(id)?), self.payer.source, self.now);
         let buffered_before = buffer.bytes.len();
@@ -167,8 +162,7 @@ impl Visit<'_> {
         }
         // A file that cannot fit is refused at its first byte.
         let needed = rest.end.saturating_sub(buffer.offset);
-        let fits = mailbox.files_size().saturating_add(needed) <= options.files_bytes
-            && quota.check_subject(Growth::of(needed), self.payer).is_ok();
+        let fits = self.check_room(mailbox.files_size(), needed, 0).is_ok();
         if fits && buffer.end() < rest.end {
             match write_buffers.try_insert(name, id, buffer) {
                 Ok(()) => return Ok(()),
@@ -194,7 +188,6 @@ impl Visit<'_> {
         bytes: &[u8],
         cuts: &[usize],
     ) -> Result<(), Refusal> {
-        let (quota, max) = (&self.shared.quota, self.shared.options.files_bytes);
         let size_before = mailbox.files_size();
         let admit = |size: u64, added: u64| {
             let needed = if added > 0 {
@@ -202,18 +195,9 @@ impl Visit<'_> {
             } else {
                 0
             };
-            if size.saturating_add(needed) > max {
-                return Err(Refusal::FilesFull { max });
-            }
             let credit = size_before - size;
-            quota.check_subject(
-                Growth {
-                    credit,
-                    ..Growth::of(needed)
-                },
-                self.payer,
-            )?;
-            quota.admit(
+            self.check_room(size, needed, credit)?;
+            self.shared.quota.admit(
                 Growth {
                     credit,
                     ..Growth::of(added)
@@ -228,6 +212,19 @@ impl Visit<'_> {
             }
             result => result,
         }
+    }
+
+    /// Checks that files of `size` bytes may grow by `needed`, after a request has freed `credit`.
+    fn check_room(&self, size: u64, needed: u64, credit: u64) -> Result<(), Refusal> {
+        let max = self.shared.options.files_bytes;
+        if size.saturating_add(needed) > max {
+            return Err(Refusal::FilesFull { max });
+        }
+        let growth = Growth {
+            credit,
+            ..Growth::of(needed)
+        };
+        self.shared.quota.check_subject(growth, self.payer)
     }
 
     /// Merges the membership logs, and shows the packs to members.

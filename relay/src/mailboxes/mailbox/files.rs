@@ -152,9 +152,11 @@ impl Mailbox {
         let cuts = if known == 0 { cuts } else { &[] };
         table[at].data = self.append_pieces(&table[at].data, new, cuts)?;
         table[at].garbage_since = None;
-        // A replaced piece may have shared its object with others.
-        let used: HashSet<_> = blob::objects(&table[at].data).collect();
-        self.dropped.retain(|object| !used.contains(object));
+        if !self.dropped.is_empty() {
+            // A replaced piece may have shared its object with others.
+            let used: HashSet<_> = blob::objects(&table[at].data).collect();
+            self.dropped.retain(|object| !used.contains(object));
+        }
         Ok(self.set_table(shard, table)?)
     }
 
