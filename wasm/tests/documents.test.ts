@@ -142,6 +142,34 @@ it('lets a reader follow until the row is deleted, and reports later edits', asy
   expect(errors).toMatchObject([{ code: 'NoSuchRow' }]);
 });
 
+it('stores the refused edits of a reader as soon as it may write', async () => {
+  const ada = await open({ schema, storage: 'memory', relays: [] });
+  await editor(ada);
+  await using ben = await addMember(ada, { role: 'reader' });
+  const errors = errorsOf(ben);
+  (await editor(ben)).text.insert(0, 'early');
+  await expect.poll(() => errors).toMatchObject([{ code: 'NotAllowed' }]);
+  expect(ben.status).toMatchObject({ sync: 'blocked', storage: { unsaved: 1 } });
+  await ada.members.setRole(ben.me, 'writer');
+  await expect.poll(() => textOf(ada)).toBe('early');
+});
+
+it('counts an edit and a file as unsaved until they are durable', async () => {
+  const store = await open({ schema, storage: { directory: temporaryFolder() }, relays: [] });
+  const { text, close } = await editor(store);
+  const addPhoto = () => store.collection('notes').insert({ photo: new Blob(['pixels']) });
+  const type = () => {
+    text.insert(0, 'milk');
+    return close();
+  };
+  for (const write of [addPhoto, type]) {
+    const durable = write();
+    expect(store.status.storage.unsaved).toBe(1);
+    await durable;
+    await expect.poll(() => store.status.storage.unsaved).toBeUndefined();
+  }
+});
+
 it('lists typing that was concurrent with a delete', async () => {
   const [ada, ben] = [await notebook(), await notebook()];
   (await editor(ada)).text.insert(0, 'milk');

@@ -61,12 +61,10 @@ export class StatusTracker {
 
   #update(): void {
     const status = this.#reported;
-    if (this.#isBlocked) this.current = { ...status, sync: 'blocked', pending: Math.max(status.pending, 1) };
-    else if (this.#writes === 0 || (status.sync !== 'saved' && status.pending > 0)) this.current = status;
-    else {
-      const sync = status.network === 'offline' ? 'offline' : 'saving';
-      this.current = { ...status, sync, pending: Math.max(status.pending, 1) };
-    }
+    if (this.#isBlocked) this.current = withUnsavedWrite(status, 'blocked');
+    else if (this.#writes === 0) this.current = status;
+    else if (status.sync !== 'saved' && status.pending > 0) this.current = withUnsavedWrite(status, status.sync);
+    else this.current = withUnsavedWrite(status, status.network === 'offline' ? 'offline' : 'saving');
   }
 
   #notify(): void {
@@ -74,4 +72,10 @@ export class StatusTracker {
     this.#notified = this.current;
     this.#onChange(this.current);
   }
+}
+
+/** The engine may have counted this tab's writes already, so they are not added to its numbers. */
+function withUnsavedWrite(status: Status, sync: Status['sync']): Status {
+  const storage = { ...status.storage, unsaved: status.storage.unsaved ?? 1 };
+  return { ...status, sync, pending: Math.max(status.pending, 1), storage };
 }

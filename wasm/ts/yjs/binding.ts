@@ -66,6 +66,7 @@ export class Binding implements DocumentSubscriber {
 
   onStatus(status: Status): void {
     this.#log.onStatus(status);
+    this.#edits.onStatus(status);
     if (this.#isBehind) void this.refresh();
   }
 

@@ -2,6 +2,7 @@
 import { mergeUpdates } from 'yjs';
 import type { DocumentSource } from '../documents/document-format.js';
 import type { ErrorCode, GossipStoreError } from '../errors.js';
+import type { Access, Status } from '../gossipstore.js';
 import type { UpdateLog } from './update-log.js';
 
 /** The pause before a failed write is repeated, unless another edit comes first. */
@@ -29,17 +30,26 @@ export class EditQueue {
   #failure: { error: GossipStoreError; readonly release: () => void } | undefined;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #isFlushDue = false;
+  #access: Access;
 
   constructor(source: DocumentSource, log: UpdateLog, events: EditQueueEvents) {
     this.#source = source;
     this.#log = log;
     this.#events = events;
+    this.#access = source.status.access;
   }
 
   push(updates: readonly Uint8Array[]): void {
     this.#unsaved.push(...updates);
     if (!this.#isFlushDue) this.#source.defer(() => this.#flush());
     this.#isFlushDue = true;
+  }
+
+  /** Repeats the edits that were refused while this member could not write. */
+  onStatus({ access }: Status): void {
+    const hasChanged = access !== this.#access;
+    this.#access = access;
+    if (hasChanged && this.#failure) this.push([]);
   }
 
   /** Resolves when all edits are durable. After a transient failure it rejects, but tries on. */
