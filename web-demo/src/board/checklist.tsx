@@ -49,6 +49,9 @@ function NewItem({ card }: { card: string }) {
       relatedTarget && !article.contains(relatedTarget as Node) && add(input);
     const listening = new AbortController();
     article.addEventListener('focusout', onFocusOut, listening);
+    // In Safari a click gives a button no focus. That button may close the store.
+    const onClick = ({ target }: MouseEvent) => article.contains(target as Node) || add(input);
+    document.addEventListener('click', onClick, { capture: true, signal: listening.signal });
     // At `pagehide` it would be too late for the disk.
     addEventListener('beforeunload', () => add(input), listening);
     document.addEventListener('visibilitychange', () => add(input), listening);

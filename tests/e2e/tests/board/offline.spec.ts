@@ -197,7 +197,8 @@ test('a new version is loaded in the tab that asks for it, and typed text is kep
   for (const { page } of [one, other]) await expect(page.getByText(NEW_VERSION)).toBeVisible();
   await one.button('Pack').click();
   await one.openCard.getByLabel('Add to the checklist').fill('half a thought');
-  await one.page.getByRole('button', { name: 'Reload' }).click();
+  // As in Safari, the button does not take the focus.
+  await one.page.getByRole('button', { name: 'Reload' }).dispatchEvent('click');
   await expect(nextVersion(one.page)).toBeVisible();
   await expect(one.card('Pack')).toContainText('half a thought');
   await expect(one.page.getByText(NEW_VERSION)).toBeHidden();
