@@ -56,8 +56,7 @@ export class BoardView {
 
   async rename(title: string, to: string): Promise<void> {
     await this.button(title).click();
-    await this.openCard.getByLabel('Title', { exact: true }).selectText();
-    await this.page.keyboard.insertText(to);
+    await replaceText(this.openCard.getByLabel('Title', { exact: true }), to);
     await this.page.keyboard.press('Enter');
     await expect(this.button(to)).toBeFocused();
   }
@@ -167,13 +166,25 @@ export const test = base.extend<{
   },
 
   pair: async ({ visit }, use) => {
-    const ada = await visit({ setUp: (page) => page.addInitScript(() => localStorage.setItem('isTouring', 'false')) });
+    const ada = await visit({ setUp: skipTour });
     const cleo = await visit({ path: await ada.invite() });
     await expect(ada.whereabouts).toContainText('with Cleo');
     await expect(cleo.whereabouts).toContainText('with Ada');
     await use([ada, cleo]);
   },
 });
+
+/** Lets the board start without its tour. The script also runs in a blank page without storage. */
+export function skipTour(page: Page): Promise<unknown> {
+  return page.addInitScript(() => location.protocol === 'about:' || localStorage.setItem('isTouring', 'false'));
+}
+
+/** Like `fill`, which in Firefox assigns the value. React does not notice that. */
+export async function replaceText(field: Locator, text: string): Promise<void> {
+  await field.page().bringToFront();
+  await field.selectText();
+  await field.evaluate((_, text) => document.execCommand('insertText', false, text), text);
+}
 
 /**
  * Expects that axe finds nothing in either theme, and that nothing is wider than the window.

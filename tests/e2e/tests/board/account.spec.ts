@@ -1,7 +1,7 @@
 // "Keep my boards": accounts in the board, with Chromium's virtual authenticator.
 import type { Locator, Page } from '@playwright/test';
 import { isLong } from '../../../../scripts/form.mjs';
-import { expect, expectAccessible, SMALL_PHONE, test, type Visitor } from '../../board.ts';
+import { expect, expectAccessible, SMALL_PHONE, skipTour, test, type Visitor } from '../../board.ts';
 import { chromiumOnly } from '../../world.ts';
 
 const ACCOUNT_CODE = /account-chunk/;
@@ -45,7 +45,7 @@ test('boards follow a person to a second device, survive a lock-out, and return 
   });
 
   await test.step('a board that the phone joins appears on the laptop', async () => {
-    const host = await visit({ setUp: (page) => page.addInitScript(() => localStorage.setItem('isTouring', 'false')) });
+    const host = await visit({ setUp: skipTour });
     await host.root.getByLabel('Name of the trip').fill('Madeira');
     const invitation = await host.invite();
     await expect(host.whereabouts).toContainText('in the encrypted mailbox');

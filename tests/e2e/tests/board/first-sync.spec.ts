@@ -1,10 +1,13 @@
 // What an invited person sees while a large board arrives.
 import type { Page } from '@playwright/test';
-import { expect, SMALL_PHONE, test } from '../../board.ts';
+import { expect, SMALL_PHONE, skipTour, test } from '../../board.ts';
 import { synced } from '../../store.ts';
+import { chromiumOnly } from '../../world.ts';
 
-test('a board that has partly arrived shows its cards and its progress', async ({ visit }) => {
-  const ada = await visit({ setUp: (page) => page.addInitScript(() => localStorage.setItem('isTouring', 'false')) });
+test('a board that has partly arrived shows its cards and its progress', async ({ browsers, visit }) => {
+  // In Firefox, `route.fetch` cannot read the body of a request.
+  chromiumOnly(browsers);
+  const ada = await visit({ setUp: skipTour });
   const path = await ada.invite();
   await ada.page.evaluate(async () => {
     for (let n = 0; n < 60; n += 1)

@@ -1,5 +1,5 @@
 // Sharing read-only, promoting and removing, with three browsers.
-import { expect, expectAccessible, test, type Visitor } from '../../board.ts';
+import { expect, expectAccessible, replaceText, test, type Visitor } from '../../board.ts';
 
 async function choose(admin: Visitor, name: string, option: string): Promise<void> {
   await admin.button('People and boards').click();
@@ -16,7 +16,7 @@ test('a viewer cannot edit until it is promoted, and a removed person gets nothi
   await expect(viewer.root.getByRole('button', { name: /^Add a card/ })).toHaveCount(0);
   await expectAccessible(viewer.page);
   await viewer.button('People and boards').click();
-  await viewer.page.getByLabel('Your name').fill('Vera');
+  await replaceText(viewer.page.getByLabel('Your name'), 'Vera');
   await viewer.page.keyboard.press('Escape');
   await cleo.rename('Pack', 'Pack light');
   await expect(viewer.card('Pack light')).toBeVisible();
@@ -68,7 +68,7 @@ test('a late guest waits until it is let in, gets the board, and its first owner
   await expect(late.likes('Pack')).toBeEnabled();
 
   await late.button('People and boards').click();
-  await late.page.getByLabel('Your name').fill('Lea');
+  await replaceText(late.page.getByLabel('Your name'), 'Lea');
   await choose(ada, 'Lea', 'Make owner…');
   await ada.button('Hand over').click();
   await ada.button('Leave this board…').click();

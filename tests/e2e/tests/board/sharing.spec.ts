@@ -1,7 +1,7 @@
 // Invitations, and the words for problems with links, relays and storage.
 
 import jsQR from 'jsqr';
-import { type BoardView, expect, test } from '../../board.ts';
+import { type BoardView, expect, replaceText, test } from '../../board.ts';
 import { invitationToList, newSecret } from '../../invitation.mjs';
 
 test('the QR code is a link for a week, which works through the mailbox alone', async ({ visit }) => {
@@ -39,7 +39,7 @@ test('a pasted link joins a board beside the own one, and ends the tour of the h
   visit,
 }) => {
   const [ada, cleo] = [await visit(), await visit()];
-  await ada.root.getByLabel('Name of the trip').fill('Porto');
+  await replaceText(ada.root.getByLabel('Name of the trip'), 'Porto');
   const visited: string[] = [];
   cleo.page.on('framenavigated', (frame) => visited.push(frame.url()));
   await cleo.button('People and boards').click();
@@ -61,13 +61,19 @@ test('a pasted link joins a board beside the own one, and ends the tour of the h
   await expect(cleo.page).toHaveTitle(/^Porto/);
 });
 
-test('a photo becomes a cover, also in a browser that was never online with its author', async ({ visit }) => {
+test('a photo becomes a cover, also in a browser that was never online with its author', async ({
+  browsers,
+  visit,
+}) => {
   const ada = await visit();
   await ada.button('Pack').click();
   const choose = async (mimeType: string, buffer: Buffer) => {
+    const file = { name: 'photo', mimeType, buffer };
+    // Playwright reports no file chooser in Firefox.
+    if (browsers[0] === 'firefox') return ada.openCard.locator('[type=file]').setInputFiles(file);
     const chooser = ada.page.waitForEvent('filechooser');
     await ada.button('Cover with a photo').click();
-    await (await chooser).setFiles({ name: 'photo', mimeType, buffer });
+    await (await chooser).setFiles(file);
   };
   await choose('image/svg+xml', Buffer.from('<svg xmlns="http://www.w3.org/2000/svg"/>'));
   await expect(ada.page.getByText('Please choose a photo')).toBeVisible();

@@ -1,5 +1,5 @@
 // Two browsers and a real relay.
-import { expect, test, type Visitor } from '../../board.ts';
+import { expect, replaceText, test, type Visitor } from '../../board.ts';
 
 const DINNER = 'Dinner in Alfama';
 
@@ -24,7 +24,7 @@ test('cards, checklists, tags, covers, the title and undo reach the other browse
   await expect(cleo.card('Market')).toContainText('Food');
   await cleo.card('Market').getByLabel('Olives').check();
   await expect(ada.card('Market').getByRole('img', { name: 'Cleo' })).toBeVisible();
-  await cleo.root.getByLabel('Name of the trip').fill('Porto');
+  await replaceText(cleo.root.getByLabel('Name of the trip'), 'Porto');
   await expect(ada.page).toHaveTitle('Porto · GossipStore');
 
   // Changes within half a second are one step.
@@ -39,7 +39,7 @@ test('cards, checklists, tags, covers, the title and undo reach the other browse
 
 test('names, cursors, dragged cards and carets are seen by the other', async ({ pair: [ada, cleo] }) => {
   await cleo.button('People and boards').click();
-  await cleo.page.getByLabel('Your name').fill('Zoë');
+  await replaceText(cleo.page.getByLabel('Your name'), 'Zoë');
   await cleo.page.keyboard.press('Escape');
   await cleo.card('Pack').hover();
   await expect(ada.card('Pack').locator('.cursor')).toHaveText('Zoë');
@@ -100,7 +100,7 @@ test('two titles are both shown, until either person keeps one or both', async (
     ] as const) {
       await person.rename(DINNER, `Dinner ${word}`);
       await person.rename('Pack', `Pack ${word}`);
-      await person.root.getByLabel('Name of the trip').fill(`Lisbon ${word}`);
+      await replaceText(person.root.getByLabel('Name of the trip'), `Lisbon ${word}`);
       await person.root.getByLabel('Name of the trip').blur();
     }
   });
