@@ -82,14 +82,11 @@ export class Device {
   }
 }
 
-/** Runs in the page. It leaves out the names at the cursors of others. */
+/** Runs in the page. */
 function readTexts(selector) {
-  return Array.from(document.querySelectorAll(selector), (element) => {
-    if (element.matches('input, select')) return element.value;
-    const copy = element.cloneNode(true);
-    for (const cursor of copy.querySelectorAll('.collaboration-carets__caret')) cursor.remove();
-    return copy.textContent.trim();
-  });
+  return Array.from(document.querySelectorAll(selector), (element) =>
+    element.matches('input, select') ? element.value : element.textContent.trim(),
+  );
 }
 
 /** Runs in the page, because WebDriver cannot find a control by its name. */

@@ -6,7 +6,7 @@ import { ROOT } from '../../../scripts/paths.mjs';
 const PHOTO = join(ROOT, 'packages/create/templates/notes/src/note/welcome.webp');
 const PHOTO_WIDTH = 1_280;
 
-const TEXT = '.tiptap';
+const TEXT = '.ql-editor';
 const NOTES = '[aria-label=Notes] b';
 const PREVIEW = '[aria-label=Notes] [aria-current=true] p';
 const BANNER = '.banner > p';
@@ -56,7 +56,7 @@ export class Story {
 
   async editOffline() {
     const { ada, ben } = this;
-    await this.#whileOffline([ada, ben], async () => {
+    await this.whileOffline([ada, ben], async () => {
       for (const [device, title, text] of [
         [ada, ' A', ' Salt.'],
         [ben, ' B', ' Dill.'],
@@ -66,10 +66,12 @@ export class Story {
         await device.append(text);
         await device.shows(PREVIEW, `Leeks.${text}`);
       }
+      await ada.press('Checklist');
     });
     // Yjs orders concurrent insertions by random ids.
     await ada.shows(TEXT, expect.stringMatching(/^Leeks\. (Salt\. Dill|Dill\. Salt)\.$/));
     this.#text = await ada.read(TEXT);
+    await ben.shows(`${TEXT} [data-list=unchecked]`, this.#text);
     await this.#expectNote(ben);
     await ada.shows('.conflict button', 'Soup B by Ben', 'Soup A by Ada');
     await this.inspect(ada);
@@ -96,7 +98,7 @@ export class Story {
     await phone.type('Recovery phrase', this.#phrase);
     await phone.press('Sign in', 'Soup A');
     await this.#expectNote(phone);
-    await this.#whileOffline([phone], async () => {
+    await this.whileOffline([phone], async () => {
       await phone.type('Title', ' stolen');
       await phone.shows(NOTES, 'Soup A stolen', 'Welcome');
       await phone.driver.reload();
@@ -174,7 +176,7 @@ export class Story {
     await ada.press('Share');
     await ada.choose('Role of Ben', 'reader');
     await ben.shows(STATUS, 'View only. Ask the owner to let you edit.');
-    await ben.shows('.note button, .tiptap[contenteditable=true]');
+    await ben.shows('.note button, .ql-editor[contenteditable=true]');
     await ada.shows('li:not([aria-busy]) select', 'reader');
     await ada.press('Remove Ben');
     await ada.shows('[aria-label=Members] b', 'Ada');
@@ -188,18 +190,8 @@ export class Story {
     await this.#expectNote(ada);
   }
 
-  async #write(device, text) {
-    await device.append(text);
-    this.#text += text;
-  }
-
-  async #expectNote(device) {
-    await device.shows(TEXT, this.#text);
-    await device.expectResult(() => document.querySelector('.photos img')?.naturalWidth).toBe(PHOTO_WIDTH);
-  }
-
   /** The reload is an offline start. It also ends the direct connections. */
-  async #whileOffline(devices, work) {
+  async whileOffline(devices, work) {
     for (const device of devices) await device.untilCached();
     await this.deployment.stop();
     for (const device of devices) await device.driver.reload();
@@ -208,5 +200,15 @@ export class Story {
     await this.deployment.start();
     // A browser sends this event when its network returns.
     for (const { driver } of [this.ada, this.ben]) await driver.run(() => dispatchEvent(new Event('online')));
+  }
+
+  async #write(device, text) {
+    await device.append(text);
+    this.#text += text;
+  }
+
+  async #expectNote(device) {
+    await device.shows(TEXT, this.#text);
+    await device.expectResult(() => document.querySelector('.photos img')?.naturalWidth).toBe(PHOTO_WIDTH);
   }
 }

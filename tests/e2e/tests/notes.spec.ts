@@ -59,6 +59,49 @@ test.describe(() => {
     await story.runAll(await open('phone'));
   });
 
+  test('typing survives in lines that another person fills, joins or formats @long', async ({ deployment, open }) => {
+    const story = new Story(deployment, await open('Ada'), await open('Ben'));
+    const { ada, ben } = story;
+    const lines = '.ql-editor > *';
+    await story.share();
+    await ada.append('\nSalt.\n');
+    await ben.shows(lines, 'Leeks.', 'Salt.', '');
+    await story.whileOffline([ada, ben], async () => {
+      const press = async ({ driver }: Device, ...keys: string[]) => {
+        for (const key of keys) await driver.tab().keyboard.press(key);
+      };
+      await ada.append('A');
+      await press(ada, 'ArrowUp', 'Home', 'Backspace');
+      await ada.press('Heading');
+      await ben.append('B');
+      await press(ben, 'ArrowUp', 'End', '!');
+    });
+    for (const device of [ada, ben]) {
+      await device.shows(lines, 'Leeks.Salt.!', expect.stringMatching(/^(AB|BA)$/));
+      await device.shows('.ql-editor h2', 'Leeks.Salt.!');
+    }
+  });
+
+  test('the page warns before it closes with a photo that is not stored yet @long', async ({ deployment, open }) => {
+    const ada = await open('Ada');
+    await ada.signUp(deployment.url);
+    await ada.shows('.title', 'Welcome');
+    const mayClose = () => dispatchEvent(new Event('beforeunload', { cancelable: true }));
+    await ada.expectResult(mayClose).toBe(true);
+    const mayCloseAtOnce = await ada.driver.run(() => {
+      const chosen = new DataTransfer();
+      chosen.items.add(new File(['pixels'], 'photo'));
+      const input = document.querySelector('[type=file]') as HTMLInputElement;
+      input.files = chosen.files;
+      input.dispatchEvent(new Event('change', { bubbles: true }));
+      return dispatchEvent(new Event('beforeunload', { cancelable: true }));
+    });
+    expect(mayCloseAtOnce).toBe(false);
+    await ada.expectResult(mayClose).toBe(true);
+    await ada.driver.reload();
+    await ada.shows('.photos img', '', '');
+  });
+
   test('the board at the same origin leaves the account and the cache of the notes alone @long', async ({
     deployment,
     open,
@@ -142,7 +185,7 @@ test.describe(() => {
       await press('Bold');
       await expect(page.getByLabel('Text', { exact: true })).toBeFocused();
       await keyboard.type('Leeks');
-      await ada.shows('.tiptap strong', 'Leeks');
+      await ada.shows('.ql-editor strong', 'Leeks');
       await press('Delete');
       await check('This note is in the trash');
       await press('Restore');

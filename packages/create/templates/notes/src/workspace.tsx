@@ -25,6 +25,15 @@ export function Workspace({ account }: { account: Account }) {
   const current = entries.find(({ id, hidden }) => (route.notebook ? id === route.notebook : !hidden));
   const notebook = current?.data;
 
+  // A photo is shown at once, but takes a moment to reach the disk.
+  useEffect(() => {
+    const warn = (event: Event) => {
+      if (opened.some(({ data }) => data?.status.storage.unsaved)) event.preventDefault();
+    };
+    addEventListener('beforeunload', warn);
+    return () => removeEventListener('beforeunload', warn);
+  }, [opened]);
+
   useEffect(() => {
     if (!import.meta.env.DEV || !notebook) return;
     const shown = import('@gossipstore/inspector').then(({ inspect }) => inspect(notebook));

@@ -7,6 +7,7 @@ import {
   typed,
 } from '@gossipstore/core';
 import { yjs } from '@gossipstore/core/yjs';
+import { Doc } from 'yjs';
 
 // Deleting a row would win over a concurrent edit. A note in the trash keeps such edits.
 const notes = defineCollection(typed<{ title: string; isTrashed: boolean }>(), {
@@ -31,6 +32,13 @@ export const notesOf = (notebook: Notebook, { isTrashed = false } = {}) =>
 export const photosOf = (notebook: Notebook, note: string) => notebook.collection('photos').view({ where: { note } });
 
 export const nameOf = (notebook: Notebook, member: string) => notebook.members.get(member)?.name ?? 'Somebody';
+
+/** Returns the text of a new note. Without a last line break, each editor would add its own. */
+export function newBody(delta: object[] = [{ insert: '\n' }]): Doc {
+  const doc = new Doc();
+  doc.getText().applyDelta(delta);
+  return doc;
+}
 
 /** Deletes a note with its text and its photos, for all members. */
 export async function deleteForever(notebook: Notebook, note: string): Promise<void> {

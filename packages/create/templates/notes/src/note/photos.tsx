@@ -1,6 +1,7 @@
 import type { StoredFile } from '@gossipstore/core';
 import { useFileUrl, useView } from '@gossipstore/core/react';
 import { ImagePlus, X } from 'lucide-react';
+import { useTransition } from 'react';
 import { type Notebook, photosOf } from '../data/notebook';
 import { DialogButton } from '../ui/dialog';
 import { Form } from '../ui/form';
@@ -14,14 +15,18 @@ interface Props {
 }
 
 export function AddPhotos({ notebook, note }: Props) {
+  const [isSaving, startSaving] = useTransition();
   function add(input: HTMLInputElement) {
-    for (const file of input.files ?? []) notebook.collection('photos').insert({ note, file });
+    for (const file of input.files ?? []) {
+      const inserted = notebook.collection('photos').insert({ note, file });
+      startSaving(() => inserted.then(() => {}, reportError));
+    }
     // Otherwise the same file could not be chosen again.
     input.value = '';
   }
   return (
     <label className="button">
-      <ImagePlus /> Add photos
+      <ImagePlus /> {isSaving ? 'Saving…' : 'Add photos'}
       <input type="file" className="visually-hidden" accept={TYPES} multiple onChange={({ target }) => add(target)} />
     </label>
   );

@@ -1,7 +1,7 @@
 import type { Account } from '@gossipstore/core/account';
 import { useStatus, useView } from '@gossipstore/core/react';
 import { Ellipsis, SquarePen } from 'lucide-react';
-import { canEdit, type Note, type Notebook, notesOf } from '../data/notebook';
+import { canEdit, type Note, type Notebook, newBody, notesOf } from '../data/notebook';
 import { DialogButton } from '../ui/dialog';
 import { Field, Form } from '../ui/form';
 import { Pending } from '../ui/problem';
@@ -23,7 +23,8 @@ export function NotebookPane(props: Props) {
   const { data: notes, error } = useView(notesOf(notebook));
   const { data: trash = [] } = useView(notesOf(notebook, { isTrashed: true }));
   const toCard = (note: Note) => <NoteCard key={note.id} notebook={notebook} note={note} />;
-  const addNote = () => location.assign(hrefOf(notebook.id, notebook.collection('notes').insert({}).id));
+  const addNote = () =>
+    location.assign(hrefOf(notebook.id, notebook.collection('notes').insert({ body: newBody() }).id));
   return (
     <>
       <div className="row">

@@ -9,6 +9,7 @@ const MESSAGES: Partial<Record<ErrorCode, string>> = {
   InvitationEnded: 'This link has expired or was already used. Ask for a new one.',
   MailboxUnreachable: 'The relay does not answer. Check your connection, and try again.',
   NoSuchAccount: 'This recovery phrase is wrong. Check the twelve words and their order.',
+  NotAllowed: 'Your role does not allow this, so your last change is not saved. Ask the owner.',
   Outdated: 'Another tab runs a newer version. Reload this one.',
   QuotaExceeded: 'This device is full. Free some space, and check your last change.',
   Removed: 'You were removed from a notebook. Ask its owner for a new link.',
