@@ -176,7 +176,7 @@ export const test = base.extend<{
 
 /** Lets the board start without its tour. The script also runs in a blank page without storage. */
 export function skipTour(page: Page): Promise<unknown> {
-  return page.addInitScript(() => location.protocol === 'about:' || localStorage.setItem('isTouring', 'false'));
+  return page.addInitScript(() => document.URL === 'about:blank' || localStorage.setItem('isTouring', 'false'));
 }
 
 /** Like `fill`, which in Firefox assigns the value. React does not notice that. */

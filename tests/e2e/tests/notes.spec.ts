@@ -60,8 +60,9 @@ test.describe(() => {
   });
 
   test('typing survives in lines that another person fills, joins or formats @long', async ({ deployment, open }) => {
-    const story = new Story(deployment, await open('Ada'), await open('Ben'));
-    const { ada, ben } = story;
+    const ada = await open('Ada');
+    const ben = await open('Ben');
+    const story = new Story(deployment, ada, ben);
     const lines = '.ql-editor > *';
     await story.share();
     await ada.append('\nSalt.\n');

@@ -78,7 +78,12 @@ const STEPS: [(&str, usize, bool, Step); 21] = [
     }),
     ("restart", 2, false, |world, client, _| world.restart(client)),
     ("fill or free a disk", 2, false, World::toggle_quota),
-    ("set the clock", 1, false, |world, client, _| world.set_clock(client)),
+    ("set the clock", 1, false, |world, client, _| {
+        let minutes = world.random.pick(&[-60, -2, 2, 60]);
+        world.set_clock(client, minutes * MINUTE as i64);
+        world.oracle.has_wrong_clock = true;
+        Ok(())
+    }),
     ("stop or start a relay", 2, false, |world, _, _| {
         let relay = world.random.below(world.network.relays.len());
         world.network.relays[relay].is_up ^= true;
@@ -150,6 +155,11 @@ impl World {
             for client in &clients {
                 let outcome = self.sign_in(*client);
                 self.log.push(format!("final sign-in: device {client}: {outcome:?}"));
+                // The remedy of the guide, if a slow clock has dated a lock-out before an adoption.
+                if self.oracle.has_wrong_clock && outcome.is_err_and(|error| error.contains("LaterKeys")) {
+                    self.set_clock(*client, 0);
+                    self.lock_out(*client, false)?;
+                }
             }
             self.rest();
         }
@@ -286,14 +296,11 @@ impl World {
         Ok(())
     }
 
-    fn set_clock(&mut self, client: usize) -> Flow {
-        let error = self.random.pick(&[-60, -2, 2, 60]) * MINUTE as i64;
+    fn set_clock(&mut self, client: usize, error: i64) {
         self.clients[client].clock_error = error;
-        self.oracle.has_wrong_clock = true;
         let time = Timestamp(self.network.now.saturating_add_signed(error));
         for node in self.clients[client].nodes() {
             self.network.devices[node].system.set_wall_time(time);
         }
-        Ok(())
     }
 }

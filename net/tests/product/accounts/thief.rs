@@ -56,8 +56,7 @@ impl World {
     /// Copies the disks of a device. If that is encrypted, it was unlocked.
     pub(super) fn steal(&mut self, client: usize) -> Flow {
         self.list(client)?;
-        let nodes = self.clients[client].nodes();
-        let generation = nodes.iter().map(|node| self.handle(*node).generation()).max();
+        let generation = self.last_generation_of(client);
         let loot = (0..self.stores.len()).filter_map(|store| {
             let node = self.node_of(client, store)?;
             let found = self.network.app(node).node.read_roster(|roster| {
@@ -129,6 +128,22 @@ impl World {
         let nodes = self.nodes_of(store);
         let is_at_nodes = !nodes.is_empty() && nodes.iter().all(|node| has_it(&self.log_of(*node)));
         (is_at_nodes, self.relay_logs(store).iter().all(has_it))
+    }
+
+    /// Returns the last generation whose keys a device has. A link or an entry may have given it
+    /// keys that only the logs of others name.
+    fn last_generation_of(&self, client: usize) -> Option<u64> {
+        let of_store = |at: usize| {
+            let own = self.network.app(self.node_of(client, at)?);
+            let keys = own.node.read_roster(|roster| roster.keys().clone());
+            let logs = self.nodes_of(at).into_iter().map(|node| self.log_of(node));
+            let named = logs
+                .chain(self.relay_logs(at))
+                .filter_map(|log| self.stores[at].generation_in(&log));
+            let held = named.filter(|generation| keys.at(*generation).is_some());
+            held.chain([keys.generation()]).max()
+        };
+        (0..self.stores.len()).filter_map(of_store).max()
     }
 
     /// Deletes all keys, and removes the friend or leaves.
