@@ -437,8 +437,19 @@ impl World {
         if status.access == Access::Removed && !status.arrived && status.pending == 0 {
             return status.sync == SyncState::Offline;
         }
+        if status.access == Access::Joining && !status.arrived && status.pending == 0 {
+            let has_reason = status.mailboxes.iter().all(|mailbox| mailbox.error.is_some());
+            return status.sync == SyncState::Checking && has_reason && self.is_invitation_lost(device);
+        }
         let has_reason = status.writes_rejected || status.access != Access::Reader;
         status.sync == SyncState::Saved || status.sync == SyncState::Blocked && has_reason
+    }
+
+    /// Returns whether the invitation of a device was destroyed with all disks and mailboxes.
+    fn is_invitation_lost(&self, device: usize) -> bool {
+        let owner = &self.network.app(OWNER).node;
+        let ticket = self.store(device).membership().ticket;
+        ticket.is_some_and(|ticket| owner.read_roster(|roster| roster.log().invitation(&ticket.id()).is_none()))
     }
 }
 
