@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import react from '@vitejs/plugin-react';
 import { createServer, type ViteDevServer } from 'vite';
-import { ROOT } from '../../../scripts/paths.mjs';
+import { STATE } from '../../../scripts/paths.mjs';
 import { replace } from '../example.ts';
 import { status } from '../store.ts';
 import { test as base, expect } from '../world.ts';
@@ -65,8 +65,8 @@ const test = base.extend<Fixtures>({
   // biome-ignore lint/correctness/noEmptyPattern: Playwright reads the names of the fixtures here.
   app: async ({}, use) => {
     // Inside the repository, where the packages are found.
-    mkdirSync(join(ROOT, 'target'), { recursive: true });
-    const root = mkdtempSync(join(ROOT, 'target', 'hot-reload-'));
+    mkdirSync(STATE, { recursive: true });
+    const root = mkdtempSync(join(STATE, 'hot-reload-'));
     for (const [name, text] of Object.entries(FILES)) writeFileSync(join(root, name), text);
     const server = await createServer({
       root,
