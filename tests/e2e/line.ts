@@ -24,7 +24,7 @@ export class Line {
   readonly #server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#accept(client));
   readonly #connections = new Set<Connection>();
   #fault: { readonly kind: LineFault; readonly dice?: Dice | undefined } | undefined;
-  #webSockets = 0;
+  readonly #webSockets: Socket[] = [];
   #bytes = 0;
   #stallAt = Number.POSITIVE_INFINITY;
 
@@ -43,7 +43,11 @@ export class Line {
 
   /** How many WebSockets were opened. The first requests to a mailbox use plain HTTP. */
   get webSockets(): number {
-    return this.#webSockets;
+    return this.#webSockets.length;
+  }
+
+  get openWebSockets(): number {
+    return this.#webSockets.filter(({ destroyed }) => !destroyed).length;
   }
 
   /** How many bytes were forwarded, in both directions together. */
@@ -90,7 +94,7 @@ export class Line {
       return;
     }
     client.once('data', (request) => {
-      if (/^upgrade: websocket/im.test(String(request))) this.#webSockets += 1;
+      if (/^upgrade: websocket/im.test(String(request))) this.#webSockets.push(client);
     });
     const upstream = connect({ port: this.target, host: '127.0.0.1', allowHalfOpen: true, noDelay: true });
     const connection: Connection = { sockets: [client, upstream], isSilent: false };

@@ -2,7 +2,6 @@
 import { rmSync } from 'node:fs';
 import { join as joinPath } from 'node:path';
 import type { GossipStore, OpenOptions } from '@gossipstore/core';
-import type { WebSocket } from '@playwright/test';
 import { expect, PEER_LEFT_EARLY, type Person, RELAY_NOT_REACHED, type TestFixtures, test } from '../world.ts';
 
 declare global {
@@ -38,8 +37,6 @@ const peerConnections = ({ page }: Person) =>
 test('50 stores use one WebSocket and one peer connection, and closing some disturbs no other', async ({ join }) => {
   const people = [await arrive(join, 'Ada'), await arrive(join, 'Ben')] as const;
   const [ada, ben] = people;
-  const sockets: WebSocket[] = [];
-  ada.page.on('websocket', (socket) => sockets.push(socket));
   for (const person of people) await openStores(person, 50);
   for (const person of people) await writeToAll(person);
   for (const person of people) {
@@ -70,19 +67,17 @@ test('50 stores use one WebSocket and one peer connection, and closing some dist
   await expect.poll(() => sizes(ben)).toEqual([...Array(20).fill(2), ...Array(30).fill(3)]);
   expect([await interruptions.jsonValue(), await peerConnections(ada)]).toEqual([[], 1]);
   // A busy relay may answer a ping late. The page then dials a replacement, and keeps one.
-  await expect.poll(() => sockets.filter((socket) => !socket.isClosed()).length).toBe(1);
+  await expect.poll(() => ada.line.openWebSockets).toBe(1);
 });
 
 test('a store with `connection: own` has a socket and a peer id of its own', async ({ join }) => {
   const [ada, ben] = [await arrive(join, 'Ada'), await arrive(join, 'Ben')];
-  let sockets = 0;
-  ada.page.on('websocket', () => (sockets += 1));
   await openStores(ada, 3, { connection: 'own' });
   await openStores(ben, 3);
   const peerIds = ({ page }: Person) =>
     page.evaluate(() => window.stores.flatMap(({ status }) => status.peers.map(({ id }) => id)));
   for (const person of [ada, ben]) await expect.poll(() => paths(person)).toEqual(Array(3).fill('direct'));
-  expect([sockets, new Set(await peerIds(ben)).size, new Set(await peerIds(ada)).size]).toEqual([3, 3, 1]);
+  expect([ada.line.webSockets, new Set(await peerIds(ben)).size, new Set(await peerIds(ada)).size]).toEqual([3, 3, 1]);
 });
 
 test('`list` counts the unsent writes of closed stores, and `upload` sends them', async ({ join, relay }) => {

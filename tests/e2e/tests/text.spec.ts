@@ -12,6 +12,8 @@ async function editNote({ page }: { page: Page }) {
   const store = await page.evaluateHandle(async () => (await gossipstore.loadNote()).editNote(gossipstore.store.name));
   const editor = page.locator('.tiptap');
   const append = async (text: string) => {
+    // In Firefox, an editor takes no text while another window has the focus.
+    await page.bringToFront();
     await editor.locator('p').last().click();
     await page.keyboard.type(text);
   };
