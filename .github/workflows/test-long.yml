@@ -38,6 +38,9 @@ jobs:
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@v6
+        with:
+          # A test builds the package of an earlier commit.
+          fetch-depth: 0
       - uses: ./.github/actions/prepare
       # It installs the S3 server.
       - if: matrix.kind == 's3' || matrix.kind == 'release'
