@@ -213,8 +213,10 @@ test('a removed inspector leaves no listener, timer or peer', async ({ join }) =
   const element = await page.evaluateHandle(
     () => new WeakRef(document.querySelector('gossipstore-inspector') as object),
   );
-  // Playwright holds the elements that it has last looked for.
+  // Playwright holds the elements that it has last looked for, and Chromium's autofill the field
+  // that was last changed.
   await page.locator('#new-text').click();
+  await page.keyboard.type('x');
   await page.evaluate(() => {
     gossipstore.remove();
     gossipstore.remove = () => {};
