@@ -71,7 +71,12 @@ it('renders rows, values, status and others, and follows each change', async () 
   function List() {
     renders += 1;
     const { data: rows = [] } = useView(items.view({ where: { done: null }, orderBy: 'text' }));
-    return `${useView(store.view<string>('title')).data}: ${rows.map(({ text }) => text)} ${useView(store.presence.others).data?.length} ${useStatus(store).peers.length}`;
+    const text = `${useView(store.view<string>('title')).data}: ${rows.map(({ text }) => text)} ${useView(store.presence.others).data?.length}`;
+    return <WithPeers text={text} />;
+  }
+  // Its renders are not counted, because each write changes the status.
+  function WithPeers({ text }: { text: string }) {
+    return `${text} ${useStatus(store).peers.length}`;
   }
   const list = await render(<List />);
   expect(list.toJSON()).toBe('undefined:  0 0');

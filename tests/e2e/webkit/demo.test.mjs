@@ -130,10 +130,9 @@ class Person {
     return this.#browser.goto('about:blank');
   }
 
-  reload() {
-    return this.#browser
-      .run(() => location.reload())
-      .then(() => this.waitUntil('it is open', () => window.gossipstore));
+  async reload() {
+    await this.#browser.reload();
+    await this.waitUntil('it is open', () => window.gossipstore);
   }
 }
 
