@@ -157,6 +157,8 @@ export class Story {
     await ada.press('Reload');
     await ada.shows(button, 'Write');
     await ada.press('Soup A stolen');
+    // The photo moves the text down when it has loaded, so a click before that can miss.
+    await this.#expectNote(ada);
     await this.#write(ada, ' New tab.');
 
     await ada.driver.switchTo(oldTab);
@@ -186,6 +188,7 @@ export class Story {
     await ben.driver.goto(await ada.read('dialog input'));
     await ben.press('Join');
     await ben.press('Dismiss', 'Soup A stolen');
+    await this.#expectNote(ben);
     await this.#write(ben, ' Back.');
     await this.#expectNote(ada);
   }
