@@ -62,7 +62,7 @@ impl fmt::Display for MemberError {
             Self::LogFull => "this admin's part of the membership log is full; compact it, and try again",
             Self::Overruled => "an admin with modified software has blocked this change; the owner has to remove that admin",
             Self::NeedsRoot => "this needs the phrase of the account; call its `handOver`, or its `signOutOthers`, which also compacts",
-            Self::LaterKeys => "the store has newer keys than this call would give it; sign others out once more",
+            Self::LaterKeys => "the store has newer keys than this call would give it; check this device's clock, and sign others out once more",
             Self::SignedOut => "another device has signed this one out; sign in again",
             Self::RemovalPending => "another admin has removed this member, so it stays only while it is an admin; remove it, and invite it again",
         })

@@ -15,7 +15,7 @@ use crate::{
     member_list::MemberRole,
     replica::events::NodeEvent,
     status,
-    status::{Access, Network, PeerPath, PeerStatus, Refusals, Status, StorageStatus, SyncState, TabRole},
+    status::{Access, PeerPath, PeerStatus, Refusals, Status, StorageStatus, SyncState, TabRole},
 };
 
 /// The facts about the path to a peer.
@@ -120,12 +120,8 @@ impl State {
             .values()
             .filter(|linked| !linked.report.is_unresponsive);
         let is_disconnected = self.network.settings.is_disconnected;
-        // The links of a disconnected store carry no data while they close.
-        let network = if is_disconnected {
-            Network::Offline
-        } else {
-            status::network(responsive.map(|linked| linked.report.path), self.relays.status())
-        };
+        let paths = responsive.map(|linked| linked.report.path);
+        let network = status::network(is_disconnected, paths, self.relays.status());
         let files = self.files_status();
         // After a removal, all files on the device count as unsent, also those of others.
         let has_rejected_files = files.pending > 0 && self.roster.rights() == Rights::Read;

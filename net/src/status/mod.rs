@@ -440,7 +440,15 @@ impl Status {
 }
 
 /// Returns the best path among those to the linked peers, or else the state of the relays.
-pub(crate) fn network<'a>(paths: impl Iterator<Item = PeerPath>, relays: &'a [RelayStatus]) -> Network {
+pub(crate) fn network<'a>(
+    is_disconnected: bool,
+    paths: impl Iterator<Item = PeerPath>,
+    relays: &'a [RelayStatus],
+) -> Network {
+    // The links of a disconnected store carry no data while they close.
+    if is_disconnected {
+        return Network::Offline;
+    }
     let linked = paths.fold(Network::Offline, |best, path| match (best, path) {
         (Network::Direct, _) | (_, PeerPath::Direct) => Network::Direct,
         (_, PeerPath::Relayed | PeerPath::Turn) => Network::Relayed,

@@ -36,10 +36,11 @@ fn reports_the_best_path_and_does_not_flicker_between_retries() {
         (vec![Relayed, Direct], vec![], Network::Direct),
     ] {
         assert_eq!(
-            network(paths.iter().copied(), &relays),
+            network(false, paths.iter().copied(), &relays),
             expected,
             "{paths:?} {relays:?}"
         );
+        assert_eq!(network(true, paths.into_iter(), &relays), Network::Offline);
     }
 }
 
