@@ -63,7 +63,8 @@ async function showBoard(settings: Settings): Promise<void> {
   );
   addEventListener('beforeunload', (event) => {
     const { storage, pending } = store.status;
-    if (storage.problem && pending > 0) event.preventDefault();
+    // A photo is shown at once, but takes a moment to reach the disk.
+    if (storage.unsaved || (storage.problem && pending > 0)) event.preventDefault();
   });
   // Loaded now, because a later update of the page removes this version's files.
   void Promise.allSettled([loadNoteEditor(), loadInspector()]).finally(() =>

@@ -95,6 +95,24 @@ test('a photo becomes a cover, also in a browser that was never online with its 
   await expectPhoto(cleo);
 });
 
+test('the board warns before it closes with a photo that is not stored yet @long', async ({ visit }) => {
+  const ada = await visit();
+  await ada.button('Pack').click();
+  const mayClose = () => ada.page.evaluate(() => dispatchEvent(new Event('beforeunload', { cancelable: true })));
+  await expect.poll(mayClose).toBe(true);
+  const mayCloseAtOnce = await ada.openCard.locator('[type=file]').evaluate((input: HTMLInputElement) => {
+    const chosen = new DataTransfer();
+    chosen.items.add(new File(['no image'], 'photo', { type: 'image/png' }));
+    input.files = chosen.files;
+    input.dispatchEvent(new Event('change', { bubbles: true }));
+    return dispatchEvent(new Event('beforeunload', { cancelable: true }));
+  });
+  expect(mayCloseAtOnce).toBe(false);
+  await expect.poll(mayClose).toBe(true);
+  await ada.page.reload();
+  await expect(ada.card('Pack')).toContainText('This photo cannot be shown.');
+});
+
 test('a bad link is explained, and a link cannot choose a relay', async ({ visit }) => {
   const invitation = await invitationToList(newSecret(), ['ws://127.0.0.1:9']);
   const { page } = await visit({ path: `#join=${invitation}` });
