@@ -2,11 +2,8 @@
 import type { Page } from '@playwright/test';
 import { expect, SMALL_PHONE, skipTour, test } from '../../board.ts';
 import { synced } from '../../store.ts';
-import { chromiumOnly } from '../../world.ts';
 
-test('a board that has partly arrived shows its cards and its progress', async ({ browsers, visit }) => {
-  // In Firefox, `route.fetch` cannot read the body of a request.
-  chromiumOnly(browsers);
+test('a board that has partly arrived shows its cards and its progress', async ({ visit }) => {
   const ada = await visit({ setUp: skipTour });
   const path = await ada.invite();
   await ada.page.evaluate(async () => {
@@ -21,13 +18,15 @@ test('a board that has partly arrived shows its cards and its progress', async (
   const resumed = new Promise<void>((resolve) => {
     resume = resolve;
   });
-  const setUp = (page: Page) =>
-    page.route('**/mailbox', async (route) => {
-      if (downloaded > 2_000_000) await resumed;
-      const response = await route.fetch();
-      downloaded += (await response.body()).length;
-      await route.fulfill({ response });
+  const setUp = (page: Page) => {
+    page.on('response', (response) => {
+      if (response.url().endsWith('/mailbox')) downloaded += Number(response.headers()['content-length'] ?? 0);
     });
+    return page.route('**/mailbox', async (route) => {
+      if (downloaded > 2_000_000) await resumed;
+      await route.continue();
+    });
+  };
   const { page } = await visit({ path, setUp, ...SMALL_PHONE });
   await expect(page.getByText(/still arriving: [3-7]\d %/)).toBeVisible();
   await expect(page.getByRole('article').first()).toBeVisible();
