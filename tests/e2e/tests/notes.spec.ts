@@ -83,6 +83,67 @@ test.describe(() => {
     }
   });
 
+  test('a word in an input method survives remote edits, Back and a reload @long', async ({
+    browsers,
+    deployment,
+    open,
+  }) => {
+    chromiumOnly(browsers);
+    const ada = await open('Ada');
+    const ben = await open('Ben');
+    await new Story(deployment, ada, ben).share();
+    const page: Page = ada.driver.tab();
+    const session = await page.context().newCDPSession(page);
+    const compose = (text: string) =>
+      session.send('Input.imeSetComposition', { text, selectionStart: text.length, selectionEnd: text.length });
+    const lines = '.ql-editor > *';
+    const cases = [
+      { typed: ' ', keys: ['Delete'], expected: ['eeks. 你好!'] },
+      { typed: '\n', keys: ['W'], expected: ['Weeks. 你好!', '你好!'] },
+      { typed: ' ', keys: ['A', 'Enter'], expected: ['A', 'Weeks. 你好!', '你好! 你好!'] },
+    ];
+    for (const [index, { typed, keys, expected }] of cases.entries()) {
+      await ada.append(typed);
+      await compose('ni');
+      const other: Page = ben.driver.tab();
+      await other.locator('.ql-editor').click();
+      for (const key of ['Control+Home', ...keys]) await other.keyboard.press(key);
+      // The title arrives after the edits, which Ada cannot see yet.
+      await other.locator('.title').fill(`Soup ${index}`);
+      await ada.shows('.title', `Soup ${index}`);
+      await session.send('Input.insertText', { text: '你好' });
+      await page.keyboard.type('!');
+      for (const device of [ada, ben]) await device.shows(lines, ...expected);
+    }
+    const url = page.url();
+    for (const [word, leave] of Object.entries({ back: () => page.goBack(), reload: () => page.reload() })) {
+      await ada.append('\n');
+      await compose(word);
+      await leave();
+      await ben.shows(`${lines}:last-child`, word);
+      await page.goto(url);
+    }
+  });
+
+  test('pasted text keeps its meaning, and a pasted photo is added @long', async ({ browsers, deployment, open }) => {
+    // Firefox ignores the `clipboardData` of an event that a script makes.
+    chromiumOnly(browsers);
+    const ada = await open('Ada');
+    const ben = await open('Ben');
+    await new Story(deployment, ada, ben).share();
+    await ada.append('\n');
+    await ada.driver.run(() => {
+      const [html, photo] = [new DataTransfer(), new DataTransfer()];
+      html.setData('text/html', '<table><th>A<th>B</table><p><s>9</s> 10<sup>2</sup><img alt=map><script>x</script>');
+      photo.items.add(new File(['pixels'], 'pasted', { type: 'image/png' }));
+      for (const clipboardData of [html, photo])
+        document.activeElement?.dispatchEvent(new ClipboardEvent('paste', { clipboardData }));
+    });
+    await ben.shows('.ql-editor > *', 'Leeks.', 'A', 'B', '9 102[map]');
+    await ben.shows('.ql-editor :is(s, sup)', '9', '2');
+    await ben.shows('.photos [alt=pasted]', '');
+  });
+
   test('the page warns before it closes with a photo that is not stored yet @long', async ({ deployment, open }) => {
     const ada = await open('Ada');
     await ada.signUp(deployment.url);

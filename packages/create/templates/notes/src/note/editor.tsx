@@ -1,10 +1,11 @@
 import type { OpenDoc } from '@gossipstore/core/yjs';
 import { Bold, Heading, Italic, List, ListTodo, Quote, SquareCheck } from 'lucide-react';
-import Quill from 'quill';
+import Quill, { Delta } from 'quill';
 import QuillCursors from 'quill-cursors';
-import { useEffect, useRef, useState } from 'react';
-import { QuillBinding } from 'y-quill';
+import { useEffect, useEffectEvent, useLayoutEffect, useRef, useState } from 'react';
 import { colorOf } from '../ui/avatar';
+import { bind } from './binding';
+import { PHOTO_TYPES } from './photos';
 
 Quill.register('modules/cursors', QuillCursors);
 
@@ -19,16 +20,35 @@ const BUTTONS = [
   { label: 'Quote', Icon: Quote, format: 'blockquote', on: true },
 ];
 
+/** These have no button, but pasted text would change its meaning without them. */
+const PASTED_FORMATS = ['link', 'strike', 'script', 'indent'];
+
+/** How the pasted elements that have no format become text. */
+const PASTE_MATCHERS = [
+  ['th', (_: Node, content: Delta) => content.insert('\n')],
+  ['img', ({ alt }: HTMLImageElement) => new Delta().insert(`[${alt || 'image'}]`)],
+  ['script', () => new Delta()],
+];
+
+interface Props extends OpenDoc {
+  author: string;
+  isEditable: boolean;
+  /** Takes the photos that are pasted or dropped. */
+  onPhotos(files: File[]): void;
+}
+
 /** Quill keeps a note as one text, so formatting or joining lines keeps the typing of others. */
-export function Editor({ doc, awareness, author, isEditable }: OpenDoc & { author: string; isEditable: boolean }) {
+export function Editor({ doc, awareness, author, isEditable, onPhotos }: Props) {
   const parent = useRef<HTMLDivElement>(null);
   const [quill, setQuill] = useState<Quill>();
-  useEffect(() => {
-    const quill = createQuill(parent.current as HTMLElement);
-    const binding = new QuillBinding(doc.getText(), quill, awareness);
+  const addPhotos = useEffectEvent((files: File[]) => isEditable && onPhotos(files));
+  // A layout effect ends before the document closes, so it can still save the last word.
+  useLayoutEffect(() => {
+    const quill = createQuill(parent.current as HTMLElement, addPhotos);
+    const unbind = bind(quill, { doc, awareness });
     setQuill(quill);
     return () => {
-      binding.destroy();
+      unbind();
       quill.container.remove();
     };
   }, [doc, awareness]);
@@ -71,11 +91,13 @@ function Toolbar({ quill }: { quill: Quill }) {
   );
 }
 
-function createQuill(parent: HTMLElement): Quill {
+function createQuill(parent: HTMLElement, onPhotos: Props['onPhotos']): Quill {
   const quill = new Quill(parent.appendChild(document.createElement('div')), {
     placeholder: 'Write something…',
-    formats: ['link', ...BUTTONS.map(({ format }) => format)],
+    formats: [...PASTED_FORMATS, ...BUTTONS.map(({ format }) => format)],
     modules: {
+      clipboard: { matchers: PASTE_MATCHERS },
+      uploader: { mimetypes: PHOTO_TYPES, handler: (_: unknown, files: File[]) => onPhotos(files) },
       cursors: true,
       history: { userOnly: true },
       // Otherwise Tab could not leave the editor.

@@ -7,7 +7,7 @@ import { Form } from '../ui/form';
 import { Pending } from '../ui/problem';
 import { hrefOf } from '../ui/route';
 import { Editor } from './editor';
-import { AddPhotos, Photos } from './photos';
+import { AddPhotos, Photos, useAddPhotos } from './photos';
 import { Title } from './title';
 
 /** Takes the keyboard to a note that opens, unless its title has the focus already. */
@@ -21,6 +21,7 @@ export function NotePane({ notebook, id }: { notebook: Notebook; id: string }) {
   const body = useDoc(note?.body);
   const mayEdit = canEdit(useStatus(notebook));
   const isEditable = mayEdit && note?.isTrashed === false;
+  const { isSaving, addPhotos } = useAddPhotos({ notebook, note: id });
 
   function renderNote() {
     if (loading || error) return <Pending error={error} />;
@@ -41,6 +42,7 @@ export function NotePane({ notebook, id }: { notebook: Notebook; id: string }) {
             {...body.data}
             author={nameOf(notebook, notebook.me)}
             isEditable={isEditable}
+            onPhotos={addPhotos}
           />
         ) : (
           <Pending error={body.error} />
@@ -56,7 +58,7 @@ export function NotePane({ notebook, id }: { notebook: Notebook; id: string }) {
           <ArrowLeft />
         </a>
         <span className="grow" />
-        {isEditable && <AddPhotos notebook={notebook} note={id} />}
+        {isEditable && <AddPhotos isSaving={isSaving} addPhotos={addPhotos} />}
         {mayEdit && note && (
           <button type="button" className="button" onClick={() => notes.update(id, { isTrashed: !note.isTrashed })}>
             {note.isTrashed ? <Undo2 /> : <Trash2 />} {note.isTrashed ? 'Restore' : 'Delete'}

@@ -7,27 +7,40 @@ import { DialogButton } from '../ui/dialog';
 import { Form } from '../ui/form';
 import { Problem } from '../ui/problem';
 
-const TYPES = 'image/jpeg, image/png, image/webp, image/gif, image/avif';
+export const PHOTO_TYPES = ['image/jpeg', 'image/png', 'image/webp', 'image/gif', 'image/avif'];
 
 interface Props {
   notebook: Notebook;
   note: string;
 }
 
-export function AddPhotos({ notebook, note }: Props) {
+export function useAddPhotos({ notebook, note }: Props) {
   const [isSaving, startSaving] = useTransition();
-  function add(input: HTMLInputElement) {
-    for (const file of input.files ?? []) {
+  function addPhotos(files: Iterable<File>) {
+    for (const file of files) {
       const inserted = notebook.collection('photos').insert({ note, file });
       startSaving(() => inserted.then(() => {}, reportError));
     }
+  }
+  return { isSaving, addPhotos };
+}
+
+export function AddPhotos({ isSaving, addPhotos }: ReturnType<typeof useAddPhotos>) {
+  function add(input: HTMLInputElement) {
+    addPhotos(input.files ?? []);
     // Otherwise the same file could not be chosen again.
     input.value = '';
   }
   return (
     <label className="button">
       <ImagePlus /> {isSaving ? 'Saving…' : 'Add photos'}
-      <input type="file" className="visually-hidden" accept={TYPES} multiple onChange={({ target }) => add(target)} />
+      <input
+        type="file"
+        className="visually-hidden"
+        accept={PHOTO_TYPES.join()}
+        multiple
+        onChange={({ target }) => add(target)}
+      />
     </label>
   );
 }
