@@ -100,10 +100,11 @@ test.describe(() => {
     const cases = [
       { typed: ' ', keys: ['Delete'], expected: ['eeks. 你好!'] },
       { typed: '\n', keys: ['W'], expected: ['Weeks. 你好!', '你好!'] },
-      { typed: ' ', keys: ['A', 'Enter'], expected: ['A', 'Weeks. 你好!', '你好! 你好!'] },
+      { typed: ' ', isBold: true, keys: ['A', 'Enter'], expected: ['A', 'Weeks. 你好!', '你好! 你好!'] },
     ];
-    for (const [index, { typed, keys, expected }] of cases.entries()) {
+    for (const [index, { typed, isBold, keys, expected }] of cases.entries()) {
       await ada.append(typed);
+      if (isBold) await page.keyboard.press('Control+b');
       await compose('ni');
       const other: Page = ben.driver.tab();
       await other.locator('.ql-editor').click();
@@ -118,6 +119,7 @@ test.describe(() => {
     const url = page.url();
     for (const [word, leave] of Object.entries({ back: () => page.goBack(), reload: () => page.reload() })) {
       await ada.append('\n');
+      if (word === 'back') await page.keyboard.press('Control+i');
       await compose(word);
       await leave();
       await ben.shows(`${lines}:last-child`, word);

@@ -35,13 +35,19 @@ export function bind(quill: Quill, { doc, awareness }: Pick<OpenDoc, 'doc' | 'aw
     deferred ??= new Delta();
   });
   quill.on(Quill.events.COMPOSITION_END, () => {
+    // A word that begins a format, such as bold, has not been reported yet.
+    quill.update();
     const edits = deferred;
     deferred = undefined;
     // With this source, the binding does not write them to the document again.
     if (edits?.length()) quill.updateContents(edits, binding as unknown as EmitterSource);
   });
 
-  const saveComposition = () => quill.scroll.batchEnd();
+  const saveComposition = () => {
+    if (!deferred) return;
+    quill.scroll.batchEnd();
+    quill.emitter.emit(Quill.events.COMPOSITION_END);
+  };
   const listening = new AbortController();
   for (const type of ['beforeunload', 'visibilitychange'])
     addEventListener(type, saveComposition, { capture: true, signal: listening.signal });
