@@ -7,7 +7,8 @@ type Operation = Invocation & { isAcknowledged: boolean };
 
 /** The only errors that faults may cause: a leader that was replaced, and a broken connection. */
 const EXPECTED_REJECTION = 'Superseded';
-const EXPECTED_ERROR = 'SyncFailed';
+/** An edit of a document has no promise, so its rejection is an `error` event. */
+const EXPECTED_ERRORS = ['SyncFailed', EXPECTED_REJECTION];
 
 export function check(history: readonly Entry[], states: readonly State[]): Violation[] {
   const [first] = states as [State];
@@ -50,7 +51,7 @@ function* checkLog(history: readonly Entry[]): Generator<Violation> {
     }
     if (
       (type === 'failed' && entry.code !== EXPECTED_REJECTION) ||
-      (type === 'error' && entry.code !== EXPECTED_ERROR)
+      (type === 'error' && !EXPECTED_ERRORS.includes(entry.code))
     ) {
       yield { kind: 'unexpected-error', about: `${actor}: ${entry.code}: ${entry.message}` };
     }

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { GossipStore, OpenOptions } from '@gossipstore/core';
-import { type BrowserContext, chromium, firefox, type Page } from '@playwright/test';
+import { type BrowserContext, chromium, expect, firefox, type Page } from '@playwright/test';
 import { VITE } from '../../../scripts/paths.mjs';
 import { serve } from '../../../scripts/serve.mjs';
 import { launchProfile } from '../browsers.ts';
@@ -11,11 +11,11 @@ import { killBrowser } from '../processes.ts';
 import { injectFault, type TabFault } from '../tab-faults.ts';
 import { ADDITIONS_PER_START, type Entry, type WorkloadSettings } from './history.ts';
 import { type Run, test, titles } from './run.ts';
-import type { Workload } from './workload.mjs';
+import type { schema, Workload } from './workload.mjs';
 
 declare global {
   interface Window {
-    openStore(options: OpenOptions): Promise<GossipStore>;
+    openStore(options: OpenOptions): Promise<GossipStore<typeof schema>>;
     startWorkload(options: OpenOptions, settings: WorkloadSettings): Promise<void>;
     workload: Workload;
   }
@@ -175,6 +175,36 @@ for (const title of titles('tabs crash, freeze and hand over', LONG_RUNS)) {
     run.verify(world.history, states);
   });
 }
+
+test('a lone tab that is replaced reports its pending edit of a document, and repeats it', async ({ run }) => {
+  const origin = await servePage(run);
+  const context = await launchProfile({ chromium, firefox }, 'chromium', join(run.folder, 'profile'));
+  run.defer(() => context.close());
+  const open = async () => {
+    const page = await context.newPage();
+    await page.goto(origin);
+    return page.evaluateHandle(async () => {
+      const store = await window.openStore({ relays: [] });
+      await store.collection('pages').insert({ id: 'page' }, { ifMissing: true });
+      const body = await (await store.collection('pages').get('page'))?.body.open();
+      return { store, text: body?.doc.getText() };
+    });
+  };
+  const first = await open();
+  const blocked = context.waitForEvent('dialog');
+  const reported = first.evaluate(({ store, text }) => {
+    const code = new Promise((resolve) => store.addEventListener('error', ({ error }) => resolve(error.code)));
+    alert('nothing runs until this is closed');
+    // The tab does not know yet that it was replaced.
+    text?.insert(0, 'typed');
+    return code;
+  });
+  const dialog = await blocked;
+  const second = await open();
+  await dialog.accept();
+  expect(await reported).toBe('Superseded');
+  await expect.poll(() => second.evaluate(({ text }) => `${text}`)).toBe('typed');
+});
 
 /** Waits until the operations of a page have ended. If some never do, the error has its locks. */
 function pauseOrExplain(): Promise<void> {
