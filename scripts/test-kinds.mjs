@@ -206,12 +206,13 @@ function nodeTests(folders, launcher = [], pattern = '') {
 }
 
 function vitest(folder) {
-  const command = [npmBin('vitest'), 'run', '--reporter=default', '--reporter=junit'];
   const cwd = join(ROOT, folder);
-  return {
-    takesFilters: true,
-    run: (filters) => withJUnit((report) => ({ command: [...command, `--outputFile=${report}`, ...filters], cwd })),
+  const runAll = (filters) => {
+    // The default reporter is silent until a file ends, which takes an hour in the long form.
+    const command = [npmBin('vitest'), 'run', `--reporter=${isLong() ? 'verbose' : 'default'}`, '--reporter=junit'];
+    return withJUnit((report) => ({ command: [...command, `--outputFile=${report}`, ...filters], cwd }));
   };
+  return { takesFilters: true, run: runAll };
 }
 
 /** Runs Playwright once for each list of options, so that no two of these runs overlap. */

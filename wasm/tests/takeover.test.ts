@@ -89,7 +89,8 @@ it('takes over from an older tab that is frozen, and refuses the next one', asyn
 
 it.runIf(process.env.GOSSIPSTORE_TESTS === 'long')(
   'takes over from the previous build',
-  { timeout: 1_200_000 },
+  // The first run compiles an engine, while the models keep all cores busy.
+  { timeout: 3_600_000 },
   async () => {
     const folder = await buildPreviousPackage();
     const serve: Serve = (page) =>
