@@ -153,6 +153,30 @@ it('lists a store that a lock-out cannot reach, and resumes without signing anyb
   expect(phone.status).toBe('signed-in');
 });
 
+it.each([3, 4, 5])('completes a lock-out that another device overtakes at request %i', async (overtaken) => {
+  const other = await new Relay().start();
+  onTestFinished(() => other.destroy());
+  const { account, phrase } = await create();
+  await (await saved('far', { account, relays: [other.url] })).close();
+  const overtake = async () => (await signIn({ phrase })).signOutOthers({ phrase, resume: true });
+  const send = fetch;
+  let requests = 0;
+  let overtaking: ReturnType<typeof overtake> | undefined;
+  const spy = vi.spyOn(globalThis, 'fetch').mockImplementation(async (...args) => {
+    const request = new Request(...args);
+    if (new URL(request.url).host === new URL(other.url).host && ++requests === overtaken) {
+      overtaking = overtake();
+      await overtaking;
+    }
+    return send(request);
+  });
+  onTestFinished(() => spy.mockRestore());
+
+  expect(await account.signOutOthers({ phrase })).toEqual({ failed: [] });
+  expect(await overtaking).toEqual({ failed: [] });
+  await saved('far', { account, relays: [other.url] }, 'afterwards');
+});
+
 it('signs others out of stores that know one relay by two addresses', async () => {
   const { account, phrase } = await create();
   const relays = [relay.url, relay.url.replace('127.0.0.1', 'localhost')];

@@ -46,9 +46,7 @@ export async function lockOut(
       if (!force && (await session.isShared(entry))) await checkMembers(store);
       const attempt = () => call(store, { lockOut: [authority, force] });
       return attempt().catch((error) => {
-        // Two addresses of one relay interrupt each other while they connect, and a lock-out waits
-        // for a lost connection only at its start.
-        if (error.code === 'MailboxUnreachable' && store.status.relays.length > 1) return attempt();
+        if (error.code === 'MailboxUnreachable' && mayBeTransient(store.status.relays)) return attempt();
         throw error;
       });
     });
@@ -63,6 +61,14 @@ export async function lockOut(
   await whyNotInMailbox(session.store, progress.signal);
   await session.refresh();
   return { failed: Array.from(errors, ([{ id, name }, error]) => ({ id, name, error: explain(core.toError(error)) })) };
+}
+
+/**
+ * Two addresses of one relay interrupt each other while they connect. And a relay that is connected
+ * refuses a request in flight if another device has completed the same lock-out meanwhile.
+ */
+function mayBeTransient(relays: GossipStore['status']['relays']): boolean {
+  return relays.length > 1 || relays[0]?.state === 'connected';
 }
 
 function noMailbox(): GossipStoreError {
