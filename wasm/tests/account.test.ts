@@ -9,6 +9,7 @@ import { rescue } from '@gossipstore/core/inspect';
 import { addDevice, connect } from '@gossipstore/core/testing';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { programsFolder } from '../../scripts/paths.mjs';
+import type { Internals } from '../ts/internals.js';
 import { Relay } from './accounts.js';
 import { errorsOf, failure, open } from './store.js';
 
@@ -286,6 +287,29 @@ it('gives a contested name to nobody after a lock-out, until the person hides on
   await failure('NameTaken', () => open({ account: phone }, 'notes'));
   await phone.hide(phone.stores.current.find(({ id }) => id === stores[1]?.id)?.name as string);
   expect((await open({ account: phone }, 'notes')).id).toBe(stores[0]?.id);
+});
+
+it('keeps its own store under a name that another device adds during the first opening', async () => {
+  const { account, phrase, storage } = await create();
+  const other = await signIn({ phrase });
+  const { scheduler } = ((await open()) as unknown as { internals: Internals }).internals;
+  const { call } = scheduler;
+  const spy = vi.spyOn(Object.getPrototypeOf(scheduler) as typeof scheduler, 'call');
+  spy.mockImplementation(function (this: typeof scheduler, request) {
+    if (!('account' in request && Object.hasOwn(Object(request.account), 'add'))) return call.call(this, request);
+    spy.mockRestore();
+    return saved('notes', { account: other }, 'theirs').then(async () => {
+      await expect.poll(() => namesOf(account)).toEqual(['notes']);
+      return this.call(request);
+    });
+  });
+
+  const own = await saved('notes', { account }, 'mine');
+  expect([own.name, namesOf(account).length]).toEqual(['notes', 2]);
+  await account.close();
+  const reopened = (await Account.current({ storage, relays: [relay.url] })) as Account;
+  accounts.push(reopened);
+  expect(await (await open({ account: reopened }, 'notes')).get('key')).toBe('mine');
 });
 
 it('takes the copy on another device as no reason to sign out', async () => {

@@ -50,6 +50,8 @@ export class Session {
   /** The parts of this device, and the account's generation, at the last reading. */
   #parts = new Set<string>();
   #generation = '0';
+  /** The slots that this page has added under a free name. They keep it before they are stored. */
+  readonly #reservedParts = new Set<string>();
   /** By slot, the relays that a store has moved to since it was listed. */
   #laterRelays = new Map<string, readonly string[]>();
 
@@ -101,7 +103,9 @@ export class Session {
 
   /** Adds an entry. The caller has the turn, so that two tabs do not add the same. */
   async add(name: string, relays: string[], invitation?: string, adopted?: [string, string]): Promise<Listed> {
+    const isFree = this.entries.every(({ addedName }) => addedName !== name);
     const slot = await this.call({ add: [name, relays, invitation, adopted] });
+    if (isFree) this.#reservedParts.add(slot);
     await this.refresh();
     return this.entries.find((entry) => entry.slot === slot) as Listed;
   }
@@ -188,7 +192,7 @@ export class Session {
     this.#laterRelays = new Map(relays.flatMap(([slot, value]) => (isRelays(value) ? [[slot, value]] : [])));
     this.#parts = parts;
     this.#generation = generation;
-    this.entries = nameEntries(stores, { generation, hidden, parts });
+    this.entries = nameEntries(stores, { generation, hidden, parts: new Set([...parts, ...this.#reservedParts]) });
     this.isComplete = isComplete;
     this.isSignedOut = access === 'signed-out';
     this.name = isName(name) ? name : undefined;
