@@ -95,15 +95,18 @@ it('leaves the stores from before signing in alone, until one is adopted', async
   await saved('notes', { account }, 'new');
   expect((await GossipStore.list({ storage: device.storage })).map(({ name }) => name)).toEqual(['notes']);
 
-  const { name } = await account.adopt('notes');
+  const [{ name }, again] = await Promise.all([account.adopt('notes'), account.adopt('notes')]);
+  expect(again.name).toBe(name);
   expect(name).toMatch(/^notes \([\da-f]{8}\)$/);
   expect(await GossipStore.list({ storage: device.storage })).toEqual([]);
   await failure('NoSuchStore', () => account.adopt('notes'));
+  await account.signOutOthers({ phrase });
   await account.signOut();
   expect(readdirSync(device.storage.directory)).toEqual([]);
 
   const next = await signIn({ phrase });
-  const adopted = await open({ account: next }, next.stores.current.find(({ id }) => id === old.id)?.name);
+  expect(namesOf(next).sort()).toEqual(['notes', name]);
+  const adopted = await open({ account: next }, name);
   await adopted.synced();
   expect([adopted.me, await adopted.get('key')]).toEqual([old.me, 'old']);
   expect(await (await adopted.get<{ text(): Promise<string> }>('photo'))?.text()).toBe('bytes');
@@ -176,6 +179,20 @@ it.each([3, 4, 5])('completes a lock-out that another device overtakes at reques
   expect(await account.signOutOthers({ phrase })).toEqual({ failed: [] });
   expect(await overtaking).toEqual({ failed: [] });
   await saved('far', { account, relays: [other.url] }, 'afterwards');
+});
+
+it('does not blame the relay if `close` ends a lock-out', async () => {
+  const own = await new Relay().start();
+  onTestFinished(() => own.destroy());
+  const { account, phrase } = await create(own.device());
+  await account.upload();
+  const spy = vi.spyOn(globalThis, 'fetch').mockImplementation(async () => {
+    void account.close();
+    await expect.poll(() => account.status).toBe('closed');
+    throw new TypeError('fetch failed');
+  });
+  onTestFinished(() => spy.mockRestore());
+  await failure('Closed', () => account.signOutOthers({ phrase }));
 });
 
 it('signs others out of stores that know one relay by two addresses', async () => {
@@ -285,8 +302,9 @@ it('gives a contested name to nobody after a lock-out, until the person hides on
 
   const phone = await signIn({ ...own.device(), phrase });
   await failure('NameTaken', () => open({ account: phone }, 'notes'));
-  await phone.hide(phone.stores.current.find(({ id }) => id === stores[1]?.id)?.name as string);
-  expect((await open({ account: phone }, 'notes')).id).toBe(stores[0]?.id);
+  const [kept, hidden] = stores.map((store) => phone.stores.current.find(({ id }) => id === store.id)?.name);
+  await phone.hide(hidden as string);
+  for (const name of ['notes', kept]) expect((await open({ account: phone }, name)).id).toBe(stores[0]?.id);
 });
 
 it('keeps its own store under a name that another device adds during the first opening', async () => {

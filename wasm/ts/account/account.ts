@@ -5,7 +5,6 @@ import type { CheckedOptions, StoreOpener } from '../options.js';
 import type { GossipStore } from '../replicated-store.js';
 import type { AnySchema } from '../schema-types.js';
 import type { View } from '../views/view.js';
-import { adopt } from './adoption.js';
 import { call, core, type ProgressOptions, randomBytes } from './calls.js';
 import { CREDENTIALS, type Credentials, rootOf } from './credentials.js';
 import type { AccountLocation } from './device.js';
@@ -208,7 +207,7 @@ export class Account {
    */
   async adopt(name: string, options?: Pick<ProgressOptions, 'signal'>): Promise<AccountStore> {
     const signal = checkSignal('adopt', checkOptions('adopt', options, ['signal']).signal);
-    return toAccountStore(await adopt(this.#life.open, this.#life.tabs, core.checkOpen(name, {}).name, signal));
+    return toAccountStore(await this.#life.adopt(core.checkOpen(name, {}).name, signal));
   }
 
   /**

@@ -7,7 +7,7 @@ import type { GossipStore } from '../replicated-store.js';
 import { call, core, withStore } from './calls.js';
 import type { Session } from './session.js';
 import { whyNotInMailbox } from './sign-out.js';
-import type { Listed } from './store-list.js';
+import { type Listed, withSuffix } from './store-list.js';
 import type { Tabs } from './tabs.js';
 
 /** Each step can be repeated, and the last one deletes nothing that the others have not copied. */
@@ -41,7 +41,9 @@ export async function adopt(session: Session, tabs: Tabs, name: string, signal?:
     const member = await call(old, 'member');
     const entry = await tabs.inTurn(async () => {
       await session.refresh();
-      return find() ?? session.add(name, relays, undefined, member);
+      // Under the same name, it could take the place of the account's store on another device.
+      const listedName = session.isTaken(name) ? withSuffix(name, old.id) : name;
+      return find() ?? session.add(listedName, relays, undefined, member);
     });
     await upload(session.store);
     const needed = await vectorOf(old);
@@ -72,7 +74,7 @@ async function untilRead(store: GossipStore, signal: AbortSignal | undefined): P
 }
 
 function notAdopted(reason: string): GossipStoreError {
-  const remedy = 'the store is unchanged; call `adopt` again when it is online';
+  const remedy = 'the store is unchanged; call `adopt` again when it is online and nothing writes to it';
   return new GossipStoreError(
     'UnsavedWrites',
     `a store moves into an account through its mailbox, and ${reason}; ${remedy}`,

@@ -4,6 +4,7 @@ import type { Failure } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
 import type { CheckedOptions } from '../options.js';
 import { Listeners } from '../views/listeners.js';
+import { adopt } from './adoption.js';
 import { core, type ProgressOptions } from './calls.js';
 import { notifyAccountChange, onAccountChange } from './changes.js';
 import { Device, LIST } from './device.js';
@@ -12,7 +13,7 @@ import { Replicas } from './replicas.js';
 import { Session } from './session.js';
 import { type FirstSignIn, idOf, keyOf, type Proof, signInFirst } from './sign-in.js';
 import { uploadAll } from './sign-out.js';
-import { StoreList } from './store-list.js';
+import { type Listed, StoreList } from './store-list.js';
 import type { Order, Tabs } from './tabs.js';
 
 /**
@@ -52,6 +53,8 @@ export class Lifecycle {
   #locks = 0;
   /** Resolves when all calls of `signOutOthers` have ended. */
   #lockOuts = Promise.resolve();
+  /** The last pending call of `adopt` for each name. */
+  readonly #adoptions = new Map<string, Promise<Listed>>();
 
   private constructor(tabs: Tabs, device: Device, options: CheckedOptions) {
     this.tabs = tabs;
@@ -130,10 +133,20 @@ export class Lifecycle {
     this.#onSignedIn(proof);
   }
 
+  /** Overlapping calls share a result, because the first to finish deletes what the others read. */
+  adopt(name: string, signal: AbortSignal | undefined): Promise<Listed> {
+    const attempt = () => this.#whileOpen((session) => adopt(session, this.tabs, name, signal));
+    const adoption = this.#adoptions.get(name)?.catch(attempt) ?? attempt();
+    this.#adoptions.set(name, adoption);
+    return adoption.finally(() => this.#adoptions.get(name) === adoption && this.#adoptions.delete(name));
+  }
+
   async signOutOthers(root: Uint8Array, options: SignOutOthersOptions): Promise<SignOutOthersResult> {
     if (this.#state === LOCKED) await this.#inTurn(() => this.renew({ root, creates: false }));
     // A second generation would overtake the stores of the first.
-    const result = this.#lockOuts.then(() => this.#stopResuming()).then(() => lockOut(this.open, root, options));
+    const result = this.#lockOuts
+      .then(() => this.#stopResuming())
+      .then(() => this.#whileOpen((session) => lockOut(session, root, options)));
     this.#lockOuts = result.then(
       () => {},
       () => {},
@@ -194,6 +207,12 @@ export class Lifecycle {
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     return this.tabs.inTurn(work);
+  }
+
+  /** Reports the end of the session as such. To the work, it looks like a relay that is silent. */
+  async #whileOpen<T>(work: (session: Session) => Promise<T>): Promise<T> {
+    const { open, signal } = this;
+    return work(open).catch((error) => Promise.reject(signal.reason ?? error));
   }
 
   /** Opens the account if that needs no root, or ends it if the device has signed out. */

@@ -12,7 +12,7 @@ import type { GossipStore } from '../replicated-store.js';
 import { call, core, forEach, withStore } from './calls.js';
 import { LIST } from './device.js';
 import type { Replicas } from './replicas.js';
-import { type Listed, nameEntries } from './store-list.js';
+import { type Listed, nameEntries, withSuffix } from './store-list.js';
 import type { Tabs } from './tabs.js';
 
 const HIDDEN = 'hidden/';
@@ -97,13 +97,22 @@ export class Session {
     return this.#nextReading;
   }
 
+  /** A name with a suffix also finds its entry where that has none, so an app can keep the name. */
   find(name: string): Listed | undefined {
-    return this.entries.find((entry) => entry.name === name);
+    return (
+      this.entries.find((entry) => entry.name === name) ??
+      this.entries.find(({ addedName, slot }) => withSuffix(addedName, slot) === name)
+    );
+  }
+
+  /** Returns whether any entry was added under a name. */
+  isTaken(name: string): boolean {
+    return this.entries.some(({ addedName }) => addedName === name);
   }
 
   /** Adds an entry. The caller has the turn, so that two tabs do not add the same. */
   async add(name: string, relays: string[], invitation?: string, adopted?: [string, string]): Promise<Listed> {
-    const isFree = this.entries.every(({ addedName }) => addedName !== name);
+    const isFree = !this.isTaken(name);
     const slot = await this.call({ add: [name, relays, invitation, adopted] });
     if (isFree) this.#reservedParts.add(slot);
     await this.refresh();
@@ -224,7 +233,7 @@ export class Session {
       const reason = `the account has a store named \`${name}\`, and it is not the store of the invitation`;
       throw new GossipStoreError('NameTaken', `${reason}; give this one another name`);
     }
-    if (!isJoining && this.entries.some(({ addedName }) => addedName === name)) {
+    if (!isJoining && this.isTaken(name)) {
       const reason = `the account has several stores named \`${name}\`, and a stolen device may have added one`;
       throw new GossipStoreError('NameTaken', `${reason}; look at each in \`account.stores\`, and \`hide\` the others`);
     }

@@ -48,7 +48,7 @@ export function nameEntries(entries: readonly AccountEntry[], naming: Naming): L
     const stored = [slot, slot + CONTESTED].find((part) => naming.parts.has(part));
     let shown = name;
     // A thief may have added an entry with just this suffix.
-    while (!holders.has(entry) && groups.has(shown)) shown += ` (${slot.slice(0, SUFFIX_DIGITS)})`;
+    while (!holders.has(entry) && groups.has(shown)) shown = withSuffix(shown, slot);
     return {
       ...entry,
       name: shown,
@@ -57,6 +57,10 @@ export function nameEntries(entries: readonly AccountEntry[], naming: Naming): L
       part: stored ?? (groups.get(name)?.length === 1 ? slot : slot + CONTESTED),
     };
   });
+}
+
+export function withSuffix(name: string, id: string): string {
+  return `${name} (${id.slice(0, SUFFIX_DIGITS)})`;
 }
 
 /**
