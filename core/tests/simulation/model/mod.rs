@@ -8,7 +8,7 @@
 //! fail.
 //!
 //! `npm run test:long` explores larger scopes, which takes hours. Each run prints its numbers of
-//! states and turns.
+//! states and turns. `GOSSIPSTORE_EXPLORATION=sessions` explores only the scope with that name.
 
 mod rules;
 mod snapshot;
@@ -28,7 +28,7 @@ use self::{
     world::{Scope, Worlds},
 };
 
-/// The number of steps after which a run stops. That takes some minutes and up to 4 GB for the
+/// The number of steps after which a run stops. That takes many minutes, and gigabytes for the
 /// visited states. None of [`EXPLORATIONS`] comes near it.
 const STEPS_MAX: usize = 40_000_000;
 
@@ -173,8 +173,12 @@ const BUGS: &[(Mutation, Scope)] = &[
 #[test]
 fn every_reachable_state_obeys_the_rules() {
     let is_long = env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long");
-    let explorations = if is_long { LONG_EXPLORATIONS } else { EXPLORATIONS };
-    for (name, scope, states_min) in explorations {
+    let mut explorations = if is_long { LONG_EXPLORATIONS } else { EXPLORATIONS }.to_vec();
+    if let Ok(chosen) = env::var("GOSSIPSTORE_EXPLORATION") {
+        explorations.retain(|(name, ..)| *name == chosen);
+        assert!(!explorations.is_empty(), "no exploration is named {chosen:?}");
+    }
+    for (name, scope, states_min) in &explorations {
         let checker = Worlds::new(*scope).checker().threads(2);
         let checker = checker.finish_when(HasDiscoveries::AnyFailures);
         // Depth first keeps the number of pending states small.
