@@ -15,6 +15,9 @@ const IS_LONG = process.env.GOSSIPSTORE_TESTS === 'long';
 const SCHEDULES = Number(process.env.GOSSIPSTORE_SCHEDULES ?? (IS_LONG ? 60 : 2));
 const STEPS = 8;
 
+/** A device learns a rekey of its member only from the answer that denies its old key. */
+const RARE_SEEDS = process.env.GOSSIPSTORE_SEED ? [] : [1857200554];
+
 /** No call of these schedules has more steps. */
 const CRASH_POINTS = 12;
 
@@ -69,7 +72,7 @@ async function run(steps: readonly Step[], AccountClass = Account): Promise<void
   }
 }
 
-it.for(seeds(SCHEDULES))('keeps the promises (GOSSIPSTORE_SEED=%i)', OPTIONS, async (seed) => {
+it.for([...RARE_SEEDS, ...seeds(SCHEDULES)])('keeps the promises (GOSSIPSTORE_SEED=%i)', OPTIONS, async (seed) => {
   const random = seededRandom(seed);
   const below = (count: number) => Math.floor(random() * count);
   const step = () => ({

@@ -154,6 +154,11 @@ impl Client {
         self.store.read_roster(|roster, _| roster.requester().0)
     }
 
+    /// Returns the present key of the [`Self::signer`].
+    pub(super) fn signer_key(&self) -> PublicKey {
+        self.store.read_roster(|roster, _| roster.requester().1.public.signing)
+    }
+
     pub(super) fn is_writer(&self) -> bool {
         self.store.read_roster(|roster, _| roster.is_writer())
     }

@@ -40,7 +40,7 @@ impl Client {
                     false => INCLUDED_BYTES_MAX,
                 },
             };
-            let signer = self.signer();
+            let (signer, key) = (self.signer(), self.signer_key());
             let response = self.request(Action::List(query, offer), 0).await?;
             let (head, list) = ListHead::split(&response).map_err(WireError::from)?;
             let has_time_changed = self.set_time(head.time);
@@ -51,7 +51,8 @@ impl Client {
             self.visits().has_files = head.has_files;
             let is_denied = head.denied_by.is_some();
             let mut list = known.decode_next(list)?;
-            if needs_exchange || is_denied && (has_time_changed || signer != self.signer()) {
+            // The answer may have brought the rekey of another device of this member.
+            if needs_exchange || is_denied && (has_time_changed || key != self.signer_key()) {
                 if !abridges && !is_denied {
                     known = list;
                 }
