@@ -16,7 +16,7 @@ const SCHEDULES = Number(process.env.GOSSIPSTORE_SCHEDULES ?? (IS_LONG ? 60 : 2)
 const STEPS = 8;
 
 /** A device learns a rekey of its member only from the answer that denies its old key. */
-const RARE_SEEDS = process.env.GOSSIPSTORE_SEED ? [] : [1857200554];
+const RARE_SEEDS = [1857200554];
 
 /** No call of these schedules has more steps. */
 const CRASH_POINTS = 12;
@@ -72,7 +72,7 @@ async function run(steps: readonly Step[], AccountClass = Account): Promise<void
   }
 }
 
-it.for([...RARE_SEEDS, ...seeds(SCHEDULES)])('keeps the promises (GOSSIPSTORE_SEED=%i)', OPTIONS, async (seed) => {
+it.for(seeds(SCHEDULES, RARE_SEEDS))('keeps the promises (GOSSIPSTORE_SEED=%i)', OPTIONS, async (seed) => {
   const random = seededRandom(seed);
   const below = (count: number) => Math.floor(random() * count);
   const step = () => ({

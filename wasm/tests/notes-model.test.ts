@@ -24,7 +24,7 @@ const SCHEDULES_PER_SEED = 10;
  * In the first two, somebody types offline into a text that the backup of another device has
  * brought. In the third, two offline copies overlap in a paragraph that one of them has deleted.
  */
-const RARE_SEEDS = process.env.GOSSIPSTORE_SEED ? [] : [1451881056, 3865689527, 4117067088];
+const RARE_SEEDS = [1451881056, 3865689527, 4117067088];
 
 const STORE = 'replicated-store.js';
 const YJS = 'adapters/yjs.js';
@@ -104,7 +104,7 @@ async function run(code: Package, seed: number, parts: readonly Part[]): Promise
   }
 }
 
-it.each([...RARE_SEEDS, ...seeds(SCHEDULES / SCHEDULES_PER_SEED)])(
+it.each(seeds(SCHEDULES / SCHEDULES_PER_SEED, RARE_SEEDS))(
   'keeps all invariants (GOSSIPSTORE_SEED=%i)',
   { timeout: 300_000 },
   async (seed) => {

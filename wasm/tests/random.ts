@@ -4,13 +4,13 @@ import { seededRandom } from '../../scripts/random.mjs';
 export { seededRandom };
 
 /**
- * Returns the seeds of a run: only the one in `GOSSIPSTORE_SEED` if it is set, otherwise `count`
- * new ones.
+ * Returns the seeds of a run: only the one in `GOSSIPSTORE_SEED` if it is set, otherwise the
+ * `rare` ones and `count` new ones.
  */
-export function seeds(count: number): number[] {
+export function seeds(count: number, rare: readonly number[] = []): number[] {
   const seed = process.env.GOSSIPSTORE_SEED;
   if (seed !== undefined) return [Number(seed)];
-  return Array.from({ length: count }, () => Math.floor(Math.random() * 2 ** 32));
+  return [...rare, ...Array.from({ length: count }, () => Math.floor(Math.random() * 2 ** 32))];
 }
 
 /**

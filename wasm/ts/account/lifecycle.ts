@@ -133,7 +133,7 @@ export class Lifecycle {
     this.#onSignedIn(proof);
   }
 
-  /** Overlapping calls share a result, because the first to finish deletes what the others read. */
+  /** Overlapping calls share a result, because the first to finish deletes the old database. */
   adopt(name: string, signal: AbortSignal | undefined): Promise<Listed> {
     const attempt = () => this.#whileOpen((session) => adopt(session, this.tabs, name, signal));
     const adoption = this.#adoptions.get(name)?.catch(attempt) ?? attempt();
@@ -209,7 +209,7 @@ export class Lifecycle {
     return this.tabs.inTurn(work);
   }
 
-  /** Reports the end of the session as such. To the work, it looks like a relay that is silent. */
+  /** Rejects with the abort reason if the session has ended. The work would blame the relay. */
   async #whileOpen<T>(work: (session: Session) => Promise<T>): Promise<T> {
     const { open, signal } = this;
     return work(open).catch((error) => Promise.reject(signal.reason ?? error));

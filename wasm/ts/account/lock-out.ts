@@ -64,7 +64,7 @@ export async function lockOut(
 }
 
 /**
- * Two addresses of one relay interrupt each other while they connect. And a relay that is connected
+ * Two addresses of one relay interrupt each other while they connect. And a connected relay
  * refuses a request in flight if another device has completed the same lock-out meanwhile.
  */
 function mayBeTransient(relays: GossipStore['status']['relays']): boolean {

@@ -97,7 +97,7 @@ export class Session {
     return this.#nextReading;
   }
 
-  /** A name with a suffix also finds its entry where that has none, so an app can keep the name. */
+  /** The suffixed name is a permanent alias of an entry, because an app may have stored it. */
   find(name: string): Listed | undefined {
     return (
       this.entries.find((entry) => entry.name === name) ??
