@@ -70,13 +70,14 @@ test.describe('without a mailbox', () => {
   test.use({ relayOption: '--no-mailboxes' });
 
   test('a file is fetched directly from its writer, and is pending until then', async ({ join }) => {
-    const [ada, ben] = [await join('Ada'), await join('Ben')];
-    await ben.waitForDirect(1);
+    const [ada, ben] = [await join('Ada'), await join('Ben', { expectedErrors: [RELAY_NOT_REACHED] })];
+    await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
+    // On a busy machine, the transfer would try whether the relay is faster.
+    ben.line.cut();
     const hash = await addFile(ada.page, 5);
     await synced(ada.page);
     expect(await ada.status).toMatchObject({ sync: 'blocked', files: { pending: 1 } });
     expect(await hashOfFile(ben.page)).toBe(hash);
-    expect(ben.line.bytes).toBeLessThan(200_000);
     await expect.poll(() => ada.status).toMatchObject({ sync: 'saved', pending: 0 });
   });
 });
