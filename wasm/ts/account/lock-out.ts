@@ -35,10 +35,10 @@ export async function lockOut(
   { resume = false, force = false, ...progress }: Omit<SignOutOthersOptions, keyof Credentials>,
 ): Promise<SignOutOthersResult> {
   const explain = (error: GossipStoreError) => (force && error.code === 'MailboxUnreachable' ? noMailbox() : error);
-  // The account comes first. A thief could otherwise read the entries that are added meanwhile.
+  // Rekey the account first, so that a thief cannot read new entries.
   await session.call({ beginLockOut: [root, resume, force] }).catch((error) => Promise.reject(explain(error)));
   await session.refresh();
-  // The thief can use each relay that the store has had, whichever this device uses.
+  // Include the store's former relays, because the thief can still use them.
   const opening = (entry: Listed) => session.openEntry(entry, { relays: session.relaysOf(entry) });
   const secure = async (entry: Listed) => {
     const authority = await session.call({ authority: [root, entry.slot] });
@@ -78,7 +78,7 @@ function noMailbox(): GossipStoreError {
 
 /** The owner's new key would undo all invitations if the relays have lost them. */
 async function checkMembers(store: GossipStore): Promise<void> {
-  // The lock-out reports a relay that does not answer.
+  // The error is ignored, because the lock-out itself reports an unreachable relay.
   if (store.members.current.length <= 1) await call(store, 'visit').catch(() => {});
   if (store.members.current.length !== 1) return;
   const reason = 'the store had other members, whom no mailbox shows now, and who would lose their roles';
