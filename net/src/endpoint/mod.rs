@@ -58,7 +58,7 @@ impl Endpoints {
             subject: replica.settings().token.map(|token| token.subject),
         };
         self.assign(replica, relays, profile, |profile, arrivals| {
-            Endpoint::new(profile, arrivals).map(|endpoint| swarm::spawn(endpoint.run()))
+            Endpoint::new(profile, arrivals, replica.environment()).map(|endpoint| swarm::spawn(endpoint.run()))
         })
     }
 }
@@ -90,7 +90,12 @@ enum LoopEvent {
 }
 
 impl Endpoint {
-    fn new(profile: Profile, arrivals: mpsc::UnboundedReceiver<Arrival>) -> io::Result<Self> {
+    /// Creates an endpoint that runs on the clock of its first store.
+    fn new(
+        profile: Profile,
+        arrivals: mpsc::UnboundedReceiver<Arrival>,
+        environment: &Environment,
+    ) -> io::Result<Self> {
         Ok(Self {
             subject: profile.subject,
             arrivals,
@@ -99,8 +104,8 @@ impl Endpoint {
             next_key: 0,
             have_stores_changed: false,
             last_to_leave: None,
-            clock: Clock::new(&Environment::default()),
-            timer: Timer::default(),
+            clock: Clock::new(environment),
+            timer: Timer::new(environment),
             yield_now: YieldNow::default(),
         })
     }

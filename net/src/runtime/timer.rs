@@ -12,7 +12,6 @@ use super::environment::Environment;
 
 /// The timer of the event loop. It may fire early: the loop then checks what is due and sets it
 /// again.
-#[derive(Default)]
 pub(crate) struct Timer {
     environment: Environment,
     /// `None` after the timer has fired. On wasm, polling a timer that has fired panics.

@@ -1,14 +1,20 @@
 //! Hostile peers: their data does no damage, they are disconnected, and members continue to
 //! exchange data.
 
+use std::{
+    pin::pin,
+    time::{Duration, UNIX_EPOCH},
+};
+
 use futures::{AsyncWriteExt as _, StreamExt as _};
 use gossipstore_core::{
     id::{AuthorId, Digest, Dot, PresenceHost},
     membership::{Membership, Secret},
     sync::SessionError,
+    time::Timestamp,
     wire::{FRAME_BYTES_MAX, Frame, Gossip},
 };
-use gossipstore_net::{Endpoints, NodeEvent, Refusals};
+use gossipstore_net::{Endpoints, NodeEvent, Options, Refusals, SimulatedSystem};
 
 #[cfg(target_os = "linux")]
 use super::member_process::MemberProcess;
@@ -36,6 +42,18 @@ async fn assert_healthy(friend: &Member, victim: &Member) {
     friend.until("the value", |member| member.get("after").is_some()).await;
     friend.until_in_sync_with(1).await;
     victim.until_in_sync_with(1).await;
+}
+
+/// Advances a simulated clock at about the real speed until `work` is done.
+async fn with_running_clock<T>(system: &SimulatedSystem, work: impl Future<Output = T>) -> T {
+    const STEP: Duration = Duration::from_millis(10);
+    let mut work = pin!(work);
+    loop {
+        match tokio::time::timeout(STEP, &mut work).await {
+            Ok(result) => return result,
+            Err(_) => system.advance(STEP),
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -174,27 +192,37 @@ async fn forwards_gossip_to_members_that_are_not_linked_to_its_author() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pauses_reading_from_a_member_that_floods_frames() {
-    let (relay, friend, victim) = two_members("flood").await;
-    let (_hostile, mut stream) = HostilePeer::join("flood", &relay, &friend, &victim).await;
+    let relay = RunningRelay::start_for_strangers().await;
+    let friend = Member::open("flood", &[&relay]);
+    let now = UNIX_EPOCH.elapsed().unwrap().as_millis();
+    let system = SimulatedSystem::new([0; 32], Timestamp(now as u64));
+    let mut options = Options::new("flood")
+        .secret(Secret::from_name("flood"))
+        .relays([&relay.address]);
+    options.environment = system.clone().into();
+    let (victim, _) = Member::subscribed_with(options);
+    let (_hostile, mut stream) =
+        with_running_clock(&system, HostilePeer::join("flood", &relay, &friend, &victim)).await;
+
     // A valid frame, which members send after each change.
     let digest = Frame::Digest(Digest([7; 16]), 7).encode();
-    let flood = frame(digest.len() as u32, &digest).repeat(8_000);
-    // A busy machine reads more slowly than the limit of frames, and then reaches that of time.
-    let flooding = async {
-        loop {
-            stream.write_all(&flood).await.unwrap();
-            stream.flush().await.unwrap();
-            tokio::time::sleep(std::time::Duration::from_millis(500)).await;
-        }
-    };
-    tokio::select! {
-        () = flooding => {}
-        () = victim.until_status("a pause", |status| status.refused.throttled > 0) => {}
-    }
-    friend.put("meanwhile", "value").await;
+    // The burst is 4,000 frames.
+    let flood = frame(digest.len() as u32, &digest).repeat(4_300);
+    // The victim's clock stands still, so even the slowest machine reads faster than the limit.
+    stream.write_all(&flood).await.unwrap();
+    send(&mut stream, &Frame::present(PresenceHost(7), [fake_presence(1)])[0]).await;
+    let has_read_all = |victim: &Member| presences(victim).contains_key(&1);
     victim
-        .until("the value", |member| member.get("meanwhile").is_some())
+        .until_status("a pause", |status| status.refused.throttled > 0)
         .await;
+    // Without the pause, the victim would read the rest of the flood between these writes.
+    for count in 1..=20 {
+        friend.put(&format!("key {count}"), "value").await;
+        victim.until("the value", |victim| victim.len() == count).await;
+    }
+    assert!(!has_read_all(&victim));
+
+    with_running_clock(&system, victim.until("the presence behind the flood", has_read_all)).await;
     assert_eq!(
         victim.handle.status().peers.len(),
         2,
