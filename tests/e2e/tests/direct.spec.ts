@@ -43,7 +43,7 @@ test('four peers keep in sync without the relay, and a fifth joins when it retur
   const people = [await join('Ada'), await join('Ben'), await join('Cyd'), await join('Dee')];
   for (const person of people) await person.waitForDirect(3);
   expect(
-    people.map(({ line }) => line.webSockets),
+    people.map(({ line }) => line.timesConnected),
     'the relay closed no connection',
   ).toEqual([1, 1, 1, 1]);
   for (const person of people) person.expectedErrors.push(RELAY_NOT_REACHED);

@@ -77,7 +77,8 @@ test('a store with `connection: own` has a socket and a peer id of its own', asy
   const peerIds = ({ page }: Person) =>
     page.evaluate(() => window.stores.flatMap(({ status }) => status.peers.map(({ id }) => id)));
   for (const person of [ada, ben]) await expect.poll(() => paths(person)).toEqual(Array(3).fill('direct'));
-  expect([ada.line.webSockets, new Set(await peerIds(ben)).size, new Set(await peerIds(ada)).size]).toEqual([3, 3, 1]);
+  expect([new Set(await peerIds(ben)).size, new Set(await peerIds(ada)).size]).toEqual([3, 1]);
+  await expect.poll(() => ada.line.openWebSockets).toBe(3);
 });
 
 test('`list` counts the unsent writes of closed stores, and `upload` sends them', async ({ join, relay }) => {
