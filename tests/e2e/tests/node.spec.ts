@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { join as path } from 'node:path';
 import { promisify } from 'node:util';
 import { ROOT } from '../../../scripts/paths.mjs';
+import { synced } from '../store.ts';
 import { expect, test } from '../world.ts';
 
 /** Answers the first entry, and ends by itself when the other member has the answer. */
@@ -18,10 +19,12 @@ await store.close();
 `;
 
 test('a Node process takes part', async ({ invite, join, relay }) => {
+  const ada = await join('Ada');
+  // Until the mailbox has the invitation, the bot would rightly warn about it.
+  await synced(ada.page);
   const invitation = (await invite(relay.address())).replace('#join=', '');
   const args = ['--input-type=module', '--eval', BOT, invitation];
   const bot = promisify(execFile)(process.execPath, args, { cwd: path(ROOT, 'tests', 'e2e'), timeout: 60_000 });
-  const ada = await join('Ada');
   await ada.waitForSync(1);
   await ada.add('milk');
   await expect(ada.row('You wrote milk')).toBeVisible();

@@ -13,6 +13,9 @@ let folder: string;
 let installStartedAt: number;
 let relay: ChildProcessWithoutNullStreams;
 
+// npm takes half a minute to compress the development builds.
+test.describe.configure({ timeout: 300_000 });
+
 test.beforeEach(() => {
   folder = mkdtempSync(path(tmpdir(), 'gossipstore-npm-'));
   const program = process.env.GOSSIPSTORE_RELAY ?? relayBinary('dev');

@@ -74,6 +74,7 @@ test('no code block scrolls sideways at 1,280 pixels', async ({ visit }) => {
 
 for (const [size, options] of Object.entries({ 'on a desktop': {}, 'at 360 pixels': SMALL_PHONE })) {
   test(`axe finds nothing in the docs and examples ${size}`, async ({ visit }) => {
+    test.slow(isLong());
     const { page } = await visit({ path: 'docs/', ...options });
     for (const path of isLong() ? [...PAGES, ...MORE_PAGES] : PAGES) {
       await page.goto(new URL(`/${path}`, page.url()).href, { waitUntil: 'networkidle' });
