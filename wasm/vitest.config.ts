@@ -18,7 +18,8 @@ export default defineConfig({
     // Nothing here takes a second on an idle machine; a busy one must not make a test fail.
     testTimeout: 60_000,
     hookTimeout: 60_000,
-    expect: { poll: { timeout: 15_000 } },
+    // A member waits up to 20 seconds before it looks for the writes of others in a mailbox.
+    expect: { poll: { timeout: 30_000 } },
     server: { deps: { external: [/\/wasm\/(dist|modules)\//] } },
   },
 });

@@ -294,7 +294,11 @@ it('gives a contested name to nobody after a lock-out, until the person hides on
   onTestFinished(() => own.destroy());
   const { account, phrase } = await create(own.device());
   const other = await signIn({ ...own.device(), phrase, relays: [own.url] });
-  const stores = await Promise.all([account, other].map((account) => saved('notes', { account }, account.id)));
+  // With the relay, one device might hear of the other's store in time, and open that.
+  await own.stop();
+  const stores = await Promise.all([account, other].map((account) => open({ account }, 'notes')));
+  expect(stores[0]?.id).not.toBe(stores[1]?.id);
+  await own.start();
   await Promise.all([account.upload(), other.upload()]);
   await expect.poll(() => namesOf(account).length).toBe(2);
   expect((await open({ account }, 'notes')).id).toBe(stores[0]?.id);
