@@ -2,7 +2,7 @@
 import type { GossipStore, GossipStoreError, StoredFile } from '@gossipstore/core';
 import type { Account, CreateOptions, Credentials, SignInOptions } from '@gossipstore/core/account';
 import type { BrowserContext, Page } from '@playwright/test';
-import { RELAY_NOT_REACHED } from './browsers.ts';
+import { isAboutLostConnection } from './browsers.ts';
 import type { Line } from './line.ts';
 
 declare global {
@@ -63,7 +63,7 @@ export class Device {
 
   #recordError(text: string): void {
     // A relay answers a device that was signed out with 403.
-    if (!RELAY_NOT_REACHED.test(text) && !text.includes('status of 403')) this.errors.push(text);
+    if (!isAboutLostConnection(text) && !text.includes('status of 403')) this.errors.push(text);
   }
 }
 

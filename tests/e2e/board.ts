@@ -7,7 +7,7 @@ import type { BrowserContextOptions, Locator, Page } from '@playwright/test';
 import type Axe from 'axe-core';
 import { SITE } from '../../scripts/build.mjs';
 import { serve } from '../../scripts/serve.mjs';
-import { RELAY_NOT_REACHED } from './browsers.ts';
+import { isAboutLostConnection } from './browsers.ts';
 import { Line } from './line.ts';
 import { test as base, expect } from './world.ts';
 
@@ -161,7 +161,7 @@ export const test = base.extend<{
     // biome-ignore lint/performance/useDomNodeTextContent: this is about the visible text.
     const texts = await Promise.all(boards.map((page) => page.locator('body').innerText()));
     for (const resource of resources) await resource.close();
-    expect(errors.filter((error) => !RELAY_NOT_REACHED.test(error))).toEqual([]);
+    expect(errors.filter((error) => !isAboutLostConnection(error))).toEqual([]);
     for (const text of texts) expect(text).not.toMatch(JARGON);
   },
 

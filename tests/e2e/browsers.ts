@@ -77,3 +77,8 @@ export const RELAY_NOT_REACHED = new RegExp(
  * connection is being made. Playwright reports it as a page error.
  */
 export const PEER_LEFT_EARLY = /WebRTC: ICE failed/;
+
+/** Returns whether an error is the browser's word on a relay or a peer that has gone. */
+export function isAboutLostConnection(error: string): boolean {
+  return RELAY_NOT_REACHED.test(error) || PEER_LEFT_EARLY.test(error);
+}

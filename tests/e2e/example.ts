@@ -3,7 +3,7 @@
 import type { BrowserContext, Locator, Page } from '@playwright/test';
 import { SITE } from '../../scripts/build.mjs';
 import { serve } from '../../scripts/serve.mjs';
-import { RELAY_NOT_REACHED } from './browsers.ts';
+import { isAboutLostConnection } from './browsers.ts';
 import { test as base, expect } from './world.ts';
 
 declare global {
@@ -55,7 +55,7 @@ export const test = base.extend<{ openExample: (name: string) => Promise<OpenedE
     });
     for (const context of contexts) await context.close();
     await server?.close();
-    expect(errors.filter((error) => !RELAY_NOT_REACHED.test(String(error)))).toEqual([]);
+    expect(errors.filter((error) => !isAboutLostConnection(String(error)))).toEqual([]);
   },
 });
 

@@ -11,7 +11,7 @@ import { DEMO_DIST } from '../../../../scripts/paths.mjs';
 import { freePort } from '../../../../scripts/relay.mjs';
 import { serve } from '../../../../scripts/serve.mjs';
 import { BoardView, test as base, expect } from '../../board.ts';
-import { type BrowserName, launchProfile, RELAY_NOT_REACHED } from '../../browsers.ts';
+import { type BrowserName, isAboutLostConnection, launchProfile } from '../../browsers.ts';
 
 /**
  * An error of Firefox 153.8 when one tab reloads to the next version while another tab stays open.
@@ -98,8 +98,7 @@ class Profile {
     const context = await this.launch();
     context.on('weberror', (error) => {
       const text = String(error.error());
-      // Errors about an unreachable relay are expected, because these tests work offline.
-      if (!RELAY_NOT_REACHED.test(text) && !NOTHING_LOADED.test(text)) this.errors.push(text);
+      if (!isAboutLostConnection(text) && !NOTHING_LOADED.test(text)) this.errors.push(text);
     });
     return context;
   }
