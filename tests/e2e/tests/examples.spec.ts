@@ -96,15 +96,27 @@ test('document: two people format one text, online and offline', { tag: '@long' 
 
 /** Returns the shapes of a whiteboard, by copying all of them. */
 async function shapesOf(page: Page): Promise<unknown> {
+  // A shortcut just as Excalidraw has loaded can put it back into its state of loading, for good.
+  if (!(await hasDrawn(page))) return [];
   await page.keyboard.press('Control+a');
   await page.keyboard.press('Control+c');
   return page.evaluate(() => (window.copied?.startsWith('{') ? JSON.parse(window.copied).elements : []));
 }
 
+function hasDrawn(page: Page): Promise<boolean> {
+  return page.locator('canvas.static').evaluate((canvas: HTMLCanvasElement) => {
+    const bytes = canvas.getContext('2d')?.getImageData(0, 0, canvas.width, canvas.height).data;
+    return new Uint32Array(bytes?.buffer ?? new ArrayBuffer(0)).some((pixel, _, pixels) => pixel !== pixels[0]);
+  });
+}
+
 async function drag(page: Page, from: [number, number], to: [number, number]): Promise<void> {
   await page.mouse.move(...from);
   await page.mouse.down();
-  await page.mouse.move(...to, { steps: 5 });
+  await page.mouse.move(to[0] - 10, to[1] - 10, { steps: 5 });
+  // Excalidraw takes only the first move of each frame.
+  await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
+  await page.mouse.move(...to);
   await page.mouse.up();
 }
 
