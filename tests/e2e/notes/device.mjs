@@ -2,6 +2,7 @@ import { expect } from '@playwright/test';
 
 const WAIT = { timeout: 60_000, intervals: [50, 100, 250] };
 const TARGET = '[data-target]';
+const ATTEMPTS_MAX = 3;
 
 /** A browser profile with the notes app. Its driver has the methods of the class `WebKit`. */
 export class Device {
@@ -33,16 +34,12 @@ export class Device {
 
   /** Clicks the controls with these names. */
   async press(...names) {
-    for (const name of names) {
-      await this.expectResult(markControl, name).toBe(true);
-      await this.driver.click(TARGET);
-    }
+    for (const name of names) await this.#use(name, () => this.driver.click(TARGET));
   }
 
   /** Types at the end of a field. For a file input, the text is a path. */
-  async type(name, text) {
-    await this.expectResult(markControl, name).toBe(true);
-    await this.driver.type(TARGET, text);
+  type(name, text) {
+    return this.#use(name, () => this.driver.type(TARGET, text));
   }
 
   /** Types at the end of the open note. */
@@ -52,9 +49,8 @@ export class Device {
     await this.type('Text', text);
   }
 
-  async choose(name, value) {
-    await this.expectResult(markControl, name).toBe(true);
-    await this.driver.select(TARGET, value);
+  choose(name, value) {
+    return this.#use(name, () => this.driver.select(TARGET, value));
   }
 
   /** Creates an account, and returns its phrase. */
@@ -79,6 +75,19 @@ export class Device {
 
   untilOffline() {
     return this.shows('.list .status', 'Offline. Changes stay here, and sync later.');
+  }
+
+  /** Marks a control and acts on it. The app may replace it in between, which removes the mark. */
+  async #use(name, act) {
+    for (let attempt = 1; ; attempt += 1) {
+      await this.expectResult(markControl, name).toBe(true);
+      try {
+        return await act();
+      } catch (cause) {
+        const isReplaced = (await this.driver.run(readTexts, TARGET)).length === 0;
+        if (!isReplaced || attempt === ATTEMPTS_MAX) throw new Error(`${this.name} cannot use ${name}`, { cause });
+      }
+    }
   }
 }
 
