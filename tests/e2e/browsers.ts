@@ -78,7 +78,7 @@ export const RELAY_NOT_REACHED = new RegExp(
  */
 export const PEER_LEFT_EARLY = /WebRTC: ICE failed/;
 
-/** Returns whether an error is the browser's word on a relay or a peer that has gone. */
+/** Returns whether an error reports a failed connection to a relay or a peer. */
 export function isAboutLostConnection(error: string): boolean {
   return RELAY_NOT_REACHED.test(error) || PEER_LEFT_EARLY.test(error);
 }

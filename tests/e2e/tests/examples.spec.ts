@@ -96,7 +96,7 @@ test('document: two people format one text, online and offline', { tag: '@long' 
 
 /** Returns the shapes of a whiteboard, by copying all of them. */
 async function shapesOf(page: Page): Promise<unknown> {
-  // A shortcut just as Excalidraw has loaded can put it back into its state of loading, for good.
+  // Excalidraw can hang at "Loading scene" if it gets a keyboard shortcut while it loads.
   if (!(await hasDrawn(page))) return [];
   await page.keyboard.press('Control+a');
   await page.keyboard.press('Control+c');

@@ -30,6 +30,7 @@ const test = base.extend<Fixtures>({
     await use(async (name, options) => {
       const context = await ([...launched.values()][0] as Browser).newContext(options);
       contexts.push(context);
+      // `Device` retries a replaced control only after the action has timed out.
       context.setDefaultTimeout(30_000);
       context.on('weberror', (event) => errors.push(`${name}: ${event.error()}`));
       return new Device(name, new PlaywrightDriver(await context.newPage()));
