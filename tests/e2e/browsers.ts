@@ -58,6 +58,17 @@ function launchOptions(name: BrowserName): LaunchOptions {
 }
 
 /**
+ * Errors that Firefox writes to the console when a WebSocket does not open, even if the page itself
+ * has closed it.
+ */
+export const WEBSOCKET_NOT_OPENED = new RegExp(
+  [
+    String.raw`Firefox can’t establish a connection to the server at ws://(?:localhost|127\.0\.0\.1):\d+/`,
+    String.raw`The connection to ws://(?:localhost|127\.0\.0\.1):\d+/ was interrupted while the page was loading`,
+  ].join('|'),
+);
+
+/**
  * Errors that browsers write to the console when a relay cannot be reached, and Firefox also when
  * the connection is lost. Playwright reports those of Firefox as page errors.
  */
@@ -67,8 +78,7 @@ export const RELAY_NOT_REACHED = new RegExp(
     // A request to a mailbox.
     'Failed to load resource: net::ERR_(?:CONNECTION_|EMPTY_RESPONSE|SOCKET_NOT_CONNECTED)',
     String.raw`Cross-Origin Request Blocked: .*/(?:mailbox)?\. \(Reason: CORS request did not succeed`,
-    String.raw`Firefox can’t establish a connection to the server at ws://(?:localhost|127\.0\.0\.1):\d+/`,
-    String.raw`The connection to ws://(?:localhost|127\.0\.0\.1):\d+/ was interrupted while the page was loading`,
+    WEBSOCKET_NOT_OPENED.source,
   ].join('|'),
 );
 

@@ -9,7 +9,7 @@ import { type Browser, type BrowserContext, test as base, expect, type Locator, 
 import { relayBinary, TEST_PAGE_DIST } from '../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../scripts/relay.mjs';
 import { serve } from '../../scripts/serve.mjs';
-import { type BrowserName, launch, PERMISSIONS } from './browsers.ts';
+import { type BrowserName, launch, PERMISSIONS, WEBSOCKET_NOT_OPENED } from './browsers.ts';
 import { asOwner, invitationToList, newSecret } from './invitation.mjs';
 import { Line } from './line.ts';
 import { status } from './store.ts';
@@ -116,6 +116,9 @@ export class Person {
 
   /** Opens the list in another tab of the same browser. */
   async newTab(): Promise<Page> {
+    // A follower takes over whenever the machine stalls for a second. The former leader then closes
+    // its WebSocket, which may still be connecting.
+    this.expectedErrors.push(WEBSOCKET_NOT_OPENED);
     const page = await this.page.context().newPage();
     page.on('pageerror', (error) => this.recordError(`page error: ${error.stack ?? error.message}`));
     await page.goto(this.page.url());
