@@ -95,7 +95,10 @@ pub struct Presences {
     unpublished: OrderedSet<PresenceId>,
     /// No change is published before this time.
     throttled_until: Timestamp,
+    renewed_at: Timestamp,
     renews_at: Timestamp,
+    /// When the first host was heard of that no renewal has answered yet.
+    unanswered_since: Option<Timestamp>,
     /// Counts the changes that callers can see.
     version: u64,
     /// The version at the last [`Self::take_changed`].
@@ -113,7 +116,9 @@ impl Presences {
             entries: OrderedMap::new(),
             unpublished: OrderedSet::new(),
             throttled_until: Timestamp::default(),
+            renewed_at: Timestamp::default(),
             renews_at: Timestamp::default(),
+            unanswered_since: None,
             version: 0,
             reported_version: 0,
             rejected: 0,
@@ -234,7 +239,7 @@ impl Presences {
         let is_new_host = self.entries.values().all(|entry| entry.host != host);
         if self.upsert(presence, published_at, now + time_left) && is_new_host {
             // Nobody else can tell it about the tabs here.
-            self.schedule_renewal(now + THROTTLE_INTERVAL);
+            self.unanswered_since.get_or_insert(now);
         }
     }
 
@@ -268,7 +273,7 @@ impl Presences {
     /// Returns the presences to send to all members: changes of this replica's own tabs, and
     /// renewals when they are due. Empty if nothing is due.
     pub fn take_due(&mut self, now: Timestamp) -> Vec<Presence> {
-        let renewal = self.renews_at <= now;
+        let renewal = self.next_renewal() <= now;
         // The last tab may be closing, so this may be the last chance to publish. Do not delay it.
         let has_left = |id: &PresenceId| self.entries.get(id).is_some_and(|entry| entry.value.is_none());
         let is_throttled = now < self.throttled_until && !self.unpublished.iter().any(has_left);
@@ -277,7 +282,9 @@ impl Presences {
         }
         let mut due = core::mem::take(&mut self.unpublished);
         if renewal {
+            self.renewed_at = now;
             self.renews_at = now + RENEWAL_INTERVAL;
+            self.unanswered_since = None;
             let host = self.host;
             let ours = self.entries.iter_mut().filter(|(_, entry)| entry.is_present_on(host));
             for (id, entry) in ours {
@@ -314,7 +321,7 @@ impl Presences {
         let others = self.entries.values().filter(|entry| !entry.is_present_on(self.host));
         let expires = others.map(|entry| entry.expires_at).min();
         let has_any = self.entries.values().any(|entry| entry.is_present_on(self.host));
-        let renewal = has_any.then_some(self.renews_at);
+        let renewal = has_any.then(|| self.next_renewal());
         let change = (!self.unpublished.is_empty()).then_some(self.throttled_until);
         let due = [renewal, change].into_iter().flatten().filter(|_| is_linked);
         expires.into_iter().chain(due).min()
@@ -329,6 +336,18 @@ impl Presences {
             present: self.ids().collect(),
             changed: changed.collect(),
         }
+    }
+
+    /// Returns when the next renewal is due. Every host answers every new one, and each answer
+    /// reaches all. So the pause before an answer grows with the group, or a crowd that arrives
+    /// together would flood itself.
+    fn next_renewal(&self) -> Timestamp {
+        let Some(since) = self.unanswered_since else {
+            return self.renews_at;
+        };
+        let pause = THROTTLE_INTERVAL * self.entries.len() as u32;
+        let answers_at = (since + THROTTLE_INTERVAL).max(self.renewed_at + pause);
+        answers_at.min(self.renews_at)
     }
 
     fn ids(&self) -> impl Iterator<Item = PresenceId> + '_ {

@@ -280,6 +280,45 @@ fn feed_presences(driver: &mut Driver, presences: impl IntoIterator<Item = Prese
     driver.feed(Input::Gossiped { peer: None, message });
 }
 
+/// Feeds the first presence of a host that has one tab.
+fn feed_new_host(driver: &mut Driver, id: u64) {
+    let host = PresenceHost(id);
+    let first = presence(id, 1, Some("new"));
+    feed_presences(driver, [Presence { host, ..first }]);
+}
+
+#[test]
+fn a_new_host_is_answered_at_once_after_a_quiet_time() {
+    let (mut a, _b) = pair();
+    a.advance_time(Duration::from_secs(1));
+    feed_new_host(&mut a, 100);
+    assert_eq!(a.gossip.len(), 0);
+    a.advance_time(THROTTLE_INTERVAL);
+    assert_eq!(a.gossip.len(), 1);
+}
+
+#[test]
+fn a_crowd_of_new_hosts_is_answered_once() {
+    let (mut a, _b) = pair();
+    for id in 100..200 {
+        feed_new_host(&mut a, id);
+        a.advance_time(THROTTLE_INTERVAL);
+    }
+    assert_eq!(a.gossip.len(), 0);
+    a.advance_time(THROTTLE_INTERVAL);
+    assert_eq!(a.gossip.len(), 1);
+    a.advance_time(RENEWAL_INTERVAL - MOMENT);
+    assert_eq!(a.gossip.len(), 1);
+}
+
+#[test]
+fn new_hosts_do_not_delay_the_regular_renewal() {
+    let (mut a, _b) = pair();
+    (100..350).for_each(|id| feed_new_host(&mut a, id));
+    a.advance_time(RENEWAL_INTERVAL);
+    assert_eq!(a.gossip.len(), 1);
+}
+
 #[test]
 fn ignores_outdated_presences() {
     let mut a = device(1);
