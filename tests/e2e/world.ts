@@ -116,8 +116,8 @@ export class Person {
 
   /** Opens the list in another tab of the same browser. */
   async newTab(): Promise<Page> {
-    // A follower takes over whenever the machine stalls for a second. The former leader then closes
-    // its WebSocket, which may still be connecting.
+    // A stall of one second causes a failover. The former leader then closes its WebSocket, and
+    // Firefox logs an error if the socket was still connecting.
     this.expectedErrors.push(WEBSOCKET_NOT_OPENED);
     const page = await this.page.context().newPage();
     page.on('pageerror', (error) => this.recordError(`page error: ${error.stack ?? error.message}`));
