@@ -12,7 +12,7 @@ import { serve } from '../../scripts/serve.mjs';
 import { type BrowserName, launch, PERMISSIONS, WEBSOCKET_NOT_OPENED } from './browsers.ts';
 import { asOwner, invitationToList, newSecret } from './invitation.mjs';
 import { Line } from './line.ts';
-import { status } from './store.ts';
+import { role, status } from './store.ts';
 
 declare global {
   interface Window {
@@ -226,6 +226,20 @@ export class Person {
     await expect(row.locator('.version').first()).toBeVisible({ timeout: 45_000 });
     return (await row.locator('.version').allTextContents()).sort();
   }
+}
+
+/** Waits until exactly one of these tabs is the leader, and returns its name. */
+export async function leaderOf(tabs: Map<string, Page>): Promise<string> {
+  let leader: string | undefined;
+  const leaders = async () => {
+    const roles = await Promise.all([...tabs].map(async ([name, page]) => [name, await role(page)]));
+    const leaders = roles.filter(([, role]) => role === 'leader').map(([name]) => name);
+    leader = leaders[0];
+    return leaders.length;
+  };
+  // A tab that was slowed down must process many messages before it answers.
+  await expect.poll(leaders, { timeout: 60_000 }).toBe(1);
+  return leader as string;
 }
 
 /** Returns a pattern that matches exactly this text. */

@@ -1,6 +1,9 @@
 // Presence: people see the others that have the list open. Changes appear within moments.
-import type { Page } from '@playwright/test';
-import { expect, PEER_LEFT_EARLY, test } from '../world.ts';
+import type { JSHandle, Page } from '@playwright/test';
+import { expect, leaderOf, PEER_LEFT_EARLY, test } from '../world.ts';
+
+/** How long a presence outlasts the link to its host, less a second for the delay of status events. */
+const GRACE_PERIOD_MS = 4_000;
 
 const people = (page: Page) => page.locator('#people li');
 
@@ -56,52 +59,66 @@ test('a tab keeps its presence id when it is reloaded and is never shown twice',
   await expect(people(ben.page)).toHaveCount(2);
 });
 
-test('each tab has its own presence, although only the leader has the network', { tag: '@long' }, async ({
-  browsers,
-  join,
-}) => {
-  test.skip(browsers[0] !== 'chromium', 'crashing a tab needs the DevTools protocol');
-  const [ada, ben] = [await join('Ada', { expectedErrors: [/the tab crashed/] }), await join('Ben')];
-  const tabs = [await ada.newTab(), await ada.newTab()] as const;
-  await expect(people(ben.page)).toHaveCount(3);
-  await expect(people(tabs[0])).toHaveCount(3);
-  await expect(people(ada.page)).toHaveCount(3);
+// Ben notices the end of a relayed link at once, and that of a direct one only after the new leader
+// has connected.
+for (const path of ['direct', 'relayed'] as const) {
+  test(`each tab has its own presence, which outlasts a crash of the leader (${path} link)`, { tag: '@long' }, async ({
+    browsers,
+    join,
+  }) => {
+    test.skip(browsers[0] !== 'chromium', 'crashing a tab needs the DevTools protocol');
+    const withoutWebRtc = { initScript: () => void Reflect.deleteProperty(window, 'RTCPeerConnection') };
+    const ada = await join('Ada', { expectedErrors: [/the tab crashed/] });
+    const ben = await join('Ben', path === 'relayed' ? withoutWebRtc : {});
+    await (path === 'direct' ? ben.waitForDirect(1) : ben.waitForSync(1));
+    // A busy machine causes failovers of its own, so the measurement begins before the second tab.
+    const outage = await measureOutage(ben.page);
+    const tabs = new Map(Object.entries({ first: ada.page, second: await ada.newTab(), third: await ada.newTab() }));
+    for (const page of [ben.page, ...tabs.values()]) await expect(people(page)).toHaveCount(3);
+    const leader = tabs.get(await leaderOf(tabs)) as Page;
+    const [survivor, follower] = [...tabs.values()].filter((tab) => tab !== leader) as [Page, Page];
 
-  // Close a follower.
-  await tabs[1].close();
-  await expect(people(ben.page)).toHaveCount(2);
-  await expect(people(tabs[0])).toHaveCount(2);
+    await follower.close();
+    await expect(people(ben.page)).toHaveCount(2);
+    await expect(people(survivor)).toHaveCount(2);
 
-  // Crash the leader, which has the network. The remaining tab must stay visible to everyone all
-  // the time.
-  const survivor = await tabs[0].evaluate(() => window.gossipstore?.store.presence.id);
-  await ben.page.evaluate((id) => {
-    const { presence } = (window.gossipstore as NonNullable<typeof window.gossipstore>).store;
-    const seen = { lost: 0 };
-    Object.assign(window, { seen });
-    presence.others.subscribe(() => {
-      if (!presence.others.current.some((other) => other.id === id)) seen.lost += 1;
+    const id = await survivor.evaluate(() => window.gossipstore?.store.presence.id);
+    const seen = await ben.page.evaluateHandle((id) => {
+      const { others } = (window.gossipstore as NonNullable<typeof window.gossipstore>).store.presence;
+      const seen = { hasVanished: false };
+      others.subscribe(() => {
+        seen.hasVanished ||= others.current.every((other) => other.id !== id);
+      });
+      return seen;
+    }, id);
+    const cdp = await leader.context().newCDPSession(leader);
+    const crashed = leader.waitForEvent('crash');
+    // The command gets no answer, because the tab is gone.
+    cdp.send('Page.crash').catch(() => {});
+    await crashed;
+    await expect(people(survivor)).toHaveCount(1);
+    await expect(people(ben.page)).toHaveCount(1, { timeout: 45_000 });
+    await setName(survivor, 'Ada');
+    await expect(people(ben.page)).toHaveText(['Ada']);
+
+    const { totalMs } = await outage.jsonValue();
+    test.info().annotations.push({ type: 'time without a link', description: `${Math.round(totalMs)} ms` });
+    if (totalMs < GRACE_PERIOD_MS) expect(await seen.jsonValue()).toEqual({ hasVanished: false });
+    await leader.close();
+  });
+}
+
+/** Adds up the times during which a page has no peer. Each counts when it has ended. */
+function measureOutage(page: Page): Promise<JSHandle<{ totalMs: number }>> {
+  return page.evaluateHandle(() => {
+    const { store } = window.gossipstore as NonNullable<typeof window.gossipstore>;
+    const outage = { totalMs: 0 };
+    let since: number | undefined;
+    store.addEventListener('status', () => {
+      const now = performance.now();
+      if (since !== undefined) outage.totalMs += now - since;
+      since = store.status.peers.length === 0 ? now : undefined;
     });
-  }, survivor);
-  const cdp = await ada.page.context().newCDPSession(ada.page);
-  const crashed = ada.page.waitForEvent('crash');
-  // The command gets no answer, because the tab is gone.
-  cdp.send('Page.crash').catch(() => {});
-  await crashed;
-  const crashedAt = Date.now();
-  const isLeader = () =>
-    tabs[0].evaluate(() => {
-      const status = window.gossipstore?.store.status;
-      return status?.tab === 'leader' && status.peers.length > 0;
-    });
-  await expect.poll(isLeader).toBe(true);
-  // Presences of a lost leader's tabs are kept for five seconds. A busy machine may take longer.
-  const isInTime = Date.now() - crashedAt < 5_000;
-  await expect(people(tabs[0])).toHaveCount(1);
-  await expect(people(ben.page)).toHaveCount(1, { timeout: 45_000 });
-  const lost = await ben.page.evaluate(() => (window as unknown as { seen: { lost: number } }).seen.lost);
-  if (isInTime) expect(lost).toBe(0);
-  await setName(tabs[0], 'Ada');
-  await expect(people(ben.page)).toHaveText(['Ada']);
-  await ada.page.close();
-});
+    return outage;
+  });
+}

@@ -4,7 +4,7 @@ import type { Page } from '@playwright/test';
 import { longestGap, missingWrites, startWriting, stopWriting, waitForWrites } from '../load.ts';
 import { get, role, set } from '../store.ts';
 import { injectFault, TAB_FAULTS, type TabFault } from '../tab-faults.ts';
-import { chromiumOnly, expect, RELAY_NOT_REACHED, test } from '../world.ts';
+import { chromiumOnly, expect, leaderOf, RELAY_NOT_REACHED, test } from '../world.ts';
 
 declare global {
   interface Window {
@@ -20,19 +20,6 @@ const KEYS = 64;
 
 /** More writes than a lane makes in a round. */
 const ROUND_WRITES = 1_000_000;
-
-async function leaderOf(tabs: Map<string, Page>): Promise<string> {
-  let leader: string | undefined;
-  const leaders = async () => {
-    const roles = await Promise.all([...tabs].map(async ([name, page]) => [name, await role(page)]));
-    const leaders = roles.filter(([, role]) => role === 'leader').map(([name]) => name);
-    leader = leaders[0];
-    return leaders.length;
-  };
-  // A tab that was slowed down must process many messages before it answers.
-  await expect.poll(leaders, { timeout: 60_000 }).toBe(1);
-  return leader as string;
-}
 
 test('when the leader fails, no acknowledged write is lost or repeated', { tag: '@alone' }, async ({
   browsers,
