@@ -2,7 +2,7 @@
 import type { JSHandle, Page } from '@playwright/test';
 import { expect, leaderOf, PEER_LEFT_EARLY, test } from '../world.ts';
 
-/** How long a presence outlasts the link to its host, less a second for the delay of status events. */
+/** How long a presence outlasts its link, less a second for the delay of status events. */
 const GRACE_PERIOD_MS = 4_000;
 
 const people = (page: Page) => page.locator('#people li');
