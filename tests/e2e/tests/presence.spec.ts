@@ -1,6 +1,7 @@
 // Presence: people see the others that have the list open. Changes appear within moments.
 import type { JSHandle, Page } from '@playwright/test';
-import { expect, leaderOf, PEER_LEFT_EARLY, test } from '../world.ts';
+import { injectFault } from '../tab-faults.ts';
+import { chromiumOnly, expect, leaderOf, PEER_LEFT_EARLY, test } from '../world.ts';
 
 /** How long a presence outlasts its link, less a second for the delay of status events. */
 const GRACE_PERIOD_MS = 4_000;
@@ -66,7 +67,7 @@ for (const path of ['direct', 'relayed'] as const) {
     browsers,
     join,
   }) => {
-    test.skip(browsers[0] !== 'chromium', 'crashing a tab needs the DevTools protocol');
+    chromiumOnly(browsers);
     const withoutWebRtc = { initScript: () => void Reflect.deleteProperty(window, 'RTCPeerConnection') };
     const ada = await join('Ada', { expectedErrors: [/the tab crashed/] });
     const ben = await join('Ben', path === 'relayed' ? withoutWebRtc : {});
@@ -91,11 +92,7 @@ for (const path of ['direct', 'relayed'] as const) {
       });
       return seen;
     }, id);
-    const cdp = await leader.context().newCDPSession(leader);
-    const crashed = leader.waitForEvent('crash');
-    // The command gets no answer, because the tab is gone.
-    cdp.send('Page.crash').catch(() => {});
-    await crashed;
+    await injectFault(leader, 'crashed');
     await expect(people(survivor)).toHaveCount(1);
     await expect(people(ben.page)).toHaveCount(1, { timeout: 45_000 });
     await setName(survivor, 'Ada');
@@ -104,7 +101,6 @@ for (const path of ['direct', 'relayed'] as const) {
     const { totalMs } = await outage.jsonValue();
     test.info().annotations.push({ type: 'time without a link', description: `${Math.round(totalMs)} ms` });
     if (totalMs < GRACE_PERIOD_MS) expect(await seen.jsonValue()).toEqual({ hasVanished: false });
-    await leader.close();
   });
 }
 
