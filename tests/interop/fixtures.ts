@@ -52,16 +52,10 @@ export async function openStream(from: Side, to: Side): Promise<[ours: number, t
   return Promise.all([from.peer.open(to.id), to.peer.accept()]);
 }
 
-/**
- * Waits until no browser has an open stream. Checks first that there have been at least `total`
- * streams.
- */
+/** Waits until no browser has an open stream. Checks that each has had at least `total` streams. */
 export async function expectAllStreamsClosed(total: number, ...sides: Side[]): Promise<void> {
-  for (const { page } of sides) {
-    const streams = () => page.evaluate(() => window.monitor.streams());
-    expect((await streams()).total).toBeGreaterThanOrEqual(total);
-    await expect.poll(async () => (await streams()).open).toBe(0);
-  }
+  const totals = sides.map(({ page }) => page.evaluate(() => window.monitor.waitForClosedStreams()));
+  expect(Math.min(...(await Promise.all(totals)))).toBeGreaterThanOrEqual(total);
 }
 
 export interface TestFixtures {

@@ -24,13 +24,15 @@ export class Monitor {
     };
   }
 
-  /**
-   * Returns the number of open streams, and of all streams so far. Each stream is a data channel
-   * without a label.
-   */
-  streams(): { open: number; total: number } {
-    const streams = [...this.#channels].filter(({ label }) => label === '');
-    return { open: streams.filter(({ readyState }) => readyState !== 'closed').length, total: streams.length };
+  /** Waits until all streams are closed. Returns the number of streams so far. */
+  async waitForClosedStreams(): Promise<number> {
+    for (;;) {
+      // Each stream is a data channel without a label.
+      const streams = [...this.#channels].filter(({ label }) => label === '');
+      const open = streams.find(({ readyState }) => readyState !== 'closed');
+      if (open === undefined) return streams.length;
+      await new Promise((resolve) => open.addEventListener('close', resolve, { once: true }));
+    }
   }
 
   /** Returns all states that the connections have entered, in order. */
