@@ -112,6 +112,7 @@ class JsPeer implements Peer {
   readonly #node: Libp2p;
   readonly #streams: ManualStream[] = [];
   readonly #incoming = new Queue<number>();
+  #echoes = 0;
 
   private constructor(node: Libp2p) {
     this.#node = node;
@@ -205,22 +206,19 @@ class JsPeer implements Peer {
     this.#manualStream(stream).stream.abort(new Error('aborted by the test'));
   }
 
-  async countEchoes(peer: string, count: number, concurrency: number): Promise<number> {
-    let started = 0;
-    let correct = 0;
-    const worker = async () => {
-      while (started < count) {
-        const number = started++;
-        const request = pattern(number, 16 + (number % 100));
-        const stream = await this.#open(peer, ECHO);
-        const response = readAll(stream);
-        stream.send(request);
-        await stream.close();
-        if (String(await response) === String(request)) correct += 1;
-      }
-    };
-    await Promise.all(Array.from({ length: concurrency }, worker));
-    return correct;
+  async countEchoes(peer: string, count: number): Promise<number> {
+    const results = await Promise.all(Array.from({ length: count }, () => this.#checkEcho(peer)));
+    return results.filter(Boolean).length;
+  }
+
+  async #checkEcho(peer: string): Promise<boolean> {
+    const number = this.#echoes++;
+    const request = pattern(number, 16 + (number % 100));
+    const stream = await this.#open(peer, ECHO);
+    const response = readAll(stream);
+    stream.send(request);
+    await stream.close();
+    return String(await response) === String(request);
   }
 
   #connections(peer: string): Connection[] {

@@ -47,10 +47,10 @@ export interface Peer {
   /** Resets the stream. */
   reset(stream: number): Promise<void>;
   /**
-   * Opens `count` streams that the other side echoes, at most `concurrency` at a time. Resolves
-   * to the number of correct responses.
+   * Opens `count` streams at once, which the other side echoes. Consecutive streams carry
+   * different requests. Resolves to the number of correct responses.
    */
-  countEchoes(peer: string, count: number, concurrency: number): Promise<number>;
+  countEchoes(peer: string, count: number): Promise<number>;
 }
 
 /**

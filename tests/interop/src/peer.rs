@@ -9,8 +9,8 @@ use std::{
 
 use futures::{
     AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _,
+    future::try_join_all,
     io::{ReadHalf, WriteHalf},
-    stream,
 };
 use libp2p::{Multiaddr, PeerId, Stream, StreamProtocol, multiaddr::Protocol};
 use wasm_bindgen::{JsError, prelude::wasm_bindgen};
@@ -31,6 +31,8 @@ const CHUNK_BYTES: usize = 64 * 1024;
 pub struct RustPeer {
     node: Node,
     streams: Rc<ManualStreams>,
+    /// Number of echoes requested so far.
+    echoes: Cell<usize>,
 }
 
 /// The streams that the test controls, by number.
@@ -72,7 +74,11 @@ impl RustPeer {
                 }
             }
         });
-        Ok(Self { node, streams })
+        Ok(Self {
+            node,
+            streams,
+            echoes: Cell::default(),
+        })
     }
 
     pub fn id(&self) -> String {
@@ -183,16 +189,12 @@ impl RustPeer {
     }
 
     #[wasm_bindgen(js_name = countEchoes)]
-    pub async fn count_echoes(&self, peer: &str, count: usize, concurrency: usize) -> Result<usize, JsError> {
+    pub async fn count_echoes(&self, peer: &str, count: usize) -> Result<usize, JsError> {
         let peer: PeerId = peer.parse()?;
-        let mut responses = stream::iter(0..count)
-            .map(|number| self.check_echo(peer, number))
-            .buffer_unordered(concurrency);
-        let mut correct = 0;
-        while let Some(response) = responses.next().await {
-            correct += usize::from(response?);
-        }
-        Ok(correct)
+        let first = self.echoes.replace(self.echoes.get() + count);
+        let checks = (first..first + count).map(|number| self.check_echo(peer, number));
+        let results = try_join_all(checks).await?;
+        Ok(results.into_iter().map(usize::from).sum())
     }
 }
 

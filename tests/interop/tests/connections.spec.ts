@@ -14,8 +14,8 @@ for (const direction of DIRECTIONS) {
     test('opens a direct connection with streams from both sides', async ({ pair: { dialler, listener } }) => {
       expect(await dialler.peer.paths(listener.id)).toContain('direct');
       expect(await listener.peer.paths(dialler.id)).toContain('direct');
-      expect(await dialler.peer.countEchoes(listener.id, 1, 1)).toBe(1);
-      expect(await listener.peer.countEchoes(dialler.id, 1, 1)).toBe(1);
+      expect(await dialler.peer.countEchoes(listener.id, 1)).toBe(1);
+      expect(await listener.peer.countEchoes(dialler.id, 1)).toBe(1);
     });
 
     test('accepts streams that are opened right after the dial', async ({ start, relay }) => {
@@ -24,7 +24,7 @@ for (const direction of DIRECTIONS) {
       const args = [await listener.peer.address(), listener.id, EARLY_STREAMS] as const;
       const echoes = dialler.page.evaluate(async ([address, id, count]) => {
         await window.peer?.dial(address);
-        return window.peer?.countEchoes(id, count, count);
+        return window.peer?.countEchoes(id, count);
       }, args);
       expect(await echoes).toBe(EARLY_STREAMS);
     });

@@ -63,7 +63,7 @@ for (const direction of DIRECTIONS) {
       let opened = 0;
       for (const [from, to] of bothWays(pair)) {
         for (let stream = 0; stream < 500; stream += 1) {
-          expect(await from.peer.countEchoes(to.id, 1, 1)).toBe(1);
+          expect(await from.peer.countEchoes(to.id, 1)).toBe(1);
           opened += 1;
           // js-libp2p closes a channel at once, which frees its number. Chromium loses the next
           // stream if that gets the number while the other browser is still closing the channel.
@@ -73,7 +73,7 @@ for (const direction of DIRECTIONS) {
     });
 
     test('opens 100 streams at once from each side', async ({ pair }) => {
-      const echoes = bothWays(pair).map(([from, to]) => from.peer.countEchoes(to.id, 100, 100));
+      const echoes = bothWays(pair).map(([from, to]) => from.peer.countEchoes(to.id, 100));
       expect(await Promise.all(echoes)).toEqual([100, 100]);
       await expectAllStreamsClosed(200, pair.dialler, pair.listener);
     });
@@ -108,7 +108,7 @@ for (const direction of DIRECTIONS) {
           await ended;
           await expect(waiting.peer.write(waitingStream, 1)).rejects.toThrow();
           await expectAllStreamsClosed(1, from, to);
-          expect(await from.peer.countEchoes(to.id, 1, 1)).toBe(1);
+          expect(await from.peer.countEchoes(to.id, 1)).toBe(1);
         }
       });
     }
