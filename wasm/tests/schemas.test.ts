@@ -51,6 +51,21 @@ it('stores the output of a schema, and undoes that', async () => {
   expect(fieldsOf(await rows.get('r'))).toEqual({ text: 'a' });
 });
 
+it.each([
+  ['keeps', 'the stored row', 'old', ' a'],
+  ['transforms', 'an insert that will do nothing', 'new', 'a'],
+])('%s an update with the stored value while a view shows %s', async (_verb, _shown, list, expected) => {
+  const store = await member();
+  await store.collection('rows').insert({ id: 'r', list: 'old', text: ' a' });
+  const { rows } = await withRows(store, defineCollection(z.object({ list: z.string(), text: z.string().trim() })));
+  const view = rows.view({ where: { list } });
+  view.subscribe(() => {});
+  await view.ready;
+  rows.insert({ id: 'r', list: 'new', text: 'b' }, { ifMissing: true });
+  await rows.update('r', { text: ' a' });
+  expect(fieldsOf(await rows.get('r'))).toEqual({ list: 'old', text: expected });
+});
+
 it('keeps the fields and properties that an older schema does not know', async () => {
   const store = await member();
   const newer = store.collection('rows');
