@@ -1,4 +1,4 @@
-/** The collection and the views of one tab in one schedule, and the checks of what they show. */
+/** One tab's collection and views in one schedule, with assertions against the model. */
 import type { Collection, GossipStore, ListView, RowsView } from '@gossipstore/core';
 import type { Dice } from '../../../scripts/random.mjs';
 import { describe, encoded, expectEqual, type Fields, isFile, type Model, type ModelQuery, orderOf } from './model.js';
@@ -6,7 +6,7 @@ import { FIELDS, type Plan } from './plan.js';
 import { queryOf } from './values.js';
 import type { Tab } from './world.js';
 
-/** What the clients of a schedule share. */
+/** Shared state of all clients in a schedule. */
 export interface Scene {
   /** Names the collection, and is the prefix of the keys. */
   readonly name: string;
@@ -66,7 +66,7 @@ export class Client {
     return this.#views.map(({ query }) => query);
   }
 
-  /** Returns a row as the views show it, if one does. */
+  /** Returns the row from the first view that contains it. */
   shown(id: string): Fields | undefined {
     return this.#views.flatMap(({ view }) => view.current).find((row) => row.id === id);
   }
@@ -120,7 +120,7 @@ export class Client {
     for (const unsubscribe of this.#subscriptions) unsubscribe();
   }
 
-  /** A counter that all tabs increment neither goes back nor exceeds the sum of their calls. */
+  /** Asserts that a shared counter is monotonic and at most the sum of all increments. */
   #checkCounter(row: Fields, shown: Map<object, number>): void {
     const shared = this.#scene.plan?.sharedRows.find(({ id }) => id === row.id);
     if (!shared) return;
