@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    path::Path,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -20,7 +19,7 @@ use gossipstore_net::{
 
 use super::{
     local::link,
-    mailbox::{largest, open, spawn_sync, start, until_saved, until_states, visit},
+    mailbox::{open, spawn_sync, start, until_saved, until_states, visit},
     mailbox_faults::{Proxy, listed_bytes, refusal},
     support::{Member, RunningRelay, TIMEOUT, random_text},
 };
@@ -88,13 +87,6 @@ fn counting(limit: usize) -> (Proxy, Arc<AtomicUsize>) {
         None
     });
     (proxy, sent)
-}
-
-fn bytes_below(path: &Path) -> u64 {
-    match fs::read_dir(path) {
-        Ok(entries) => entries.map(|entry| bytes_below(&entry.unwrap().path())).sum(),
-        Err(_) => path.metadata().unwrap().len(),
-    }
 }
 
 #[tokio::test]
@@ -222,7 +214,7 @@ async fn a_full_mailbox_for_files_holds_back_neither_writes_nor_smaller_files() 
     author.until_nothing_is_pending().await;
     author.kill().await;
     assert!(visit(&relay).await.read_file(second).await.unwrap() == contents(5, 600_000));
-    assert!(bytes_below(relay.data.as_ref().unwrap().path()) < 700_000);
+    assert!(relay.files().values().map(Vec::len).sum::<usize>() < 700_000);
 }
 
 #[tokio::test]
@@ -256,7 +248,6 @@ async fn no_read_returns_the_wrong_bytes_of_a_member_or_a_relay() {
         let wrong = vec![0; file.part_len(chunk).unwrap()];
         liar.handle.files().add_chunk(file, chunk, wrong).await.unwrap();
     }
-    let (_, path) = largest(relay.data.as_ref().unwrap().path()).unwrap();
     let sealed = |chunk: u32| {
         file.key.seal(
             chunk,
@@ -269,14 +260,7 @@ async fn no_read_returns_the_wrong_bytes_of_a_member_or_a_relay() {
         (sealed(1), file.key.seal(1, vec![0; CHUNK_BYTES])),
         (sealed(2), flipped),
     ] {
-        let objects = path
-            .parent()
-            .unwrap()
-            .read_dir()
-            .unwrap()
-            .map(|entry| entry.unwrap().path());
-        let mut places = objects.filter_map(|path| {
-            let stored = fs::read(&path).unwrap();
+        let mut places = relay.files().into_iter().filter_map(|(path, stored)| {
             Some((
                 stored.windows(32).position(|start| *start == right[..32])?,
                 stored,

@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -57,14 +56,6 @@ pub(super) async fn until_states(member: &Member, states: &[MailboxState]) {
             status.mailboxes.iter().map(|copy| &copy.state).eq(states)
         })
         .await;
-}
-
-/// Returns the largest file below a folder, with its size.
-pub(super) fn largest(path: &Path) -> Option<(u64, PathBuf)> {
-    match fs::read_dir(path) {
-        Ok(entries) => entries.filter_map(|entry| largest(&entry.unwrap().path())).max(),
-        Err(_) => Some((path.metadata().unwrap().len(), path.into())),
-    }
 }
 
 #[tokio::test]
@@ -218,9 +209,12 @@ async fn an_erased_copy_is_gone_until_the_next_write() {
     mailboxes.erase(false).await.unwrap();
     assert!(mailboxes.last_requests().is_empty() && member.handle.status().mailboxes.is_empty());
     // Only the membership log stays, and it lies in the index.
-    let (bytes, left) = largest(relay.data.as_ref().unwrap().path()).unwrap();
-    assert!(left.ends_with("index") && bytes < 2_000, "{left:?} has {bytes} bytes");
-    assert_eq!(left.parent().unwrap().read_dir().unwrap().count(), 1);
+    let left = relay.files().into_iter().filter(|(path, _)| !path.ends_with("lock"));
+    let left = Vec::from_iter(left.map(|(path, bytes)| (path, bytes.len())));
+    assert!(
+        matches!(&left[..], [(path, ..2_000)] if path.ends_with("index")),
+        "{left:?}"
+    );
     member.put("later", "value").await;
     until_saved(&member).await;
     member.close().await;

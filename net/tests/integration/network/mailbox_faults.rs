@@ -34,7 +34,7 @@ use gossipstore_net::{
 use libp2p::PeerId;
 
 use super::{
-    mailbox::{largest, open, spawn_sync, start, until_saved, until_states, visit},
+    mailbox::{open, spawn_sync, start, until_saved, until_states, visit},
     support::{Member, RunningRelay, TIMEOUT, random_text},
 };
 
@@ -199,7 +199,7 @@ async fn a_rotten_cut_or_lost_pack_is_reported_and_kept_until_a_member_with_its_
 async fn assert_reported_and_replaced(damage: fn(&Path)) {
     let relay = start().await;
     let backup = fill(&relay).await;
-    let (_, path) = largest(relay.data.as_ref().unwrap().path()).unwrap();
+    let path = relay.largest_file();
     assert!(!path.ends_with("index"));
     damage(&path);
 
@@ -244,12 +244,8 @@ async fn a_member_with_a_stored_list_replaces_a_header_that_a_newcomer_has_found
         .await
         .unwrap();
     let last = read_list(ListHead::split(&answer).unwrap().1).unwrap().pop().unwrap();
-    let (_, pack) = largest(relay.data.as_ref().unwrap().path()).unwrap();
-    let mut objects = fs::read_dir(pack.parent().unwrap())
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
-    let mut header = last.whole().unwrap().summary.to_vec();
-    let path = objects.find(|path| fs::read(path).unwrap() == header).unwrap();
+    let summary = last.whole().unwrap().summary;
+    let (path, mut header) = relay.files().into_iter().find(|(_, bytes)| bytes == summary).unwrap();
     header[2_000] ^= 1;
     fs::write(path, header).unwrap();
 
@@ -271,12 +267,7 @@ async fn members_repair_a_mailbox_whose_index_is_cut_or_lost() {
     for damage in damages {
         let relay = start().await;
         let backup = fill(&relay).await;
-        damage(
-            &largest(relay.data.as_ref().unwrap().path())
-                .unwrap()
-                .1
-                .with_file_name("index"),
-        );
+        damage(&relay.largest_file().with_file_name("index"));
 
         let newcomer = open(&relay);
         newcomer.put("new", "value").await;

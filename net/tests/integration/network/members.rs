@@ -1,6 +1,6 @@
 //! Roles, invitations and removal, with real relays and with clients that ignore the rules.
 
-use std::{fs, path::Path, time::Duration};
+use std::time::Duration;
 
 use gossipstore_core::{
     id::MemberId,
@@ -101,14 +101,6 @@ fn once(role: MemberRole) -> InviteOptions {
     }
 }
 
-/// Returns the contents of all files below a folder.
-fn contents(path: &Path) -> Vec<Vec<u8>> {
-    match fs::read_dir(path) {
-        Ok(entries) => entries.flat_map(|entry| contents(&entry.unwrap().path())).collect(),
-        Err(_) => vec![fs::read(path).unwrap()],
-    }
-}
-
 /// Offers operations to the relay. Returns its log.
 async fn exchange(relay: &RunningRelay, member: &Membership, operations: &[u8]) -> Log {
     let offer = LogOffer {
@@ -127,8 +119,7 @@ async fn exchange(relay: &RunningRelay, member: &Membership, operations: &[u8]) 
 
 /// Tries all that changes a mailbox, and makes itself an admin. Nothing may change.
 async fn assert_cannot_change(relay: &RunningRelay, member: &Membership) {
-    let disk = || contents(relay.data.as_ref().unwrap().path());
-    let (before, id, keys) = (disk(), FileId([1; 16]), member.keys());
+    let (before, id, keys) = (relay.files(), FileId([1; 16]), member.keys());
     for action in [
         put_whole(PackId([1; 16]), b"pack", b"header"),
         Action::Write {
@@ -150,7 +141,7 @@ async fn assert_cannot_change(relay: &RunningRelay, member: &Membership) {
     edit.set_role(&keys.identity(), Role::Admin);
     let promotion = edit.finish(&[]).unwrap();
     exchange(relay, member, promotion.sign(&keys.pair.signing, log.store()).bytes()).await;
-    assert!(disk() == before, "the mailbox has changed");
+    assert!(relay.files() == before, "the mailbox has changed");
 }
 
 #[tokio::test]
@@ -166,7 +157,7 @@ async fn a_reader_cannot_write_erase_or_fill_a_mailbox() {
     assert_eq!(refused.await, Err(StoreError::from(CommandError::ReadOnly)));
     assert_cannot_change(&relay, &reader.join().await).await;
     let has_name = |file: &Vec<u8>| file.windows(8).any(|bytes| bytes == b"Rosalind");
-    assert!(!contents(relay.data.as_ref().unwrap().path()).iter().any(has_name));
+    assert!(!relay.files().values().any(has_name));
 }
 
 #[tokio::test]

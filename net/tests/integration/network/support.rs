@@ -1,7 +1,10 @@
 //! Helpers to start relays and members and to wait for conditions.
 
 use std::{
+    collections::BTreeMap,
+    fs, io,
     net::SocketAddr,
+    path::PathBuf,
     sync::{
         Arc, Once,
         atomic::{AtomicU64, Ordering},
@@ -42,7 +45,7 @@ pub(crate) struct RunningRelay {
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
     /// The folder of a relay with mailboxes.
-    pub(crate) data: Option<TempDir>,
+    data: Option<TempDir>,
 }
 
 impl RunningRelay {
@@ -97,6 +100,31 @@ impl RunningRelay {
             task,
             data: None,
         }
+    }
+
+    /// Returns the files that the relay has stored, with their contents.
+    ///
+    /// The relay sweeps while it runs, so even without a request it may be replacing an index or
+    /// deleting an object. The unfinished index and the deleted object are left out.
+    pub(crate) fn files(&self) -> BTreeMap<PathBuf, Vec<u8>> {
+        let mut files = BTreeMap::new();
+        let mut paths = vec![self.data.as_ref().expect("a relay with mailboxes").path().to_owned()];
+        while let Some(path) = paths.pop() {
+            if path.is_dir() {
+                paths.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+            } else if !path.ends_with("index.new") {
+                match fs::read(&path) {
+                    Ok(bytes) => _ = files.insert(path, bytes),
+                    Err(error) => assert_eq!(error.kind(), io::ErrorKind::NotFound, "{path:?}"),
+                }
+            }
+        }
+        files
+    }
+
+    /// Returns the path of the largest of the [`Self::files`].
+    pub(crate) fn largest_file(&self) -> PathBuf {
+        self.files().into_iter().max_by_key(|(_, bytes)| bytes.len()).unwrap().0
     }
 
     /// Stops the relay. Returns what is needed to start it again.
