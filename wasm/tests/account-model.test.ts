@@ -15,8 +15,11 @@ const IS_LONG = process.env.GOSSIPSTORE_TESTS === 'long';
 const SCHEDULES = Number(process.env.GOSSIPSTORE_SCHEDULES ?? (IS_LONG ? 60 : 2));
 const STEPS = 8;
 
-/** A device learns a rekey of its member only from the answer that denies its old key. */
-const RARE_SEEDS = [1857200554];
+/**
+ * In the first, a device learns a rekey of its member only from the answer that denies its old key.
+ * In the second, a device crashes in the background, as it resumes a lock-out, and before a write.
+ */
+const RARE_SEEDS = [1857200554, 1272642638];
 
 /** No call of these schedules has more steps. */
 const CRASH_POINTS = 12;

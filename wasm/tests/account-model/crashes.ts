@@ -21,11 +21,14 @@ interface Fuse {
 
 const fuses = new Map<string | undefined, Fuse>();
 
-/** Lets a directory crash after so many steps. Returns a function that tells whether it has. */
-export function arm(directory: string, stepsLeft: number, copy: string): () => boolean {
-  const fuse = { stepsLeft, copy };
-  fuses.set(directory, fuse);
-  return () => fuse.stepsLeft < 0 || !fuses.delete(directory);
+/** Lets a directory crash after so many steps. Returns a function that stops the count. */
+export function arm(directory: string, stepsLeft: number, copy: string): () => void {
+  fuses.set(directory, { stepsLeft, copy });
+  return () => hasCrashed(directory) || fuses.delete(directory);
+}
+
+export function hasCrashed(directory: string): boolean {
+  return (fuses.get(directory)?.stepsLeft ?? 0) < 0;
 }
 
 /** Copies a device while LevelDB may be deleting a file. */

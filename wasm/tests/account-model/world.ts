@@ -5,7 +5,7 @@ import { GossipStore, type GossipStoreError } from '@gossipstore/core';
 import type { Account } from '@gossipstore/core/account';
 import { expect } from 'vitest';
 import type { DeviceOptions, Relay } from '../accounts.js';
-import { arm, copyDevice } from './crashes.js';
+import { arm, copyDevice, hasCrashed } from './crashes.js';
 
 export const ACTIONS = ['signIn', 'write', 'writeOffline', 'join', 'adopt', 'steal', 'lockOut', 'signOut'] as const;
 
@@ -48,13 +48,15 @@ export class World {
     if (action !== 'signIn' && device.account?.status !== 'signed-in' && device.account?.status !== 'signed-out')
       await signIn();
     const copy = this.#relay.device();
-    const hasCrashed = arm(device.options.storage.directory, crashesAfter, copy.storage.directory);
+    const { directory } = device.options.storage;
+    const disarm = arm(directory, crashesAfter, copy.storage.directory);
     const done = action === 'signIn' ? signIn() : this[action](device);
     const error = await done.then(
       () => undefined,
       (error: GossipStoreError) => error,
     );
-    if (hasCrashed()) {
+    disarm();
+    if (hasCrashed(directory)) {
       await device.account?.close();
       device.options = copy;
       device.account = await this.#Account.current(copy);
@@ -64,7 +66,7 @@ export class World {
 
   async write(device: Device, isOffline = false): Promise<void> {
     const store = await GossipStore.open(`${CANARY} ${this.#count % 2}`, { account: device.account });
-    await this.#writeTo(store, isOffline);
+    await this.#writeTo(device, store, isOffline);
   }
 
   writeOffline(device: Device): Promise<void> {
@@ -76,12 +78,12 @@ export class World {
     const link = await friend.link().finally(() => friend.synced().then(() => friend.close()));
     const store = await GossipStore.join(link, { account: device.account });
     await store.synced();
-    await this.#writeTo(store, false);
+    await this.#writeTo(device, store, false);
   }
 
   async adopt(device: Device): Promise<void> {
     const name = `old ${this.#count}`;
-    await this.#writeTo(await GossipStore.open(name, { storage: device.options.storage }), false, 'plain');
+    await this.#writeTo(device, await GossipStore.open(name, { storage: device.options.storage }), false, 'plain');
     await device.account?.adopt(name);
   }
 
@@ -158,12 +160,14 @@ export class World {
     for (const { name } of await GossipStore.list({ storage: options.storage })) await account?.adopt(name);
   }
 
-  async #writeTo(store: GossipStore, isOffline: boolean, text = CANARY): Promise<void> {
+  async #writeTo({ options }: Device, store: GossipStore, isOffline: boolean, text = CANARY): Promise<void> {
     const key = `${text} ${this.#count++}`;
     if (isOffline) await store.disconnect();
     await store.set(key, key);
     const { id, me } = store;
-    this.#writes.push({ id, me, key, access: store.name.startsWith('plan') ? 'writer' : 'admin' });
+    // A step in the background may have crashed the device. A real one would not have got this far.
+    if (!hasCrashed(options.storage.directory))
+      this.#writes.push({ id, me, key, access: store.name.startsWith('plan') ? 'writer' : 'admin' });
     await store.close();
   }
 
