@@ -317,7 +317,11 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
 fn contents(path: &std::path::Path) -> Vec<u8> {
     match std::fs::read_dir(path) {
         Ok(entries) => entries.flat_map(|entry| contents(&entry.unwrap().path())).collect(),
-        Err(_) => [path.as_os_str().as_encoded_bytes(), &std::fs::read(path).unwrap()].concat(),
+        Err(_) => match std::fs::read(path) {
+            // The relay is running, and may have renamed or deleted the file since it was listed.
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+            bytes => [path.as_os_str().as_encoded_bytes(), &bytes.unwrap()].concat(),
+        },
     }
 }
 
