@@ -235,6 +235,22 @@ it('keeps only the newest change of each key for an unresponsive tab, and sends 
   expect(events()).toHaveLength(1);
 });
 
+it('sends a tab that is behind the last size and status before a reply, and only once', async () => {
+  join(['']);
+  for (let n = 0; n < 300; n += 1) emit(changed('k', 1));
+  const size = { event: 'size', size: 6 } as const;
+  const status = { event: 'status', status: { pending: 1 } as Status } as const;
+  emit(size);
+  emit(status);
+  sent = [];
+  for (const key of ['a', 'b']) {
+    send(has(key));
+    await reply();
+  }
+  const expected = [{ event: size }, { event: status }, { type: 'reply' }, { type: 'reply' }];
+  expect(sent.map(({ message }) => message)).toMatchObject(expected);
+});
+
 it('while closing, answers earlier calls but no pings or new calls', async () => {
   join(['']);
   send({ type: 'call', id: 1, request: { call: 'has', key: 'before' } });

@@ -59,8 +59,9 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
   }
 
   /**
-   * The number of keys that have a value, as of the last change that this tab has received. Rows do
-   * not count. While a large store is loading, keys that expired after its last use still count.
+   * The number of keys that have a value. Rows do not count. It is current after an awaited write,
+   * after `synced()`, and when the status reports the end of a sync. While a large store is
+   * loading, keys that expired after its last use still count.
    */
   get size(): number {
     return this.internals.state.size;

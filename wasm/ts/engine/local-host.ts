@@ -105,7 +105,7 @@ export class LocalHost implements StoreHost {
   opened(): Calls['open']['reply'] {
     if (!this.#running || !this.state) throw this.#failure;
     this.state.status = this.#running.status.read();
-    return this.state.opened;
+    return { ...this.state.opened, size: this.#running.store.size };
   }
 
   /** Resolves when the store is loaded. Rejects with the application's error if it has ended. */
@@ -204,6 +204,7 @@ export class LocalHost implements StoreHost {
       case 'clear':
         return this.#toReply([undefined, store.clear(request.requestId?.caller, request.requestId?.n)]);
       case 'status': {
+        this.#emitSize();
         const status = running.status.read();
         // After `await synced()`, an event that is still throttled must not leave "saving"
         // standing.
@@ -479,6 +480,8 @@ export class LocalHost implements StoreHost {
   }
 
   #emit(event: HostEvent): void {
+    // A status may report the end of a sync whose `changed` events still wait for the disk.
+    if (event.event === 'status') this.#emitSize();
     this.state?.apply(event);
     if (event.event === 'status') this.#running?.relays.tokens?.check();
     for (const listener of this.#listeners) listener(event);

@@ -8,7 +8,7 @@ import { StorageQuota } from './storage-quota.js';
  * The shortest time between two status events, in milliseconds. The first change is reported at
  * once. During a sync the status changes with every message, which nobody can read.
  */
-const STATUS_INTERVAL_MS = 100;
+export const STATUS_INTERVAL_MS = 100;
 
 export class StatusReporter {
   readonly #store: WasmStore;

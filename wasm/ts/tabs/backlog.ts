@@ -11,6 +11,8 @@ export class Backlog {
   /** The collections that have changed. The follower queries them again. */
   readonly #collections = new Set<string>();
   #size: number | undefined;
+  /** The last size that `takeSizeAndStatus` has returned. */
+  #takenSize: number | undefined;
   #revision = 0;
   #hasDeferred = false;
   #status: Status | undefined;
@@ -35,11 +37,14 @@ export class Backlog {
     }
   }
 
-  /** Removes and returns the last status, if there is one. */
-  takeStatus(): HostEvent | undefined {
-    const status = this.#status;
+  /** Returns events for the size and the status, if they are new since the last call. */
+  takeSizeAndStatus(): HostEvent[] {
+    const events: HostEvent[] = [];
+    if (this.#size !== undefined && this.#size !== this.#takenSize) events.push({ event: 'size', size: this.#size });
+    if (this.#status) events.push({ event: 'status', status: this.#status });
+    this.#takenSize = this.#size;
     this.#status = undefined;
-    return status && { event: 'status', status };
+    return events;
   }
 
   /** Returns events that have the same effect as all that were pushed. */

@@ -200,9 +200,8 @@ export class TabServer {
     if (this.#isClosing) return;
     const respond = (message: LeaderMessage) => {
       if (this.#followers.get(tab) !== follower) return;
-      // After the reply to a write, the tab must not show an older status.
-      const status = follower.backlog?.takeStatus();
-      if (status) this.#sendEvent(follower, status);
+      // After the reply to a write, the tab must not show an older size or status.
+      for (const event of follower.backlog?.takeSizeAndStatus() ?? []) this.#sendEvent(follower, event);
       follower.channel.send(message);
     };
     this.#host.call(request).then(
