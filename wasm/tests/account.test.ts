@@ -462,7 +462,9 @@ it('keeps an account for each scope of one storage', async () => {
 
 it('has the name in the mailbox when `create` resolves', async () => {
   const { account, phrase } = await create({ name: 'Ann' });
-  expect((account as unknown as { session: { store: GossipStore } }).session.store.status.pending).toBe(0);
+  // Otherwise closing could upload the name. `pending` proves nothing here, because the account
+  // records its monthly visit in the background.
+  await (account as unknown as { session: { store: GossipStore } }).session.store.disconnect();
   await account.signOut({ discard: true });
   expect((await signIn({ phrase })).name).toBe('Ann');
 });
