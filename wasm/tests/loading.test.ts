@@ -152,6 +152,16 @@ it('repeats an early read after loading if its record has moved', async () => {
   expect(store.log).toEqual(['early moved', 'early a', 'get 1']);
 });
 
+it('repeats an early read before a later write of its key, and holds back no other write', async () => {
+  const { host, store } = await open();
+  const calls = [{ call: 'get', keys: ['moved'] } as const, write('other'), write('moved')].map((one) =>
+    host.call(one),
+  );
+  store.finish();
+  await Promise.all(calls);
+  expect(store.log).toEqual(['early moved', 'write other', 'get 1', 'write moved']);
+});
+
 it('fails pending calls if the stored data cannot be read', async () => {
   const { host, store, events } = await open();
   const read = host.call({ call: 'get', keys: ['moved'] });

@@ -89,7 +89,7 @@ export interface Admission {
 }
 
 interface PageOptions {
-  /** Whether this is the first page of a view, which the next opening should show at once. */
+  /** Set only by views: whether this is the first page, which the next opening shows at once. */
   readonly isFirstPage?: boolean;
 }
 
@@ -295,6 +295,11 @@ export function isNotice(request: Request): boolean {
 /** Returns whether a request is a write. A transaction without operations only compares. */
 export function isWrite(request: Request): request is RequestOf<CallOfKind<'write'>> {
   return request.call === 'write' ? request.operations.length > 0 : kindOf(request) === 'write';
+}
+
+/** Returns whether a request is of a kind that can change the data. */
+export function mayWrite(request: Request): boolean {
+  return kindOf(request) === 'write' || kindOf(request) === 'merge';
 }
 
 export type CallOfKind<K> = { [C in Call]: (typeof CALLS)[C]['kind'] extends K ? C : never }[Call];

@@ -1,5 +1,5 @@
 /** The calls that wait until a store is loaded. */
-import { kindOf, type Request, scopeOf } from './host.js';
+import { kindOf, mayWrite, type Request, scopeOf } from './host.js';
 import type { Preview } from './preview.js';
 import { overlap, type Scope } from './scope.js';
 
@@ -28,7 +28,7 @@ export class LoadQueue {
       const page = (request.call === 'scan' || request.call === 'query') && preview?.find(request);
       if (page) return Promise.resolve(page);
     }
-    if (['write', 'merge'].includes(kindOf(request))) this.#writes.push(scopeOf(request));
+    if (mayWrite(request)) this.#writes.push(scopeOf(request));
     return new Promise((resolve) => this.#calls.push(() => resolve(execute())));
   }
 

@@ -32,6 +32,7 @@ import { Preview } from './preview.js';
 import { mustBeDurable, type ReadRequest, read } from './read.js';
 import { saveRecoveryCopy } from './recovery-copy.js';
 import { RelayAccess } from './relay-access.js';
+import { SlowReads } from './slow-reads.js';
 import { StatusReporter } from './status-reporter.js';
 import { StoreState } from './store-state.js';
 import { UnfinishedFiles } from './unfinished-files.js';
@@ -63,8 +64,9 @@ export class LocalHost implements StoreHost {
   #phase: Phase = { is: 'new' };
   readonly #listeners = new Set<(event: HostEvent) => void>();
   readonly #replies = new PendingReplies();
-  /** Holds calls back behind a write that waits for values, and a read that waits for writes. */
+  /** Holds calls back behind one that waits for values, or for earlier reads or writes. */
   readonly #barrier = new Barrier();
+  readonly #slowReads = new SlowReads();
   readonly #gate = new DurabilityGate();
   /** `undefined` in memory. */
   #preview: Preview | undefined;
@@ -178,9 +180,9 @@ export class LocalHost implements StoreHost {
   /** Executes a request. The reply rejects with a `Failure`, also if the engine stops first. */
   #callNow(request: Request): Promise<unknown> {
     try {
-      const executed = kindOf(request) === 'read' ? this.engine?.executed() : undefined;
-      const reply = andThen(executed, () => this.#execute(request));
-      if (executed) this.#barrier.closeUntil(executed);
+      const earlier = kindOf(request) === 'read' ? this.engine?.executed() : this.#slowReads.before(request);
+      const reply = andThen(earlier, () => this.#execute(request));
+      if (earlier) this.#barrier.closeUntil(earlier);
       return reply instanceof Promise ? this.#replies.add(reply) : Promise.resolve(reply);
     } catch (error) {
       return Promise.reject(toFailure(error));
@@ -340,13 +342,11 @@ export class LocalHost implements StoreHost {
   }
 
   #read(store: WasmStore, request: ReadRequest): unknown {
-    if (this.#phase.is === 'loading') {
-      if (request.call === 'get') return this.#getWhileLoading(store, request.keys);
-      if (request.call === 'has') return this.#getWhileLoading(store, [request.key]).then(([one]) => one !== undefined);
-    }
+    const early = this.#phase.is === 'loading' ? this.#readWhileLoading(store, request) : undefined;
     const page = request.call === 'scan' || request.call === 'query' ? this.#preview?.find(request) : undefined;
-    const result = page ?? read(store, request);
-    return mustBeDurable(request) ? this.#whenDurable(result) : result;
+    const result = early ?? page ?? read(store, request);
+    this.#slowReads.add(request, result);
+    return !early && mustBeDurable(request) ? this.#whenDurable(result) : result;
   }
 
   /** Returns the result of a read when the state that it shows is durable. */
@@ -354,6 +354,13 @@ export class LocalHost implements StoreHost {
     if (result instanceof Promise) return result.then((value) => this.#whenDurable(value));
     if (this.#failure === SUPERSEDED) throw SUPERSEDED;
     return this.#gate.pass(() => result);
+  }
+
+  /** Returns `undefined` unless the request reads single keys. */
+  #readWhileLoading(store: WasmStore, request: ReadRequest): Promise<unknown> | undefined {
+    if (request.call === 'get') return this.#getWhileLoading(store, request.keys);
+    if (request.call === 'has') return this.#getWhileLoading(store, [request.key]).then(([one]) => one !== undefined);
+    return undefined;
   }
 
   /** Reads keys while the store is still loading. */

@@ -30,6 +30,13 @@ export function overlap(one: Scope, other: Scope): boolean {
   return overlap(one.prefixes, other) || overlap(other.prefixes, one);
 }
 
+/** Returns a test for `overlap` with one scope, which is faster for long lists of keys. */
+export function overlapsWith(scope: Scope): (other: Scope) => boolean {
+  if ('prefixes' in scope) return (other) => overlap(scope, other);
+  const keys = new Set(scope);
+  return (other) => ('prefixes' in other ? overlap(scope, other) : other.some((key) => keys.has(key)));
+}
+
 function includes(scope: Scope, key: string): boolean {
   return 'prefixes' in scope ? scope.prefixes.some((prefix) => covers(prefix, key)) : scope.includes(key);
 }
