@@ -1,10 +1,11 @@
 /** Live views of entries and values: what they show, when, and as which objects. */
 import { between } from '@gossipstore/core';
+import { connect } from '@gossipstore/core/testing';
 import { expect, it } from 'vitest';
 import { Table } from '../ts/views/table.js';
 import { Views } from '../ts/views/views.js';
 import type { Cell } from '../ts/views/window.js';
-import { open } from './store.js';
+import { member, open } from './store.js';
 
 it('has the writes of this tab when the call returns, in key order', async () => {
   const store = await open();
@@ -93,4 +94,15 @@ it('removes the patches of earlier writes with those of a later one, unless that
   expect(table.isUnused).toBe(false);
   write()(true);
   expect(table.isUnused).toBe(true);
+});
+
+it('has loaded a view of many pages when `synced` resolves', async () => {
+  const [ada, ben] = [await member(), await member()];
+  const count = 20_000;
+  await ada.setMany(Array.from({ length: count }, (_, n) => [`k${n}`, n]));
+  await connect(ada, ben);
+  await ben.synced();
+  const view = ben.view({ prefix: 'k' });
+  await ben.synced();
+  expect([view.loaded, view.current.size]).toEqual([true, count]);
 });

@@ -427,6 +427,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     if (views.isEmpty) return;
     // The reply to an empty transaction has the revision that includes the received changes.
     await writer.commit({ writes: [], reads: {} });
+    await views.settled({ includesLoading: true });
   }
 
   /**

@@ -62,6 +62,11 @@ export class Table<C extends Cell> {
     return this.#ranges.size + this.#singles.size > 0;
   }
 
+  /** Whether a window waits for its first load. One that is suspended does not count. */
+  get isLoading(): boolean {
+    return [...this.#loads.values()].some(({ kind }) => kind === 'first');
+  }
+
   get isUnused(): boolean {
     return !this.hasWindows && this.#patched.size === 0;
   }

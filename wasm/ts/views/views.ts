@@ -18,6 +18,7 @@ type AnyTable = Table<Cell>;
 /** Something that waits until the views show a revision. */
 interface Waiter {
   revision: number;
+  readonly includesLoading?: boolean;
   readonly proceed: () => void;
 }
 
@@ -112,11 +113,14 @@ export class Views implements TableHost {
     this.#expected = Math.max(this.#expected, revision);
   }
 
-  /** Waits until the views show all replies so far. `undefined` if there are no views. */
-  settled(): Promise<void> | undefined {
+  /**
+   * Waits until the views show all replies so far. `undefined` if there are no views.
+   * @param includesLoading whether it also waits for the views that are not loaded yet
+   */
+  settled({ includesLoading = false } = {}): Promise<void> | undefined {
     if (this.isEmpty || this.#hasEnded) return undefined;
     this.#scheduleUpdate();
-    return new Promise((proceed) => this.#settling.push({ revision: this.#expected, proceed }));
+    return new Promise((proceed) => this.#settling.push({ revision: this.#expected, includesLoading, proceed }));
   }
 
   onHostEvent(event: HostEvent): void {
@@ -158,7 +162,8 @@ export class Views implements TableHost {
     for (const table of tables) table.advance(revision);
     this.#answered = proceedUpTo(revision, this.#answered, () => true);
     this.#notify();
-    const isSettled = (waiter: Waiter) => tables.every((table) => table.isSettled(waiter.revision));
+    const isSettled = (waiter: Waiter) =>
+      tables.every((table) => table.isSettled(waiter.revision) && !(waiter.includesLoading && table.isLoading));
     this.#settling = proceedUpTo(revision, this.#settling, isSettled);
   }
 
