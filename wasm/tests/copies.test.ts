@@ -50,6 +50,25 @@ it('moves a row without `await`, with the letters of this turn', async () => {
   expect(await view.current?.photo?.text()).toBe('photo');
 });
 
+it.each(['clear', 'forget'] as const)('moves a row without `await` before %s', async (method) => {
+  const target = await notebook();
+  const { store, note } = await filled();
+  void target.collection('notes').insert(note);
+  await (method === 'clear' ? store.clear({ everywhere: true }) : store.forget({ discard: true }));
+  await expectWhole(target);
+});
+
+it.each(['delete', 'clear'] as const)('does not hang in %s while a view waits to show the copy', async (method) => {
+  const { store, notes, note } = await filled();
+  await notes.insertMany(Array.from({ length: 100 }, (_, n) => ({ id: `z${n}` })));
+  const view = notes.view({ limit: 2, count: true });
+  view.subscribe(() => {});
+  await view.ready;
+  void notes.insert({ ...note, id: 'moved' });
+  await (method === 'clear' ? store.clear({ everywhere: true }) : notes.delete('r'));
+  expect(view.total).toBe(method === 'clear' ? 0 : 101);
+});
+
 it('copies inside a transaction, and by an app that does not know the document', async () => {
   const { store, note } = await filled();
   await store.transaction((tx) => [
@@ -60,13 +79,17 @@ it('copies inside a transaction, and by an app that does not know the document',
   await expectWhole(store, (await untyped.insert({ ...(await untyped.get('moved')), id: undefined })).id);
 });
 
-it.each(['delete', 'deleteMany', 'transaction'] as const)(
+it.each(['delete', 'deleteMany', 'transaction', 'clear', 'restore', 'forget'] as const)(
   'keeps the source of a failed copy from %s',
   async (method) => {
     const { store, notes, note } = await filled();
     const target = (await notebook()).collection('notes');
     await target.insert({ id: 'r' });
+    const empty = await (await notebook()).export();
     const remove = {
+      clear: () => store.clear({ everywhere: true }),
+      restore: () => store.restore(empty, { fromOtherStore: true }),
+      forget: () => store.forget({ discard: true }),
       delete: () => notes.delete('r'),
       deleteMany: () => notes.deleteMany(['r']),
       transaction: () => store.transaction((tx) => tx.collection('notes').delete('r')),

@@ -1,6 +1,6 @@
 /** The options of a collection: defaults, schemas, renamed and computed fields. */
 import { add, defineCollection, defineSchema, increment, typed } from '@gossipstore/core';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { fieldsOf, skipTime } from './cards.js';
 import { errorsOf, failure, meet, member, temporaryFolder, withRows } from './store.js';
@@ -51,19 +51,48 @@ it('stores the output of a schema, and undoes that', async () => {
   expect(fieldsOf(await rows.get('r'))).toEqual({ text: 'a' });
 });
 
-it.each([
-  ['keeps', 'the stored row', 'old', ' a'],
-  ['transforms', 'an insert that will do nothing', 'new', 'a'],
-])('%s an update with the stored value while a view shows %s', async (_verb, _shown, list, expected) => {
-  const store = await member();
-  await store.collection('rows').insert({ id: 'r', list: 'old', text: ' a' });
-  const { rows } = await withRows(store, defineCollection(z.object({ list: z.string(), text: z.string().trim() })));
-  const view = rows.view({ where: { list } });
-  view.subscribe(() => {});
-  await view.ready;
-  rows.insert({ id: 'r', list: 'new', text: 'b' }, { ifMissing: true });
-  await rows.update('r', { text: ' a' });
-  expect(fieldsOf(await rows.get('r'))).toEqual({ list: 'old', text: expected });
+describe.each(['old', 'new', 'neither'])('beside a view of the list %s, an update to an untrimmed text', (list) => {
+  const ignored = { id: 'r', list: 'new', text: 'b' };
+
+  async function storedUntrimmed() {
+    const store = await member();
+    await store.collection('rows').insert({ id: 'r', list: 'old', text: ' a' });
+    const { rows } = await withRows(store, defineCollection(z.object({ list: z.string(), text: z.string().trim() })));
+    const view = rows.view({ where: { list } });
+    view.subscribe(() => {});
+    await view.ready;
+    const expectText = async (text: string) => {
+      expect(view.current.map(fieldsOf)).toEqual(list === 'old' ? [{ list, text }] : []);
+      expect(fieldsOf(await rows.get('r'))).toEqual({ list: 'old', text });
+    };
+    return { rows, view, expectText };
+  }
+
+  it.each([true, false])(
+    'keeps the stored one after an insert that does nothing (ifMissing: %s)',
+    async (ifMissing) => {
+      const { rows, expectText } = await storedUntrimmed();
+      rows.insert(ignored, { ifMissing }).catch(() => {});
+      await rows.update('r', { text: ' a' });
+      await expectText(' a');
+    },
+  );
+
+  it('is trimmed after a function has replaced the stored one', async () => {
+    const { rows, expectText } = await storedUntrimmed();
+    void rows.update('r', () => ({ text: 'b' }));
+    await rows.update('r', { text: ' a' });
+    await expectText('a');
+  });
+
+  it('is shown at once in a new row', async () => {
+    const { rows, view } = await storedUntrimmed();
+    rows.insert({ id: 's', list, text: 'b' });
+    const updated = rows.update('s', { text: ' c' });
+    expect(view.current.at(-1)?.text).toBe('c');
+    await updated;
+    expect([view.current.at(-1)?.text, (await rows.get('s'))?.text]).toEqual(['c', 'c']);
+  });
 });
 
 it('keeps the fields and properties that an older schema does not know', async () => {

@@ -8,6 +8,7 @@ import { asyncDispose } from './built-in.js';
 import { checkFile, checkFlag, checkFunction, checkOptions, invalidOptions } from './check.js';
 import { seedOrderKeys } from './collections/between.js';
 import type { Collection } from './collections/collection.js';
+import { untilCopied } from './collections/copies.js';
 import { revertDocuments } from './documents/revert.js';
 import { toError, toFailure } from './engine/failure.js';
 import type { Simulation } from './engine/host.js';
@@ -378,7 +379,11 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
       await writer.history.forget();
       return revertDocuments(restored, this.internals);
     };
-    const restore = async () => applyBackup(await readBackup(blob), files, rest, apply);
+    const copied = untilCopied('the backup was not restored', files.replica);
+    const restore = async () => {
+      await copied;
+      return applyBackup(await readBackup(blob), files, rest, apply);
+    };
     pending.flush();
     const restored = await pending.add(scheduler.exclusive(restore));
     await this.#shown();
@@ -461,8 +466,10 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */
   async forget(options?: Pick<ForgetOptions, 'discard'>): Promise<void> {
-    const { pending, scheduler, name, place } = this.internals;
+    const { pending, scheduler, files, name, place } = this.internals;
     const { discard } = checkOptions('forget', options, ['discard']);
+    const copied = untilCopied('the store was not forgotten', files.replica);
+    if (copied) await copied;
     const settled = !discard && pending.allSettled();
     if (settled) await settled;
     const saved = !discard && this.internals.documents.save();

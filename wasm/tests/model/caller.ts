@@ -134,9 +134,7 @@ export class Caller {
   #write(method: 'update' | 'upsert', id: string, changes: readonly Change[]): void {
     const { model } = this.#scene;
     const isMissing = method === 'update' && !model.rows.has(id);
-    // An update is compared with the row that views show, even if they lag behind earlier calls.
-    const lagging = this.#lateRows.has(id) ? this.#client.shown(id) : undefined;
-    if (!isMissing) model.upsert(id, this.#stored(changes, lagging ?? model.get(id)));
+    if (!isMissing) model.upsert(id, this.#stored(changes, model.get(id)));
     const call = () => this.#client.rows[method](id, this.#argument(changes));
     this.#shown(id, () =>
       this.#expect(`${method} ${id} ${changes.map(describeChange)}`, call(), isMissing ? 'NoSuchRow' : undefined),
@@ -146,7 +144,7 @@ export class Caller {
   #insert(): void {
     const [id, fields] = [this.#ownRow(), fieldsOf(this.#dice)];
     // Views that do not hold an existing row cannot know that the insert does nothing.
-    if (this.#scene.model.rows.has(id) && !this.#client.shown(id)) this.#lateRows.add(id);
+    if (this.#scene.model.rows.has(id) && !this.#client.shows(id)) this.#lateRows.add(id);
     const ifMissing = this.#dice.chance(0.5);
     const expected = this.#scene.model.rows.has(id) && !ifMissing ? 'RowExists' : { id };
     this.#scene.model.insert(id, this.#storedFields(fields));
@@ -300,7 +298,7 @@ export class Caller {
 
   /** Makes a write. If a view holds its row, all views must show it when the call returns. */
   #shown(id: string, write: () => void): void {
-    if (!this.#client.shown(id)) this.#lateRows.add(id);
+    if (!this.#client.shows(id)) this.#lateRows.add(id);
     write();
     if (!this.#lateRows.has(id)) this.#client.checkShown(id, this.#plan.fieldsOf(this.#tab, id));
   }

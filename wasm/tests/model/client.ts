@@ -66,9 +66,9 @@ export class Client {
     return this.#views.map(({ query }) => query);
   }
 
-  /** Returns the row from the first view that contains it. */
-  shown(id: string): Fields | undefined {
-    return this.#views.flatMap(({ view }) => view.current).find((row) => row.id === id);
+  /** Returns whether a view shows this row. */
+  shows(id: string): boolean {
+    return this.#views.some(({ view }) => view.current.some((row) => row.id === id));
   }
 
   /** Checks these fields of a row, wherever a view shows it. */

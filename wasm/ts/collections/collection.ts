@@ -1,5 +1,6 @@
 /** Collections: rows whose fields merge one by one. The rules are in `core/src/rows`. */
 import { checkEntry, checkIterable, checkOptions, invalidOptions } from '../check.js';
+import { areEqual } from '../codec/equal.js';
 import type { Documents } from '../documents/documents.js';
 import type { StatusTracker } from '../engine/status-tracker.js';
 import { type BatchOptions, checkBatch, ListSplitter, writeBatch } from '../operations/batch.js';
@@ -17,6 +18,7 @@ import { FieldEditor } from './field-editor.js';
 import type { Query } from './query.js';
 import { checkEdits, recordEdits, withOutput } from './resolve-edits.js';
 import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowConflict, RowFields } from './row.js';
+import { own, type RowCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import { RowReads } from './row-reads.js';
 import {
@@ -306,25 +308,49 @@ export class Collection<T = Record<string, unknown>, New = T> {
   }
 
   #update(method: UpdateMethod, id: string, change: Change): Promise<void> {
-    const edits = typeof change === 'function' ? undefined : this.#checkedNow(method, id, change);
-    if (edits) return this.#store.writer.write(this.#writes.update(method, id, edits).write);
-    return this.#store.pending.add(this.#readAndUpdate(method, id, change, true));
+    const { writer, pending } = this.#store;
+    const readFirst = () => pending.add(this.#readAndUpdate(method, id, change, true));
+    if (typeof change === 'function') return readFirst();
+    const edits = this.#checkedNow(method, id, change);
+    if (!edits) return readFirst();
+    const { write } = this.#writes.update(method, id, edits);
+    return this.#needsStoredRow(method, id, change) ? writer.preview(write, readFirst) : writer.write(write);
+  }
+
+  /**
+   * A value that the validator transforms is kept if the row has it already, and is transformed
+   * otherwise. So the result depends on the row, and a view that lags behind cannot decide it.
+   */
+  #needsStoredRow(method: UpdateMethod, id: string, edits: readonly Edit[]): boolean {
+    const cell = this.#format.definition.validator && this.#reads.table.seen(id);
+    if (!cell || cell.problem !== undefined || !this.#mayLag(cell)) return false;
+    const { results, output } = checkEdits(method, this.#format, cell, edits);
+    return [...results].some(([name, result]) => !areEqual(result, own(output, name)));
+  }
+
+  /**
+   * Returns whether earlier calls may leave a row in another state than the views show. An insert
+   * that the engine has not confirmed may find its id taken, and a waiting call is not shown yet.
+   */
+  #mayLag(cell: RowCell): boolean {
+    return cell.version === undefined || this.#store.scheduler.isBusy;
   }
 
   /** Returns the edits to write at once, or `undefined` if the row has to be read first. */
   #checkedNow(method: UpdateMethod, id: string, edits: readonly Edit[]): readonly Edit[] | undefined {
     if (!this.#writes.needsRow(edits)) return edits;
     const cell = this.#reads.table.seen(id);
+    if (!cell) return undefined;
     try {
-      const resolved = cell && this.#writes.resolve(method, id, cell, edits, true);
+      const resolved = this.#writes.resolve(method, id, cell, edits, true);
       // An earlier call that views do not show yet may have written a field that seems converted.
       const isKept = ({ name, kind }: Edit) =>
         !this.#format.definition.upgrades.has(name) ||
-        resolved?.some((edit) => edit.name === name && edit.kind === kind);
+        resolved.some((edit) => edit.name === name && edit.kind === kind);
       return edits.every(isKept) ? resolved : undefined;
     } catch (error) {
       // An earlier call that views do not show yet may make the change valid.
-      if (this.#store.scheduler.isBusy) return undefined;
+      if (this.#mayLag(cell)) return undefined;
       throw error;
     }
   }

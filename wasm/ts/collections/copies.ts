@@ -4,6 +4,7 @@
  */
 import { isPlainObject } from '../built-in.js';
 import { rowKey } from '../engine/operation.js';
+import { GossipStoreError } from '../errors.js';
 import { filesIn } from '../files/attachments.js';
 import type { RowCell } from './row-cell.js';
 
@@ -39,4 +40,26 @@ export function trackCopy<T>(write: (notice: (fields: unknown) => void) => Promi
 /** Returns the copies that are being written now. */
 export function pendingCopies(): readonly Copy[] {
   return [...copies];
+}
+
+/**
+ * Waits for the copies of a row that is about to be deleted, or with no `key` for those of all
+ * rows of the replica. `undefined` if there are none. Rejects if one fails.
+ * @param outcome begins the error's message, such as "the store was not cleared"
+ */
+export function untilCopied(
+  outcome: string,
+  replica: string | object,
+  key?: string,
+  pending = pendingCopies(),
+): Promise<unknown> | undefined {
+  const awaited = pending.filter(({ sources }) => (key ? sources.get(replica)?.has(key) : sources.has(replica)));
+  if (awaited.length === 0) return undefined;
+  const copied = Promise.all(awaited.map(({ done }) => done)).catch((cause) => {
+    const code = cause instanceof GossipStoreError ? cause.code : 'NotDurable';
+    throw new GossipStoreError(code, `${outcome}, because a copy has failed: ${cause?.message ?? cause}`, { cause });
+  });
+  // The caller awaits it only when its call has its turn.
+  copied.catch(() => {});
+  return copied;
 }

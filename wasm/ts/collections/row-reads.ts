@@ -128,7 +128,7 @@ export class RowReads {
       filter: query.filter,
       itemOf: (cell) => this.#itemOf(cell, query),
       count: hasTotal
-        ? (isFirstPage) => this.#scheduler.callNow({ call: 'query', ...query.request('count', 0), isFirstPage })
+        ? (isFirstPage) => this.#scheduler.callForView({ call: 'query', ...query.request('count', 0), isFirstPage })
         : undefined,
     };
     return this.#views.view(
@@ -178,7 +178,7 @@ export class RowReads {
         const request = { call: 'query', ...requestOf(size, after), isFirstPage } as const;
         const { rows, last, revision } = await (isFirstPage
           ? this.#scheduler.call(request)
-          : this.#scheduler.callNow(request));
+          : this.#scheduler.callForView(request));
         return { cells: rows.map((row) => toCell(row, this.#files)), last, revision };
       },
     };

@@ -17,7 +17,7 @@ import type { Sibling } from '../operations/siblings.js';
 import type { Access, Write } from '../operations/writer.js';
 import type { Table } from '../views/table.js';
 import { type CollectionDefinition, isName } from './collection-definition.js';
-import { pendingCopies, sourceCells } from './copies.js';
+import { pendingCopies, sourceCells, untilCopied } from './copies.js';
 import { applyEdit, type Edit, toEdit } from './edit.js';
 import { checkEdits, resolveEdits } from './resolve-edits.js';
 import { type Inserted, type InsertOptions, RESERVED_FIELDS } from './row.js';
@@ -175,28 +175,17 @@ export class RowWrites {
 
   /** @param copies those that were pending at the call */
   delete(id: string, copies = pendingCopies()): RowWrite {
-    const awaited = copies.filter(({ sources }) => sources.get(this.#replica)?.has(rowKey(this.#collection, id)));
-    const refuse = (cause: GossipStoreError) => {
-      if (!(cause instanceof GossipStoreError))
-        throw new GossipStoreError('NotDurable', `the row ${id} was not deleted, because its copy was aborted`, {
-          cause,
-        });
-      throw new GossipStoreError(
-        cause.code,
-        `the row ${id} was not deleted, because its copy has failed: ${cause.message}`,
-        { cause },
-      );
-    };
+    const copied = untilCopied(`the row ${id} was not deleted`, this.#replica, rowKey(this.#collection, id), copies);
     return {
       size: id.length,
       apply: () => undefined,
       write: (show) => {
         const operation: WriteOperation = { delete: [this.#collection, id, show && this.#table.seen(id)?.version] };
         show?.(this.#table, id, () => undefined);
-        if (awaited.length === 0) return operation;
+        if (!copied) return operation;
         return postpone(
           operation,
-          Promise.all(awaited.map(({ done }) => done)).then(() => operation, refuse),
+          copied.then(() => operation),
         );
       },
     };

@@ -75,6 +75,19 @@ export class Scheduler {
     }
   }
 
+  /**
+   * Sends a view's query after that of its first page, ahead of all held requests. The view learns
+   * their effects from its patches and from events. It must not wait for them: a held delete may
+   * wait for a copy, and that copy resolves only when the view is complete.
+   */
+  async callForView<R extends RequestOf<'query' | 'scan'>>(request: R): Promise<Reply<R>> {
+    try {
+      return await this.#forward(request);
+    } catch (error) {
+      rethrow(error);
+    }
+  }
+
   /** Sends a request after all earlier calls. */
   call<R extends Request>(request: R): Promise<Reply<R>> {
     this.count += 1;

@@ -2,6 +2,7 @@
  * Sends the writes of one opening to the engine, in the order of the calls. Views show them at
  * once, the status counts them, and the history records them.
  */
+import { untilCopied } from '../collections/copies.js';
 import type { Environment } from '../engine/environment.js';
 import { rethrow, toError } from '../engine/failure.js';
 import type { Reply, RequestOf, WriteReply } from '../engine/host.js';
@@ -83,6 +84,17 @@ export class Writer {
     return this.#write([write], 'put' in write && write.put[2] ? ATOMIC : SINGLE);
   }
 
+  /** Shows a write in the views, without sending it, until `commit` has stored its own version. */
+  preview(write: Write, commit: () => Promise<void>): Promise<void> {
+    const { views, environment } = this.#store;
+    const reply = views.show((show) => {
+      if (typeof write === 'function') write(show, environment.turnTime());
+      // `commit` resolves when the views show its result, so there is no revision to wait for.
+      return commit().then(() => ({ revision: 0 }));
+    });
+    return reply.then(() => views.settled());
+  }
+
   /** Returns the field of a new editor. Only the latest one is told of other writes. */
   beginEditing(collection: string, id: string, field: string): EditedField {
     this.#edited = new EditedField(collection, id, field);
@@ -124,13 +136,16 @@ export class Writer {
     };
   }
 
-  /** Deletes every key and row. */
+  /** Deletes every key and row, after the pending copies of rows have been made. */
   clear(): Promise<void> {
-    const { scheduler, views } = this.#store;
+    const { scheduler, views, files } = this.#store;
     if (this.#edited) this.#edited.isSuperseded = true;
+    const request = { call: 'clear' } as const;
+    const copied = untilCopied('the store was not cleared', files.replica);
+    const prepare = copied && ((earlier: Promise<unknown>) => copied.finally(() => earlier).then(() => request));
     const reply = views.show((show) => {
       views.clear(show);
-      return scheduler.write(() => scheduler.send({ call: 'clear' }));
+      return scheduler.write(() => scheduler.send(request, prepare));
     });
     return this.#whenShown(this.#track(reply, ATOMIC));
   }

@@ -165,7 +165,7 @@ export class KeyViews {
         } as const;
         const { keys, values, next, revision } = await (isFirstPage
           ? this.#scheduler.call(request)
-          : this.#scheduler.callNow(request));
+          : this.#scheduler.callForView(request));
         const cells = keys.slice(0, count).map((key, i) => new KeyCell(key, values[i] as ValueBytes, this.#files));
         return { cells, last: keys.length > count ? keys[count - 1] : next, revision };
       },
