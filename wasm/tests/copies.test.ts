@@ -58,6 +58,17 @@ it.each(['clear', 'forget'] as const)('moves a row without `await` before %s', a
   await expectWhole(target);
 });
 
+it('takes no move into a store whose `forget` waits for a copy', async () => {
+  const [forgotten, kept] = [await filled(), await filled()];
+  void kept.notes.insert({ ...forgotten.note, id: 'saved' });
+  await Promise.all([
+    forgotten.store.forget({ discard: true }),
+    failure('Closed', () => forgotten.notes.insert({ ...kept.note, id: 'lost' })),
+    failure('Closed', () => kept.notes.delete('r')),
+  ]);
+  for (const id of ['r', 'saved']) await expectWhole(kept.store, id);
+});
+
 it.each(['delete', 'clear'] as const)('does not hang in %s while a view waits to show the copy', async (method) => {
   const { store, notes, note } = await filled();
   await notes.insertMany(Array.from({ length: 100 }, (_, n) => ({ id: `z${n}` })));
@@ -83,7 +94,8 @@ it.each(['delete', 'deleteMany', 'transaction', 'clear', 'restore', 'forget'] as
   'keeps the source of a failed copy from %s',
   async (method) => {
     const { store, notes, note } = await filled();
-    const target = (await notebook()).collection('notes');
+    const other = await notebook();
+    const target = other.collection('notes');
     await target.insert({ id: 'r' });
     const empty = await (await notebook()).export();
     const remove = {
@@ -98,6 +110,8 @@ it.each(['delete', 'deleteMany', 'transaction', 'clear', 'restore', 'forget'] as
       () => target.insert(note),
       () => target.insert({ id: 'r', files: note.files ?? {} }),
       () => target.insertMany([{ ...note }]),
+      () => other.transaction((tx) => void tx.collection('notes').insert(note)),
+      () => store.transaction((tx) => void tx.collection('notes').insert(note)),
     ];
     for (const copy of copies) await Promise.all([failure('RowExists', copy), failure('RowExists', remove)]);
     await expectWhole(store);

@@ -95,6 +95,26 @@ describe.each(['old', 'new', 'neither'])('beside a view of the list %s, an updat
   });
 });
 
+it('validates an update with the earlier calls that a view does not show yet', async () => {
+  const { store, rows } = await withRows(
+    await member(),
+    defineCollection(z.object({ n: z.number().max(2), a: z.string() })),
+  );
+  const view = rows.view();
+  view.subscribe(() => {});
+  await rows.insert({ id: 'r', n: 0, a: '' });
+  await Promise.all([
+    rows.update('r', ({ n }) => ({ n: n + 2 })),
+    failure('InvalidRow', () => rows.update('r', { n: increment(1) })),
+  ]);
+  expect(view.current.map(({ n }) => n)).toEqual([2]);
+  await Promise.all([
+    store.transaction((tx) => [tx.collection('rows').get('r'), tx.collection('rows').delete('r')]),
+    failure('InvalidRow', () => rows.upsert('r', { n: 1 } as never)),
+  ]);
+  expect(view.current).toEqual([]);
+});
+
 it('keeps the fields and properties that an older schema does not know', async () => {
   const store = await member();
   const newer = store.collection('rows');

@@ -469,13 +469,15 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     const { pending, scheduler, files, name, place } = this.internals;
     const { discard } = checkOptions('forget', options, ['discard']);
     const copied = untilCopied('the store was not forgotten', files.replica);
-    if (copied) await copied;
     const settled = !discard && pending.allSettled();
     if (settled) await settled;
     const saved = !discard && this.internals.documents.save();
     if (saved) await saved;
     // A write between the check and the deletion would be lost.
-    await scheduler.exclusive(async () => forget(name, place, discard));
+    await scheduler.exclusive(async () => {
+      if (copied) await copied;
+      await forget(name, place, discard);
+    });
   }
 
   /**

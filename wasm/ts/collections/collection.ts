@@ -1,6 +1,5 @@
 /** Collections: rows whose fields merge one by one. The rules are in `core/src/rows`. */
 import { checkEntry, checkIterable, checkOptions, invalidOptions } from '../check.js';
-import { areEqual } from '../codec/equal.js';
 import type { Documents } from '../documents/documents.js';
 import type { StatusTracker } from '../engine/status-tracker.js';
 import { type BatchOptions, checkBatch, ListSplitter, writeBatch } from '../operations/batch.js';
@@ -18,7 +17,7 @@ import { FieldEditor } from './field-editor.js';
 import type { Query } from './query.js';
 import { checkEdits, recordEdits, withOutput } from './resolve-edits.js';
 import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowConflict, RowFields } from './row.js';
-import { own, type RowCell } from './row-cell.js';
+import type { RowCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import { RowReads } from './row-reads.js';
 import {
@@ -314,26 +313,18 @@ export class Collection<T = Record<string, unknown>, New = T> {
     const edits = this.#checkedNow(method, id, change);
     if (!edits) return readFirst();
     const { write } = this.#writes.update(method, id, edits);
-    return this.#needsStoredRow(method, id, change) ? writer.preview(write, readFirst) : writer.write(write);
-  }
-
-  /**
-   * A value that the validator transforms is kept if the row has it already, and is transformed
-   * otherwise. So the result depends on the row, and a view that lags behind cannot decide it.
-   */
-  #needsStoredRow(method: UpdateMethod, id: string, edits: readonly Edit[]): boolean {
-    const cell = this.#format.definition.validator && this.#reads.table.seen(id);
-    if (!cell || cell.problem !== undefined || !this.#mayLag(cell)) return false;
-    const { results, output } = checkEdits(method, this.#format, cell, edits);
-    return [...results].some(([name, result]) => !areEqual(result, own(output, name)));
+    // The row decides whether a validator accepts a value, and whether it transforms it. If the
+    // views may be behind, they only show their guess, and the stored row decides.
+    const isGuess = this.#format.definition.validator && this.#mayLag(this.#reads.table.seen(id));
+    return isGuess ? writer.preview(write, readFirst) : writer.write(write);
   }
 
   /**
    * Returns whether earlier calls may leave a row in another state than the views show. An insert
    * that the engine has not confirmed may find its id taken, and a waiting call is not shown yet.
    */
-  #mayLag(cell: RowCell): boolean {
-    return cell.version === undefined || this.#store.scheduler.isBusy;
+  #mayLag(cell: RowCell | undefined): boolean {
+    return cell?.version === undefined || this.#store.scheduler.isBusy;
   }
 
   /** Returns the edits to write at once, or `undefined` if the row has to be read first. */

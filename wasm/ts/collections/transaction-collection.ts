@@ -52,6 +52,7 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
 
   insert(row: NewRow<New>, options?: InsertOptions): Inserted {
     const id = this.#writes.idOf(row);
+    this.#tx.givenRows.push(row);
     const copied = this.#writes.copyDocuments('insert', row, this.#tx.read);
     const write = this.#writes.insert('insert', id, copied, checkInsert('insert', options));
     return this.#tx.require(toInserted(id, Promise.resolve(this.#step('insert', id, () => this.#write(id, write)))));
@@ -65,6 +66,7 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
   }
 
   upsert(id: string, fields: RowFields<New>): Promise<void> {
+    this.#tx.givenRows.push(fields);
     return this.#update(upsertMethod(fields), id, fields);
   }
 

@@ -40,6 +40,8 @@ export class Transaction<S extends Schema = Schema> {
   readonly read: Access['read'];
   /** @internal The copies that were pending when the transaction was called. */
   readonly copies: readonly Copy[];
+  /** @internal The arguments of its inserts and upserts, which may be copies of rows. */
+  readonly givenRows: unknown[] = [];
   readonly #collection: TransactionStore['collection'];
   readonly #writes = new Map<string, Put>();
   readonly #readSet = new Map<string, Context>();

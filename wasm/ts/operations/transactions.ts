@@ -1,4 +1,4 @@
-import { pendingCopies } from '../collections/copies.js';
+import { pendingCopies, trackCopy } from '../collections/copies.js';
 import { GossipStoreError } from '../errors.js';
 import { Transaction, type TransactionStore } from './transaction.js';
 import type { Access } from './writer.js';
@@ -56,7 +56,7 @@ export class Transactions {
     let release = () => {};
     const exclusive = () => this.#exclusive?.(new Promise((resolve) => (release = resolve)));
     try {
-      return await this.#repeat(callback, exclusive);
+      return await trackCopy((notice) => this.#repeat(callback, exclusive, notice));
     } finally {
       release();
     }
@@ -65,6 +65,7 @@ export class Transactions {
   async #repeat<T>(
     callback: (tx: Transaction) => T | PromiseLike<T>,
     exclusive: () => Promise<Access> | undefined,
+    noticeCopy: (fields: unknown) => void,
   ): Promise<T> {
     const copies = pendingCopies();
     let acquired: Promise<Access> | undefined;
@@ -79,6 +80,9 @@ export class Transactions {
       let outcome: { result: T } | { error: unknown };
       try {
         const pending = this.#call(callback, tx);
+        // An `async` callback has no place among the calls. A later delete that waited for it would
+        // hold up its reads of that row for ever.
+        if (!isPromiseLike(pending)) for (const row of tx.givenRows) noticeCopy(row);
         if (!isPromiseLike(pending) && tx.hasSteps) acquired ??= exclusive();
         outcome = { result: isPromiseLike(pending) ? await pending : pending };
         if (tx.hasSteps) await tx.finishSteps();
