@@ -192,6 +192,7 @@ impl From<MembersError> for Failure {
                 "LimitReached"
             }
             MembersError::Refused(MemberError::SignedOut | MemberError::LaterKeys) => "SignedOut",
+            MembersError::Refused(MemberError::KeysFromFuture) => "WrongClock",
             MembersError::NotAccepted => "AwaitingApproval",
             MembersError::Refused(_) | MembersError::RelaysFixed => "InvalidOptions",
             MembersError::MailboxUnreachable | MembersError::NoWriterLinked => "MailboxUnreachable",

@@ -18,6 +18,7 @@ const HASHES: Record<number, string> = {
   21: 'a261d9b060a21209',
   22: '6677d3995372227c',
   23: '8c5357c48f0e3732',
+  24: 'a9f8ef98e509cbba',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -52,7 +52,8 @@ export type ErrorCode =
   | 'ValueCorrupt'
   | 'ValueLost'
   | 'ValueNotStorable'
-  | 'WritesRejected';
+  | 'WritesRejected'
+  | 'WrongClock';
 
 /**
  * Every error that this package throws, except `RangeError` from `LRUCache`. Tell errors apart by

@@ -104,6 +104,13 @@ impl Entry {
         }
     }
 
+    /// Returns the generation of the member's keys when it was added. Only an adopted member can
+    /// have one above 0.
+    pub fn member_generation(&self) -> u64 {
+        let seeds = self.membership.delegation().into_iter().flat_map(|keys| &keys.later);
+        seeds.map(|(generation, _)| *generation).max().unwrap_or(0)
+    }
+
     /// Returns whether an operation is the member's rekey to this generation.
     pub fn is_rekey(&self, rekey: &Operation, generation: u64) -> bool {
         rekey.generation() == generation

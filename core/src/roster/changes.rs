@@ -239,7 +239,7 @@ impl Roster {
         // A new key would take back a leave.
         let me = self.log.member(&self.keys.identity()).filter(|me| me.role.is_some());
         let me = me.ok_or(MemberError::NotAMember)?;
-        let next = self.keys.at(self.next_generation(random, now)?);
+        let next = self.keys.at(self.next_generation(&[], random, now)?);
         self.rekey_to(&next.ok_or(MemberError::NeedsRoot)?, me, packs, now)
     }
 

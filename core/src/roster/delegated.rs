@@ -16,6 +16,10 @@ const LOST_NOTES_MAX: usize = 8_192;
 /// No note with an entry is shorter. A thief could sign more short ones than a device keeps.
 const ENTRY_NOTE_BYTES_MIN: usize = 256;
 
+/// How far a generation may be ahead of the relay's time although no clock is wrong. Each rekey
+/// within one second adds a second, and a device knows the relay's time only to a few seconds.
+const GENERATION_LEAD_SECONDS_MAX: u64 = 60;
+
 impl Roster {
     /// Takes further keys of this member, after its account has signed in again.
     pub fn use_delegation(&mut self, given: &Delegation, now: Timestamp) {
@@ -71,12 +75,16 @@ impl Roster {
     /// Returns the generation for a rekey now. `random` keeps two devices from choosing the same,
     /// and the clock lets the later choice win.
     ///
+    /// The result also exceeds `others`: the generations of the members that will get the same
+    /// one. Those from the future are left out, because a thief can list any number.
+    ///
     /// # Errors
     /// If modified software has used the last generation.
-    pub fn next_generation(&self, random: u32, now: Timestamp) -> Result<u64, MemberError> {
+    pub fn next_generation(&self, others: &[u64], random: u32, now: Timestamp) -> Result<u64, MemberError> {
         let unless = |bug, value| if self.mutated.is(bug) { 0 } else { value };
-        let seconds = unless(Mutation::GenerationIsCounter, self.earliest_seconds(now));
-        let seconds = seconds.max((self.last_generation() >> 32) + 1);
+        let others = others.iter().copied().filter(|other| !self.is_from_future(*other, now));
+        let last = others.fold(self.last_generation(), u64::max);
+        let seconds = unless(Mutation::GenerationIsCounter, self.earliest_seconds(now)).max((last >> 32) + 1);
         let high = seconds.checked_mul(1 << 32).ok_or(MemberError::Overruled)?;
         Ok(high | unless(Mutation::GenerationNotRandom, random.into()))
     }
@@ -120,7 +128,10 @@ impl Roster {
         let keys = self.keys.with_authority(authority).ok_or(MemberError::NeedsRoot)?;
         let next = keys.at(authority.generation).ok_or(MemberError::NeedsRoot)?;
         if self.last_generation() > authority.generation {
-            return Err(MemberError::LaterKeys);
+            return Err(match self.is_from_future(self.last_generation(), now) {
+                true => MemberError::KeysFromFuture,
+                false => MemberError::LaterKeys,
+            });
         }
         match self.log.member(&keys.identity()) {
             Some(me) if me.generation() == authority.generation => Ok(Vec::new()),
@@ -157,6 +168,10 @@ impl Roster {
         } else {
             Ok(())
         }
+    }
+
+    fn is_from_future(&self, generation: u64, now: Timestamp) -> bool {
+        generation >> 32 > self.latest_seconds(now).saturating_add(GENERATION_LEAD_SECONDS_MAX)
     }
 
     fn last_generation(&self) -> u64 {

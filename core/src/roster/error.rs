@@ -38,6 +38,8 @@ pub enum MemberError {
     NeedsRoot,
     /// The member has the keys of a later lock-out.
     LaterKeys,
+    /// The member's keys were made by a device whose clock was ahead, and that time has not come.
+    KeysFromFuture,
     /// Another device has signed this one out.
     SignedOut,
 }
@@ -62,7 +64,8 @@ impl fmt::Display for MemberError {
             Self::LogFull => "this admin's part of the membership log is full; compact it, and try again",
             Self::Overruled => "an admin with modified software has blocked this change; the owner has to remove that admin",
             Self::NeedsRoot => "this needs the phrase of the account; call its `handOver`, or its `signOutOthers`, which also compacts",
-            Self::LaterKeys => "the store has newer keys than this call would give it; check this device's clock, and sign others out once more",
+            Self::LaterKeys => "the store has newer keys than this call would give it; sign others out once more",
+            Self::KeysFromFuture => "a device whose clock was ahead has dated the keys of the store in the future; sign others out again after that time, or copy the data into a new store",
             Self::SignedOut => "another device has signed this one out; sign in again",
             Self::RemovalPending => "another admin has removed this member, so it stays only while it is an admin; remove it, and invite it again",
         })

@@ -174,9 +174,13 @@ impl Account {
         let random = u32::from_le_bytes(members.random_bytes()?);
         let generation = match resumes {
             true => self.keys().generation(),
-            false => self
-                .store
-                .read_roster(|roster, now| roster.next_generation(random, now))?,
+            // Each store gets the account's generation, and accepts only one above its own. An
+            // adopted store may have got its own from a device with a later clock.
+            false => {
+                let listed = Vec::from_iter(self.entries().await?.values().map(Entry::member_generation));
+                self.store
+                    .read_roster(|roster, now| roster.next_generation(&listed, random, now))?
+            }
         };
         if generation > 0 {
             members.lock_out(&root.own_authority(generation), force).await?;

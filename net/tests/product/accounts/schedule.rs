@@ -155,11 +155,6 @@ impl World {
             for client in &clients {
                 let outcome = self.sign_in(*client);
                 self.log.push(format!("final sign-in: device {client}: {outcome:?}"));
-                // The remedy of the guide, if a slow clock has dated a lock-out before an adoption.
-                if self.oracle.has_wrong_clock && outcome.is_err_and(|error| error.contains("LaterKeys")) {
-                    self.set_clock(*client, 0);
-                    self.lock_out(*client, false)?;
-                }
             }
             self.rest();
         }
@@ -281,7 +276,10 @@ impl World {
         self.log.push(format!("    kind {kind}"));
         let added = match kind {
             0 => self.create(client),
-            1 => self.create_and_adopt(client),
+            1 => {
+                let rekeys = self.random.chance(50);
+                self.create_and_adopt(client, rekeys)
+            }
             2 => self.join(client, MemberRole::Reader),
             _ => self.join(client, MemberRole::Writer),
         };
@@ -296,7 +294,7 @@ impl World {
         Ok(())
     }
 
-    fn set_clock(&mut self, client: usize, error: i64) {
+    pub(super) fn set_clock(&mut self, client: usize, error: i64) {
         self.clients[client].clock_error = error;
         let time = Timestamp(self.network.now.saturating_add_signed(error));
         for node in self.clients[client].nodes() {

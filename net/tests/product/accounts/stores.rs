@@ -128,14 +128,13 @@ impl World {
         Ok(at)
     }
 
-    /// Writes to a store outside the account, and adopts it. Its keys may have been replaced.
-    pub(super) fn create_and_adopt(&mut self, client: usize) -> Flow<usize> {
+    /// Writes to a store outside the account, and adopts it. With `rekeys`, it gets new keys.
+    pub(super) fn create_and_adopt(&mut self, client: usize, rekeys: bool) -> Flow<usize> {
         let generation = self.handle(self.list(client)?).generation();
         let secret = Secret::new(self.random.bytes());
         self.oracle.secrets.push(secret.bytes().to_vec());
         let old = self.add_node_of(client, Options::new("old").secret(secret));
         let store = self.handle(old);
-        let rekeys = self.random.chance(50);
         let prepared = self.call(old, async move {
             store.transact(vec![put("adopted canary", "canary")]).await?;
             if rekeys {
@@ -144,8 +143,6 @@ impl World {
                 Ok(())
             }
         });
-        // A lock-out within the same second could get a lower generation.
-        self.network.wait(2 * SECOND);
         let slot = prepared.and_then(|()| self.adopt(client, old));
         self.network.crash(old);
         let store = self.track(client, slot?, generation);

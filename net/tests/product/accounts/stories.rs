@@ -86,6 +86,18 @@ pub(super) fn the_owner_locks_out_again_and_again(world: &mut World) -> Flow {
     Ok(())
 }
 
+/// The first device rekeys and adopts, and the second locks out. Their clocks err by these minutes.
+pub(super) fn a_lock_out_follows_an_adoption(world: &mut World, clock_errors: [i64; 2]) -> Flow {
+    for (client, minutes) in clock_errors.into_iter().enumerate() {
+        world.set_clock(client, minutes * MINUTE as i64);
+    }
+    world.sign_in(1)?;
+    world.create_and_adopt(0, true)?;
+    world.lock_out(1, false)?;
+    world.check_secured(1);
+    Ok(())
+}
+
 fn a_device_signs_out_before_a_lock_out(world: &mut World) -> Flow {
     let store = world.create(0)?;
     world.write(Some(0), store)?;
