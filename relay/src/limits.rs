@@ -42,6 +42,10 @@ pub struct Limits {
     /// Rate limit for everything that one address sends through its circuits, in bytes per second,
     /// after the same burst. Its downloads from mailboxes have the same limit.
     pub address_bytes_per_second: u64,
+    /// Interval of pings. A member that disappears without closing its connection keeps its
+    /// reservation until two pings in a row are unanswered, or until it reserves on a new
+    /// connection. The command has no option for it.
+    pub ping_interval: Duration,
 }
 
 impl Default for Limits {
@@ -55,6 +59,7 @@ impl Default for Limits {
             circuit_bytes: 1024 * MIB,
             circuit_bytes_per_second: MIB,
             address_bytes_per_second: 8 * MIB,
+            ping_interval: Duration::from_secs(20),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The options with which a store is opened.
 
 use gossipstore_core::cache;
-use gossipstore_net::{Endpoints, FileLimit, IceServer, Invitation, Membership, Options};
+use gossipstore_net::{Endpoints, Environment, FileLimit, IceServer, Invitation, Membership, Options};
 use serde::Deserialize;
 use tsify::Tsify;
 use wasm_bindgen::JsValue;
@@ -63,6 +63,9 @@ struct StoreOptions {
     needs_token: Option<bool>,
     #[tsify(optional, type = "'shared' | 'own' | undefined")]
     connection: Option<String>,
+    /// See `stall-factor.ts`.
+    #[tsify(optional, type = "number | undefined")]
+    stall_factor: Option<u32>,
 }
 
 #[derive(Deserialize, Tsify)]
@@ -112,6 +115,7 @@ pub(crate) fn read(options: JsValue) -> Result<(Options, Endpoints), Failure> {
                 true => FileLimit::Bytes(bytes as u64),
                 false => FileLimit::All,
             }),
+        environment: Environment::default().with_stall_factor(options.stall_factor.unwrap_or(1)),
         ..Options::new(options.name)
     };
     let node_options = node_options

@@ -8,6 +8,7 @@ use rand::{SeedableRng as _, rngs::StdRng};
 use crate::{
     discovery::requests::Requests,
     link::Links,
+    runtime::environment::Environment,
     transport::{direct, known_relays::KnownRelays},
 };
 
@@ -27,12 +28,13 @@ impl Behaviour {
         keypair: &Keypair,
         rng: &mut StdRng,
         relays: KnownRelays,
+        environment: &Environment,
         relay: relay::client::Behaviour,
         direct: direct::Behaviour,
     ) -> io::Result<Self> {
         let local = keypair.public().to_peer_id();
         Ok(Self {
-            links: Links::new(local, relays, StdRng::from_rng(rng)),
+            links: Links::new(local, relays, StdRng::from_rng(rng), environment.clone()),
             relay,
             direct,
             requests: Requests::new(keypair)?,

@@ -99,7 +99,7 @@ impl Endpoint {
         Ok(Self {
             subject: profile.subject,
             arrivals,
-            connections: Connections::new(profile.ice)?,
+            connections: Connections::new(profile.ice, environment)?,
             drivers: Vec::new(),
             next_key: 0,
             have_stores_changed: false,

@@ -14,6 +14,7 @@ use rand::rngs::StdRng;
 use super::behaviour::Behaviour;
 use crate::{
     discovery::reservation_expiry::Connection,
+    runtime::environment::Environment,
     storage::MaybeSend,
     transport,
     transport::{direct, known_relays::KnownRelays},
@@ -36,7 +37,7 @@ pub(super) fn spawn(task: impl Future<Output = ()> + MaybeSend + 'static) {
 }
 
 /// Builds a swarm. It does not listen or dial yet.
-pub(super) fn build(rng: &mut StdRng, relays: KnownRelays) -> io::Result<Swarm<Behaviour>> {
+pub(super) fn build(rng: &mut StdRng, relays: KnownRelays, environment: &Environment) -> io::Result<Swarm<Behaviour>> {
     // Each endpoint gets a new identity. Nobody can track a person from one visit to the next, and
     // two copies of a browser profile do not share an identity.
     let keypair = Keypair::generate_ed25519();
@@ -53,7 +54,7 @@ pub(super) fn build(rng: &mut StdRng, relays: KnownRelays) -> io::Result<Swarm<B
             (peer, StreamMuxerBox::new(connection))
         })
         .boxed();
-    let behaviour = Behaviour::new(&keypair, rng, relays, relay, direct)?;
+    let behaviour = Behaviour::new(&keypair, rng, relays, environment, relay, direct)?;
     #[cfg(target_arch = "wasm32")]
     let config = Config::with_wasm_executor();
     #[cfg(not(target_arch = "wasm32"))]

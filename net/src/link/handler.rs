@@ -14,8 +14,7 @@ use std::{
     time::Duration,
 };
 
-use futures::FutureExt as _;
-use futures_timer::Delay;
+use futures::{FutureExt as _, future::BoxFuture};
 use gossipstore_core::wire::FRAME_BYTES_MAX;
 use libp2p::{
     Stream,
@@ -30,13 +29,16 @@ use libp2p::{
 };
 use web_time::Instant;
 
-use crate::link::{
-    control::{CHANNEL_BYTES_MAX, ChannelId, with_channel},
-    error::LinkError,
-    flow_control::{RecvHalf, SendHalf},
-    framing::{Reader, Writer},
-    gossip_queue::GossipQueue,
-    ping::{PingAction, PingResult, Pings},
+use crate::{
+    link::{
+        control::{CHANNEL_BYTES_MAX, ChannelId, with_channel},
+        error::LinkError,
+        flow_control::{RecvHalf, SendHalf},
+        framing::{Reader, Writer},
+        gossip_queue::GossipQueue,
+        ping::{PingAction, PingResult, Pings},
+    },
+    runtime::environment::Environment,
 };
 
 /// How long a peer has for its first channel. One that takes longer is not a member, or has a
@@ -90,7 +92,7 @@ pub(crate) enum FromHandler {
 /// The handler of one connection.
 pub(crate) struct Handler {
     /// Until [`ToHandler::Trust`].
-    deadline: Option<Delay>,
+    deadline: Option<BoxFuture<'static, ()>>,
     /// Whether the id of the other end's link has yet to arrive.
     awaits_id: bool,
     /// The limit of unacknowledged bytes on each stream.
@@ -159,9 +161,9 @@ impl Streams {
 
 impl Handler {
     /// Makes a handler that opens its streams at once.
-    pub(crate) fn new(link: LinkId, window: usize) -> Self {
+    pub(crate) fn new(link: LinkId, window: usize, environment: &Environment) -> Self {
         Self {
-            deadline: Some(Delay::new(TRUST_TIMEOUT)),
+            deadline: Some(environment.sleep(TRUST_TIMEOUT)),
             awaits_id: true,
             window,
             early_frames: vec![link.into()],

@@ -82,8 +82,10 @@ pub(crate) enum LivenessAction {
 }
 
 /// The state of all connections.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Liveness {
+    /// [`LATE_AFTER`], or a multiple of it in tests.
+    late_after: Duration,
     /// Oldest first.
     connections: Vec<Tracked>,
     /// The factor for the time in which relays answer, and until when it applies.
@@ -139,11 +141,11 @@ impl Tracked {
     }
 
     /// Enters the next state, which is due.
-    fn expire(&mut self, timeout_factor: u32, now: Timestamp) -> Option<LivenessAction> {
+    fn expire(&mut self, late_after: Duration, timeout_factor: u32, now: Timestamp) -> Option<LivenessAction> {
         let is_relay = self.kind == Kind::Relay;
         let (state, time, action) = match self.state {
             State::Idle => {
-                self.ping_timeout = LATE_AFTER * if is_relay { timeout_factor } else { 1 }
+                self.ping_timeout = late_after * if is_relay { timeout_factor } else { 1 }
                     + 2 * self.rtt.unwrap_or(INITIAL_RTT).min(DEAD_AFTER / 4);
                 self.is_extended = false;
                 (State::Pinged, self.ping_timeout, Some(LivenessAction::Ping))
@@ -166,6 +168,15 @@ impl Tracked {
 }
 
 impl Liveness {
+    pub(crate) fn new(stall_factor: u32) -> Self {
+        Self {
+            late_after: LATE_AFTER * stall_factor,
+            connections: Vec::new(),
+            timeout_factor: None,
+            actions: Vec::new(),
+        }
+    }
+
     /// Pings the connections to a peer that has dialled again, because it may have lost them.
     pub(crate) fn probe(&mut self, peer: &PeerId, now: Timestamp) {
         self.ping(&|tracked| tracked.peer == *peer, now);
@@ -275,7 +286,7 @@ impl Liveness {
         let timeout_factor = self.timeout_factor(now);
         while let Some(tracked) = self.connections.iter_mut().find(|tracked| tracked.due() <= now) {
             let has_slept = tracked.due() + DEAD_AFTER <= now;
-            let action = tracked.expire(timeout_factor, now);
+            let action = tracked.expire(self.late_after, timeout_factor, now);
             self.actions
                 .extend(action.map(|action| (tracked.peer, tracked.id, action)));
             let peer = tracked.peer;

@@ -59,6 +59,7 @@ use crate::{
         handler::{FromHandler, Handler, LinkId, ToHandler},
         multipath::{Link, Route},
     },
+    runtime::environment::Environment,
     status::PeerPath,
     transport,
     transport::known_relays::KnownRelays,
@@ -74,6 +75,7 @@ pub(crate) struct Links {
     local: PeerId,
     stores: HashMap<StoreKey, Prover>,
     rng: StdRng,
+    environment: Environment,
     /// Relays are not members. No data is exchanged with them.
     relays: KnownRelays,
     links: HashMap<PeerId, Device>,
@@ -111,8 +113,9 @@ impl std::error::Error for Denied {}
 
 impl Links {
     /// Makes the behaviour without any links. Peers in `relays` never become links.
-    pub(crate) fn new(local: PeerId, relays: KnownRelays, mut rng: StdRng) -> Self {
+    pub(crate) fn new(local: PeerId, relays: KnownRelays, mut rng: StdRng, environment: Environment) -> Self {
         Self {
+            environment,
             local,
             stores: HashMap::new(),
             next_id: rng.random(),
@@ -257,6 +260,7 @@ impl Links {
             _ => Ok(Handler::new(
                 link.map_or(self.next_id, |link| link.id),
                 window::bytes_max(path) as usize,
+                &self.environment,
             )),
         }
     }

@@ -16,7 +16,7 @@ fn rng_for(peer: &PeerId) -> StdRng {
 
 /// Makes the links of a member of the store with this name.
 fn links(store: &str, local: PeerId) -> Links {
-    let mut links = Links::new(local, KnownRelays::default(), rng_for(&local));
+    let mut links = Links::new(local, KnownRelays::default(), rng_for(&local), Environment::default());
     links.add_store(STORE, prover(store));
     links
 }
@@ -99,7 +99,7 @@ async fn until(sides: &mut [Side; 2], description: &str, condition: impl Fn(&[Si
 #[test]
 fn refuses_a_circuit_to_a_relay() {
     let (local, relay) = (PeerId::random(), PeerId::random());
-    let mut links = Links::new(local, KnownRelays::of(relay), rng_for(&local));
+    let mut links = Links::new(local, KnownRelays::of(relay), rng_for(&local), Environment::default());
     for (path, is_accepted) in [
         (Some(PeerPath::Direct), true),
         (Some(PeerPath::Relayed), false),

@@ -65,6 +65,7 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
             circuit_bytes: u64::from(arguments.max_circuit_mib) * MIB,
             circuit_bytes_per_second: u64::from(arguments.max_circuit_kib_per_second) * 1024,
             address_bytes_per_second: u64::from(arguments.max_address_kib_per_second) * 1024,
+            ..Limits::default()
         },
         mailboxes: storage
             .filter(|_| !arguments.no_mailboxes)

@@ -30,9 +30,7 @@ use crate::{
     stun, tls,
 };
 
-/// Interval and timeout of pings. A member that disappears without closing its connection keeps its
-/// reservation until two pings in a row are unanswered, or until it reserves on a new connection.
-const PING_INTERVAL: Duration = Duration::from_secs(20);
+/// The time in which a member has to answer a ping; see [`Limits::ping_interval`].
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time after which a connection without reservation, circuit or request is closed.
@@ -232,7 +230,7 @@ fn build(
         identify: identify::Behaviour::new(identify),
         ping: ping::Behaviour::new(
             ping::Config::new()
-                .with_interval(PING_INTERVAL)
+                .with_interval(limits.ping_interval)
                 .with_timeout(PING_TIMEOUT),
         ),
     };

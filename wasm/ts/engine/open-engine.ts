@@ -6,6 +6,7 @@ import { openDirectory, untilClosed } from './directory.js';
 import type { RequestOf } from './host.js';
 import type { Bindings } from './load.js';
 import { loadRecoveryCopy } from './recovery-copy.js';
+import { stallFactor } from './stall-factor.js';
 
 /** @param superseded aborts when another tab has taken the store over */
 export async function openEngine(
@@ -16,7 +17,8 @@ export async function openEngine(
 ): Promise<WasmStore> {
   const { name, storage, simulation, takesOver = false } = request;
   const recoveryCopy = hasRecoveryCopy(request) ? loadRecoveryCopy(name) : undefined;
-  const options = { ...request, recoveryCopy, needsToken: request.isInspection || request.token !== undefined };
+  const needsToken = request.isInspection || request.token !== undefined;
+  const options = { ...request, recoveryCopy, needsToken, stallFactor: stallFactor() };
   if (simulation) return WasmStore.openSimulated(options, simulation.seed, simulation.environment.now(), onEvent);
   if (storage === 'memory') return WasmStore.open(options, onEvent);
   if (storage === 'indexeddb') return unlessDefect(WasmStore.openStored(options, takesOver, superseded, onEvent));

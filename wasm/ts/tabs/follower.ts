@@ -1,5 +1,6 @@
 import { type Calls, TABS_VERSION } from '../engine/host.js';
 import { loadWasm } from '../engine/load.js';
+import { stallFactor } from '../engine/stall-factor.js';
 import type { Announcement, FollowerMessage, ToFollower, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
 import { ReliableChannel } from './reliable-channel.js';
@@ -239,7 +240,8 @@ export class Follower {
   }
 
   #isUnresponsive(): boolean {
-    return this.#missedPings >= MISSED_PINGS_MAX && performance.now() - this.#lastSeenAt >= LEADER_TIMEOUT_MS;
+    const silentMs = performance.now() - this.#lastSeenAt;
+    return this.#missedPings >= MISSED_PINGS_MAX && silentMs >= LEADER_TIMEOUT_MS * stallFactor();
   }
 
   async #stealLock(leader: FollowedLeader | undefined): Promise<void> {

@@ -72,17 +72,17 @@ struct Path {
 }
 
 impl Connections {
-    pub(super) fn new(ice: Option<Vec<IceServer>>) -> io::Result<Self> {
+    pub(super) fn new(ice: Option<Vec<IceServer>>, environment: &Environment) -> io::Result<Self> {
         let mut rng = StdRng::from_seed(Environment::default().random_bytes().map_err(io::Error::other)?);
         let known = KnownRelays::default();
-        let mut swarm = swarm::build(&mut rng, known.clone())?;
+        let mut swarm = swarm::build(&mut rng, known.clone(), environment)?;
         let unsupported_reason = direct::listen(&mut swarm).err();
         Ok(Self {
             upgrades: Upgrades::new(*swarm.local_peer_id(), unsupported_reason),
             swarm: WakeGate::new(swarm),
             relays: Relays::new(known),
             introductions: Introductions::default(),
-            liveness: Liveness::default(),
+            liveness: Liveness::new(environment.stall_factor()),
             rng: SmallRng::from_rng(&mut rng),
             notices: VecDeque::new(),
             ice,

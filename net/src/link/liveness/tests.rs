@@ -12,7 +12,7 @@ fn id(n: usize) -> ConnectionId {
 
 /// Returns a node whose relay and whose member have answered a ping at time 0.
 fn connected(kind: fn(PeerId) -> Kind) -> Liveness {
-    let (mut liveness, relay) = (Liveness::default(), PeerId::random());
+    let (mut liveness, relay) = (Liveness::new(1), PeerId::random());
     liveness.on_connected(relay, id(RELAY), Kind::Relay, Timestamp(0));
     liveness.on_connected(PeerId::random(), id(MEMBER), kind(relay), Timestamp(0));
     assert_eq!(

@@ -1,33 +1,50 @@
 //! Hostile peers: their data does no damage, they are disconnected, and members continue to
 //! exchange data.
 
-use std::{
-    pin::pin,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::time::Duration;
 
 use futures::{AsyncWriteExt as _, StreamExt as _};
 use gossipstore_core::{
     id::{AuthorId, Digest, Dot, PresenceHost},
     membership::{Membership, Secret},
     sync::SessionError,
-    time::Timestamp,
     wire::{FRAME_BYTES_MAX, Frame, Gossip},
 };
-use gossipstore_net::{Endpoints, NodeEvent, Options, Refusals, SimulatedSystem};
+use gossipstore_net::{Endpoints, NodeEvent, Refusals, SimulatedSystem};
 
 #[cfg(target_os = "linux")]
 use super::member_process::MemberProcess;
 use super::{
     hostile_peer::{CLOSE, HostileEvent, HostilePeer, SYNC, fake_presence, frame, hello, send, txn},
     presence::{presences, set_presence},
-    support::{Member, RunningRelay, TIMEOUT},
+    support::{Member, RunningRelay, TIMEOUT, virtual_clock, with_running_clock},
 };
+
+/// After this time a member disconnects a peer that has not authenticated.
+const TRUST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Starts a relay and two members that are in sync.
 async fn two_members(store: &str) -> (RunningRelay, Member, Member) {
+    two_members_with(store, |relay| Member::open(store, &[relay])).await
+}
+
+/// Runs a test with [`two_members`], of which the victim has a running virtual clock.
+async fn with_victims_clock(store: &str, test: impl AsyncFnOnce(&SimulatedSystem, RunningRelay, Member, Member)) {
+    let clock = virtual_clock();
+    with_running_clock(&clock, async {
+        let open_victim = |relay: &RunningRelay| Member::open_with_clock(store, &relay.address, &clock);
+        let (relay, friend, victim) = two_members_with(store, open_victim).await;
+        test(&clock, relay, friend, victim).await;
+    })
+    .await;
+}
+
+async fn two_members_with(
+    store: &str,
+    open_victim: impl FnOnce(&RunningRelay) -> Member,
+) -> (RunningRelay, Member, Member) {
     let relay = RunningRelay::start_for_strangers().await;
-    let (friend, victim) = (Member::open(store, &[&relay]), Member::open(store, &[&relay]));
+    let (friend, victim) = (Member::open(store, &[&relay]), open_victim(&relay));
     friend.put("before", "value").await;
     victim.until("the value", |member| member.get("before").is_some()).await;
     victim.until_in_sync_with(1).await;
@@ -42,18 +59,6 @@ async fn assert_healthy(friend: &Member, victim: &Member) {
     friend.until("the value", |member| member.get("after").is_some()).await;
     friend.until_in_sync_with(1).await;
     victim.until_in_sync_with(1).await;
-}
-
-/// Advances a simulated clock at about the real speed until `work` is done.
-async fn with_running_clock<T>(system: &SimulatedSystem, work: impl Future<Output = T>) -> T {
-    const STEP: Duration = Duration::from_millis(10);
-    let mut work = pin!(work);
-    loop {
-        match tokio::time::timeout(STEP, &mut work).await {
-            Ok(result) => return result,
-            Err(_) => system.advance(STEP),
-        }
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -194,13 +199,8 @@ async fn forwards_gossip_to_members_that_are_not_linked_to_its_author() {
 async fn pauses_reading_from_a_member_that_floods_frames() {
     let relay = RunningRelay::start_for_strangers().await;
     let friend = Member::open("flood", &[&relay]);
-    let now = UNIX_EPOCH.elapsed().unwrap().as_millis();
-    let system = SimulatedSystem::new([0; 32], Timestamp(now as u64));
-    let mut options = Options::new("flood")
-        .secret(Secret::from_name("flood"))
-        .relays([&relay.address]);
-    options.environment = system.clone().into();
-    let (victim, _) = Member::subscribed_with(options);
+    let system = virtual_clock();
+    let victim = Member::open_with_clock("flood", &relay.address, &system);
     let (_hostile, mut stream) =
         with_running_clock(&system, HostilePeer::join("flood", &relay, &friend, &victim)).await;
 
@@ -232,29 +232,38 @@ async fn pauses_reading_from_a_member_that_floods_frames() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_a_peer_that_stays_silent() {
-    let (relay, friend, victim) = two_members("idle").await;
-    let mut hostile = HostilePeer::attack("idle", &relay, &friend).await;
-    hostile.until(HostileEvent::Disconnected).await;
-    assert_healthy(&friend, &victim).await;
+    with_victims_clock("idle", async |clock, relay, friend, victim| {
+        let mut hostile = HostilePeer::attack("idle", &relay, &friend).await;
+        clock.advance(TRUST_TIMEOUT);
+        hostile.until(HostileEvent::Disconnected).await;
+        assert_healthy(&friend, &victim).await;
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_a_peer_without_the_store_secret() {
-    let (relay, friend, victim) = two_members("members only").await;
-    let mut stranger = HostilePeer::attack("the secret of another store", &relay, &friend).await;
-    let stream = stranger.open_stream_as_member().await;
-    // Gossip goes to members only.
-    set_presence(&victim, 1, "here");
-    stranger.until_rejected().await;
-    drop(stream);
-    assert_eq!(
-        victim.handle.status().refused,
-        Refusals {
-            unauthenticated: 1,
-            ..Refusals::default()
-        }
-    );
-    assert_healthy(&friend, &victim).await;
+    with_victims_clock("members only", async |clock, relay, friend, victim| {
+        let mut stranger = HostilePeer::attack("the secret of another store", &relay, &friend).await;
+        let stream = stranger.open_stream_as_member().await;
+        // Gossip goes to members only.
+        set_presence(&victim, 1, "here");
+        friend
+            .until("the presence", |friend| presences(friend).contains_key(&1))
+            .await;
+        clock.advance(TRUST_TIMEOUT);
+        stranger.until_rejected().await;
+        drop(stream);
+        assert_eq!(
+            victim.handle.status().refused,
+            Refusals {
+                unauthenticated: 1,
+                ..Refusals::default()
+            }
+        );
+        assert_healthy(&friend, &victim).await;
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -287,27 +296,30 @@ async fn tells_a_member_of_one_store_nothing_about_another() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_a_replayed_handshake() {
-    let (relay, friend, victim) = two_members("replayed").await;
-    let mut member = HostilePeer::attack("replayed", &relay, &friend).await;
-    let stream = member.open_stream_as_member().await;
-    let (theirs, own) = (member.their_proof.clone().try_into().unwrap(), member.own_proof);
-    victim
-        .until_status("the member", |status| status.peers.len() == 2)
-        .await;
-    drop((stream, member));
-    victim
-        .until_status("the member's end", |status| status.peers.len() == 1)
-        .await;
+    with_victims_clock("replayed", async |clock, relay, friend, victim| {
+        let mut member = HostilePeer::attack("replayed", &relay, &friend).await;
+        let stream = member.open_stream_as_member().await;
+        let (theirs, own) = (member.their_proof.clone().try_into().unwrap(), member.own_proof);
+        victim
+            .until_status("the member", |status| status.peers.len() == 2)
+            .await;
+        drop((stream, member));
+        victim
+            .until_status("the member's end", |status| status.peers.len() == 1)
+            .await;
 
-    // An attacker has recorded both proofs, that of the victim and that of the member.
-    for recorded in [theirs, own] {
-        let mut stranger = HostilePeer::attack("nothing", &relay, &friend).await;
-        let mut stream = stranger.open_stream().await;
-        assert_eq!(stranger.open_channel(&mut stream, 1, &recorded).await.0, CLOSE);
-        stranger.until_rejected().await;
-    }
-    assert_eq!(victim.handle.status().refused.unauthenticated, 2);
-    assert_healthy(&friend, &victim).await;
+        // An attacker has recorded both proofs, that of the victim and that of the member.
+        for recorded in [theirs, own] {
+            let mut stranger = HostilePeer::attack("nothing", &relay, &friend).await;
+            let mut stream = stranger.open_stream().await;
+            assert_eq!(stranger.open_channel(&mut stream, 1, &recorded).await.0, CLOSE);
+            clock.advance(TRUST_TIMEOUT);
+            stranger.until_rejected().await;
+        }
+        assert_eq!(victim.handle.status().refused.unauthenticated, 2);
+        assert_healthy(&friend, &victim).await;
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

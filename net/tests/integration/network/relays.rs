@@ -1,11 +1,14 @@
 //! Relays that stop, return, have a wrong identity or refuse a service.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use gossipstore_net::{Network, OpenError, Options, RelayState, open};
 use gossipstore_relay::{Identity, Limits};
 
-use super::support::{Member, Proxy, RunningRelay};
+use super::support::{Member, Proxy, RunningRelay, virtual_clock, with_running_clock};
+
+/// How often a member pings an idle relay.
+const MEMBER_PING_INTERVAL: Duration = Duration::from_secs(15);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_reconnect_when_their_relay_returns() {
@@ -162,28 +165,37 @@ async fn reports_a_server_that_is_not_a_relay() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn detects_a_silent_relay_and_connects_again() {
     // The connection stays open, but no data arrives. Only pings detect that.
-    let relay = RunningRelay::start().await;
+    let limits = Limits {
+        ping_interval: Duration::from_secs(1),
+        ..Limits::default()
+    };
+    let relay = RunningRelay::start_as(Identity::fresh(), limits, "127.0.0.1:0".parse().unwrap()).await;
     let proxy = Proxy::start(&relay).await;
+    let clock = virtual_clock();
     let members = [
-        Member::open_at("silent", [proxy.address.clone()]),
+        Member::open_with_clock("silent", &proxy.address, &clock),
         Member::open("silent", &[&relay]),
     ];
-    members[0].until_in_sync_with(1).await;
-    proxy.pause();
-    for member in &members {
-        member
-            .until_status("being alone", |status| status.peers.is_empty())
+    with_running_clock(&clock, async {
+        members[0].until_in_sync_with(1).await;
+        proxy.pause();
+        clock.advance(MEMBER_PING_INTERVAL);
+        for member in &members {
+            member
+                .until_status("being alone", |status| status.peers.is_empty())
+                .await;
+        }
+        members[0]
+            .until_status("the silence", |status| status.network == Network::Offline)
             .await;
-    }
-    members[0]
-        .until_status("the silence", |status| status.network == Network::Offline)
-        .await;
-    members[1].put("meanwhile", "value").await;
-    proxy.resume();
-    members[0]
-        .until("the value", |member| member.get("meanwhile").is_some())
-        .await;
-    members[0].until_in_sync_with(1).await;
+        members[1].put("meanwhile", "value").await;
+        proxy.resume();
+        members[0]
+            .until("the value", |member| member.get("meanwhile").is_some())
+            .await;
+        members[0].until_in_sync_with(1).await;
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,11 +5,12 @@ use std::{
     fs, io,
     net::SocketAddr,
     path::PathBuf,
+    pin::pin,
     sync::{
         Arc, Once,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use futures::{Stream, StreamExt as _, channel::oneshot};
@@ -18,9 +19,11 @@ use gossipstore_core::{
     id::Digest,
     replica::{Change, Write},
     testing::noise,
+    time::Timestamp,
 };
 use gossipstore_net::{
-    Endpoints, Handle, Node, NodeEvent, Options, RelayState, Secret, Status, open, open_stored, storage::RedbStorage,
+    Endpoints, Environment, Handle, Node, NodeEvent, Options, RelayState, Secret, SimulatedSystem, Status, open,
+    open_stored, storage::RedbStorage,
 };
 use gossipstore_relay::{Identity, Limits, MailboxOptions, Relay};
 use tempfile::TempDir;
@@ -36,6 +39,34 @@ use tokio::{
 
 /// The timeout for every condition. It is far longer than needed, so only a failure reaches it.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Keeps members on a busy machine from replacing a connection whose ping is answered late.
+const STALL_FACTOR: u32 = 10;
+
+/// Returns the options of a member of a store, all of whose members have one secret.
+fn options_of(store: &str, relays: impl IntoIterator<Item = impl Into<String>>) -> Options {
+    let mut options = Options::new(store).secret(Secret::from_name(store)).relays(relays);
+    options.environment = Environment::default().with_stall_factor(STALL_FACTOR);
+    options
+}
+
+/// Returns a virtual clock that shows the real time. It stands still until the test advances it.
+pub(crate) fn virtual_clock() -> Arc<SimulatedSystem> {
+    let now = UNIX_EPOCH.elapsed().unwrap().as_millis();
+    SimulatedSystem::new([0; 32], Timestamp(now as u64))
+}
+
+/// Advances a virtual clock at about the real speed until `work` is done. `work` may let it jump.
+pub(crate) async fn with_running_clock<T>(clock: &SimulatedSystem, work: impl Future<Output = T>) -> T {
+    const STEP: Duration = Duration::from_millis(10);
+    let mut work = pin!(work);
+    loop {
+        match tokio::time::timeout(STEP, &mut work).await {
+            Ok(result) => return result,
+            Err(_) => clock.advance(STEP),
+        }
+    }
+}
 
 /// A running relay.
 pub(crate) struct RunningRelay {
@@ -246,7 +277,7 @@ impl Member {
     }
 
     fn subscribed_at(store: &str, relays: Vec<String>) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
-        Self::subscribed_with(Options::new(store).secret(Secret::from_name(store)).relays(relays))
+        Self::subscribed_with(options_of(store, relays))
     }
 
     pub(crate) fn subscribed_with(options: Options) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
@@ -257,17 +288,22 @@ impl Member {
         (Self { handle, task }, events)
     }
 
+    /// Opens a member whose timers follow a [`virtual_clock`].
+    pub(crate) fn open_with_clock(store: &str, relay: &str, clock: &Arc<SimulatedSystem>) -> Self {
+        let mut options = options_of(store, [relay]);
+        options.environment = Environment::from(Arc::clone(clock)).with_stall_factor(STALL_FACTOR);
+        Self::subscribed_with(options).0
+    }
+
     /// Opens a member that shares its connections with the other stores of a device.
     pub(crate) fn open_on(device: &Endpoints, store: &str, relay: &str) -> Self {
-        let (node, handle) = open(Options::new(store).secret(Secret::from_name(store)).relays([relay])).unwrap();
+        let (node, handle) = open(options_of(store, [relay])).unwrap();
         Self::run((node.sharing(device), handle))
     }
 
     /// Opens a member whose data is in a file.
     pub(crate) async fn stored(store: &str, relay: &RunningRelay, file: &std::path::Path) -> Self {
-        let options = Options::new(store)
-            .secret(Secret::from_name(store))
-            .relays([&relay.address]);
+        let options = options_of(store, [&relay.address]);
         Self::run(open_stored(options, RedbStorage::open(file).unwrap()).await.unwrap())
     }
 
