@@ -8,7 +8,7 @@ import { Failure, heading, main, red } from '../../scripts/console.mjs';
 import { ROOT } from '../../scripts/paths.mjs';
 import { Harness } from './harness/harness.mjs';
 import { formatJson, formatPage, formatResult } from './harness/report.mjs';
-import { findRegressions } from './harness/rows.mjs';
+import { findRegressions, toRecord } from './harness/rows.mjs';
 
 const RESULTS = join(ROOT, 'tests', 'bench', 'results.json');
 const PAGE = join(ROOT, 'docs', 'performance.md');
@@ -41,13 +41,15 @@ const NAMES = [
 const SUITES = new Map();
 for (const name of NAMES) SUITES.set(name, await import(`./suites/${name}.mjs`));
 
-const OPTIONS = Object.fromEntries(['write', 'quick', 'no-build', 'help'].map((name) => [name, { type: 'boolean' }]));
-const USAGE = `npm run bench -- <suite>... [--write] [--quick] [--no-build]
+const FLAGS = Object.fromEntries(['write', 'quick', 'no-build', 'help'].map((name) => [name, { type: 'boolean' }]));
+const OPTIONS = { ...FLAGS, reason: { type: 'string' } };
+const USAGE = `npm run bench -- <suite>... [--write [--reason <text>]] [--quick] [--no-build]
 
 ${[...SUITES].map(([name, { title }]) => `  ${name.padEnd(12)}${title}`).join('\n')}
   all         Every suite
 
   --write     Records the results in tests/bench/results.json, and generates docs/performance.md from it
+  --reason    Lets --write record a result that breaks or loosens a guard. It is shown beside the figure
   --quick     Only checks that a suite runs: tiny sizes, a development build, no guards
   --no-build  Uses the package and the relay as they are. GOSSIPSTORE_RELAY may name another relay`;
 
@@ -69,10 +71,14 @@ await main(async (args) => {
     heading(SUITES.get(name).title);
     const result = await Harness.run(SUITES.get(name), profile);
     console.log(`\n${formatResult(result)}`);
-    if (!options.quick) regressions.push(...findRegressions(result.rows, results[name]?.rows));
-    results[name] = result;
-    // After each suite, so that a later failure loses nothing.
-    if (options.write) writeFileSync(RESULTS, formatJson(results));
+    if (options.write) {
+      const { rows, refusals } = toRecord(result.rows, results[name]?.rows, options.reason?.trim());
+      regressions.push(...refusals);
+      if (refusals.length > 0) regressions.push(`${name} was not recorded; mend the cause, or pass --reason`);
+      else results[name] = { ...result, rows };
+      // After each suite, so that a later failure loses nothing.
+      writeFileSync(RESULTS, formatJson(results));
+    } else if (!options.quick) regressions.push(...findRegressions(result.rows, results[name]?.rows));
   }
   if (options.write) writeFileSync(PAGE, formatPage(SUITES, results));
   for (const regression of regressions) console.error(red(`✗ ${regression}`));

@@ -13,7 +13,8 @@ one machine, in which the contenders take turns. They are medians unless the row
 
 \`npm run bench -- <suite>\` measures a section again, and fails if a row breaks its guard against
 regression. *Exact*: the value is no worse than on this page. *The name of a rival*: the ratio to that
-rival is at most ${NOISE_MARGIN} times worse than on this page. *A number*: a fixed limit. \`--write\` records the run.`;
+rival is at most ${NOISE_MARGIN} times worse than the best recorded one. *A number*: a fixed limit.
+\`--write\` records the run. It refuses one that breaks or loosens a guard, unless \`--reason\` says why. The reason stands beside the figure.`;
 
 /** Formats the page of all results. */
 export function formatPage(suites, results) {
@@ -50,7 +51,7 @@ function formatRows(rows) {
     row.what,
     `${row.unit} ${row.better === 'lower' ? '↓' : '↑'}`,
     ...contenders.map((name) => formatValue(row, name)),
-    formatGuard(row),
+    [formatGuard(row), ...(row.reason ? [`accepted: ${row.reason.replace(/[|\n]/g, ' ')}`] : [])].join('; '),
   ]);
   const alignments = ['---', '---', ...contenders.map(() => '---:'), '---'];
   return formatTable(['', 'unit', ...contenders, 'guard'], lines, alignments);

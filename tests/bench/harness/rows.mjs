@@ -14,6 +14,8 @@ export const NOISE_MARGIN = 1.5;
  * @property {'lower' | 'higher'} better
  * @property {Record<string, number | null>} values By contender. `null` means a timeout.
  * @property {Guard} [guard]
+ * @property {number} [baseline] The best recorded ratio to the guard's rival, if this one is worse.
+ * @property {string} [reason] Why a result that broke the guard was recorded.
  *
  * @typedef {object} Guard One of:
  * @property {true} [exact] A count that is the same in every run. It is no worse than recorded.
@@ -38,28 +40,64 @@ export const higher = (...args) => ({ ...lower(...args), better: 'higher' });
 
 /** Returns a message for each row that breaks its guard, or whose guard cannot be checked. */
 export function findRegressions(rows, recordedRows = []) {
-  return rows.flatMap(({ what, unit, better, values, guard }) => {
-    if (!guard) return [];
-    const value = values[OURS];
-    if (value === null) return [`${what}: timed out`];
-    if (!Number.isFinite(value)) return [`${what}: was not measured`];
-    const recorded = recordedRows.find((row) => row.what === what)?.values;
-    const limit = guard.limit ?? (recorded && recordedLimit(guard, better, values, recorded));
-    if (!Number.isFinite(limit)) {
-      const isRivalMissing = guard.rival && !values[guard.rival];
-      const reason = isRivalMissing ? `${guard.rival} has no result` : 'no result was recorded with --write';
-      return [`${what}: the guard cannot be checked, because ${reason}`];
-    }
-    const isWorse = better === 'lower' ? value > limit : value < limit;
-    return isWorse ? [`${what}: ${value} ${unit}, but the guard's limit is ${round(limit)}`] : [];
-  });
+  return rows.flatMap((row) => findRegression(row, find(recordedRows, row)) ?? []);
 }
+
+/**
+ * Returns the rows to record, and a message for each row that forbids that.
+ *
+ * A guard only gets stricter. So a row needs a `reason` if it breaks its guard or the recorded one,
+ * or if its guard has been loosened or removed. A row that is within the margin for noise keeps the
+ * recorded ratio as its baseline, or else the margins of several runs would add up.
+ */
+export function toRecord(rows, recordedRows = [], reason = undefined) {
+  const removed = recordedRows.filter((row) => row.guard && !find(rows, row));
+  const refusals = reason ? [] : removed.map(({ what }) => `${what}: the guarded row is gone`);
+  const toRow = (row) => {
+    const recorded = find(recordedRows, row);
+    const problem = findLoosening(row, recorded) ?? findRegression(row, recorded?.guard ? recorded : row);
+    if (problem && !reason) refusals.push(problem);
+    if (problem) return { ...row, reason };
+    const baseline = row.guard?.rival && recorded?.guard && ratioOf(recorded, row.guard.rival);
+    const isWorseThanBaseline = baseline && isWorse(row.better, ratioOf(row, row.guard.rival), baseline);
+    return { ...row, ...(isWorseThanBaseline && { baseline }), reason: recorded?.reason };
+  };
+  return { rows: rows.map(toRow), refusals };
+}
+
+function findRegression({ what, unit, better, values, guard }, recorded) {
+  if (!guard) return undefined;
+  const value = values[OURS];
+  if (value === null) return `${what}: timed out`;
+  if (!Number.isFinite(value)) return `${what}: was not measured`;
+  const limit = guard.limit ?? (recorded && recordedLimit(guard, better, values, recorded));
+  if (!Number.isFinite(limit)) {
+    const isRivalMissing = guard.rival && !values[guard.rival];
+    const reason = isRivalMissing ? `${guard.rival} has no result` : 'no result was recorded with --write';
+    return `${what}: the guard cannot be checked, because ${reason}`;
+  }
+  return isWorse(better, value, limit)
+    ? `${what}: ${value} ${unit}, but the guard's limit is ${round(limit)}`
+    : undefined;
+}
+
+function findLoosening({ what, better, guard = {} }, recorded) {
+  const { limit, exact, rival } = recorded?.guard ?? guard;
+  const isSameKind = exact === guard.exact && rival === guard.rival;
+  const isKept =
+    isSameKind && (limit === undefined || (guard.limit !== undefined && !isWorse(better, guard.limit, limit)));
+  return isKept ? undefined : `${what}: the guard was ${JSON.stringify(recorded.guard)}, and is not as strict`;
+}
+
+const find = (rows, { what }) => rows.find((row) => row.what === what);
+const isWorse = (better, value, limit) => (better === 'lower' ? value > limit : value < limit);
+const ratioOf = ({ values, baseline }, rival) => baseline ?? values[OURS] / values[rival];
 
 /** Returns the limit that follows from the recorded values, or `undefined` if one is missing. */
 function recordedLimit({ exact, rival }, better, values, recorded) {
-  if (exact) return recorded[OURS];
-  if (!values[rival] || !recorded[rival] || !recorded[OURS]) return undefined;
-  const expected = values[rival] * (recorded[OURS] / recorded[rival]);
+  if (exact) return recorded.values[OURS];
+  if (!values[rival] || !recorded.values[rival] || !recorded.values[OURS]) return undefined;
+  const expected = values[rival] * ratioOf(recorded, rival);
   return better === 'lower' ? expected * NOISE_MARGIN : expected / NOISE_MARGIN;
 }
 

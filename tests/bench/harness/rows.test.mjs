@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findRegressions, lower, OURS } from './rows.mjs';
+import { formatResult } from './report.mjs';
+import { findRegressions, lower, OURS, toRecord } from './rows.mjs';
 
 const timing = (values) => lower('write', 'ms', values, { rival: 'Yjs' });
 const USUAL = timing({ [OURS]: 10, Yjs: 20 });
@@ -19,3 +20,39 @@ const CASES = [
 for (const [name, row, recorded, expected] of CASES) {
   test(`a guard ${name}`, () => assert.match(findRegressions([row], recorded).join(), expected));
 }
+
+const count = (value, guard) => lower('write', 'bytes', value, guard);
+
+const RECORDINGS = [
+  ['records a first result', [USUAL], [], /^$/],
+  ['records a stricter limit', [count(1, { limit: 1 })], [count(1, { limit: 2 })], /^$/],
+  ['refuses a worse ratio', [timing({ [OURS]: 16, Yjs: 20 })], [USUAL], /limit is 15/],
+  ['refuses a worse count', [count(2, { exact: true })], [count(1, { exact: true })], /limit is 1/],
+  ['refuses a first result above its limit', [count(3, { limit: 2 })], [], /limit is 2/],
+  ['refuses a timeout', [timing({ [OURS]: Number.POSITIVE_INFINITY, Yjs: 20 })], [USUAL], /timed out/],
+  ['refuses a looser limit', [count(1, { limit: 3 })], [count(1, { limit: 2 })], /not as strict/],
+  ['refuses a removed guard', [count(1)], [count(1, { exact: true })], /not as strict/],
+  ['refuses a removed row', [], [USUAL], /is gone/],
+];
+
+for (const [name, rows, recorded, expected] of RECORDINGS) {
+  test(`--write ${name}`, () => {
+    assert.match(toRecord(rows, recorded).refusals.join(), expected);
+    assert.deepEqual(toRecord(rows, recorded, 'a reason').refusals, []);
+  });
+}
+
+test('--write shows a reason beside the figure, also after later runs', () => {
+  const worse = [timing({ [OURS]: 16, Yjs: 20 }), lower('read', 'ms', 1, { limit: 2 })];
+  const { rows } = toRecord(worse, toRecord(worse, [USUAL], 'it now encrypts').rows);
+  const lines = formatResult({ rows, versions: [] }).split('\n');
+  assert.deepEqual(
+    lines.filter((line) => line.includes('it now encrypts')),
+    ['| write | ms ↓ | **16** | 20 | Yjs; accepted: it now encrypts |'],
+  );
+});
+
+test('--write does not let the margins for noise add up', () => {
+  const { rows } = toRecord([timing({ [OURS]: 14, Yjs: 20 })], [USUAL]);
+  assert.match(toRecord([timing({ [OURS]: 18, Yjs: 20 })], rows).refusals.join(), /limit is 15/);
+});
