@@ -4,7 +4,7 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { basename, join, resolve, sep } from 'node:path';
 import { parseArgs } from 'node:util';
 import { isPackageBuilt } from '../wasm/scripts/package.mjs';
-import { build, buildAnyPackage } from './build.mjs';
+import { build, buildAnyPackage, compileForApps } from './build.mjs';
 import { dim, Failure, heading, main, run } from './console.mjs';
 import { ROOT } from './paths.mjs';
 import { setup } from './setup.mjs';
@@ -28,9 +28,10 @@ await main(async ([command, ...args]) => {
   if (command === 'create') create(app, template);
   try {
     if (shouldBuild) {
-      heading('Building (the first time five to ten minutes)');
+      heading('Building (the first time some minutes)');
+      await compileForApps();
       await buildAnyPackage();
-      await build({ profile: 'dev', parts: ['programs', 'inspector'] });
+      await build({ profile: 'dev', parts: ['inspector'] });
     }
     await install(app);
   } catch (error) {
@@ -44,9 +45,7 @@ await main(async ([command, ...args]) => {
       : 'npx @gossipstore/relay   # prints the address for `relays`';
   console.log(`  cd "${app}"\n  ${next}\n`);
   if (!isPackageBuilt('release'))
-    console.log(
-      dim('  This is the large development engine. For the small one: `npm run build -- package`, then app:add.'),
-    );
+    console.log(dim('  This is the large debug engine. For the small one: `npm run build -- package`, then app:add.'));
 });
 
 function parse(args) {

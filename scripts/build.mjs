@@ -1,10 +1,10 @@
 // Builds a release: the npm package (`wasm/dist`), the relay and the command line
 // (`target/release`) and the site (`dist`). `--dev` builds what `npm start` and `npm test` use: the
-// same behaviour without optimisation, in seconds instead of minutes. `npm run build -- package`
+// debug engine, and programs without optimisation. `npm run build -- package`
 // builds only that part. `docs/deploy.md` describes the settings of the site.
 import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { bindgen } from '../wasm/scripts/engine.mjs';
+import { bindgen, buildEngine, buildNative, DEBUG_ENGINE_ENV } from '../wasm/scripts/engine.mjs';
 import { buildPackage, isPackageBuilt } from '../wasm/scripts/package.mjs';
 import { dim, duration, Failure, heading, isMain, main, run } from './console.mjs';
 import {
@@ -32,7 +32,7 @@ import { WASM32 } from './versions.mjs';
 /** Cargo's arguments for all tests of wasm. Built together, they share one set of features. */
 export const WASM_TESTS = [
   ...['gossipstore-wasm', 'libp2p-webrtc-browser', 'gossipstore-interop'].flatMap((name) => ['-p', name]),
-  ...['--target', WASM32, '--test', '*'],
+  ...['--target', WASM32, '--profile', 'npm-debug', '--test', '*'],
 ];
 
 /** The folders of the site by their paths. */
@@ -44,18 +44,18 @@ export const SITE = {
   '': DEMO_DIST,
 };
 
+const RELAY = '--bin=gossipstore-relay';
 const SITE_STYLE = 'web-demo/src/styles/site.css';
 const SITE_POLICY = 'scripts/security-policy.mjs';
 
 /** The parts that can be built, each after those that it needs. Cargo skips unchanged crates. */
 const PARTS = {
   package: buildPackage,
-  relay: (profile) => cargoBuild('relay', profile, '-p', 'gossipstore-relay'),
+  relay: (profile) => (profile === 'dev' ? buildNative('relay', RELAY) : buildRelease('relay', 'gossipstore-relay')),
   programs: (profile) =>
-    cargoBuild('relay and command line', profile, '-p', 'gossipstore-relay', '-p', 'gossipstore-cli'),
-  // The same programs with the features of the Rust tests, so that no crate is compiled twice.
-  testPrograms: () =>
-    run('relay, command line and Rust tests', 'cargo', ['test', '--locked', '--workspace', '--no-run']),
+    profile === 'dev'
+      ? buildNative('relay and command line', RELAY, '--bin=gossipstore', '--example=shopping')
+      : buildRelease('relay and command line', 'gossipstore-relay', 'gossipstore-cli'),
   inspector: buildInspector,
   demo: () => buildInspector().then(() => buildPage('board', ['web-demo', 'packages/inspector'], DEMO_DIST)),
   notes: () => buildPage('notes', ['packages/create/site', 'packages/create/templates', SITE_STYLE], NOTES_DIST),
@@ -84,8 +84,13 @@ export async function buildAnyPackage() {
   if (!isPackageBuilt('release')) await buildPackage('dev');
 }
 
-function cargoBuild(label, profile, ...packages) {
-  return run(label, 'cargo', ['build', '--locked', '--profile', profile, ...packages]);
+/** Compiles the Rust code that an app needs. That needs no npm package. */
+export function compileForApps() {
+  return Promise.all([isPackageBuilt('release') || buildEngine('debug'), PARTS.relay('dev')]);
+}
+
+function buildRelease(label, ...packages) {
+  return run(label, 'cargo', ['build', '--locked', '--release', ...packages.flatMap((name) => ['-p', name])]);
 }
 
 function buildInspector() {
@@ -125,10 +130,10 @@ async function buildSite(profile) {
 function buildInterop() {
   const sources = fingerprint(['Cargo.toml', 'Cargo.lock', 'package-lock.json', 'webrtc/src', 'tests/interop']);
   return unlessBuilt('interop', sources, INTEROP_DIST, async () => {
-    await cargoBuild('peer in Rust', 'dev', '--lib', ...WASM_TESTS);
+    await run('peer in Rust', 'cargo', ['build', '--locked', '--lib', ...WASM_TESTS], { env: DEBUG_ENGINE_ENV });
     // Vite must run first, because it empties the folder.
     await vite('page of the peers', 'tests/interop');
-    await bindgen(join(TARGET, WASM32, 'debug', 'gossipstore_interop.wasm'), join(INTEROP_DIST, 'rust'), 'interop');
+    await bindgen(join(TARGET, WASM32, 'npm-debug', 'gossipstore_interop.wasm'), join(INTEROP_DIST, 'rust'), 'interop');
   });
 }
 

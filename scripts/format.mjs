@@ -8,7 +8,6 @@ if (isMain(import.meta.url)) {
     await setup(['format']);
     heading('Formatting');
     await run('rustfmt', 'cargo', ['fmt', '--all']);
-    await run('rustfmt of fuzz', 'cargo', ['fmt', '--manifest-path', 'tests/fuzz/Cargo.toml']);
     await run('biome', npmBin('biome'), ['check', '--write', '.']);
   });
 }

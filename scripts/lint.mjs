@@ -3,14 +3,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { build, buildAnyPackage } from './build.mjs';
-import { dim, Failure, heading, isMain, main, red, run } from './console.mjs';
-import { FUZZ_TARGET } from './fuzz.mjs';
+import { Failure, heading, isMain, main, red, run } from './console.mjs';
 import { npmBin, PACKAGE_DIST, ROOT, TOOLS_BIN } from './paths.mjs';
 import { setup } from './setup.mjs';
-import { WASM32 } from './versions.mjs';
+import { BARE_TARGET, WASM32 } from './versions.mjs';
 
 const DENY = ['--', '-D', 'warnings'];
-const FUZZ = ['--manifest-path', 'tests/fuzz/Cargo.toml'];
 /** Links in doc comments must lead somewhere. */
 const RUSTDOC = [
   '--config',
@@ -21,15 +19,14 @@ const RUSTDOC = [
 const BROWSER_ONLY = ['libp2p-webrtc-browser', 'gossipstore-interop'];
 const packages = (...names) => names.flatMap((name) => ['-p', name]);
 
-/** Only the long form tests this code, so it is at least compiled here. */
+/** Only the gate tests this code, so it is at least compiled here. */
 const WITH_S3 = ['--features', 'gossipstore-relay/s3'];
 
 const CHECKS = [
   ['rustfmt', 'cargo', ['fmt', '--all', '--check'], 'npm run format'],
-  ['rustfmt of fuzz', 'cargo', ['fmt', ...FUZZ, '--check'], 'npm run format'],
   ['biome', npmBin('biome'), ['check', '--error-on-warnings', '.'], 'npm run format'],
   ['clippy', 'cargo', ['clippy', '--locked', '--workspace', '--all-targets', ...WITH_S3, ...DENY]],
-  ['clippy of fuzz', 'cargo', ['clippy', '--locked', ...FUZZ, '--target-dir', FUZZ_TARGET, '--all-targets', ...DENY]],
+  ['core without an OS', 'cargo', ['check', '--locked', '-p', 'gossipstore-core', '--target', BARE_TARGET]],
   // Code that is only compiled for the browser.
   [
     'clippy for wasm32',
@@ -79,32 +76,8 @@ const CHECKS = [
     .map((folder) => [`tsc ${folder}`, npmBin('tsc'), ['--noEmit', '-p', folder]]),
 ];
 
-/**
- * Looks for known vulnerabilities in the dependencies. If the advisory databases cannot be reached,
- * the script reports that and does not fail.
- */
-const AUDITS = [
-  ['advisories on crates', join(TOOLS_BIN, 'cargo-deny'), ['check', 'advisories'], /failed to fetch advisory database/],
-  ['advisories on npm packages', 'npm', ['audit', '--audit-level=high'], /audit endpoint returned an error/],
-];
-
-async function audit() {
-  const failed = [];
-  for (const [label, command, args, unreachable] of AUDITS) {
-    const { code, output, timedOut } = await run(label, command, args, { mayFail: true, limitMs: 120_000 });
-    if (code === 0) continue;
-    if (timedOut || unreachable.test(output)) {
-      console.log(dim(`  – ${label}: skipped, because the database cannot be reached`));
-    } else {
-      console.error(`${output}\n  ${red('✗')} ${label}`);
-      failed.push(label);
-    }
-  }
-  return failed;
-}
-
 async function lint() {
-  await setup(['fuzz', 'lint']);
+  await setup(['lint']);
   heading('Building');
   // The demo and the end-to-end tests are checked against the types of the built package, like any
   // project that uses it.
@@ -122,7 +95,6 @@ async function lint() {
       failed.push(label);
     }
   }
-  failed.push(...(await audit()));
   if (failed.length > 0) throw new Failure(`lint failed: ${failed.join(', ')}`);
 }
 

@@ -3,7 +3,6 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { isLong } from './form.mjs';
 
 export const ROOT = fileURLToPath(new URL('..', import.meta.url)).replace(/[\\/]$/, '');
 
@@ -88,46 +87,39 @@ export function childEnv(extra = {}) {
   return { ...process.env, ...target, PATH: path, ...extra };
 }
 
-const HEADLESS_SHELL = '/usr/bin/chromium-headless-shell';
-
-/** Returns the first of `candidates` that exists on this machine. */
-export function firstExisting(candidates) {
-  return candidates.find((path) => path && existsSync(path));
+/**
+ * Looks for programs by their paths or in `PATH`.
+ * @returns {any} the path of the first that exists, or `undefined`, which Playwright's types refuse
+ */
+function findProgram(...names) {
+  const folders = (process.env.PATH ?? '').split(delimiter);
+  const paths = names.filter(Boolean).flatMap((name) => folders.map((folder) => resolve(folder, name)));
+  return paths.find((path) => existsSync(path));
 }
 
 /**
- * Returns the path of a Chromium for the tests. `GOSSIPSTORE_CHROMIUM` can name one in an unusual
- * place. The short form prefers the headless shell: the same engine without the browser's own user
- * interface, which costs a third of the time.
+ * Returns the path of a Chromium for the tests. All tiers but the soak prefer the headless shell:
+ * the same engine without the browser's own user interface, which costs a third of the time.
  */
 export function findChromium() {
-  return firstExisting([
+  return findProgram(
     process.env.GOSSIPSTORE_CHROMIUM,
-    !isLong() && HEADLESS_SHELL,
-    '/usr/bin/chromium',
-    '/usr/bin/chromium-browser',
-    '/usr/bin/google-chrome',
+    process.env.GOSSIPSTORE_TIER !== 'soak' && 'chromium-headless-shell',
+    ...['chromium', 'chromium-browser', 'google-chrome', 'chromium-headless-shell'],
     '/Applications/Google Chrome.app/Contents/MacOS/Google Chrome',
-  ]);
+  );
 }
 
 /** Returns the path of the WebDriver for that Chromium. It must have the same version. */
-export function findChromedriver() {
-  return firstExisting([process.env.CHROMEDRIVER, '/usr/bin/chromedriver', '/usr/local/bin/chromedriver']);
-}
+export const findChromedriver = () => findProgram(process.env.CHROMEDRIVER, 'chromedriver');
 
-/**
- * Returns the path of a Firefox for the tests. `GOSSIPSTORE_FIREFOX` can name one in an unusual
- * place.
- */
-export function findFirefox() {
-  return firstExisting([
+export const findFirefox = () =>
+  findProgram(
     process.env.GOSSIPSTORE_FIREFOX,
-    '/usr/bin/firefox-esr',
-    '/usr/bin/firefox',
+    'firefox-esr',
+    'firefox',
     '/Applications/Firefox.app/Contents/MacOS/firefox',
-  ]);
-}
+  );
 
 /** Calls `use` with a temporary folder, and removes it afterwards. */
 export async function withFolder(use) {

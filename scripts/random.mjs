@@ -15,6 +15,20 @@ export function seededRandom(seed) {
   };
 }
 
+/**
+ * Returns the seeds of a run in Node: only the one in `GOSSIPSTORE_SEED` if it is set, or `count`
+ * from `GOSSIPSTORE_FIRST_SEED` on. A run from 0, the default, also has the `rare` ones.
+ * @param {number} count
+ * @param {readonly number[]} [rare] seeds that once failed
+ * @returns {number[]}
+ */
+export function seeds(count, rare = []) {
+  const { GOSSIPSTORE_SEED, GOSSIPSTORE_FIRST_SEED = 0 } = process.env;
+  if (GOSSIPSTORE_SEED !== undefined) return [Number(GOSSIPSTORE_SEED)];
+  const first = Number(GOSSIPSTORE_FIRST_SEED);
+  return [...(first === 0 ? rare : []), ...Array.from({ length: count }, (_, n) => first + n)];
+}
+
 /** Random choices from one seed. */
 export class Dice {
   /** @param {number} seed */

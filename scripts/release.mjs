@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { packDebian } from '../relay/deploy/debian.mjs';
 import { packRelay } from '../relay/npm/build.mjs';
 import { build } from './build.mjs';
-import { Failure, heading, main, outputOf, run } from './console.mjs';
+import { Failure, heading, main, run } from './console.mjs';
 import { LICENCES, PACKAGE_DIST, programNames, RELEASE_DIST, ROOT, TARGET, withFolder } from './paths.mjs';
 import { setup } from './setup.mjs';
 
@@ -54,11 +54,8 @@ await main(async (args) => {
   const platforms = args.length > 0 ? args : supported;
   const invalid = platforms.find((platform) => !supported.includes(platform));
   if (invalid) throw new Failure(`this machine cannot build for ${invalid}`, `choose from: ${supported.join(', ')}`);
-  if (!platforms.every(isApple) && (await outputOf('cargo-zigbuild', ['--version'])) === undefined) {
-    throw new Failure('cargo-zigbuild was not found', 'install it with `pip install cargo-zigbuild ziglang`');
-  }
   const version = readVersion();
-  await setup(['release']);
+  await setup(['release', ...(platforms.every(isApple) ? [] : ['zig'])]);
   heading(`Building version ${version}`);
   await build({ profile: 'release', parts: ['package', 'inspector'] });
   rmSync(RELEASE_DIST, { recursive: true, force: true });

@@ -5,7 +5,6 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { dim, duration, Failure, green, heading, isMain, main, outputOf, run } from './console.mjs';
-import { isLong } from './form.mjs';
 import { ROOT, TOOLS, TOOLS_BIN } from './paths.mjs';
 import { provideSystemTools, RETRY, SYSTEM_TOOLS } from './system-tools.mjs';
 import { BARE_TARGET, CARGO_TOOLS, RUST_FOR_NPM, WASM32 } from './versions.mjs';
@@ -14,13 +13,14 @@ const NODE_MIN = [20, 19];
 
 /**
  * Installs what every build needs, and the given tools.
- * @param {(keyof typeof SYSTEM_TOOLS | 'bare' | 'wasmTests' | 'format' | 'lint' | 'release')[]}
- * [tools]
- * @param {{ areOptional?: boolean }} [options] `areOptional`: a system tool that is not available
- * is no failure, except for the compiler
+ * @param {string[]} [tools] those of `system-tools.mjs`, or `wasmTests`, `wasmPack`, `format`,
+ * `lint` and `release`
+ * @param {{ areOptional?: boolean, compile?: () => Promise<unknown> }} [options] `areOptional`: a
+ * system tool that is not available is no failure, except for the compiler. `compile` runs as soon
+ * as Rust is ready, and must need no npm package
  * @returns {Promise<Map<string, string>>} the remedy for each tool that is not available
  */
-export async function setup(tools = [], { areOptional = false } = {}) {
+export async function setup(tools = [], { areOptional = false, compile } = {}) {
   const startedAt = Date.now();
   heading('Setting up');
   needNode();
@@ -30,17 +30,18 @@ export async function setup(tools = [], { areOptional = false } = {}) {
     throw new Failure(`not available: ${[...missing.keys()].join(', ')}`, [...missing.values()].join('\n  → '));
   }
   // npm mostly waits for the network and the disk, so it runs beside the compiler.
-  await Promise.all([needNpmPackages(), needRustTools(tools)]);
+  await Promise.all([needNpmPackages(), needRustTools(tools).then(compile)]);
   console.log(`  ${green('✓')} ready ${dim(duration(Date.now() - startedAt))}`);
   return missing;
 }
 
 async function needRustTools(tools) {
-  const targets = [WASM32, ...(tools.includes('bare') ? [BARE_TARGET] : [])];
+  const targets = [WASM32, ...(tools.includes('lint') ? [BARE_TARGET] : [])];
   await needRust(targets, tools.includes('lint') || tools.includes('format') ? ['clippy', 'rustfmt'] : []);
   if (tools.includes('release')) await needRustForNpm();
   const crates = [
-    ...(tools.includes('wasmTests') ? ['wasm-bindgen-cli', ...(isLong() ? ['wasm-pack', 'geckodriver'] : [])] : []),
+    ...(tools.includes('wasmTests') ? ['wasm-bindgen-cli'] : []),
+    ...(tools.includes('wasmPack') ? ['wasm-pack', 'geckodriver'] : []),
     ...(tools.includes('lint') ? ['cargo-deny', 'crawk'] : []),
   ];
   for (const crate of crates) await needCargoTool(crate);
@@ -136,8 +137,5 @@ async function needNpmPackages() {
 }
 
 if (isMain(import.meta.url)) {
-  await main(async () => {
-    // Only the long form needs a bucket.
-    await setup([...Object.keys(SYSTEM_TOOLS).filter((tool) => tool !== 's3'), 'bare', 'wasmTests']);
-  });
+  await main(async () => void (await setup(Object.keys(SYSTEM_TOOLS).filter((tool) => SYSTEM_TOOLS[tool].packages))));
 }

@@ -3,7 +3,7 @@
 import { mkdirSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import { build, buildAnyPackage, SITE } from './build.mjs';
+import { build, buildAnyPackage, compileForApps, SITE } from './build.mjs';
 import { bold, dim, Failure, handleInterruption, heading, isMain, main } from './console.mjs';
 import { ROOT, relayBinary, STATE } from './paths.mjs';
 import { freePort, portIsFree, startRelay } from './relay.mjs';
@@ -46,10 +46,10 @@ if (isMain(import.meta.url)) {
     if (unknown) throw new Failure(`there is no option '${unknown}'`, 'the only one is --lan');
     const lan = args.length > 0 ? lanAddress() : undefined;
     const host = lan ? '0.0.0.0' : '127.0.0.1';
-    await setup();
+    await setup([], { compile: compileForApps });
     heading('Building');
     await buildAnyPackage();
-    await build({ profile: 'dev', parts: ['relay', 'demo'] });
+    await build({ profile: 'dev', parts: ['demo'] });
 
     heading('Starting');
     mkdirSync(STATE, { recursive: true });

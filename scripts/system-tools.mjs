@@ -20,9 +20,14 @@ export const SYSTEM_TOOLS = {
   compiler: { packages: ['gcc', 'libc6-dev'], isInstalled: () => allRun('cc --version') },
   fuzz: { packages: ['g++'], isInstalled: () => allRun('c++ --version') },
   chromium: {
-    packages: ['chromium', 'chromium-headless-shell', 'chromium-driver', 'fonts-liberation'],
-    isInstalled: () => findChromium() && findChromedriver(),
-    variables: 'GOSSIPSTORE_CHROMIUM and CHROMEDRIVER',
+    packages: ['chromium', 'chromium-headless-shell', 'fonts-liberation'],
+    isInstalled: findChromium,
+    variables: 'GOSSIPSTORE_CHROMIUM',
+  },
+  chromedriver: {
+    packages: ['chromium-driver', 'chromium-headless-shell'],
+    isInstalled: findChromedriver,
+    variables: 'CHROMEDRIVER',
   },
   // Sets the clock of a relay.
   faketime: { packages: ['faketime'], isInstalled: () => allRun('faketime -f +0 true') },
@@ -41,9 +46,10 @@ export const SYSTEM_TOOLS = {
       (await allRun('ip -V', 'nft -v', 'openssl version', 'curl -V', 'python3 -V')) &&
       (await outputOf(join(SERVERS, 'usr', 'bin', 'turnserver'), ['--version'])) !== undefined,
     remedy:
-      'run `sudo -v && npm test -- deployment` on Debian: network namespaces need root, and --privileged in a container',
+      'run `sudo -v && npm run gate -- deployment` on Debian: network namespaces need root, and --privileged in a container',
   },
   s3: { isInstalled: canStartS3, remedy: S3_REMEDY },
+  zig: { isInstalled: () => allRun('cargo-zigbuild -V'), remedy: 'run `pip install cargo-zigbuild ziglang`' },
 };
 
 /**

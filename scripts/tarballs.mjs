@@ -6,7 +6,7 @@ import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } fro
 import { join } from 'node:path';
 import { packRelay } from '../relay/npm/build.mjs';
 import { outputOf, run } from './console.mjs';
-import { PACKAGE_DIST, programNames, programsFolder, ROOT, withFolder } from './paths.mjs';
+import { PACKAGE_DIST, programNames, ROOT, relayBinary, withFolder } from './paths.mjs';
 
 /**
  * Packs the store, the inspector and the relay for this platform into a folder. Returns the results
@@ -14,12 +14,14 @@ import { PACKAGE_DIST, programNames, programsFolder, ROOT, withFolder } from './
  */
 export function packForApp(into) {
   return withFolder(async (folder) => {
-    for (const name of programNames(process.platform)) {
-      copyFileSync(join(programsFolder('dev'), name), join(folder, name));
-      // Symbols are most of a development build. Without `strip`, packing only takes longer.
-      await outputOf('strip', [join(folder, name)]);
-    }
-    const [launcher, programs] = packRelay({ [`${process.platform}-${process.arch}`]: folder }, join(folder, 'npm'));
+    // Without the command line, which an app does not run, and which takes minutes to compile.
+    const [relay] = programNames(process.platform);
+    copyFileSync(relayBinary('dev'), join(folder, relay));
+    // Symbols are most of a development build. Without `strip`, packing only takes longer.
+    await outputOf('strip', [join(folder, relay)]);
+    const [launcher, programs] = packRelay({ [`${process.platform}-${process.arch}`]: folder }, join(folder, 'npm'), [
+      relay,
+    ]);
     const packages = [
       [PACKAGE_DIST, 'dependencies'],
       [join(ROOT, 'packages', 'inspector'), 'devDependencies'],

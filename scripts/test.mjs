@@ -1,109 +1,143 @@
-// Installs tools, builds, runs all kinds of tests and prints how many passed and failed.
+// Installs tools, builds, runs a tier of tests and prints how many passed and failed.
 //
-//   npm test -- rust facade    only these kinds
-//   npm test -- facade range   only the tests of a kind that its runner selects by `range`
-//   npm test -- --published    the checks of the engine that is published
-//   npm run test:long          all cases in all browsers, on the published engine unless `--dev`
+//   npm test                    the tier `quick`
+//   npm test -- --merge         the tier `merge`, as `.ci/run` does
+//   npm run gate                that, and then the tier `gate`
+//   npm run soak                until Ctrl-C, or for `-- --minutes=60`
+//   npm run gate -- s3 webkit   only these kinds of a tier
+//   npm test -- api range       the tests of a kind whose name or file has `range`, up to `merge`
+//   npm run gate -- apps --dev  on the debug engine, which is built faster
 //
 // The last line is always `N passed, N failed`. A kind in which no test ran counts as failed,
-// because it proves nothing. A kind whose tools cannot be installed is skipped and listed with its
-// remedy, unless it was named or the variable `CI` is set.
+// because it proves nothing. Plain `npm test` outside CI skips a kind whose tools cannot be
+// installed, and lists it with its remedy.
+import { randomInt } from 'node:crypto';
+import { parseArgs } from 'node:util';
 import { build } from './build.mjs';
-import { duration, Failure, green, heading, isMain, main, red } from './console.mjs';
-import { isLong } from './form.mjs';
+import { dim, duration, Failure, green, handleInterruption, heading, isMain, main, outputOf, red } from './console.mjs';
 import { failed, sum } from './results.mjs';
 import { setup } from './setup.mjs';
-import { KINDS, PUBLISHED_KINDS } from './test-kinds.mjs';
+import { TIERS } from './tiers.mjs';
 
 /** How many lines about a failed test are repeated at the end. */
 const DETAIL_LINES_MAX = 24;
 
-async function test(args) {
-  const plan = parse(args);
-  const tools = [...plan.kinds.flatMap(toolsOf), ...(plan.profile === 'release' ? ['release'] : [])];
-  return runKinds(plan, await setup(tools, { areOptional: plan.maySkip }));
+/** The command of each tier, and what it adds. */
+const COMMANDS = {
+  merge: '`.ci/run`: lint, all tests of Rust and the API, Chromium on the published engine',
+  gate: '`npm run gate`: Firefox, WebKit, wasm-pack, routers, S3, other tools, a rehearsed release',
+  soak: '`npm run soak`: simulations and fuzzing until it is stopped',
+};
+
+export function parse(args) {
+  const flags = Object.fromEntries(['merge', 'gate', 'soak', 'dev'].map((name) => [name, { type: 'boolean' }]));
+  let parsed;
+  try {
+    parsed = parseArgs({ args, options: { ...flags, minutes: { type: 'string' } }, allowPositionals: true });
+  } catch (error) {
+    throw new Failure(error.message.split('. ')[0], 'choose from: --merge, --gate, --soak, --minutes=N, --dev');
+  }
+  const { values, positionals } = parsed;
+  const minutes = Number(values.minutes ?? Number.POSITIVE_INFINITY);
+  if (!(minutes > 0)) throw new Failure('--minutes needs a number', 'for example `npm run soak -- --minutes=60`');
+  const flagged = Object.keys(TIERS).findLast((tier) => values[tier]);
+  const candidates = flagged ? [flagged] : Object.keys(TIERS);
+  const known = [...new Set(candidates.flatMap((tier) => Object.keys(TIERS[tier])))];
+  const names = known.filter((name) => positionals.includes(name));
+  const filters = positionals.filter((word) => !names.includes(word));
+  if (filters.length > 0 && names.length !== 1) {
+    throw new Failure(`unknown kind of test: '${filters[0]}'`, `choose from: ${known.join(', ')}`);
+  }
+  const usesDebugEngine = values.dev || (!flagged && names.length > 0 && !names.includes('size'));
+  const kindOf = (tier, name) => {
+    const kind = TIERS[tier][name];
+    return { ...kind, name, tier, profile: kind.isPublished && !usesDebugEngine ? 'release' : 'dev' };
+  };
+  const tierOf = (name) => candidates.find((tier) => TIERS[tier][name] && (tier !== 'quick' || filters.length === 0));
+  const wholeTiers = flagged === 'gate' ? ['merge', 'gate'] : [flagged ?? 'quick'];
+  const kinds =
+    names.length > 0
+      ? names.map((name) => kindOf(tierOf(name), name))
+      : wholeTiers.flatMap((tier) => Object.keys(TIERS[tier]).map((name) => kindOf(tier, name)));
+  return { kinds, filters, minutes, isSoak: flagged === 'soak', maySkip: args.length === 0 && !process.env.CI };
 }
 
 /**
  * Runs the kinds that have all their tools, and prints the results. Returns the exit code.
  * @param {Map<string, string>} missing the remedy for each tool that is not available
  */
-export async function runKinds({ kinds, filters, profile }, missing) {
-  const builds = new Map();
+export async function runKinds({ kinds, filters, minutes, isSoak }, missing) {
+  const remediesOf = ({ tools = [] }) => tools.flatMap((tool) => missing.get(tool) ?? []);
+  const available = kinds.filter((kind) => remediesOf(kind).length === 0);
   const outcomes = [];
-  const skipped = [];
-  for (const kind of kinds) {
-    const { title, parts = [], run } = kind;
-    const remedies = toolsOf(kind).flatMap((tool) => missing.get(tool) ?? []);
-    if (remedies.length > 0) {
-      skipped.push({ title, remedies });
-      continue;
-    }
-    heading(title);
-    const startedAt = Date.now();
-    let results;
-    try {
-      for (const part of parts) {
-        // A build that has failed is not tried again for the next kind.
-        if (!builds.has(part)) builds.set(part, build({ profile, parts: [part] }));
-        await builds.get(part);
-      }
-      results = await run(filters);
-      if (results.passed + results.failed === 0) results = failed('no test ran');
-    } catch (error) {
-      if (!(error instanceof Failure)) throw error;
-      results = failed(error.message);
-    }
-    outcomes.push({ title, took: duration(Date.now() - startedAt), ...results });
-  }
-  return report(outcomes, skipped);
+  const finish = () =>
+    report(
+      outcomes,
+      kinds.filter((kind) => !available.includes(kind)),
+      remediesOf,
+    );
+  if (isSoak) handleInterruption(() => process.exit(finish()));
+  for (const kind of isSoak ? slices(available, minutes) : available) outcomes.push(await runKind(kind, filters));
+  return finish();
 }
 
-function toolsOf({ tools = [], longTools = [] }) {
-  return isLong() ? [...tools, ...longTools] : tools;
+/** Yields the first kind in turn with each other one: the models have found the most faults. */
+function* slices([first, ...others], minutes) {
+  const deadline = Date.now() + minutes * 60_000;
+  const kinds = others.length > 0 ? others.flatMap((kind) => [first, kind]) : [first];
+  // A random start, so that short soaks do not all run the same slices.
+  for (let slice = randomInt(1_000_000); Date.now() < deadline; slice += 1) {
+    yield { ...kinds[slice % kinds.length], cycle: Math.floor(slice / kinds.length) };
+  }
 }
 
-export function parse(args) {
-  const flags = args.filter((arg) => arg.startsWith('--'));
-  const unknown = flags.find((flag) => !['--long', '--dev', '--published'].includes(flag));
-  if (unknown) throw new Failure(`there is no option ${unknown}`, 'choose from: --long, --dev, --published');
-  if (flags.includes('--long')) process.env.GOSSIPSTORE_TESTS = 'long';
-  const isRelease = flags.includes('--published') || (flags.includes('--long') && !flags.includes('--dev'));
-
-  const available = flags.includes('--published') ? PUBLISHED_KINDS : KINDS;
-  const words = args.filter((arg) => !flags.includes(arg));
-  const names = words.filter((word) => Object.hasOwn(available, word));
-  const filters = words.filter((word) => !names.includes(word));
-  if (filters.length > 0 && !(names.length === 1 && available[names[0]].takesFilters)) {
-    throw new Failure(`unknown kind of test: '${filters[0]}'`, `choose from: ${Object.keys(available).join(', ')}`);
+async function runKind({ name, tier, profile, parts = [], cycle = 0, run }, filters) {
+  heading(`${tier}: ${name}`);
+  process.env.GOSSIPSTORE_TIER = tier;
+  const startedAt = Date.now();
+  let results;
+  try {
+    // The profile chooses only the engine. Optimised programs would take ten minutes to compile.
+    for (const part of parts) await build({ profile: part === 'package' ? profile : 'dev', parts: [part] });
+    results = await run({ filters, cycle, seed: await firstSeedOf(tier) });
+    if (results.passed + results.failed === 0) results = failed('no test ran');
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    results = failed(error.message);
   }
-  const isDefault = (name) => names.length === 0 && (flags.includes('--long') || !available[name].isLongOnly);
-  const chosen = Object.keys(available).filter((name) => isDefault(name) || names.includes(name));
-  return {
-    kinds: chosen.map((name) => available[name]),
-    filters,
-    profile: isRelease ? 'release' : 'dev',
-    maySkip: names.length === 0 && !process.env.CI,
-  };
+  return { name, tier, took: duration(Date.now() - startedAt), ...results };
+}
+
+/** Fixed seeds do not fail an unrelated change. Those of the gate are new, and can be repeated. */
+async function firstSeedOf(tier) {
+  if (process.env.GOSSIPSTORE_FIRST_SEED) return Number(process.env.GOSSIPSTORE_FIRST_SEED);
+  if (tier === 'quick' || tier === 'merge') return 0;
+  const commit = tier === 'gate' && (await outputOf('git', ['rev-parse', 'HEAD']));
+  return commit ? Number.parseInt(commit.slice(0, 7), 16) : randomInt(2 ** 31);
 }
 
 /** Repeats the failures, because the log is long, and prints the table. Returns the exit code. */
-function report(outcomes, skipped) {
+function report(outcomes, skipped, remediesOf) {
   const total = sum(outcomes);
   if (total.failed > 0) heading('Failures');
-  for (const { title, details } of outcomes) {
+  for (const { name, details } of outcomes) {
     for (const detail of details) {
       const lines = detail.split('\n').filter((line) => line.trim());
-      console.log(`  ${red('✗')} ${title}: ${lines.slice(0, DETAIL_LINES_MAX).join('\n      ')}\n`);
+      console.log(`  ${red('✗')} ${name}: ${lines.slice(0, DETAIL_LINES_MAX).join('\n      ')}\n`);
     }
   }
   heading('Tests');
-  for (const { title, passed, failed, took } of outcomes) {
-    const counts = `${String(passed).padStart(5)} passed ${String(failed).padStart(4)} failed`;
-    console.log(`  ${failed === 0 ? green('✓') : red('✗')} ${title.padEnd(28)} ${counts} ${took.padStart(10)}`);
+  for (const { name, tier, passed, failed, took, note = '' } of outcomes) {
+    const counts = `${String(passed).padStart(5)} passed ${String(failed).padStart(4)} failed ${took.padStart(10)}`;
+    console.log(
+      `  ${failed === 0 ? green('✓') : red('✗')} ${tier} ${name.padEnd(12)} ${counts}  ${dim(note)}`.trimEnd(),
+    );
   }
   if (skipped.length > 0) heading('Skipped, because a tool is not available');
-  for (const { title, remedies } of skipped) console.log([`  – ${title}`, ...remedies].join('\n      → '));
+  for (const kind of skipped) console.log([`  – ${kind.name}`, ...remediesOf(kind)].join('\n      → '));
+  const notRun = Object.keys(COMMANDS).filter((tier) => outcomes.every((outcome) => outcome.tier !== tier));
+  if (notRun.length > 0) heading('Tiers that have not run');
+  for (const tier of notRun) console.log(`  – ${tier.padEnd(6)}${COMMANDS[tier]}`);
   console.log(`\n${total.passed} passed, ${total.failed} failed`);
   return total.failed === 0 ? 0 : 1;
 }
@@ -111,7 +145,9 @@ function report(outcomes, skipped) {
 if (isMain(import.meta.url)) {
   await main(async (args) => {
     try {
-      return await test(args);
+      const plan = parse(args);
+      const tools = plan.kinds.flatMap(({ tools = [], profile }) => [...tools, profile]);
+      return await runKinds(plan, await setup(tools, { areOptional: plan.maySkip }));
     } catch (error) {
       console.error(error instanceof Failure ? `\n${red('✗')} ${error.message}` : error);
       console.log('0 passed, 1 failed');

@@ -1,10 +1,12 @@
 # Publishes the npm packages when a tag such as `v0.2.0` is pushed; see "Releases" in CONTRIBUTING.md.
 # There is no token: npm trusts this workflow, and records from which commit each package was built.
+# A run that is started by hand builds and tests, and publishes nothing.
 name: release
 
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -20,8 +22,10 @@ jobs:
         with:
           node-version: 24
       - name: Compare the tag with the version
+        if: github.event_name == 'push'
         run: test "v$(jq -r .version package.json)" = "$GITHUB_REF_NAME"
-      - run: CHROMEDRIVER="$CHROMEWEBDRIVER/chromedriver" npm test -- --published
+      - run: npm test -- --merge size
+      - run: npm run gate -- api
       - run: brew install cargo-zigbuild dpkg mingw-w64
       - run: npm run release
       - uses: actions/upload-artifact@v4
@@ -53,6 +57,7 @@ jobs:
 
   publish:
     needs: start-relay
+    if: github.event_name == 'push'
     runs-on: ubuntu-latest
     timeout-minutes: 20
     permissions:

@@ -9,17 +9,24 @@ permissions:
   contents: read
 
 jobs:
-  test:
+  # The tier `merge` in three jobs, each of which compiles other things.
+  merge:
+    strategy:
+      fail-fast: false
+      matrix:
+        kinds: [lint, scripts rust doctests api demo wasm, size e2e chaos]
     runs-on: ubuntu-latest
-    # Debian has the browsers as packages, and network namespaces need the privileges.
+    # Debian has the browsers as packages.
     container:
       image: rust:1-bookworm
-      options: --privileged --init --shm-size=2g
-    timeout-minutes: 120
+      options: --init --shm-size=2g
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
       - uses: ./.github/actions/prepare
-      - run: bash .ci/run
+        with:
+          cache: ${{ matrix.kinds }}
+      - run: bash .ci/run ${{ matrix.kinds }}
 
   rust-version:
     runs-on: ubuntu-latest

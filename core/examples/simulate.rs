@@ -1,5 +1,4 @@
-//! Runs many simulated schedules on all cores. This is the long form of the test `simulation`,
-//! which runs only a few thousand.
+//! Runs many simulated schedules on all cores. The test `simulation` runs only 2,000.
 //!
 //! ```text
 //! npm run simulate

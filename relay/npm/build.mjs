@@ -21,9 +21,10 @@ function pack(path, manifest, files) {
  * @param {Record<string, string>} programs the folders of the programs by platform, as Node names
  * it
  * @param {string} into a folder, which is emptied
+ * @param {string[]} [names] the programs to pack. Default: the relay and the command line
  * @returns {string[]} the folders of the packages, that of the launcher first
  */
-export function packRelay(programs, into) {
+export function packRelay(programs, into, names) {
   rmSync(into, { recursive: true, force: true });
   const launcher = JSON.parse(readFileSync(join(HERE, 'package.json'), 'utf8'));
   const { version, license, repository } = launcher;
@@ -37,7 +38,7 @@ export function packRelay(programs, into) {
       repository,
       os: [os],
       cpu: [cpu],
-      files: programNames(os),
+      files: names ?? programNames(os),
     };
     return pack(
       join(into, `relay-${platform}`),

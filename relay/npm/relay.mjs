@@ -33,7 +33,12 @@ const isCommand = args.length > 0 && !args[0].startsWith('-');
 const relay = spawn(isCommand ? join(dirname(findRelay()), `gossipstore${EXTENSION}`) : findRelay(), args, {
   stdio: 'inherit',
 });
-relay.once('error', (error) => refuse(`the program cannot be started: ${error.message}`));
+relay.once('error', (error) => {
+  if (!isCommand || error.code !== 'ENOENT') refuse(`the program cannot be started: ${error.message}`);
+  refuse(
+    'a package from `npm run app:create` has only the relay. In the clone, run `cargo install --locked --path cli`',
+  );
+});
 relay.once('exit', (code, signal) => {
   if (signal === null) process.exit(code);
   process.removeAllListeners(signal);

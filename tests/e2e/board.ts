@@ -125,7 +125,7 @@ export const test = base.extend<{
   /** Ada has ended the tour and invited Cleo. */
   pair: [ada: Visitor, cleo: Visitor];
 }>({
-  visit: async ({ launched, relay }, use) => {
+  visit: async ({ newContext, relay }, use) => {
     const errors: string[] = [];
     const pages: Page[] = [];
     const linePorts: number[] = [];
@@ -133,9 +133,7 @@ export const test = base.extend<{
     await use(async ({ path = '', relays, usesAccount, setUp, ...options } = {}) => {
       const line = await Line.open(relay.port);
       const site = await serve(SITE, 0, { settings: { relays: relays ?? [`ws://127.0.0.1:${line.port}`] } });
-      const [browser] = launched.values();
-      const context = await browser?.newContext({ viewport: { width: 1440, height: 1000 }, ...options });
-      if (!context) throw new Error('no browser was launched');
+      const context = await newContext({ viewport: { width: 1440, height: 1000 }, ...options });
       resources.push(context, site, line);
       const linePort = line.port;
       linePorts.push(linePort);

@@ -50,23 +50,17 @@ export function launchProfile(
   return types[name].launchPersistentContext(folder, launchOptions(name));
 }
 
+/** See `wasm/ts/engine/stall-factor.ts`. */
+export async function setStallFactor(context: BrowserContext, factor: number): Promise<void> {
+  await context.addInitScript(`globalThis[Symbol.for('@gossipstore/core stall factor')] = ${factor}`);
+}
+
 function launchOptions(name: BrowserName): LaunchOptions {
   const options = LAUNCH_OPTIONS[name];
   // Without a path, Playwright would look for its own browser and suggest to download it.
   if (options.executablePath === undefined) throw new Error(`no ${name} is installed here: run \`npm run setup\``);
   return options;
 }
-
-/**
- * Errors that Firefox writes to the console when a WebSocket does not open, even if the page itself
- * has closed it.
- */
-export const WEBSOCKET_NOT_OPENED = new RegExp(
-  [
-    String.raw`Firefox can’t establish a connection to the server at ws://(?:localhost|127\.0\.0\.1):\d+/`,
-    String.raw`The connection to ws://(?:localhost|127\.0\.0\.1):\d+/ was interrupted while the page was loading`,
-  ].join('|'),
-);
 
 /**
  * Errors that browsers write to the console when a relay cannot be reached, and Firefox also when
@@ -78,7 +72,8 @@ export const RELAY_NOT_REACHED = new RegExp(
     // A request to a mailbox.
     'Failed to load resource: net::ERR_(?:CONNECTION_|EMPTY_RESPONSE|SOCKET_NOT_CONNECTED)',
     String.raw`Cross-Origin Request Blocked: .*/(?:mailbox)?\. \(Reason: CORS request did not succeed`,
-    WEBSOCKET_NOT_OPENED.source,
+    String.raw`Firefox can’t establish a connection to the server at ws://(?:localhost|127\.0\.0\.1):\d+/`,
+    String.raw`The connection to ws://(?:localhost|127\.0\.0\.1):\d+/ was interrupted while the page was loading`,
   ].join('|'),
 );
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser } from '@playwright/test';
 import { type AccountTab, Device, prepareTab } from './account-tab.ts';
-import { type BrowserName, launchProfile } from './browsers.ts';
+import { type BrowserName, launchProfile, setStallFactor } from './browsers.ts';
 import { Line } from './line.ts';
 import { test as base, expect } from './world.ts';
 
@@ -37,13 +37,14 @@ export const test = base.extend<DeviceFixtures>({
   },
 
   // It needs `newFolder`, so that the browsers end before their profiles are removed.
-  newDevice: async ({ browsers, launched, newFolder: _, origin, playwright, relay }, use) => {
+  newDevice: async ({ browsers, launched, newFolder: _, origin, playwright, relay, stallFactor }, use) => {
     const kind = browsers[0] as BrowserName;
     const devices: Device[] = [];
     await use(async ({ profile, port = relay.port, setUp } = {}) => {
       const context = await (profile
         ? launchProfile(playwright, kind, profile)
         : (launched.get(kind) as Browser).newContext());
+      await setStallFactor(context, stallFactor);
       // A passkey needs a domain.
       const address = `${origin.replace('127.0.0.1', 'localhost')}/${FRAGMENT}`;
       const device = new Device(context, await Line.open(port), address);

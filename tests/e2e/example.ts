@@ -19,14 +19,12 @@ export interface OpenedExample {
 }
 
 export const test = base.extend<{ openExample: (name: string) => Promise<OpenedExample> }>({
-  openExample: async ({ launched, relay }, use) => {
+  openExample: async ({ newContext, relay }, use) => {
     const errors: Error[] = [];
     const contexts: BrowserContext[] = [];
     let server: Awaited<ReturnType<typeof serve>> | undefined;
     const open = async (url: string) => {
-      const [browser] = launched.values();
-      const context = await browser?.newContext();
-      if (!context) throw new Error('no browser was launched');
+      const context = await newContext();
       contexts.push(context);
       // Firefox does not let tests read the clipboard, and an empty tab has none.
       await context.addInitScript(() => {

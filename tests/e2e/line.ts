@@ -25,7 +25,6 @@ export class Line {
   readonly #connections = new Set<Connection>();
   #fault: { readonly kind: LineFault; readonly dice?: Dice | undefined } | undefined;
   readonly #webSockets: Socket[] = [];
-  #timesConnected = 0;
   #bytes = 0;
   #stallAt = Number.POSITIVE_INFINITY;
 
@@ -42,17 +41,13 @@ export class Line {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /**
-   * How often a WebSocket was opened while none was open. That leaves out the replacement which a
-   * page dials when a busy relay answers a ping late.
-   */
-  get timesConnected(): number {
-    return this.#timesConnected;
+  /** How many WebSockets were opened. The first requests to a mailbox use plain HTTP. */
+  get webSockets(): number {
+    return this.#webSockets.length;
   }
 
-  /** How many WebSockets are open. The first requests to a mailbox use plain HTTP. */
   get openWebSockets(): number {
-    return this.#webSockets.filter(({ writable }) => writable).length;
+    return this.#webSockets.filter(({ destroyed }) => !destroyed).length;
   }
 
   /** How many bytes were forwarded, in both directions together. */
@@ -99,9 +94,7 @@ export class Line {
       return;
     }
     client.once('data', (request) => {
-      if (!/^upgrade: websocket/im.test(String(request))) return;
-      if (this.openWebSockets === 0) this.#timesConnected += 1;
-      this.#webSockets.push(client);
+      if (/^upgrade: websocket/im.test(String(request))) this.#webSockets.push(client);
     });
     const upstream = connect({ port: this.target, host: '127.0.0.1', allowHalfOpen: true, noDelay: true });
     const connection: Connection = { sockets: [client, upstream], isSilent: false };

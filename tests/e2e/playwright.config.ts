@@ -1,17 +1,18 @@
 import { defineConfig } from '@playwright/test';
-import { isLong } from '../../scripts/form.mjs';
 import type { Settings } from './world.ts';
 
 /*
  * Tags of tests:
  * - `@alone`: measures time or memory, so no other test may run beside it.
- * - `@long`: runs only in `npm run test:long`.
- * - `@smoke`: the only tests that the short form runs in Firefox or in network namespaces.
- * - `@published`: also runs on the published engine, in every CI run.
+ * - `@quick`, `@gate`: its tier in Chromium. Without either, it is `merge`.
+ * - `@firefox`: the gate runs it in Firefox, beside some whole files. The soak runs the others.
+ * - `@seeded`: the gate and the soak repeat it with new seeds.
+ *
+ * `scripts/tiers.mjs` selects by these tags.
  */
-const smokeOnly = isLong() ? {} : { grep: /@smoke/ };
-const LONG = isLong() ? [] : [/@long/];
+const OF_RELEASE = 'relay.spec.ts';
 const IN_NAMESPACES = ['full-disk.spec.ts', 'deploy.spec.ts', 'routers.spec.ts'];
+const ELSEWHERE = [...IN_NAMESPACES, OF_RELEASE];
 
 // No screenshots in Firefox: Playwright would insert a style for them, and the page's Content
 // Security Policy reports that as an error.
@@ -35,29 +36,24 @@ export default defineConfig<object, Settings>({
   forbidOnly: Boolean(process.env.CI),
   reporter: [['list']],
   projects: [
-    { name: 'chromium', use: chromium, testIgnore: IN_NAMESPACES, grepInvert: [/@alone/, ...LONG] },
-    { name: 'chromium-alone', use: chromium, testIgnore: IN_NAMESPACES, grep: /@alone/, grepInvert: LONG, workers: 1 },
+    { name: 'chromium', use: chromium, testIgnore: ELSEWHERE, grepInvert: /@alone/ },
+    { name: 'chromium-alone', use: chromium, testIgnore: ELSEWHERE, grep: /@alone/, workers: 1 },
     { name: 'chaos', testDir: 'chaos', timeout: 300_000 },
-    { name: 'netlab', use: chromium, testMatch: IN_NAMESPACES, workers: 1, ...smokeOnly },
-    {
-      name: 'firefox',
-      use: { browsers: ['firefox'] },
-      testIgnore: [...IN_NAMESPACES, 'sleep.spec.ts'],
-      ...smokeOnly,
-    },
+    { name: 'netlab', use: chromium, testMatch: IN_NAMESPACES, workers: 1 },
+    { name: 'release', use: chromium, testMatch: OF_RELEASE },
+    // The members of `years.spec.ts` run in Node, so a second browser would only repeat it.
+    { name: 'firefox', use: { browsers: ['firefox'] }, testIgnore: [...ELSEWHERE, 'sleep.spec.ts', 'years.spec.ts'] },
     // Projects with two browsers test that they are compatible. The person who joins later starts
     // the exchange and the earlier one answers, so each browser must do both.
     {
       name: 'chromium-first',
       use: { browsers: ['chromium', 'firefox'] },
       testMatch: ['catch-up.spec.ts', 'conflict.spec.ts', 'direct.spec.ts'],
-      ...smokeOnly,
     },
     {
       name: 'firefox-first',
       use: { browsers: ['firefox', 'chromium'] },
       testMatch: 'direct.spec.ts',
-      ...smokeOnly,
     },
   ],
 });

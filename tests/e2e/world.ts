@@ -5,11 +5,19 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { GossipStore, Status } from '@gossipstore/core';
-import { type Browser, type BrowserContext, test as base, expect, type Locator, type Page } from '@playwright/test';
+import {
+  type Browser,
+  type BrowserContext,
+  type BrowserContextOptions,
+  test as base,
+  expect,
+  type Locator,
+  type Page,
+} from '@playwright/test';
 import { relayBinary, TEST_PAGE_DIST } from '../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../scripts/relay.mjs';
 import { serve } from '../../scripts/serve.mjs';
-import { type BrowserName, launch, PERMISSIONS, WEBSOCKET_NOT_OPENED } from './browsers.ts';
+import { type BrowserName, launch, PERMISSIONS, setStallFactor } from './browsers.ts';
 import { asOwner, invitationToList, newSecret } from './invitation.mjs';
 import { Line } from './line.ts';
 import { role, status } from './store.ts';
@@ -116,9 +124,6 @@ export class Person {
 
   /** Opens the list in another tab of the same browser. */
   async newTab(): Promise<Page> {
-    // A stall of one second causes a failover. The former leader then closes its WebSocket, and
-    // Firefox logs an error if the socket was still connecting.
-    this.expectedErrors.push(WEBSOCKET_NOT_OPENED);
     const page = await this.page.context().newPage();
     page.on('pageerror', (error) => this.recordError(`page error: ${error.stack ?? error.message}`));
     await page.goto(this.page.url());
@@ -272,6 +277,13 @@ export interface TestFixtures {
    * `--no-mailboxes`.
    */
   relayOption: string | undefined;
+  /**
+   * The factor for the timeouts of a ping and of the leading tab. The default keeps a busy machine
+   * from causing a second socket or a failover. Tests of those two pass 1.
+   */
+  stallFactor: number;
+  /** Makes a browser profile with the `stallFactor`. The caller closes it. */
+  newContext: (options?: BrowserContextOptions, browser?: Browser) => Promise<BrowserContext>;
 }
 
 export interface Settings {
@@ -314,6 +326,15 @@ export const test = base.extend<TestFixtures, Settings & WorkerFixtures>({
 
   relayOption: [undefined, { option: true }],
 
+  stallFactor: [10, { option: true }],
+
+  newContext: ({ launched, stallFactor }, use) =>
+    use(async (options, browser = [...launched.values()][0] as Browser) => {
+      const context = await browser.newContext(options);
+      await setStallFactor(context, stallFactor);
+      return context;
+    }),
+
   relay: async ({ relayOption }, use, info) => {
     const folder = mkdtempSync(join(tmpdir(), 'gossipstore-relay-'));
     const relay = new Relay(await freePort(), join(folder, 'relay.key'), relayOption?.split(' ') ?? []);
@@ -332,12 +353,12 @@ export const test = base.extend<TestFixtures, Settings & WorkerFixtures>({
     await use(async (...relays) => `#join=${await invitationToList(secret, relays)}`);
   },
 
-  join: async ({ browsers, invite, launched, origin, relay, secret }, use) => {
+  join: async ({ browsers, invite, launched, newContext, origin, relay, secret }, use) => {
     const people: Person[] = [];
     const contexts: BrowserContext[] = [];
     await use(async (name, { fragment, expectedErrors = [], initScript, setUp, browser } = {}) => {
       const kind = browsers[people.length % browsers.length] as BrowserName;
-      const context = await (browser ?? (launched.get(kind) as Browser)).newContext({ permissions: PERMISSIONS[kind] });
+      const context = await newContext({ permissions: PERMISSIONS[kind] }, browser ?? launched.get(kind));
       contexts.push(context);
       if (initScript) await context.addInitScript(initScript);
       await context.addInitScript(trackDirectConnections);

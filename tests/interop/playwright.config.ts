@@ -1,5 +1,4 @@
 import { defineConfig } from '@playwright/test';
-import { isLong } from '../../scripts/form.mjs';
 import endToEnd from '../e2e/playwright.config.ts';
 
 /**
@@ -8,4 +7,4 @@ import endToEnd from '../e2e/playwright.config.ts';
  */
 const { projects: _, ...settings } = endToEnd;
 
-export default defineConfig({ ...settings, grepInvert: isLong() ? [] : /@long/ });
+export default defineConfig(settings);

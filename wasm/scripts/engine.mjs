@@ -5,7 +5,7 @@ import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { Failure, run } from '../../scripts/console.mjs';
-import { CARGO_HOME, ROOT, TARGET } from '../../scripts/paths.mjs';
+import { CARGO_HOME, programsFolder, ROOT, TARGET } from '../../scripts/paths.mjs';
 import { fingerprint, unlessBuilt } from '../../scripts/stamp.mjs';
 import { RUST_FOR_NPM, WASM32 } from '../../scripts/versions.mjs';
 import { shrink } from './shrink.mjs';
@@ -38,17 +38,15 @@ const PUBLISHED_FLAGS = [
   '--cfg=sha2_backend_soft="compact"',
 ];
 
+/** Panics name their file, which must not reveal the folders of the machine that built it. */
+export const DEBUG_ENGINE_ENV = {
+  CARGO_ENCODED_RUSTFLAGS: `--remap-path-prefix=${homedir()}=~\x1f--remap-path-prefix=${CARGO_HOME}=cargo`,
+};
+
 /** How Cargo compiles each engine, and the folder of its output. */
 const ENGINES = {
-  // Compiles quickly. For `npm start` and `npm test`.
-  dev: { folder: 'debug', args: ['build', ...CRATE] },
-  // The same checks, messages and log, in a size that can be published.
-  debug: {
-    folder: 'npm-debug',
-    args: ['build', ...CRATE, '--profile', 'npm-debug'],
-    // Panics name their file, which must not reveal the folders of the machine that built it.
-    env: { CARGO_ENCODED_RUSTFLAGS: `--remap-path-prefix=${homedir()}=~\x1f--remap-path-prefix=${CARGO_HOME}=cargo` },
-  },
+  // It has assertions, messages and a log. `npm start` and `npm test` use it, too.
+  debug: { folder: 'npm-debug', args: ['build', ...CRATE, '--profile', 'npm-debug'], env: DEBUG_ENGINE_ENV },
   published: {
     folder: 'npm',
     args: [
@@ -97,8 +95,17 @@ export async function buildEngine(name) {
 }
 
 /** Writes a wasm file with its JavaScript bindings into `folder`. */
-export function bindgen(wasm, folder, name) {
-  return run('bindings', 'cargo', ['run', '--locked', '--package', 'gossipstore-bindgen', '--', wasm, folder, name]);
+export async function bindgen(wasm, folder, name) {
+  await buildNative('wasm-bindgen');
+  await run('bindings', join(programsFolder('dev'), 'examples', 'bindgen'), [wasm, folder, name]);
+}
+
+/**
+ * Compiles native programs for development, with the features that the Rust tests have. Cargo
+ * chooses those whenever it builds an example of the workspace, so no crate is compiled twice.
+ */
+export function buildNative(label, ...targets) {
+  return run(label, 'cargo', ['build', '--locked', '--workspace', '--example=bindgen', ...targets]);
 }
 
 /**

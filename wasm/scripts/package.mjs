@@ -36,12 +36,12 @@ export function isPackageBuilt(profile) {
 
 /**
  * Builds the package, unless its sources are unchanged.
- * @param {'dev' | 'release'} profile `dev`: the development engine takes the place of both the
- * published and the debug engine
+ * @param {'dev' | 'release'} profile `dev`: the debug engine also takes the place of the published
+ * one
  */
 export function buildPackage(profile) {
   return unlessBuilt('package', sourcesOf(profile), PACKAGE_DIST, async () => {
-    const debug = await buildEngine(profile === 'dev' ? 'dev' : 'debug');
+    const debug = await buildEngine('debug');
     const engine = profile === 'dev' ? debug : await buildEngine('published');
 
     // `tsconfig.json` finds the declarations here.

@@ -11,8 +11,7 @@ import { ACTIONS, type Step, World } from './account-model/world.js';
 import { Relay } from './accounts.js';
 import { seededRandom, seeds } from './random.js';
 
-const IS_LONG = process.env.GOSSIPSTORE_TESTS === 'long';
-const SCHEDULES = Number(process.env.GOSSIPSTORE_SCHEDULES ?? (IS_LONG ? 60 : 2));
+const SCHEDULES = 2;
 const STEPS = 8;
 
 /**
@@ -90,7 +89,7 @@ const crashes = (['signIn', 'write', 'adopt', 'lockOut', 'signOut'] as const).fl
   Array.from({ length: CRASH_POINTS }, (_, crashesAfter) => [action, crashesAfter] as const),
 );
 
-it.runIf(IS_LONG).for(crashes)('survives a crash of %s after %i steps', OPTIONS, async ([action, crashesAfter]) => {
+it.for(crashes)('survives a crash of %s after %i steps @gate', OPTIONS, async ([action, crashesAfter]) => {
   const device = action === 'signIn' ? 1 : 0;
   await run([...on(0, 'writeOffline', 'steal'), { action, device, crashesAfter }, ...on(device, 'write', 'lockOut')]);
 });
@@ -99,7 +98,7 @@ it('completes an adoption that a crash and a lock-out have interrupted', OPTIONS
   await run([{ action: 'adopt', device: 0, crashesAfter: 3 }, ...on(0, 'lockOut')]);
 });
 
-it.for(BUGS)('finds the bug that %s', OPTIONS, async ([name, code, replacement, steps, violation]) => {
+it.for(BUGS)('finds the bug that %s @gate', OPTIONS, async ([name, code, replacement, steps, violation]) => {
   const bundle = new URL('../dist/adapters/account.js', import.meta.url);
   const source = readFileSync(bundle, 'utf8');
   expect(source).toMatch(code);

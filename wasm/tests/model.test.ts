@@ -12,9 +12,7 @@ import type { Counts } from './model/schedule.js';
 import { seeds } from './random.js';
 import { emptyTab, emptyTabIn, newProfile } from './tabs.js';
 
-const SCHEDULES = Number(
-  process.env.GOSSIPSTORE_SCHEDULES ?? (process.env.GOSSIPSTORE_TESTS === 'long' ? 20_000 : 100),
-);
+const SEEDS = 2;
 
 /** How many schedules share their members. */
 const SCHEDULES_PER_SEED = 25;
@@ -65,20 +63,18 @@ async function run(page: Page, seed: number): Promise<Counts> {
   );
 }
 
-// A seed keeps one core busy. In the short form, the other test files use the rest.
-it.for(seeds(SCHEDULES / SCHEDULES_PER_SEED))(
+it.for(seeds(SEEDS))(
   'gives the results of the model (GOSSIPSTORE_SEED=%i)',
-  { concurrent: SCHEDULES > 100, timeout: 300_000 },
+  { concurrent: true, timeout: 300_000 },
   async (seed, { onTestFinished }) => {
     const profile = await newProfile();
     onTestFinished(() => profile.close());
     const counts = await run(await emptyTabIn(profile), seed);
-    if (SCHEDULES > 100) console.log(JSON.stringify(counts));
     expect(counts.schedules).toBe(SCHEDULES_PER_SEED);
   },
 );
 
-it.each(BUGS)('finds the bug that %s', { timeout: 300_000 }, async (_, code, replacement, difference) => {
+it.each(BUGS)('finds the bug that %s @gate', { timeout: 300_000 }, async (_, code, replacement, difference) => {
   const source = readFileSync(new URL('../dist/replicated-store.js', import.meta.url), 'utf8');
   expect(source).toMatch(code);
   const page = await emptyTab();

@@ -14,8 +14,7 @@ import { checkEqual, openWorld, type Package } from './notes-model/world.js';
 import { seeds } from './random.js';
 import { temporaryFolder } from './store.js';
 
-const IS_LONG = process.env.GOSSIPSTORE_TESTS === 'long';
-const SCHEDULES = Number(process.env.GOSSIPSTORE_SCHEDULES ?? (IS_LONG ? 20_000 : 40));
+const SEEDS = 2;
 
 /** How many schedules share their members. */
 const SCHEDULES_PER_SEED = 10;
@@ -32,7 +31,6 @@ const YJS = 'adapters/yjs.js';
 type Part = 'text' | 'upgrades';
 type Bug = [name: string, part: Part, file: string, code: string | RegExp, replacement: string];
 
-/** The short form tries the first three. */
 const BUGS: Bug[] = [
   ['restore only adds', 'text', YJS, 'history.undo();', ''],
   ['a delete passes a failed copy', 'text', STORE, 'awaited.length === 0', 'true'],
@@ -104,30 +102,22 @@ async function run(code: Package, seed: number, parts: readonly Part[]): Promise
   }
 }
 
-it.each(seeds(SCHEDULES / SCHEDULES_PER_SEED, RARE_SEEDS))(
-  'keeps all invariants (GOSSIPSTORE_SEED=%i)',
-  { timeout: 300_000 },
-  async (seed) => {
-    await run(await load(PACKAGE_DIST), seed, ['text', 'upgrades']);
-  },
-);
+it.each(seeds(SEEDS, RARE_SEEDS))('keeps all invariants (GOSSIPSTORE_SEED=%i)', { timeout: 300_000 }, async (seed) => {
+  await run(await load(PACKAGE_DIST), seed, ['text', 'upgrades']);
+});
 
-it.each(IS_LONG ? BUGS : BUGS.slice(0, 3))(
-  'finds the bug that %s',
-  { timeout: 900_000 },
-  async (_, part, file, code, replacement) => {
-    const root = temporaryFolder();
-    const folder = join(root, 'wasm', 'dist');
-    mkdirSync(folder, { recursive: true });
-    cpSync(PACKAGE_DIST, folder, { recursive: true });
-    symlinkSync(join(ROOT, 'node_modules'), join(root, 'node_modules'));
-    const source = readFileSync(join(folder, file), 'utf8');
-    expect(source.replace(code, replacement) === source, 'the code has changed; update the bug').toBe(false);
-    writeFileSync(join(folder, file), source.replace(code, replacement));
-    const faulty = await load(folder);
-    const search = async () => {
-      for (let seed = 0; seed < 300; seed += 1) await run(faulty, seed, [part]);
-    };
-    await expect(search()).rejects.toThrow(/^violated: (?!there is no)/);
-  },
-);
+it.each(BUGS)('finds the bug that %s @gate', { timeout: 900_000 }, async (_, part, file, code, replacement) => {
+  const root = temporaryFolder();
+  const folder = join(root, 'wasm', 'dist');
+  mkdirSync(folder, { recursive: true });
+  cpSync(PACKAGE_DIST, folder, { recursive: true });
+  symlinkSync(join(ROOT, 'node_modules'), join(root, 'node_modules'));
+  const source = readFileSync(join(folder, file), 'utf8');
+  expect(source.replace(code, replacement) === source, 'the code has changed; update the bug').toBe(false);
+  writeFileSync(join(folder, file), source.replace(code, replacement));
+  const faulty = await load(folder);
+  const search = async () => {
+    for (let seed = 0; seed < 300; seed += 1) await run(faulty, seed, [part]);
+  };
+  await expect(search()).rejects.toThrow(/^violated: (?!there is no)/);
+});

@@ -87,19 +87,15 @@ it('takes over from an older tab that is frozen, and refuses the next one', asyn
   expect(await newer.evaluate(() => stores.list?.size)).toBe(2);
 });
 
-it.runIf(process.env.GOSSIPSTORE_TESTS === 'long')(
-  'takes over from the previous build',
-  // The first run compiles an engine, while the models keep all cores busy.
-  { timeout: 3_600_000 },
-  async () => {
-    const folder = await buildPreviousPackage();
-    const serve: Serve = (page) =>
-      page.route('**/*.{js,wasm}', (route) =>
-        route.fulfill({ path: join(folder, new URL(route.request().url()).pathname) }),
-      );
-    for (const { resolved, stored, errors } of await takeOver(serve)) {
-      expect(stored).toBeGreaterThanOrEqual(resolved);
-      expect(errors.at(-1)).toMatch(/Outdated|VersionMismatch/);
-    }
-  },
-);
+it('takes over from the previous build @soak', { timeout: 3_600_000 }, async () => {
+  // The first run compiles an engine.
+  const folder = await buildPreviousPackage();
+  const serve: Serve = (page) =>
+    page.route('**/*.{js,wasm}', (route) =>
+      route.fulfill({ path: join(folder, new URL(route.request().url()).pathname) }),
+    );
+  for (const { resolved, stored, errors } of await takeOver(serve)) {
+    expect(stored).toBeGreaterThanOrEqual(resolved);
+    expect(errors.at(-1)).toMatch(/Outdated|VersionMismatch/);
+  }
+});

@@ -1,6 +1,11 @@
 name: prepare
 description: Installs Node in the container, and restores the downloads of Cargo and npm and the compiled tools.
 
+inputs:
+  cache:
+    description: Names the cache. Each job needs its own, because the first to finish saves it, with only its tools.
+    required: true
+
 runs:
   using: composite
   steps:
@@ -19,5 +24,5 @@ runs:
           /usr/local/cargo/registry
           ~/.npm
           ~/.cache/gossipstore/tools
-        key: ${{ github.workflow }}-${{ hashFiles('Cargo.lock', 'package-lock.json', 'scripts/versions.mjs') }}
-        restore-keys: ${{ github.workflow }}-
+        key: ${{ github.workflow }}-${{ inputs.cache }}-tools-${{ hashFiles('Cargo.lock', 'package-lock.json', 'scripts/versions.mjs') }}
+        restore-keys: ${{ github.workflow }}-${{ inputs.cache }}-tools-

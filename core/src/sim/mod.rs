@@ -32,8 +32,8 @@
 //!   after a restart;
 //! * beside a hostile member, no replica exceeds the bounds of its memory.
 //!
-//! [`run`] returns a [`Stats`] of what happened, [`replay`] reports it line by line, and [`sweep`]
-//! runs many seeds on all cores.
+//! [`run()`] returns a [`Stats`] of what happened, and [`replay`] reports it line by line.
+//! [`sweep()`] runs many seeds on all cores.
 
 mod client;
 mod command_oracle;
@@ -49,6 +49,7 @@ mod oracle;
 mod profile;
 mod random;
 mod run;
+mod seeds;
 mod stats;
 mod steps;
 mod sweep;
@@ -60,6 +61,7 @@ pub use oracle::{Failure, Moment, Oracle};
 pub use profile::{Hostility, Lie, Profile};
 pub use random::Random;
 pub use run::{Outcome, Violation, replay, replay_hostile, run, run_hostile, run_mutated};
+pub use seeds::{chosen_seeds, seeds};
 pub use stats::Stats;
 pub use sweep::sweep;
 pub use tracer::{Line, Tracer};

@@ -286,6 +286,7 @@ fn no_schedule_deletes_early_or_keeps_what_has_expired() {
 }
 
 #[test]
+#[ignore = "runs in the gate"]
 fn the_simulation_finds_every_deliberate_bug() {
     for bug in Mutation::OF_EXPIRY {
         // The driver panics if a reported change does not follow from those before it.

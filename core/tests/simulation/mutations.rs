@@ -8,6 +8,7 @@ use gossipstore_core::{mutation::Mutation, sim};
 const SCHEDULES_MAX: u64 = 5_000;
 
 #[test]
+#[ignore = "runs in the gate"]
 fn the_simulation_finds_every_deliberate_bug() {
     let mut hidden = Vec::new();
     for mutation in Mutation::OF_REPLICATION {

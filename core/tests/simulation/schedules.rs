@@ -2,44 +2,29 @@
 //! backups, copied profiles and hostile members makes a replica show a forbidden state, and after
 //! every repair of the network the replicas agree. The oracle checks each step of seeded runs.
 //!
-//! `npm run test:long` runs 20,000 schedules, and `npm test` a tenth. `GOSSIPSTORE_SEED=42 cargo
-//! test --test simulation` runs one, and `npm run replay -- --seed 42` prints what happens in it.
+//! `GOSSIPSTORE_SEED=42 cargo test --test simulation` runs one schedule, and `npm run replay --
+//! --seed 42` prints what happens in it.
 
-use std::{env, io::Write as _, ops::Range};
+use std::{io::Write as _, ops::Range};
 
 use gossipstore_core::sim::{self, Hostility, Lie};
 
-const SCHEDULES: u64 = 20_000;
+const SCHEDULES: u64 = 2_000;
 
 /// The number of schedules with an equivocating member, in addition to those that have one by
 /// chance.
-const EQUIVOCATIONS: u64 = 2_000;
+const EQUIVOCATIONS: u64 = 200;
 
 /// The number of schedules with a member that claims to hold events that were never made, in
 /// addition to those that have one by chance.
-const CLAIMS: u64 = 2_000;
+const CLAIMS: u64 = 200;
 
 /// The number of schedules within which each lie that the engine cannot detect must do harm.
 const LIE_SCHEDULES_MAX: u64 = 5_000;
 
-/// Returns a tenth of the schedules, or all of them in `npm run test:long`.
-fn some_of(schedules: u64) -> u64 {
-    if is_long() { schedules } else { schedules / 10 }
-}
-
-fn is_long() -> bool {
-    env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long")
-}
-
 /// Returns the seeds of this run.
 pub(crate) fn seeds() -> Range<u64> {
-    match env::var("GOSSIPSTORE_SEED") {
-        Ok(seed) => {
-            let seed = seed.parse().expect("GOSSIPSTORE_SEED must be a number");
-            seed..seed + 1
-        }
-        Err(_) => 0..some_of(SCHEDULES),
-    }
+    sim::seeds(SCHEDULES)
 }
 
 /// Prints a line even if the test passes. The test harness hides the output of `println!` in that
@@ -90,7 +75,7 @@ fn a_replay_gives_the_same_run() {
 /// Even if each replica is sent a different event under one dot, all replicas agree in the end.
 #[test]
 fn replicas_agree_despite_an_equivocating_member() {
-    for seed in 0..some_of(EQUIVOCATIONS) {
+    for seed in sim::seeds(EQUIVOCATIONS) {
         sim::run_hostile(seed, Hostility::Equivocator).unwrap_or_else(|violation| panic!("{violation}"));
     }
 }
@@ -98,7 +83,7 @@ fn replicas_agree_despite_an_equivocating_member() {
 /// The false claims of a member never remove writes that others made while they were isolated.
 #[test]
 fn false_claims_of_a_member_remove_no_offline_writes() {
-    for seed in 0..some_of(CLAIMS) {
+    for seed in sim::seeds(CLAIMS) {
         sim::run_hostile(seed, Hostility::Claimant).unwrap_or_else(|violation| panic!("{violation}"));
     }
 }

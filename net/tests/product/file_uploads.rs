@@ -47,7 +47,7 @@ fn a_crashed_device_resumes_after_the_buffered_parts() {
 #[test]
 fn a_file_that_counts_as_saved_survives_a_crash_of_the_relay() {
     use Fault::*;
-    sweep(&seeds(6, 200), |seed| {
+    sweep(&seeds(6), |seed| {
         let mut random = Random::new(seed);
         let length = random.pick(&[2, 3, 5, 16, 18]) * CHUNK_BYTES + random.pick(&[0, 1, 70_000]);
         let bytes = noise(seed.to_le_bytes(), length);

@@ -28,7 +28,7 @@ use std::{
     thread,
 };
 
-use gossipstore_core::mutation::Mutation;
+use gossipstore_core::{mutation::Mutation, sim::seeds};
 
 use self::{
     oracle::Promise,
@@ -65,7 +65,7 @@ const BUG_SCHEDULES_MAX: u64 = 2_000;
 
 #[test]
 fn every_schedule_keeps_the_promises() {
-    let seeds = seeds(150, 10_000);
+    let seeds = seeds(150);
     let stranded = sweep(&seeds, |seed| {
         let world = run(seed, Setup::default());
         if seeds.end - seeds.start == 1 {
@@ -92,32 +92,32 @@ fn the_same_seed_gives_the_same_bytes() {
 }
 
 #[test]
+#[ignore = "runs in the gate"]
 fn the_simulation_finds_every_deliberate_bug() {
     for (bug, promise, first) in BUGS.into_iter().filter(|(bug, ..)| is_chosen(*bug)) {
-        let setup = Setup { bug: Some(bug) };
-        println!("{bug:?}: seed {}", find(breaks(promise), setup, first));
+        find(breaks(promise), bug, first);
     }
 }
 
 #[test]
-fn the_simulation_finds_that_repeating_foreign_packs_strands_writes() {
-    let setup = Setup {
-        bug: Some(Mutation::ForeignPacksRepeated),
-    };
-    println!(
-        "seed {}",
-        find(|world| world.has_stranded.get(), setup, 400 + (12 << 32))
+#[ignore = "runs in the gate"]
+fn the_simulation_finds_the_bug_that_repeats_foreign_packs() {
+    find(
+        |world| world.has_stranded.get(),
+        Mutation::ForeignPacksRepeated,
+        400 + (12 << 32),
     );
 }
 
-/// Returns the first seed that shows a fault with a setup, and none without.
-fn find(is_faulty: impl Fn(World) -> bool, setup: Setup, first: u64) -> u64 {
+/// Searches for a seed that shows a fault with the bug, and none without.
+fn find(is_faulty: impl Fn(World) -> bool, bug: Mutation, first: u64) {
+    let setup = Setup { bug: Some(bug) };
     // A change of the protocol shifts all delays, so the same steps with others are the best guess.
-    (0..100)
+    let found = (0..100)
         .map(|delays| first + (delays << 32))
         .chain(first + 1..first + BUG_SCHEDULES_MAX)
-        .find(|seed| is_faulty(run(*seed, setup)) && !is_faulty(run(*seed, Setup::default())))
-        .unwrap_or_else(|| panic!("no schedule shows the fault with {setup:?}"))
+        .find(|seed| is_faulty(run(*seed, setup)) && !is_faulty(run(*seed, Setup::default())));
+    report_shift(bug, first, found.unwrap_or_else(|| panic!("no schedule shows {bug:?}")));
 }
 
 /// Returns whether `GOSSIPSTORE_BUG` is unset, or has a part of the bug's name between its commas.
@@ -163,19 +163,10 @@ fn sweep<T: Send>(seeds: &Range<u64>, check: impl Fn(u64) -> Result<T, String> +
     passed.into_inner().unwrap()
 }
 
-/// Returns the seeds of this run, given their number in the short and in the long form.
-fn seeds(short: u64, long: u64) -> Range<u64> {
-    let number = |text: &str| {
-        text.parse::<u64>()
-            .expect("GOSSIPSTORE_SEED is a number, or a range like 10..20")
-    };
-    match env::var("GOSSIPSTORE_SEED") {
-        Ok(text) => match text.split_once("..") {
-            Some((start, end)) => number(start)..number(end),
-            None => number(&text)..number(&text) + 1,
-        },
-        Err(_) if env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long") => 0..long,
-        Err(_) => 0..short,
+/// Asks to store the seed that has found a bug, if the search did not begin there.
+fn report_shift(bug: Mutation, first: u64, found: u64) {
+    if found != first {
+        report(&format!("{bug:?}: seed {first} no longer finds it; store seed {found}"));
     }
 }
 

@@ -11,7 +11,7 @@ use gossipstore_net::{FileWriter, Options, SyncState};
 
 use crate::{
     network::{DAY, Network, Relay, SECOND},
-    report, seeds,
+    report,
     writes::write_file,
 };
 
@@ -34,7 +34,16 @@ struct Year {
 
 #[test]
 fn a_visit_without_news_and_a_tick_take_at_most_2_kb() {
-    let weeks = seeds(2, 52).end;
+    assert_cheap_after(2);
+}
+
+#[test]
+#[ignore = "runs in the gate"]
+fn visits_and_ticks_take_no_more_after_a_year() {
+    assert_cheap_after(52);
+}
+
+fn assert_cheap_after(weeks: u64) {
     let costs = run(weeks, None);
     report(&format!("{weeks} weeks: {costs:?}"));
     assert!(costs.visit_without_news.max(costs.own_tick).max(costs.tick_of_another) <= BYTES_MAX);

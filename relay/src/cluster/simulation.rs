@@ -1,5 +1,5 @@
-//! A cluster in one process: the real nodes, connected in memory. The long form of the tests has
-//! 1,000 relays, and prints the figures of `docs/relay.md` with `--nocapture`.
+//! A cluster in one process: the real nodes, connected in memory. The ignored tests have
+//! 1,000 relays, and print the figures of `docs/relay.md` with `--nocapture`.
 
 use std::collections::HashSet;
 
@@ -18,10 +18,6 @@ use super::{node::Node, providers::REPLICATION_FACTOR, *};
 
 /// The number of tasks above which the simulation pauses. Each end of a connection is a task.
 const TASKS_MAX: usize = 5_000;
-
-fn is_long() -> bool {
-    std::env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long")
-}
 
 fn hash(purpose: &str, n: usize) -> [u8; 32] {
     blake3::derive_key(purpose, &n.to_le_bytes())
@@ -151,7 +147,16 @@ async fn a_relay_that_does_not_answer_prevents_no_announcement() {
 
 #[tokio::test]
 async fn members_find_their_store_after_relays_have_joined_and_died() {
-    let (count, stores) = if is_long() { (1_000, 300) } else { (40, 40) };
+    join_and_die(40, 40).await;
+}
+
+#[tokio::test]
+#[ignore = "runs in the soak"]
+async fn members_find_their_store_among_1_000_relays() {
+    join_and_die(1_000, 300).await;
+}
+
+async fn join_and_die(count: usize, stores: usize) {
     let initial = count * 9 / 10;
     let mut relays = Vec::new();
     for number in 0..initial {
@@ -190,10 +195,19 @@ async fn members_find_their_store_after_relays_have_joined_and_died() {
     println!("{count} relays, {stores} stores, {copies} copies; {lost} stores had copies only at dead relays");
 }
 
-/// Computes where the stores go, with Kademlia's distance and without messages.
 #[test]
 fn stores_and_records_are_spread_over_all_relays() {
-    let (count, stores) = if is_long() { (1_000, 1_000_000) } else { (100, 10_000) };
+    spread(100, 10_000);
+}
+
+#[test]
+#[ignore = "runs in the gate"]
+fn a_million_stores_are_spread_over_1_000_relays() {
+    spread(1_000, 1_000_000);
+}
+
+/// Computes where the stores go, with Kademlia's distance and without messages.
+fn spread(count: usize, stores: usize) {
     let keys: Vec<_> = (0..count)
         .map(|relay| KBucketKey::from(keypair(relay).public().to_peer_id()))
         .collect();

@@ -314,15 +314,24 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
 }
 
 /// Returns the names and the contents of all files below a folder.
-fn contents(path: &std::path::Path) -> Vec<u8> {
-    match std::fs::read_dir(path) {
-        Ok(entries) => entries.flat_map(|entry| contents(&entry.unwrap().path())).collect(),
-        Err(_) => match std::fs::read(path) {
-            // The relay is running, and may have renamed or deleted the file since it was listed.
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
-            bytes => [path.as_os_str().as_encoded_bytes(), &bytes.unwrap()].concat(),
-        },
+///
+/// The running relay may rename a file between the listing and the read. Its bytes are then under a
+/// name that was not listed, so the whole folder is read again.
+fn contents(folder: &std::path::Path) -> Vec<u8> {
+    const ATTEMPTS_MAX: usize = 100;
+
+    fn read(path: &std::path::Path) -> std::io::Result<Vec<u8>> {
+        if !path.is_dir() {
+            return Ok([path.as_os_str().as_encoded_bytes(), &std::fs::read(path)?].concat());
+        }
+        let files = std::fs::read_dir(path)?.map(|entry| read(&entry?.path()));
+        Ok(files.collect::<Result<Vec<_>, _>>()?.concat())
     }
+
+    let has_vanished = |error: &std::io::Error| error.kind() == std::io::ErrorKind::NotFound;
+    let mut attempts = (0..ATTEMPTS_MAX).map(|_| read(folder));
+    let complete = attempts.find(|result| !result.as_ref().is_err_and(has_vanished));
+    complete.expect("the folder comes to rest").unwrap()
 }
 
 fn unix_seconds() -> u64 {

@@ -76,6 +76,11 @@ const ERRORS: [violation: string, operation: OperationKind, plant: Plant][] = [
     ({ actor }, _, log) => log.push({ type: 'anomaly', actor, kind: 'view-goes-back', about: '' }),
   ],
   ['unexpected-error', 'add', ({ actor }, _, log) => log.push({ type: 'error', actor, code: 'Internal', message: '' })],
+  [
+    'unexpected-error',
+    'type',
+    ({ actor }, _, log) => log.push({ type: 'error', actor, code: 'Superseded', message: '' }),
+  ],
 ];
 
 // The tests share one run.

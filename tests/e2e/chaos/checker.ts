@@ -7,8 +7,7 @@ type Operation = Invocation & { isAcknowledged: boolean };
 
 /** The only errors that faults may cause: a leader that was replaced, and a broken connection. */
 const EXPECTED_REJECTION = 'Superseded';
-/** An edit of a document has no promise, so its rejection is an `error` event. */
-const EXPECTED_ERRORS = ['SyncFailed', EXPECTED_REJECTION];
+const EXPECTED_ERROR = 'SyncFailed';
 
 export function check(history: readonly Entry[], states: readonly State[]): Violation[] {
   const [first] = states as [State];
@@ -43,15 +42,21 @@ export function* checkAgreement(state: State, other: State): Generator<Violation
 
 function* checkLog(history: readonly Entry[]): Generator<Violation> {
   const actorsWithFailure = new Set(history.filter(({ type }) => type === 'failed').map(({ actor }) => actor));
+  // An edit of a document has no promise, so its rejection is an `error` event. That is expected
+  // only from a tab whose `type` operation is under way.
+  const typing = new Map<string, string>();
   for (const entry of history) {
     const { type, actor } = entry;
+    if (type === 'invoke' && entry.kind === 'type') typing.set(entry.id, actor);
+    if (type === 'ok' || type === 'failed') typing.delete(entry.id);
+    if (type === 'error' && entry.code === EXPECTED_REJECTION && [...typing.values()].includes(actor)) continue;
     // A view rightly takes back a write of its own tab that has failed.
     if (type === 'anomaly' && !(entry.kind === 'view-goes-back' && actorsWithFailure.has(actor))) {
       yield { kind: entry.kind, about: `${actor}: ${entry.about}` };
     }
     if (
       (type === 'failed' && entry.code !== EXPECTED_REJECTION) ||
-      (type === 'error' && !EXPECTED_ERRORS.includes(entry.code))
+      (type === 'error' && entry.code !== EXPECTED_ERROR)
     ) {
       yield { kind: 'unexpected-error', about: `${actor}: ${entry.code}: ${entry.message}` };
     }

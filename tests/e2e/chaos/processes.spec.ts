@@ -15,74 +15,64 @@ import {
   restore,
   skewClock,
 } from './process-faults.ts';
-import { HEALING, type Run, test, titles } from './run.ts';
-
-const LONG_RUNS = 40;
+import { HEALING, type Run, test } from './run.ts';
 
 const { cut, stall, halfClose, flipBits } = LINE_FAULTS;
 
-for (const title of titles('processes are killed and frozen, lines and relays fail', LONG_RUNS)) {
-  test(title, async ({ run }) => {
-    const members = await setUp(run);
-    const faults = { ...LINE_FAULTS, ...RELAY_DISK_FAULTS, skewClock, kill, freeze, relayKill, relayFreeze };
-    await Promise.all(members.map((member) => member.start()));
-    await run.repeat(async () => {
-      const member = run.dice.pick(members);
-      const other = run.dice.pick(members.filter((other) => other !== member));
-      await Promise.all([run.pickFault(faults)(run, member), run.pickFault(LINE_FAULTS)(run, other)]);
-      await run.pause(800);
-    });
-    await healAndVerify(run, members);
+test('processes are killed and frozen, lines and relays fail @seeded', async ({ run }) => {
+  const members = await setUp(run);
+  const faults = { ...LINE_FAULTS, ...RELAY_DISK_FAULTS, skewClock, kill, freeze, relayKill, relayFreeze };
+  await Promise.all(members.map((member) => member.start()));
+  await run.repeat(async () => {
+    const member = run.dice.pick(members);
+    const other = run.dice.pick(members.filter((other) => other !== member));
+    await Promise.all([run.pickFault(faults)(run, member), run.pickFault(LINE_FAULTS)(run, other)]);
+    await run.pause(800);
   });
-}
+  await healAndVerify(run, members);
+});
 
-for (const title of titles('devices are destroyed as soon as their writes are said to be safe', LONG_RUNS)) {
-  test(title, async ({ run }) => {
-    const members = await setUp(run);
-    const destructions = Object.fromEntries(SAFE_SIGNALS.map((signal) => [signal, destroyAfter(signal)]));
-    await Promise.all(members.map((member) => member.start()));
-    await run.repeat(async () => {
-      const member = run.dice.pick(members);
-      const fault = run.pickFault({ cut, stall, halfClose, flipBits, relayKill })(run, member);
-      await run.pause(800);
-      await Promise.all([fault, run.pickFault(destructions)(run, member)]);
-    });
-    await healAndVerify(run, members);
+test('devices are destroyed as soon as their writes are said to be safe @seeded', async ({ run }) => {
+  const members = await setUp(run);
+  const destructions = Object.fromEntries(SAFE_SIGNALS.map((signal) => [signal, destroyAfter(signal)]));
+  await Promise.all(members.map((member) => member.start()));
+  await run.repeat(async () => {
+    const member = run.dice.pick(members);
+    const fault = run.pickFault({ cut, stall, halfClose, flipBits, relayKill })(run, member);
+    await run.pause(800);
+    await Promise.all([fault, run.pickFault(destructions)(run, member)]);
   });
-}
+  await healAndVerify(run, members);
+});
 
-for (const title of titles('folders are restored from backups and cloned', LONG_RUNS)) {
-  test(title, async ({ run }) => {
-    const members = await setUp(run);
-    const clone: Fault = (run, member) => restore(run, member, run.dice.pick(members));
-    await Promise.all(members.map((member) => member.start().then(() => backUp(run, member))));
-    await run.repeat(async () => {
-      await run.pickFault<Fault>({ cut, backUp, restore, clone })(run, run.dice.pick(members));
-      await run.pause(800);
-    });
-    await healAndVerify(run, members);
+test('folders are restored from backups and cloned @seeded', async ({ run }) => {
+  const members = await setUp(run);
+  const clone: Fault = (run, member) => restore(run, member, run.dice.pick(members));
+  await Promise.all(members.map((member) => member.start().then(() => backUp(run, member))));
+  await run.repeat(async () => {
+    await run.pickFault<Fault>({ cut, backUp, restore, clone })(run, run.dice.pick(members));
+    await run.pause(800);
   });
-}
+  await healAndVerify(run, members);
+});
 
-for (const title of titles('members are never online together, and mailboxes fail', LONG_RUNS)) {
-  test(title, async ({ run }) => {
-    const members = await setUp(run);
-    const faults = { cut, stall, halfClose, flipBits, ...RELAY_DISK_FAULTS, skewClock, relayKill };
-    await run.repeat(async () => {
-      const member = run.dice.pick(members);
-      await member.start();
-      await run.pause(1_500);
-      await run.pickFault(faults)(run, member);
-      if (run.dice.chance(0.5)) await member.call('pause').then(() => member.call('close'));
-      await member.kill();
-    });
-    // One round of visits brings everything to the mailboxes, and a second one to everybody.
-    for (const member of members) await visit(run, member);
-    const states: State[] = [];
-    for (const member of members) states.push(await visit(run, member, true));
-    run.verify(historyOf(members), states);
+test('members are never online together, and mailboxes fail @seeded', async ({ run }) => {
+  const members = await setUp(run);
+  const faults = { cut, stall, halfClose, flipBits, ...RELAY_DISK_FAULTS, skewClock, relayKill };
+  await run.repeat(async () => {
+    const member = run.dice.pick(members);
+    await member.start();
+    await run.pause(1_500);
+    await run.pickFault(faults)(run, member);
+    if (run.dice.chance(0.5)) await member.call('pause').then(() => member.call('close'));
+    await member.kill();
   });
-}
+  // One round of visits brings everything to the mailboxes, and a second one to everybody.
+  for (const member of members) await visit(run, member);
+  const states: State[] = [];
+  for (const member of members) states.push(await visit(run, member, true));
+  run.verify(historyOf(members), states);
+});
 
 /** Starts one or two relays, and returns three to five members. */
 async function setUp(run: Run): Promise<Member[]> {

@@ -4,8 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { test as base, expect } from '@playwright/test';
-import { isLong } from '../../../scripts/form.mjs';
-import { Dice } from '../../../scripts/random.mjs';
+import { Dice, seeds } from '../../../scripts/random.mjs';
 import { freePort } from '../../../scripts/relay.mjs';
 import { Line } from '../line.ts';
 import { Relay } from '../world.ts';
@@ -16,7 +15,7 @@ import type { Entry, State } from './history.ts';
 export const HEALING = { timeout: 90_000, intervals: [400] };
 
 /** For how long faults are injected. */
-const FAULTS_MS = isLong() ? 20_000 : 6_000;
+const FAULTS_MS = ['gate', 'soak'].includes(process.env.GOSSIPSTORE_TIER ?? '') ? 20_000 : 6_000;
 
 export class Run {
   readonly dice: Dice;
@@ -104,7 +103,7 @@ export class Run {
 export const test = base.extend<{ run: Run }>({
   // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
   run: async ({}, use, info) => {
-    const run = new Run(Number(process.env.GOSSIPSTORE_SEED ?? Math.floor(Math.random() * 2 ** 32)));
+    const run = new Run(seeds(1)[0] as number);
     await use(run);
     await run.end();
     // A seed does not repeat the timing, so the files may be the only evidence of a failure.
@@ -113,8 +112,3 @@ export const test = base.extend<{ run: Run }>({
     else console.log(`run "${info.title}" again with GOSSIPSTORE_SEED=${run.seed}; its files are in ${run.folder}`);
   },
 });
-
-/** Returns the titles of a test: one, or `longRuns` in the long form. Each run has a new seed. */
-export function titles(title: string, longRuns: number): string[] {
-  return Array.from({ length: isLong() ? longRuns : 1 }, (_, n) => `${title}, run ${n + 1}`);
-}

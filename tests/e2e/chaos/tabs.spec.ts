@@ -10,7 +10,7 @@ import type { Line } from '../line.ts';
 import { killBrowser } from '../processes.ts';
 import { injectFault, type TabFault } from '../tab-faults.ts';
 import { ADDITIONS_PER_START, type Entry, type WorkloadSettings } from './history.ts';
-import { type Run, test, titles } from './run.ts';
+import { type Run, test } from './run.ts';
 import type { schema, Workload } from './workload.mjs';
 
 declare global {
@@ -21,7 +21,6 @@ declare global {
   }
 }
 
-const LONG_RUNS = 20;
 const TABS_PER_PROFILE = 3;
 
 interface Tab {
@@ -150,31 +149,29 @@ const FAULTS: Record<string, Fault> = {
   },
 };
 
-for (const title of titles('tabs crash, freeze and hand over', LONG_RUNS)) {
-  test(title, async ({ run }) => {
-    await run.addRelay();
-    const world: World = { run, origin: await servePage(run), history: [], hasWebRtc: run.dice.chance(0.5) };
-    const profiles: Profile[] = [];
-    for (const index of [0, 1]) {
-      const [line] = await run.addLines();
-      const profile = new Profile(world, index, line as Line);
-      run.defer(() => profile.context?.close());
-      await profile.launch();
-      profiles.push(profile);
-    }
-    await run.repeat(async () => {
-      const profile = run.dice.pick(profiles);
-      await run.pickFault(FAULTS)(profile, await profile.pickTab());
-      await run.pause(800);
-    });
-    const pages = profiles.flatMap(({ tabs }) => tabs.map(({ page }) => page));
-    await Promise.all(pages.map((page) => page.evaluate(pauseOrExplain)));
-    const read = () => Promise.all(pages.map((page) => page.evaluate(() => window.workload.state())));
-    const states = await run.agreedStates(read);
-    await Promise.all(pages.map((page) => page.evaluate(() => window.workload.readFiles())));
-    run.verify(world.history, states);
+test('tabs crash, freeze and hand over @seeded', async ({ run }) => {
+  await run.addRelay();
+  const world: World = { run, origin: await servePage(run), history: [], hasWebRtc: run.dice.chance(0.5) };
+  const profiles: Profile[] = [];
+  for (const index of [0, 1]) {
+    const [line] = await run.addLines();
+    const profile = new Profile(world, index, line as Line);
+    run.defer(() => profile.context?.close());
+    await profile.launch();
+    profiles.push(profile);
+  }
+  await run.repeat(async () => {
+    const profile = run.dice.pick(profiles);
+    await run.pickFault(FAULTS)(profile, await profile.pickTab());
+    await run.pause(800);
   });
-}
+  const pages = profiles.flatMap(({ tabs }) => tabs.map(({ page }) => page));
+  await Promise.all(pages.map((page) => page.evaluate(pauseOrExplain)));
+  const read = () => Promise.all(pages.map((page) => page.evaluate(() => window.workload.state())));
+  const states = await run.agreedStates(read);
+  await Promise.all(pages.map((page) => page.evaluate(() => window.workload.readFiles())));
+  run.verify(world.history, states);
+});
 
 test('a lone tab that is replaced reports its pending edit of a document, and repeats it', async ({ run }) => {
   const origin = await servePage(run);

@@ -1,13 +1,12 @@
 /**
  * The package in projects of other tools: installed from its tarball, built and opened in Chromium.
- * A store must keep its data over a reload. The short form tests only the first project.
+ * A store must keep its data over a reload.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { isLong } from '../../../scripts/form.mjs';
 import { PACKAGE_DIST, relayBinary } from '../../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../../scripts/relay.mjs';
 import { pack } from '../../../scripts/tarballs.mjs';
@@ -44,6 +43,9 @@ const CASES = [
   ['Keyv, by its own tests', 'keyv'],
 ];
 
+/** The soak runs the other cases. */
+const IN_GATE = /^(Vite 8|webpack|Next|a page without|Node|Jest|abstract-level|Keyv)/;
+
 let folder;
 let tarball;
 let relay;
@@ -60,10 +62,8 @@ after(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-const selected = isLong() ? CASES : CASES.slice(0, 1);
-
-for (const [name, project, entryPoint, versions] of selected) {
-  test(`works in ${name}`, async (t) => {
+for (const [name, project, entryPoint, versions] of CASES) {
+  test(`works in ${name}${IN_GATE.test(name) ? '' : ' @soak'}`, async (t) => {
     const consumer = new Consumer(project, tarball, versions);
     t.after(() => consumer.remove());
     if (entryPoint !== 'dev' && consumer.scripts) consumer.run('npm', 'run', 'build');

@@ -11,7 +11,6 @@ import { brotliCompressSync } from 'node:zlib';
 import { expect } from '@playwright/test';
 import { buildSync } from 'esbuild';
 import { programs } from '../../../docs/.vitepress/code-blocks.mjs';
-import { isLong } from '../../../scripts/form.mjs';
 import { INSPECTOR_DIST, ROOT } from '../../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../../scripts/relay.mjs';
 import { pack } from '../../../scripts/tarballs.mjs';
@@ -82,7 +81,7 @@ test('app:create and app:add refuse a wrong folder or option', () => {
 test('the tarball of create-gossipstore makes the same apps as its sources', async () => {
   const sources = join(ROOT, 'packages', 'create');
   const { path } = await pack(sources, folder);
-  for (const template of isLong() ? TEMPLATES : TEMPLATES.slice(0, 1)) {
+  for (const template of TEMPLATES) {
     runIn(
       folder,
       'npm',

@@ -6,7 +6,7 @@ import { Network } from './network.mjs';
 export const test = base.extend<{ network: Network }>({
   // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
   network: async ({}, use, info) => {
-    if (!hasNamespaces()) throw new Error('network namespaces need root on Linux: run `npm test -- deployment`');
+    if (!hasNamespaces()) throw new Error('network namespaces need root on Linux: run `npm run gate -- deployment`');
     const network = new Network();
     await use(network);
     await network.remove();

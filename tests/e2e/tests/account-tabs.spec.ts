@@ -1,7 +1,7 @@
 // An account in several tabs of one browser.
 import { expect, test } from '../devices.ts';
 
-test('a following tab calls the account, and takes over with its keys @long', async ({ newDevice }) => {
+test('a following tab calls the account, and takes over with its keys @gate', async ({ newDevice }) => {
   const leader = await newDevice();
   const phrase = await leader.create({ encrypt: true });
   await leader.open('notes');

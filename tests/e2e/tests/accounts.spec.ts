@@ -77,7 +77,7 @@ async function addAuthenticator({ page }: AccountTab, { hasPrf }: { hasPrf: bool
   return cdp;
 }
 
-test('the phrase alone brings back every store, member, role and file', async ({ newDevice }) => {
+test('the phrase alone brings back every store, member, role and file @quick', async ({ newDevice }) => {
   const lost = await newDevice();
   const { phrase, ids } = await createStores(lost, await newDevice(), {});
   await lost.device.context.close();

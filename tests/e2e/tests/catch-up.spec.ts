@@ -49,7 +49,7 @@ test('an offline replica does not bring back deleted entries', async ({ join }) 
   }
 });
 
-test('writes made offline are sent after reconnecting', async ({ join }) => {
+test('writes made offline are sent after reconnecting @quick', async ({ join }) => {
   const expectedErrors = [RELAY_NOT_REACHED];
   const [ada, ben] = [await join('Ada', { expectedErrors }), await join('Ben', { expectedErrors })];
   await ada.waitForSync(1);

@@ -1,6 +1,5 @@
 // Wrong clocks: a laptop with an empty battery, a system that takes UTC for local time, a relay
 // without a time server.
-import { isLong } from '../../../scripts/form.mjs';
 import { expect, type JoinOptions, test } from '../world.ts';
 
 const HOUR_MS = 3_600_000;
@@ -15,8 +14,10 @@ const clockAhead = (hours: number): JoinOptions => ({
   },
 });
 
-for (const hours of isLong() ? [-72, -25, -2, 2, 25, 72] : [-25]) {
-  test(`people find each other although some clocks are ${hours} hours ahead`, async ({ join }) => {
+for (const hours of [-72, -25, -2, 2, 25, 72]) {
+  test(`people find each other although some clocks are ${hours} hours ahead`, {
+    tag: hours === -25 ? [] : '@gate',
+  }, async ({ join }) => {
     // For these two people, the relay's clock is the wrong one.
     const [ada, ben] = [await join('Ada', clockAhead(hours)), await join('Ben', clockAhead(hours))];
     await ada.add('milk');

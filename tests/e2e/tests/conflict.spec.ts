@@ -18,7 +18,7 @@ async function twoInConflict(join: TestFixtures['join']): Promise<[Person, Perso
   return [ada, ben];
 }
 
-test('concurrent edits are shown in both windows until one window resolves them', async ({ join }) => {
+test('concurrent edits are shown in both windows until one window resolves them @quick', async ({ join }) => {
   const expectedErrors = [RELAY_NOT_REACHED];
   const [ada, ben] = [await join('Ada', { expectedErrors }), await join('Ben', { expectedErrors })];
   await ada.add('milk');
@@ -55,7 +55,7 @@ test('concurrent edits are shown in both windows until one window resolves them'
   }
 });
 
-test('choosing the version already shown also resolves the conflict in both windows', { tag: '@long' }, async ({
+test('choosing the version already shown also resolves the conflict in both windows', { tag: '@gate' }, async ({
   join,
 }) => {
   const [ada, ben] = await twoInConflict(join);

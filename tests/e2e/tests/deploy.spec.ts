@@ -81,10 +81,7 @@ function serialNumber({ server }: Network): string {
   return server.run(`openssl s_client -connect ${DOMAIN}:443 </dev/null | openssl x509 -noout -serial`);
 }
 
-test('a server with a domain gets a certificate, and keeps it over a restart', { tag: '@smoke' }, async ({
-  network,
-  visit,
-}) => {
+test('a server with a domain gets a certificate, and keeps it over a restart', async ({ network, visit }) => {
   const env = await startPebble(network, 90 * 24 * 60 * 60);
   const relay = network.server.start(guideSnippet('A server with a domain', 'sh'), env);
   await waitForCertificate(network, 'root.pem');

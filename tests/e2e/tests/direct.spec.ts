@@ -18,7 +18,7 @@ async function exchange(people: readonly Person[], label: string): Promise<void>
   }
 }
 
-test('data is sent directly and not through the relay', { tag: ['@smoke', '@published'] }, async ({ join }) => {
+test('data is sent directly and not through the relay @quick', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   expect((await ada.status).network).toBe('direct');
@@ -38,12 +38,12 @@ test('data is sent directly and not through the relay', { tag: ['@smoke', '@publ
 });
 
 test('four peers keep in sync without the relay, and a fifth joins when it returns', {
-  tag: ['@alone', '@long'],
+  tag: ['@alone', '@gate'],
 }, async ({ join, relay }) => {
   const people = [await join('Ada'), await join('Ben'), await join('Cyd'), await join('Dee')];
   for (const person of people) await person.waitForDirect(3);
   expect(
-    people.map(({ line }) => line.timesConnected),
+    people.map(({ line }) => line.webSockets),
     'the relay closed no connection',
   ).toEqual([1, 1, 1, 1]);
   for (const person of people) person.expectedErrors.push(RELAY_NOT_REACHED);
@@ -66,7 +66,7 @@ test('four peers keep in sync without the relay, and a fifth joins when it retur
   await exchange([...people, eve], 'with Eve');
 });
 
-test('a newcomer connects to a peer without a relay through another peer', { tag: '@long' }, async ({ join }) => {
+test('a newcomer connects to a peer without a relay through another peer', { tag: '@gate' }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
   ada.expectedErrors.push(RELAY_NOT_REACHED);
@@ -79,7 +79,7 @@ test('a newcomer connects to a peer without a relay through another peer', { tag
   await exchange(people, 'all three');
 });
 
-test('a closed tab disappears from the peers of the others', { tag: '@long' }, async ({ join }) => {
+test('a closed tab disappears from the peers of the others', { tag: '@gate' }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.waitForSync(1);
   await Promise.all([ada.waitForDirect(1), ben.waitForDirect(1)]);
@@ -88,7 +88,7 @@ test('a closed tab disappears from the peers of the others', { tag: '@long' }, a
   await expect(ada.badge).toHaveAttribute('data-peers', '0', { timeout: 5_000 });
 });
 
-test('without WebRTC all data goes through the relay, and the status says why', async ({ join }) => {
+test('without WebRTC all data goes through the relay, and the status says why @quick', async ({ join }) => {
   const withoutWebRtc = () => {
     Reflect.deleteProperty(window, 'RTCPeerConnection');
   };

@@ -7,7 +7,7 @@ import { expect, test } from '../world.ts';
 const call = (page: Page, method: 'disconnect' | 'reconnect') =>
   page.evaluate((method) => (window.gossipstore as { store: GossipStore }).store[method](), method);
 
-test('a disconnected store sends nothing, also after a failover, and catches up', async ({ join }) => {
+test('a disconnected store sends nothing, also after a failover, and catches up @quick', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.waitForSync(1);
   const benId = await ben.page.evaluate(() => window.gossipstore?.store.me);

@@ -3,7 +3,7 @@ import type { Page } from '@playwright/test';
 import { replace, test } from '../example.ts';
 import { expect } from '../world.ts';
 
-test('chat: messages arrive, and others see who is typing', { tag: '@long' }, async ({ openExample }) => {
+test('chat: messages arrive, and others see who is typing', { tag: '@gate' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('chat');
   await replace(ann.getByLabel('My name'), 'Ann');
   const ben = await follow();
@@ -18,7 +18,7 @@ test('chat: messages arrive, and others see who is typing', { tag: '@long' }, as
   for (const page of [ann, ben]) await expect(page.getByRole('listitem')).toHaveText(messages);
 });
 
-test('poll: votes of two people add up', { tag: '@long' }, async ({ openExample }) => {
+test('poll: votes of two people add up', { tag: '@gate' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('poll');
   await expect(ann.getByLabel('Question')).toHaveValue('What shall we eat?');
   await replace(ann.getByLabel('Question'), 'Lunch?');
@@ -58,7 +58,7 @@ test('editor: two people write into one text, and see each other', async ({ open
   await expect.poll(() => editorText(ann)).toBe('1. Hello world, and all');
 });
 
-test('document: an invited person sees the sample once', { tag: '@long' }, async ({ openExample }) => {
+test('document: an invited person sees the sample once', { tag: '@gate' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('document');
   await ann.getByRole('heading').waitFor();
   const ben = await follow();
@@ -69,7 +69,7 @@ test('document: an invited person sees the sample once', { tag: '@long' }, async
   for (const page of [ann, ben]) await expect(page.getByRole('heading')).toHaveText([/A weekend in Porto/]);
 });
 
-test('document: two people format one text, online and offline', { tag: '@long' }, async ({ openExample }) => {
+test('document: two people format one text, online and offline', { tag: '@gate' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('document');
   const text = (page: Page) => page.locator('.tiptap');
   await text(ann).getByRole('heading', { name: 'A weekend in Porto' }).click();
@@ -120,7 +120,7 @@ async function drag(page: Page, from: [number, number], to: [number, number]): P
   await page.mouse.up();
 }
 
-test('whiteboard: one moves a shape while another colours it offline', { tag: '@long' }, async ({ openExample }) => {
+test('whiteboard: one moves a shape while another colours it offline', { tag: '@gate' }, async ({ openExample }) => {
   const { ann, follow } = await openExample('whiteboard');
   await ann.locator('canvas.interactive').click();
   await expect.poll(() => shapesOf(ann)).toHaveLength(4);

@@ -23,7 +23,7 @@ function hashOfFile(page: Page): Promise<string> {
   });
 }
 
-test('a file reaches somebody who is never online with its writer @smoke', async ({ join }) => {
+test('a file reaches somebody who is never online with its writer @quick @firefox', async ({ join }) => {
   const ada = await join('Ada');
   const hash = await addFile(await ada.newTab(), 3);
   await synced(ada.page);

@@ -22,11 +22,11 @@ async function onSmallDisk(folder: string, ...args: string[]): Promise<void> {
   ]);
 }
 
-test('a store in Node loses nothing to a full disk, and goes on when there is room @smoke', async () => {
+test('a store in Node loses nothing to a full disk, and goes on when there is room', async () => {
   await onSmallDisk(test.info().outputPath('disk'), 'node');
 });
 
-test('`gossipstore replicate` goes on when a full disk has room again @smoke', async ({ relay }) => {
+test('`gossipstore replicate` goes on when a full disk has room again', async ({ relay }) => {
   const program = join(dirname(relayBinary('dev')), 'gossipstore');
   await onSmallDisk(test.info().outputPath('disk'), program, `ws://127.0.0.1:${relay.port}`);
 });

@@ -89,7 +89,7 @@ const test = base.extend<Fixtures>({
   },
 });
 
-test('data, typed text and state survive the replacement of any module', async ({ app, launched }) => {
+test('data, typed text and state survive the replacement of any module @gate', async ({ app, launched }) => {
   const [browser] = launched.values();
   if (!browser) throw new Error('no browser was launched');
   const page = await browser.newPage();

@@ -75,7 +75,7 @@ test('a follower tab shows values as text, edits them, and resolves a conflict',
   await expect.poll(row).toBeUndefined();
 });
 
-test('an edit keeps a counter a counter, and overwrites nothing that has changed meanwhile', async ({ join }) => {
+test('an edit keeps a counter a counter, and overwrites nothing that has changed meanwhile @gate', async ({ join }) => {
   const { page } = await join('Ada');
   const visit = () => page.evaluate(() => gossipstore.store.increment('visits', 3));
   await visit();
@@ -91,7 +91,7 @@ test('an edit keeps a counter a counter, and overwrites nothing that has changed
   expect(await page.evaluate(() => gossipstore.store.get('visits'))).toBe(13);
 });
 
-test('files are listed and downloaded, and an edit keeps the expiry of a key', async ({ join }) => {
+test('files are listed and downloaded, and an edit keeps the expiry of a key @gate', async ({ join }) => {
   const { page } = await join('Ada');
   const expiresAt = () => page.evaluate(() => gossipstore.store.expiresAt('draft'));
   await page.evaluate(async () => {
@@ -145,7 +145,7 @@ test('no tab and no report has the secret, and the report has no data or address
     expect(shown + report).not.toContain(text.slice(0, 12));
 });
 
-test('a relay that is down is named with its remedy, until it is back', async ({ join, relay }) => {
+test('a relay that is down is named with its remedy, until it is back @gate', async ({ join, relay }) => {
   const { page } = await join('Ada', { expectedErrors: [RELAY_NOT_REACHED] });
   const { button, problems } = await inspect(page);
   await relay.stop();
@@ -156,7 +156,7 @@ test('a relay that is down is named with its remedy, until it is back', async ({
   await expect(button(/GossipStore +saved$/)).toBeVisible({ timeout: 45_000 });
 });
 
-test('a row that does not fit its schema is named, shown and repaired', async ({ join }) => {
+test('a row that does not fit its schema is named, shown and repaired @gate', async ({ join }) => {
   const { page } = await join('Ada');
   const cards = await page.evaluateHandle(async () => {
     for (const id of ['boat', 'tram']) await gossipstore.store.collection('cards').upsert(id, { likes: 'many' });
@@ -191,7 +191,7 @@ test('a row that does not fit its schema is named, shown and repaired', async ({
 test.describe(() => {
   test.use({ relayOption: '--max-mailbox-mib=1' });
 
-  test('a full mailbox is named with its remedy', async ({ join }) => {
+  test('a full mailbox is named with its remedy @gate', async ({ join }) => {
     const { page } = await join('Ada', { expectedErrors: [/status of 507/] });
     const { problems } = await inspect(page);
     await page.evaluate(() =>
@@ -203,7 +203,7 @@ test.describe(() => {
   });
 });
 
-test('a removed inspector leaves no listener, timer or peer', async ({ join }) => {
+test('a removed inspector leaves no listener, timer or peer @gate', async ({ join }) => {
   const { page } = await join('Ada');
   const { panel, button } = await inspect(page);
   await button('Add a peer').click();
@@ -226,7 +226,7 @@ test('a removed inspector leaves no listener, timer or peer', async ({ join }) =
   await expect.poll(isCollected).toBe(true);
 });
 
-test('of 100,000 rows it reads a page, and blocks the app only briefly', { tag: ['@long', '@alone'] }, async ({
+test('of 100,000 rows it reads a page, and blocks the app only briefly', { tag: ['@gate', '@alone'] }, async ({
   join,
 }) => {
   test.slow();

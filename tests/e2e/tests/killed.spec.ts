@@ -6,13 +6,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { GossipStore } from '@gossipstore/core';
 import type { BrowserContext, Page } from '@playwright/test';
-import { isLong } from '../../../scripts/form.mjs';
 import { type BrowserName, launchProfile } from '../browsers.ts';
 import { killBrowser } from '../processes.ts';
 import { expect, test } from '../world.ts';
-
-/** How often the browser is killed. */
-const KILLS = isLong() ? 20 : 2;
 
 /** How many keys a transaction writes. */
 const TRANSACTION_KEYS = 3;
@@ -189,58 +185,63 @@ class Profile {
   }
 }
 
-test('a killed browser has all acknowledged writes when it is started again', async ({
-  browsers,
-  origin,
-  playwright,
-}) => {
-  test.setTimeout(60_000 + KILLS * 45_000);
-  const profile = new Profile((folder) => launchProfile(playwright, browsers[0] as BrowserName, folder));
-  const runs: Acknowledged[] = [];
-  const problems: string[] = [];
+for (const [kills, tag] of [
+  [2, []],
+  [20, '@gate'],
+] satisfies [number, string | string[]][]) {
+  test(`a browser that is killed ${kills} times has all acknowledged writes`, { tag }, async ({
+    browsers,
+    origin,
+    playwright,
+  }) => {
+    test.setTimeout(60_000 + kills * 45_000);
+    const profile = new Profile((folder) => launchProfile(playwright, browsers[0] as BrowserName, folder));
+    const runs: Acknowledged[] = [];
+    const problems: string[] = [];
 
-  /** Starts the browser and checks what it has stored. */
-  const start = async (): Promise<Page> => {
-    const page = await profile.start(`${origin}/#list=killed`);
-    const contents = await readContents(page);
-    // A later run may have overwritten a key, so compare with the newest acknowledged value.
-    const newest = new Map(runs.flatMap(({ values }) => [...values]));
-    for (const [run, { increments, transactions }] of runs.entries())
-      problems.push(...lostWrites(run, { values: new Map(), increments, transactions }, contents));
-    problems.push(...lostWrites(0, { values: newest, increments: 0, transactions: [] }, contents));
-    problems.push(...partialTransactions(contents).map((transaction) => `${transaction} is only partly there`));
-    expect(problems, `after ${runs.length} kills`).toEqual([]);
-    return page;
-  };
+    /** Starts the browser and checks what it has stored. */
+    const start = async (): Promise<Page> => {
+      const page = await profile.start(`${origin}/#list=killed`);
+      const contents = await readContents(page);
+      // A later run may have overwritten a key, so compare with the newest acknowledged value.
+      const newest = new Map(runs.flatMap(({ values }) => [...values]));
+      for (const [run, { increments, transactions }] of runs.entries())
+        problems.push(...lostWrites(run, { values: new Map(), increments, transactions }, contents));
+      problems.push(...lostWrites(0, { values: newest, increments: 0, transactions: [] }, contents));
+      problems.push(...partialTransactions(contents).map((transaction) => `${transaction} is only partly there`));
+      expect(problems, `after ${runs.length} kills`).toEqual([]);
+      return page;
+    };
 
-  try {
-    for (let run = 0; run < KILLS; run += 1) {
-      const page = await start();
-      const acknowledged: Acknowledged = { values: new Map(), increments: 0, transactions: [] };
-      runs.push(acknowledged);
-      /**
-       * After how many acknowledgements the browser is killed. It is a different number in each
-       * run, from the first writes on.
-       */
-      const killAfter = 5 + ((run * 83) % 200);
-      let ackCount = 0;
-      await profile.killWhileWriting(page, run, (acknowledgement) => {
-        if (acknowledgement.kind === 'value') acknowledged.values.set(acknowledgement.key, acknowledgement.value);
-        else if (acknowledgement.kind === 'increment') acknowledged.increments += 1;
-        else acknowledged.transactions.push(acknowledgement.n);
-        ackCount += 1;
-        return ackCount === killAfter;
-      });
+    try {
+      for (let run = 0; run < kills; run += 1) {
+        const page = await start();
+        const acknowledged: Acknowledged = { values: new Map(), increments: 0, transactions: [] };
+        runs.push(acknowledged);
+        /**
+         * After how many acknowledgements the browser is killed. It is a different number in each
+         * run, from the first writes on.
+         */
+        const killAfter = 5 + ((run * 83) % 200);
+        let ackCount = 0;
+        await profile.killWhileWriting(page, run, (acknowledgement) => {
+          if (acknowledgement.kind === 'value') acknowledged.values.set(acknowledgement.key, acknowledgement.value);
+          else if (acknowledgement.kind === 'increment') acknowledged.increments += 1;
+          else acknowledged.transactions.push(acknowledgement.n);
+          ackCount += 1;
+          return ackCount === killAfter;
+        });
+      }
+      await start();
+    } finally {
+      await profile.remove();
     }
-    await start();
-  } finally {
-    await profile.remove();
-  }
-  const writes = runs.map(({ values, increments, transactions }) => values.size + increments + transactions.length);
-  console.log(`  acknowledged before each kill, none lost: ${writes.join(', ')}`);
-});
+    const writes = runs.map(({ values, increments, transactions }) => values.size + increments + transactions.length);
+    console.log(`  acknowledged before each kill, none lost: ${writes.join(', ')}`);
+  });
+}
 
-test('a torn record in the log of a killed browser causes no data loss later', { tag: '@long' }, async ({
+test('a torn record in the log of a killed browser causes no data loss later', { tag: '@gate' }, async ({
   browsers,
   origin,
   playwright,
@@ -287,7 +288,7 @@ test('a torn record in the log of a killed browser causes no data loss later', {
   }
 });
 
-test('a tab marks itself as a heavy writer, and removes the mark when it stops', { tag: '@long' }, async ({
+test('a tab marks itself as a heavy writer, and removes the mark when it stops', { tag: '@gate' }, async ({
   browsers,
   join,
 }) => {
@@ -324,7 +325,7 @@ test('a tab marks itself as a heavy writer, and removes the mark when it stops',
   await expect.poll(marks).toBe(0);
 });
 
-test('reports data that the browser discarded as damaged, and keeps the id of the store', { tag: '@long' }, async ({
+test('reports data that the browser discarded as damaged, and keeps the id of the store', { tag: '@gate' }, async ({
   browsers,
   origin,
   playwright,

@@ -17,7 +17,9 @@ declare global {
   }
 }
 
-test('reports a blocked database, and only one tab opens it when it is released', { tag: '@long' }, async ({
+test.use({ stallFactor: 1 });
+
+test('reports a blocked database, and only one tab opens it when it is released', { tag: '@gate' }, async ({
   browsers,
   join,
 }) => {
@@ -139,7 +141,7 @@ function mockVisibility(): void {
   };
 }
 
-test('a leader that is hidden for a while hands over to a visible tab, and no call fails', { tag: '@long' }, async ({
+test('a leader that is hidden for a while hands over to a visible tab, and no call fails', { tag: '@gate' }, async ({
   join,
 }) => {
   test.setTimeout(150_000);

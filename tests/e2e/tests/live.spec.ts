@@ -51,7 +51,7 @@ test('an entry typed in one window appears in another within a second', { tag: '
   await expect(ada.row('milk')).toBeVisible();
 });
 
-test('an edit and a deletion appear in the other window', async ({ join }) => {
+test('an edit and a deletion appear in the other window @quick', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.waitForSync(1);
   await ada.add('milk');
@@ -65,7 +65,7 @@ test('an edit and a deletion appear in the other window', async ({ join }) => {
   await expect(ada.rows).toHaveCount(0);
 });
 
-test('three people who write at the same time end with the same list', { tag: '@long' }, async ({ join }) => {
+test('three people who write at the same time end with the same list', { tag: '@gate' }, async ({ join }) => {
   const people = [await join('Ada'), await join('Ben'), await join('Cai')];
   for (const person of people) await person.waitForSync(2);
 

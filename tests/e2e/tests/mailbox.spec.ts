@@ -6,7 +6,7 @@ import { chromiumOnly, expect, type JoinOptions, type Person, RELAY_NOT_REACHED,
 
 const ENTRIES = 1_000;
 
-test('somebody who comes alone finds what others have left', async ({ join }) => {
+test('somebody who comes alone finds what others have left @quick', async ({ join }) => {
   const ada = await join('Ada');
   await ada.page.evaluate(async (count) => {
     const store = window.gossipstore?.store as GossipStore;

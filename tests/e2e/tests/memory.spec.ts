@@ -118,7 +118,7 @@ async function memory(page: Page): Promise<number> {
 
 test(
   'reads all values of a store much larger than its memory limit',
-  { tag: ['@alone', '@long'] },
+  { tag: ['@alone', '@gate'] },
   async ({ join }, info) => {
     test.setTimeout(180_000);
     const ada = await join('Ada', { fragment: '', initScript: captureMemory });

@@ -16,6 +16,8 @@ declare global {
   }
 }
 
+test.use({ stallFactor: 1 });
+
 test('a follower receives changes of the leader, of another follower, of itself and of remote members', async ({
   join,
 }) => {

@@ -26,7 +26,7 @@ test('rejects a relay whose identity differs from its address', async ({ invite,
   expect((await ada.status).relays).toMatchObject([{ error: expect.any(String) }]);
 });
 
-test('uses the second relay if the first is unreachable', { tag: '@long' }, async ({ invite, join, relay }) => {
+test('uses the second relay if the first is unreachable', { tag: '@gate' }, async ({ invite, join, relay }) => {
   const dead = `/ip4/127.0.0.1/tcp/${await freePort()}/ws/p2p/${OTHER_PEER_ID}`;
   const options = {
     fragment: await invite(dead, relay.address()),

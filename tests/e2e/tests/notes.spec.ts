@@ -1,6 +1,5 @@
 // The template `notes`, as the site runs it.
-import type { Browser, BrowserContext, BrowserContextOptions, Locator, Page } from '@playwright/test';
-import { isLong } from '../../../scripts/form.mjs';
+import type { BrowserContext, BrowserContextOptions, Locator, Page } from '@playwright/test';
 import { expectAccessible, SMALL_PHONE } from '../board.ts';
 import { Deployment } from '../notes/deployment.mjs';
 import { Device } from '../notes/device.mjs';
@@ -24,11 +23,11 @@ const test = base.extend<Fixtures>({
     await use(deployment);
     await deployment.destroy();
   },
-  open: async ({ launched }, use) => {
+  open: async ({ newContext }, use) => {
     const contexts: BrowserContext[] = [];
     const errors: string[] = [];
     await use(async (name, options) => {
-      const context = await ([...launched.values()][0] as Browser).newContext(options);
+      const context = await newContext(options);
       contexts.push(context);
       // `Device` retries a replaced control only after the action has timed out.
       context.setDefaultTimeout(30_000);
@@ -41,7 +40,6 @@ const test = base.extend<Fixtures>({
 });
 
 test('two people share a notebook, edit it offline, and restore a deleted note', async ({ deployment, open }) => {
-  test.skip(isLong(), 'the whole story begins with these chapters');
   const story = new Story(deployment, await open('Ada'), await open('Ben'));
   await story.share();
   await story.editOffline();
@@ -51,7 +49,7 @@ test('two people share a notebook, edit it offline, and restore a deleted note',
 test.describe(() => {
   test.describe.configure({ timeout: 600_000 });
 
-  test('three browsers share, work offline, lock a phone out, and update the app @long', async ({
+  test('three browsers share, work offline, lock a phone out, and update the app @gate', async ({
     browsers,
     deployment,
     open,
@@ -61,7 +59,7 @@ test.describe(() => {
     await story.runAll(await open('phone'));
   });
 
-  test('typing survives in lines that another person fills, joins or formats @long', async ({ deployment, open }) => {
+  test('typing survives in lines that another person fills, joins or formats @gate', async ({ deployment, open }) => {
     const ada = await open('Ada');
     const ben = await open('Ben');
     const story = new Story(deployment, ada, ben);
@@ -85,7 +83,7 @@ test.describe(() => {
     }
   });
 
-  test('a word in an input method survives remote edits, Back and a reload @long', async ({
+  test('a word in an input method survives remote edits, Back and a reload @gate', async ({
     browsers,
     deployment,
     open,
@@ -129,7 +127,7 @@ test.describe(() => {
     }
   });
 
-  test('pasted text keeps its meaning, and a pasted photo is added @long', async ({ browsers, deployment, open }) => {
+  test('pasted text keeps its meaning, and a pasted photo is added @gate', async ({ browsers, deployment, open }) => {
     // Firefox ignores the `clipboardData` of an event that a script makes.
     chromiumOnly(browsers);
     const ada = await open('Ada');
@@ -148,7 +146,7 @@ test.describe(() => {
     await ben.shows('.photos [alt=pasted]', '');
   });
 
-  test('the page warns before it closes with a photo that is not stored yet @long', async ({ deployment, open }) => {
+  test('the page warns before it closes with a photo that is not stored yet @gate', async ({ deployment, open }) => {
     const ada = await open('Ada');
     await ada.signUp(deployment.url);
     await ada.shows('.title', 'Welcome');
@@ -168,7 +166,7 @@ test.describe(() => {
     await ada.shows('.photos img', '', '');
   });
 
-  test('the board at the same origin leaves the account and the cache of the notes alone @long', async ({
+  test('the board at the same origin leaves the account and the cache of the notes alone @gate', async ({
     deployment,
     open,
   }) => {
@@ -187,7 +185,7 @@ test.describe(() => {
     await ada.shows('.sidebar nav a', 'Ada’s notes');
   });
 
-  test('a visitor who comes from the board gets the offline start, and no update prompt @long', async ({
+  test('a visitor who comes from the board gets the offline start, and no update prompt @gate', async ({
     deployment,
     open,
   }) => {
@@ -201,7 +199,7 @@ test.describe(() => {
   });
 
   for (const screen of [{ viewport: { width: 1_280, height: 800 } }, SMALL_PHONE]) {
-    test(`works by keyboard at ${screen.viewport.width} pixels, and axe finds nothing @long`, async ({
+    test(`works by keyboard at ${screen.viewport.width} pixels, and axe finds nothing @gate`, async ({
       browsers,
       deployment,
       open,

@@ -69,7 +69,7 @@ async function takeStep(page: Page): Promise<State[]> {
 
 const lunches = (states: State[]) => states.map(({ lunch }) => lunch.toSorted().join('+'));
 
-test('the tour draws what the replicas hold after each step, and takes under a minute', async ({ visit }) => {
+test('the tour draws what the replicas hold after each step, and takes under a minute @gate', async ({ visit }) => {
   const { page } = await visit({ path: 'playground/' });
   await expect(page.locator('.replica')).toHaveCount(5);
   expect(lunches(await takeStep(page))).toEqual(Array(5).fill('soup'));
@@ -88,7 +88,7 @@ test('the tour draws what the replicas hold after each step, and takes under a m
   expect(await playground(page).evaluate(({ player }: Playground) => player.world.network.now)).toBeLessThan(30_000);
 });
 
-test('free play with the keyboard and held messages is repeated by its copied link', async ({ visit }) => {
+test('free play with the keyboard and held messages is repeated by its copied link @gate', async ({ visit }) => {
   const { page } = await visit({ path: 'playground/' });
   await page.getByLabel('Loss').selectOption('30');
   await button(page, 'cut the link of Ada and Ben').press('Enter');
@@ -121,7 +121,9 @@ test('a damaged link starts the tour, and says so', async ({ visit }) => {
   await expect(button(page, 'Write a value')).toBeVisible();
 });
 
-test('a page of the docs plays its scene on a phone, and nothing travels with reduced motion', async ({ visit }) => {
+test('a page of the docs plays its scene on a phone, and nothing travels with reduced motion @gate', async ({
+  visit,
+}) => {
   const { page } = await visit({ path: 'docs/concepts/siblings.html', reducedMotion: 'reduce', ...SMALL_PHONE });
   await expect(page.locator('.replica')).toHaveCount(3);
   const places = await playground(page).evaluateHandle(({ shadowRoot }) => {
@@ -148,7 +150,7 @@ const SCENES: Record<string, [steps: number, end: Partial<State>, outcome: RegEx
 };
 
 for (const [scene, [steps, end, outcome]] of Object.entries(SCENES)) {
-  test(`the scene ${scene} ends as its text says`, { tag: '@long' }, async ({ visit }) => {
+  test(`the scene ${scene} ends as its text says`, { tag: '@gate' }, async ({ visit }) => {
     const { page } = await visit({ path: `playground/#scene=${scene}` });
     for (let step = 0; step < steps; step += 1) await takeStep(page);
     expect(await drawn(page)).toMatchObject(Array(5).fill(end));

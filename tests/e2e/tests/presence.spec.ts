@@ -1,10 +1,13 @@
 // Presence: people see the others that have the list open. Changes appear within moments.
 import type { JSHandle, Page } from '@playwright/test';
+import { role } from '../store.ts';
 import { injectFault } from '../tab-faults.ts';
-import { chromiumOnly, expect, leaderOf, PEER_LEFT_EARLY, test } from '../world.ts';
+import { chromiumOnly, expect, PEER_LEFT_EARLY, test } from '../world.ts';
 
 /** How long a presence outlasts its link, less a second for the delay of status events. */
 const GRACE_PERIOD_MS = 4_000;
+
+const ROUNDS_MAX = 4;
 
 const people = (page: Page) => page.locator('#people li');
 
@@ -13,7 +16,7 @@ async function setName(page: Page, name: string): Promise<void> {
   await page.locator('#own-name').press('Enter');
 }
 
-test('people see the names of the others', async ({ join }) => {
+test('people see the names of the others @quick', async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben')];
   await ada.waitForSync(1);
   await expect(people(ada.page)).toHaveText(['Somebody']);
@@ -34,7 +37,7 @@ test('people see the names of the others', async ({ join }) => {
   await expect(people(ada.page)).toHaveText(['Somebody']);
 });
 
-test('a tab keeps its presence id when it is reloaded and is never shown twice', { tag: '@long' }, async ({ join }) => {
+test('a tab keeps its presence id when it is reloaded and is never shown twice', { tag: '@gate' }, async ({ join }) => {
   const [ada, ben] = [await join('Ada'), await join('Ben', { expectedErrors: [PEER_LEFT_EARLY] })];
   await expect(people(ben.page)).toHaveCount(1);
   const idOf = (page: Page) => page.evaluate(() => window.gossipstore?.store.presence.id);
@@ -63,45 +66,54 @@ test('a tab keeps its presence id when it is reloaded and is never shown twice',
 // Ben notices the end of a relayed link at once, and that of a direct one only after the new leader
 // has connected.
 for (const path of ['direct', 'relayed'] as const) {
-  test(`each tab has its own presence, which outlasts a crash of the leader (${path} link)`, { tag: '@long' }, async ({
+  test(`each tab has its own presence, which outlasts a crash of the leader (${path} link)`, { tag: '@gate' }, async ({
     browsers,
     join,
   }) => {
     chromiumOnly(browsers);
+    test.slow();
     const withoutWebRtc = { initScript: () => void Reflect.deleteProperty(window, 'RTCPeerConnection') };
     const ada = await join('Ada', { expectedErrors: [/the tab crashed/] });
     const ben = await join('Ben', path === 'relayed' ? withoutWebRtc : {});
     await (path === 'direct' ? ben.waitForDirect(1) : ben.waitForSync(1));
-    // A busy machine causes failovers of its own, so the measurement begins before the second tab.
-    const outage = await measureOutage(ben.page);
-    const tabs = new Map(Object.entries({ first: ada.page, second: await ada.newTab(), third: await ada.newTab() }));
-    for (const page of [ben.page, ...tabs.values()]) await expect(people(page)).toHaveCount(3);
-    const leader = tabs.get(await leaderOf(tabs)) as Page;
-    const [survivor, follower] = [...tabs.values()].filter((tab) => tab !== leader) as [Page, Page];
+    // A presence has to outlast only a failover within the grace period. A slower one proves
+    // nothing, so the scene is repeated with the survivor as the leader.
+    const outages: number[] = [];
+    for (let leader = ada.page; outages.every((ms) => ms >= GRACE_PERIOD_MS); ) {
+      expect(outages.length, `all failovers were too slow: ${outages} ms`).toBeLessThan(ROUNDS_MAX);
+      const [survivor, follower] = [await ada.newTab(), await ada.newTab()];
+      for (const page of [ben.page, leader, survivor, follower]) await expect(people(page)).toHaveCount(3);
+      expect(await role(leader)).toBe('leader');
+      await follower.close();
+      for (const page of [ben.page, survivor]) await expect(people(page)).toHaveCount(2);
 
-    await follower.close();
-    await expect(people(ben.page)).toHaveCount(2);
-    await expect(people(survivor)).toHaveCount(2);
+      const outage = await measureOutage(ben.page);
+      const seen = await watchPresence(ben.page, survivor);
+      await injectFault(leader, 'crashed');
+      await expect(people(survivor)).toHaveCount(1);
+      await expect(people(ben.page)).toHaveCount(1, { timeout: 45_000 });
+      await setName(survivor, `Ada ${outages.length}`);
+      await expect(people(ben.page)).toHaveText([`Ada ${outages.length}`]);
 
-    const id = await survivor.evaluate(() => window.gossipstore?.store.presence.id);
-    const seen = await ben.page.evaluateHandle((id) => {
-      const { others } = (window.gossipstore as NonNullable<typeof window.gossipstore>).store.presence;
-      const seen = { hasVanished: false };
-      others.subscribe(() => {
-        seen.hasVanished ||= others.current.every((other) => other.id !== id);
-      });
-      return seen;
-    }, id);
-    await injectFault(leader, 'crashed');
-    await expect(people(survivor)).toHaveCount(1);
-    await expect(people(ben.page)).toHaveCount(1, { timeout: 45_000 });
-    await setName(survivor, 'Ada');
-    await expect(people(ben.page)).toHaveText(['Ada']);
-
-    const { totalMs } = await outage.jsonValue();
-    test.info().annotations.push({ type: 'time without a link', description: `${Math.round(totalMs)} ms` });
-    if (totalMs < GRACE_PERIOD_MS) expect(await seen.jsonValue()).toEqual({ hasVanished: false });
+      const { totalMs } = await outage.jsonValue();
+      if (totalMs < GRACE_PERIOD_MS) expect(await seen.jsonValue()).toEqual({ hasVanished: false });
+      outages.push(Math.round(totalMs));
+      leader = survivor;
+    }
   });
+}
+
+/** Records whether the presence of a tab is ever missing in the observer's page. */
+async function watchPresence(observer: Page, tab: Page): Promise<JSHandle<{ hasVanished: boolean }>> {
+  const id = await tab.evaluate(() => window.gossipstore?.store.presence.id);
+  return observer.evaluateHandle((id) => {
+    const { others } = (window.gossipstore as NonNullable<typeof window.gossipstore>).store.presence;
+    const seen = { hasVanished: false };
+    others.subscribe(() => {
+      seen.hasVanished ||= others.current.every((other) => other.id !== id);
+    });
+    return seen;
+  }, id);
 }
 
 /** Adds up the times during which a page has no peer. Each counts when it has ended. */

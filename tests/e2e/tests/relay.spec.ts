@@ -1,11 +1,10 @@
-// The npm package of the relay, installed from its tarballs as a user would install it.
+// The npm package of the relay, installed from the tarballs of `npm run release`.
 import { type ChildProcessWithoutNullStreams, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join as path } from 'node:path';
-import { packRelay } from '../../../relay/npm/build.mjs';
-import { relayBinary } from '../../../scripts/paths.mjs';
+import { join as path } from 'node:path';
+import { RELEASE_DIST } from '../../../scripts/paths.mjs';
 import { get, synced } from '../store.ts';
 import { expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
@@ -13,19 +12,12 @@ let folder: string;
 let installStartedAt: number;
 let relay: ChildProcessWithoutNullStreams;
 
-// npm takes half a minute to compress the development builds.
-test.describe.configure({ timeout: 300_000 });
-
 test.beforeEach(() => {
   folder = mkdtempSync(path(tmpdir(), 'gossipstore-npm-'));
-  const program = process.env.GOSSIPSTORE_RELAY ?? relayBinary('dev');
-  const packages = packRelay({ [`${process.platform}-${process.arch}`]: dirname(program) }, path(folder, 'packages'));
-  const npm = (...args: string[]) => execFileSync('npm', args, { cwd: folder, encoding: 'utf8' });
-  const tarballs = npm('pack', '--silent', ...packages)
-    .trim()
-    .split('\n');
+  const names = readdirSync(path(RELEASE_DIST, 'npm')).filter((name) => name.startsWith('gossipstore-relay-'));
+  const tarballs = names.map((name) => path(RELEASE_DIST, 'npm', name));
   installStartedAt = Date.now();
-  npm('install', '--offline', '--no-audit', '--no-fund', ...tarballs.map((name) => `./${name}`));
+  execFileSync('npm', ['install', '--offline', '--no-audit', '--no-fund', ...tarballs], { cwd: folder });
 });
 
 test.afterEach(async () => {
@@ -49,10 +41,7 @@ async function start(...args: string[]): Promise<string> {
   throw new Error(`the relay printed no address: ${output}`);
 }
 
-test('two people meet through the installed relay, at the address that it prints', { tag: '@long' }, async ({
-  invite,
-  join,
-}) => {
+test('two people meet through the installed relay, at the address that it prints', async ({ invite, join }) => {
   const url = await start('--listen-ws', '127.0.0.1:0');
   expect(url).toMatch(/^ws:\/\/localhost:\d+$/);
   // The relay stops for a moment, and a page may dial it just then.
@@ -69,10 +58,7 @@ test('two people meet through the installed relay, at the address that it prints
   for (const person of people) await person.waitForSync(1);
 });
 
-test('the installed command reads and writes the same values as a browser', { tag: '@long' }, async ({
-  invite,
-  join,
-}) => {
+test('the installed command reads and writes the same values as a browser', async ({ invite, join }) => {
   const fragment = await invite(await start('--listen-ws', '127.0.0.1:0'));
   const ada = await join('Ada', { fragment, expectedErrors: [RELAY_NOT_REACHED] });
   await synced(ada.page);

@@ -31,9 +31,7 @@ for (const kind of ['home', 'symmetric'] as const) {
   });
 }
 
-test('the status shows a dead path, and the link outlasts a restart of the router', { tag: '@smoke' }, async ({
-  network,
-}) => {
+test('the status shows a dead path, and the link outlasts a restart of the router', async ({ network }) => {
   const { ada, ben, router } = await openPair(network);
   await ada.keepWriting(100);
   await ben.waitForPaths();

@@ -65,9 +65,7 @@ test('50 stores use one WebSocket and one peer connection, and closing some dist
   await expect.poll(() => paths(ben)).toEqual([...Array(20).fill(undefined), ...Array(30).fill('direct')]);
   await writeToAll(ada, 'later');
   await expect.poll(() => sizes(ben)).toEqual([...Array(20).fill(2), ...Array(30).fill(3)]);
-  expect([await interruptions.jsonValue(), await peerConnections(ada)]).toEqual([[], 1]);
-  // A busy relay may answer a ping late. The page then dials a replacement, and keeps one.
-  await expect.poll(() => ada.line.openWebSockets).toBe(1);
+  expect([await interruptions.jsonValue(), ada.line.webSockets, await peerConnections(ada)]).toEqual([[], 1, 1]);
 });
 
 test('a store with `connection: own` has a socket and a peer id of its own', async ({ join }) => {
@@ -77,8 +75,7 @@ test('a store with `connection: own` has a socket and a peer id of its own', asy
   const peerIds = ({ page }: Person) =>
     page.evaluate(() => window.stores.flatMap(({ status }) => status.peers.map(({ id }) => id)));
   for (const person of [ada, ben]) await expect.poll(() => paths(person)).toEqual(Array(3).fill('direct'));
-  expect([new Set(await peerIds(ben)).size, new Set(await peerIds(ada)).size]).toEqual([3, 1]);
-  await expect.poll(() => ada.line.openWebSockets).toBe(3);
+  expect([ada.line.webSockets, new Set(await peerIds(ben)).size, new Set(await peerIds(ada)).size]).toEqual([3, 3, 1]);
 });
 
 test('`list` counts the unsent writes of closed stores, and `upload` sends them', async ({ join, relay }) => {

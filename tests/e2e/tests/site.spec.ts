@@ -2,26 +2,25 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SITE } from '../../../scripts/build.mjs';
-import { isLong } from '../../../scripts/form.mjs';
 import { expect, expectAccessible, SMALL_PHONE, test } from '../board.ts';
 import { chromiumOnly } from '../world.ts';
 
-const PAGES = ['docs/', 'docs/start/tutorial.html', 'docs/choose/comparison.html', 'examples/'];
-const MORE_PAGES = [
+const PAGES = [
+  'docs/',
+  'docs/start/tutorial.html',
+  'docs/choose/comparison.html',
   'docs/concepts/siblings.html',
   'docs/api/@gossipstore/core/interfaces/Collection.html',
   'docs/errors.html',
+  'examples/',
 ];
-
-/** One page for each source of code blocks: fences, indented blocks and generated signatures. */
-const WIDE_PAGES = ['node.html', 'protocol.html', 'api/@gossipstore/core/functions/defineCollection.html'];
 
 const pagesIn = (folder: string) =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.html'));
 
 test.beforeEach(({ browsers }) => chromiumOnly(browsers));
 
-test('the board leads to the docs, their search finds a guide, and they lead back', async ({ visit }) => {
+test('the board leads to the docs, their search finds a guide, and they lead back @gate', async ({ visit }) => {
   const { page } = await visit();
   await page.getByRole('link', { name: 'Docs' }).click();
   await page.getByRole('button', { name: 'Search' }).click();
@@ -35,7 +34,7 @@ test('the board leads to the docs, their search finds a guide, and they lead bac
   await expect(page).toHaveTitle(/^Lisbon/);
 });
 
-test('an example runs twice beside its source, and gets its sample data once', async ({ visit }) => {
+test('an example runs twice beside its source, and gets its sample data once @gate', async ({ visit }) => {
   const { page } = await visit({ path: 'examples/?poll' });
   const first = page.frameLocator('[title="First tab"]');
   const second = page.frameLocator('[title="Second tab"]');
@@ -47,7 +46,7 @@ test('an example runs twice beside its source, and gets its sample data once', a
   for (const tab of [first, second]) await expect(tab.getByRole('paragraph')).toHaveText([/Pizza/, /Ramen/, /Falafel/]);
 });
 
-test('code shows its types on hover, also those from an earlier block', async ({ visit }) => {
+test('code shows its types on hover, also those from an earlier block @gate', async ({ visit }) => {
   const { page } = await visit({ path: 'docs/start/five-minutes.html' });
   // The page reacts to the pointer only after its hydration.
   await page.waitForFunction(() => '__vue_app__' in (document.getElementById('app') ?? {}));
@@ -58,11 +57,11 @@ test('code shows its types on hover, also those from an earlier block', async ({
   await expect(page.getByRole('tooltip')).toBeHidden();
 });
 
-test('no code block scrolls sideways at 1,280 pixels', async ({ visit }) => {
-  if (isLong()) test.setTimeout(600_000);
+test('no code block scrolls sideways at 1,280 pixels @gate', async ({ visit }) => {
+  test.setTimeout(600_000);
   // The pages are rendered in advance, and load faster without their scripts.
   const { page } = await visit({ path: 'docs/', viewport: { width: 1280, height: 720 }, javaScriptEnabled: false });
-  for (const name of isLong() ? pagesIn(SITE['/docs']) : WIDE_PAGES) {
+  for (const name of pagesIn(SITE['/docs'])) {
     await page.goto(new URL(`/docs/${name}`, page.url()).href);
     const scrolling = await page.locator('pre').evaluateAll(async (blocks) => {
       await document.fonts.load('1em "JetBrains Mono Variable"');
@@ -73,10 +72,10 @@ test('no code block scrolls sideways at 1,280 pixels', async ({ visit }) => {
 });
 
 for (const [size, options] of Object.entries({ 'on a desktop': {}, 'at 360 pixels': SMALL_PHONE })) {
-  test(`axe finds nothing in the docs and examples ${size}`, async ({ visit }) => {
-    test.slow(isLong());
+  test(`axe finds nothing in the docs and examples ${size} @gate`, async ({ visit }) => {
+    test.slow();
     const { page } = await visit({ path: 'docs/', ...options });
-    for (const path of isLong() ? [...PAGES, ...MORE_PAGES] : PAGES) {
+    for (const path of PAGES) {
       await page.goto(new URL(`/${path}`, page.url()).href, { waitUntil: 'networkidle' });
       await expectAccessible(page);
     }

@@ -3,8 +3,10 @@
 import { launchSuspendable } from '../browsers.ts';
 import { expect, test } from '../world.ts';
 
+test.use({ stallFactor: 1 });
+
 test('reconnects within five seconds after a long sleep, during which the others dropped the connection', {
-  tag: ['@alone', '@long'],
+  tag: ['@alone', '@gate'],
 }, async ({ join, playwright }) => {
   const machine = await launchSuspendable(playwright.chromium);
   const [ada, ben] = [await join('Ada', { browser: machine.browser }), await join('Ben')];

@@ -21,6 +21,8 @@ const KEYS = 64;
 /** More writes than a lane makes in a round. */
 const ROUND_WRITES = 1_000_000;
 
+test.use({ stallFactor: 1 });
+
 test('when the leader fails, no acknowledged write is lost or repeated', { tag: '@alone' }, async ({
   browsers,
   join,
@@ -153,7 +155,7 @@ test('a follower continues after a debugger has paused it', async ({ browsers, j
   expect(await Promise.all([ada.page, second].map(role))).toEqual(['leader', 'follower']);
 });
 
-test('a backup of a large store does not move the lead to another tab', { tag: ['@alone', '@long'] }, async ({
+test('a backup of a large store does not move the lead to another tab', { tag: ['@alone', '@gate'] }, async ({
   browsers,
   join,
 }) => {
@@ -184,7 +186,7 @@ test('a backup of a large store does not move the lead to another tab', { tag: [
   expect(await Promise.all(roles)).toEqual([['leader'], ['follower']]);
 });
 
-test('a new tab finds all data after all tabs were closed', { tag: '@smoke' }, async ({ join }) => {
+test('a new tab finds all data after all tabs were closed @quick', async ({ join }) => {
   const ada = await join('Ada', { fragment: '#list=alone' });
   const second = await ada.newTab();
   await ada.add('milk');

@@ -240,7 +240,7 @@ test('one call removes all who came by a link of 1,000 uses', async ({ visit, re
   ]);
 });
 
-test('a store with 10,000 former members works', { tag: '@long' }, async ({ visit, relay }) => {
+test('a store with 10,000 former members works', { tag: '@gate' }, async ({ visit, relay }) => {
   test.slow();
   await visit('ada', (ada) => ada.set('kept', 1), { relays: [urlOf(relay)] });
   for (let round = 0; round < 20; round += 1) {

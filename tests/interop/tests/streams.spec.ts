@@ -58,7 +58,7 @@ for (const direction of DIRECTIONS) {
       }
     });
 
-    test('opens 500 streams in a row from each side', { tag: '@long' }, async ({ pair }) => {
+    test('opens 500 streams in a row from each side', async ({ pair }) => {
       test.slow();
       let opened = 0;
       for (const [from, to] of bothWays(pair)) {

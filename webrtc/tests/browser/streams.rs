@@ -85,8 +85,7 @@ async fn transfers_ten_megabytes_in_both_directions_at_once() {
 #[wasm_bindgen_test]
 async fn opens_many_streams_in_a_row() {
     // The numbers of channels are reused after every 128 streams.
-    let is_long = option_env!("GOSSIPSTORE_TESTS") == Some("long");
-    let streams: u32 = if is_long { 1_000 } else { 200 };
+    let streams: u32 = 1_000;
     let mut pair = Pair::connect().await;
     echo(&mut pair);
     let mut longest = 0.0_f64;

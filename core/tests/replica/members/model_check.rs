@@ -26,6 +26,16 @@ type Step<'a> = (&'a (usize, Change), bool);
 
 #[test]
 fn all_orders_agree_and_no_removal_is_unasked_or_silently_undone() {
+    check_sequences(2);
+}
+
+#[test]
+#[ignore = "runs in the gate"]
+fn all_orders_of_three_calls_agree() {
+    check_sequences(3);
+}
+
+fn check_sequences(length: u32) {
     let mut laptop = owner();
     let ticket = invite(&mut laptop, Role::Writer, 1);
     let mut bob = add(&mut laptop, &ticket, BOB);
@@ -48,11 +58,6 @@ fn all_orders_agree_and_no_removal_is_unasked_or_silently_undone() {
         (ADMIN, Change::SetRole(id(CAT), Role::Reader)),
         (ADMIN, Change::Rekey(2)),
     ];
-    let length = if std::env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long") {
-        3
-    } else {
-        2
-    };
     let choices = 2 * calls.len();
     // A meeting before the first call changes nothing.
     for number in (0..choices.pow(length)).step_by(2) {

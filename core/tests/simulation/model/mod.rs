@@ -7,8 +7,8 @@
 //! run in which little happens is not mistaken for a proof. Deliberate bugs show that the check can
 //! fail.
 //!
-//! `npm run test:long` explores larger scopes, which takes hours. Each run prints its numbers of
-//! states and turns. `GOSSIPSTORE_EXPLORATION=sessions` explores only the scope with that name.
+//! Each run prints its numbers of states and turns. The soak explores larger scopes, one at a time:
+//! `GOSSIPSTORE_EXPLORATION=7 npm test -- scopes` takes the eighth.
 
 mod rules;
 mod snapshot;
@@ -78,8 +78,8 @@ const EXPLORATIONS: &[Exploration] = &[
     ),
 ];
 
-/// The scopes that `npm run test:long` explores.
-const LONG_EXPLORATIONS: &[Exploration] = &[
+/// The scopes of the soak. Each takes up to half an hour.
+const LARGE_EXPLORATIONS: &[Exploration] = &[
     ("gossip", Scope::new(4, TWO_KEYS).requiring(&[SIBLINGS]), 250_000),
     (
         "rows, undo and a crash",
@@ -172,38 +172,18 @@ const BUGS: &[(Mutation, Scope)] = &[
 
 #[test]
 fn every_reachable_state_obeys_the_rules() {
-    let is_long = env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long");
-    let mut explorations = if is_long { LONG_EXPLORATIONS } else { EXPLORATIONS }.to_vec();
-    if let Ok(chosen) = env::var("GOSSIPSTORE_EXPLORATION") {
-        explorations.retain(|(name, ..)| *name == chosen);
-        assert!(!explorations.is_empty(), "no exploration is named {chosen:?}");
-    }
-    for (name, scope, states_min) in &explorations {
-        let checker = Worlds::new(*scope).checker().threads(2);
-        let checker = checker.finish_when(HasDiscoveries::AnyFailures);
-        // Depth first keeps the number of pending states small.
-        let checker = checker.target_state_count(STEPS_MAX).spawn_dfs().join();
-        if let Some(violation) = violation(&checker) {
-            panic!("{name}: {violation}");
-        }
-        let (states, cache) = (checker.unique_state_count(), &checker.model().cache);
-        let is_complete = checker.state_count() < STEPS_MAX;
-        report(&format!(
-            "{name}: {states} states, {}, up to {} steps deep; {} turns of a replica between {} states",
-            if is_complete { "complete" } else { "stopped early" },
-            checker.max_depth(),
-            cache.turns(),
-            cache.snapshots(),
-        ));
-        assert!(states >= *states_min, "{name}: {states} states are too few");
-        for situation in scope.required {
-            let is_reached = checker.discovery(situation).is_some();
-            assert!(is_reached || !is_complete, "{name}: no state shows that {situation}");
-        }
-    }
+    EXPLORATIONS.iter().for_each(explore);
 }
 
 #[test]
+#[ignore = "runs in the soak"]
+fn every_state_of_a_large_scope_obeys_the_rules() {
+    let number = env::var("GOSSIPSTORE_EXPLORATION").map_or(0, |text| text.parse().expect("a number"));
+    explore(&LARGE_EXPLORATIONS[number % LARGE_EXPLORATIONS.len()]);
+}
+
+#[test]
+#[ignore = "runs in the gate"]
 fn finds_each_deliberate_bug() {
     for (mutation, scope) in BUGS {
         let checker = Worlds::new(scope.mutated(*mutation))
@@ -217,6 +197,30 @@ fn finds_each_deliberate_bug() {
             checker.unique_state_count()
         ));
         assert!(violation.is_some(), "{mutation:?} is not found");
+    }
+}
+
+fn explore((name, scope, states_min): &Exploration) {
+    let checker = Worlds::new(*scope).checker().threads(2);
+    let checker = checker.finish_when(HasDiscoveries::AnyFailures);
+    // Depth first keeps the number of pending states small.
+    let checker = checker.target_state_count(STEPS_MAX).spawn_dfs().join();
+    if let Some(violation) = violation(&checker) {
+        panic!("{name}: {violation}");
+    }
+    let (states, cache) = (checker.unique_state_count(), &checker.model().cache);
+    let is_complete = checker.state_count() < STEPS_MAX;
+    report(&format!(
+        "{name}: {states} states, {}, up to {} steps deep; {} turns of a replica between {} states",
+        if is_complete { "complete" } else { "stopped early" },
+        checker.max_depth(),
+        cache.turns(),
+        cache.snapshots(),
+    ));
+    assert!(states >= *states_min, "{name}: {states} states are too few");
+    for situation in scope.required {
+        let is_reached = checker.discovery(situation).is_some();
+        assert!(is_reached || !is_complete, "{name}: no state shows that {situation}");
     }
 }
 

@@ -54,6 +54,7 @@ fn a_restore_makes_the_store_read_like_its_backup_in_every_schedule() {
 }
 
 #[test]
+#[ignore = "runs in the gate"]
 fn the_simulation_finds_every_deliberate_bug() {
     for bug in Mutation::OF_ROWS {
         let violation = |seed| Some((seed, World::run(seed, Some(bug)).and(undo::run(seed, Some(bug))).err()?));

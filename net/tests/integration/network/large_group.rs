@@ -1,4 +1,4 @@
-//! Many members of one store at once: 24, or 200 in the long form. Prints what a write costs.
+//! Many members of one store at once: 24, and 200 in the gate. Prints what a write costs.
 
 use std::{collections::HashMap, sync::atomic::Ordering, time::Instant};
 
@@ -69,8 +69,16 @@ async fn write(members: &[Member], proxy: &Proxy, label: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_and_presences_reach_all_while_members_come_and_go() {
-    let is_long = std::env::var("GOSSIPSTORE_TESTS").is_ok_and(|form| form == "long");
-    let count = if is_long { 200 } else { 24 };
+    come_and_go(24).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in the gate"]
+async fn writes_and_presences_reach_all_of_200_members() {
+    come_and_go(200).await;
+}
+
+async fn come_and_go(count: usize) {
     let relay = RunningRelay::start().await;
     let proxy = Proxy::start(&relay).await;
     let mut members = Vec::new();

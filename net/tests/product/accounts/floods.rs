@@ -46,7 +46,7 @@ fn forged_notes_displace_neither_the_stores_nor_the_marker() {
         world.check_secured(1);
         world.check_recovery()
     };
-    for seed in seeds(1, 5) {
+    for seed in seeds(1) {
         assert_kept(&run(story, seed, 1, None), &format!("of the forged notes, seed {seed}"));
     }
 }

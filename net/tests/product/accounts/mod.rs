@@ -58,7 +58,7 @@ struct World {
 
 #[test]
 fn every_schedule_keeps_the_promises() {
-    let seeds = seeds(8, 1_000);
+    let seeds = seeds(8);
     let counts = sweep(&seeds, |seed| {
         let world = run(World::run_schedule, seed, 1 + seed as usize % 2, None);
         if seeds.end - seeds.start == 1 {
@@ -85,11 +85,12 @@ fn every_schedule_keeps_the_promises() {
 #[test]
 fn the_stories_keep_the_promises() {
     for (at, (story, relays, _)) in STORIES.into_iter().enumerate() {
-        seeds(1, 20).for_each(|seed| assert_kept(&run(story, seed, relays, None), &format!("{at}, seed {seed}")));
+        seeds(1).for_each(|seed| assert_kept(&run(story, seed, relays, None), &format!("{at}, seed {seed}")));
     }
 }
 
 #[test]
+#[ignore = "runs in the gate"]
 fn the_stories_find_every_deliberate_bug() {
     let mut missed: Vec<&Mutation> = Vec::new();
     for (story, relays, bugs) in STORIES {
@@ -112,6 +113,19 @@ fn repeated_lock_outs_do_not_grow_the_log() {
         &run(stories::the_owner_locks_out_again_and_again, 0, 1, None),
         "of the repetition",
     );
+}
+
+#[test]
+fn a_lock_out_reaches_a_store_that_a_later_clock_has_rekeyed_before_its_adoption() {
+    let stories: [Story; 4] = [
+        |world| stories::a_lock_out_follows_an_adoption(world, [0, 0]),
+        |world| stories::a_lock_out_follows_an_adoption(world, [0, -5]),
+        |world| stories::a_lock_out_follows_an_adoption(world, [60, -5]),
+        |world| stories::a_lock_out_follows_an_adoption(world, [60, 0]),
+    ];
+    for (at, story) in stories.into_iter().enumerate() {
+        (0..3).for_each(|seed| assert_kept(&run(story, seed, 1, None), &format!("{at}, seed {seed}")));
+    }
 }
 
 #[test]

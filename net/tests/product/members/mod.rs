@@ -29,7 +29,7 @@ use gossipstore_core::{
     id::Peer,
     membership::{Invitation, LogBug, Role, Secret},
     mutation::Mutation,
-    sim::Random,
+    sim::{Random, chosen_seeds},
     time::Timestamp,
 };
 use gossipstore_net::Options;
@@ -38,7 +38,7 @@ use self::{
     adversary::Adversary, calls::Call, intents::RemovalHistory, links::Wire, member::Member, oracle::Oracle,
     packs::SentPack, relays::Relay,
 };
-use crate::{is_chosen, report, seeds, sweep};
+use crate::{is_chosen, report, report_shift, seeds, sweep};
 
 const STEPS: usize = 70;
 const DEVICES_MAX: usize = 6;
@@ -208,7 +208,7 @@ impl World {
             profile,
             bug,
             now: Timestamp(1_700_000_000_000),
-            is_traced: seeds(0, 0).count() == 1,
+            is_traced: chosen_seeds().is_some_and(|seeds| seeds.count() == 1),
             may_lose_writes: profile.reachable < 100 || profile.hostile_members > 0,
             devices: Vec::new(),
             wires: BTreeMap::new(),
@@ -397,7 +397,7 @@ fn check(condition: bool, violation: &str) -> Checked {
 
 #[test]
 fn no_schedule_violates_a_promise_to_members() {
-    let seeds = seeds(105, 10_000);
+    let seeds = seeds(105);
     let all_counts = sweep(&seeds, |seed| {
         let mut world = World::new(seed, None);
         world.run().map(|()| world.counts)
@@ -410,14 +410,11 @@ fn no_schedule_violates_a_promise_to_members() {
 }
 
 #[test]
+#[ignore = "runs in the gate"]
 fn schedules_find_each_deliberate_bug_of_members() {
     let is_hidden = |(bug, first): &(Mutation, u64)| {
         let violation = |seed, bug| World::new(seed, bug).run().err();
-        let mut seeds = if std::env::var("GOSSIPSTORE_SEED").is_ok() {
-            seeds(0, 0)
-        } else {
-            *first..first + SCHEDULES_PER_BUG
-        };
+        let mut seeds = chosen_seeds().unwrap_or(*first..first + SCHEDULES_PER_BUG);
         let found = seeds.find_map(|seed| {
             Some((
                 seed,
@@ -425,7 +422,7 @@ fn schedules_find_each_deliberate_bug_of_members() {
             ))
         });
         println!("{bug:?}: {found:?}");
-        found.is_none()
+        found.map(|(seed, _)| report_shift(*bug, *first, seed)).is_none()
     };
     assert_eq!(
         Vec::from_iter(BUGS.into_iter().filter(|(bug, _)| is_chosen(*bug)).filter(is_hidden)),

@@ -19,7 +19,7 @@ use crate::{
     device::Line,
     is_chosen,
     network::{DAY, MINUTE, Network, Relay, SECOND},
-    report, seeds, sweep,
+    report, report_shift, seeds, sweep,
 };
 
 const REPEATED_BYTES_MAX: usize = 1_000_000;
@@ -79,7 +79,7 @@ struct World {
 
 #[test]
 fn an_interruption_repeats_at_most_a_megabyte() {
-    let seeds = seeds(10, 2_000);
+    let seeds = seeds(10);
     let most = sweep(&seeds, |seed| run(seed, None)).into_iter().max().unwrap();
     report(&format!(
         "transfers: seeds {seeds:?}: no violation; at most {most} bytes repeated"
@@ -87,13 +87,11 @@ fn an_interruption_repeats_at_most_a_megabyte() {
 }
 
 #[test]
+#[ignore = "runs in the gate"]
 fn the_simulation_finds_every_bug_of_transfers() {
     for (bug, first) in BUGS.into_iter().filter(|(bug, _)| is_chosen(*bug)) {
         let seed = (first..first + 300).find(|seed| run(*seed, Some(bug)).is_err());
-        println!(
-            "{bug:?}: seed {}",
-            seed.unwrap_or_else(|| panic!("no schedule shows {bug:?}"))
-        );
+        report_shift(bug, first, seed.unwrap_or_else(|| panic!("no schedule shows {bug:?}")));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Faults that only a bucket has. `npm run test:long -- s3` starts a server for these tests.
+//! Faults that only a bucket has. `npm run gate -- s3` starts a server for these tests.
 
 use std::{
     fs,
@@ -23,7 +23,7 @@ struct Outage {
 impl Outage {
     fn start() -> Self {
         let server = std::env::var("AWS_ENDPOINT")
-            .expect("run `npm run test:long -- s3`")
+            .expect("run `npm run gate -- s3`")
             .replace("http://", "");
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let outage = Self {

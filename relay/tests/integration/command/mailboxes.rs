@@ -1,5 +1,5 @@
 //! The contract of mailboxes: their rules, limits and crashes. It holds for a folder, and for a
-//! bucket in `npm run test:long -- s3`.
+//! bucket in `npm run gate -- s3`.
 
 use std::{
     io::{Read as _, Write as _},

@@ -1,6 +1,5 @@
 // "Keep my boards": accounts in the board, with Chromium's virtual authenticator.
 import type { Locator, Page } from '@playwright/test';
-import { isLong } from '../../../../scripts/form.mjs';
 import { expect, expectAccessible, SMALL_PHONE, skipTour, test, type Visitor } from '../../board.ts';
 import { chromiumOnly } from '../../world.ts';
 
@@ -8,7 +7,9 @@ const ACCOUNT_CODE = /account-chunk/;
 
 test.beforeEach(({ browsers }) => chromiumOnly(browsers));
 
-test('boards follow a person to a second device, survive a lock-out, and return by passkey', async ({ visit }) => {
+test('boards follow a person to a second device, survive a lock-out, and return by passkey @gate', async ({
+  visit,
+}) => {
   test.slow();
   const requests: string[] = [];
   const setUp = async (page: Page) => {
@@ -128,7 +129,7 @@ test('boards follow a person to a second device, survive a lock-out, and return 
   });
 });
 
-test('without a fitting passkey, a guest keeps a board by the phrase alone', { tag: '@long' }, async ({ visit }) => {
+test('without a fitting passkey, a guest keeps a board by the phrase alone', { tag: '@gate' }, async ({ visit }) => {
   test.slow();
   const host = await visit();
   await host.root.getByLabel('Name of the trip').fill('Madeira');
@@ -178,7 +179,7 @@ test('without a fitting passkey, a guest keeps a board by the phrase alone', { t
   await expect(boardsOf(phone)).toHaveText([/Madeira/, /Lisbon/, /Porto/]);
 });
 
-test('a signed-in board opens offline, and its other tabs follow the account', { tag: '@long' }, async ({ visit }) => {
+test('a signed-in board opens offline, and its other tabs follow the account', { tag: '@gate' }, async ({ visit }) => {
   test.slow();
   const laptop = await visit({ usesAccount: true, setUp: (page) => addAuthenticator(page, { hasPrf: true }) });
   await laptop.root.getByLabel('Name of the trip').fill('Porto');
@@ -296,10 +297,10 @@ async function signOut(visitor: Visitor): Promise<void> {
   await expect(visitor.page).toHaveTitle(/^Lisbon/);
 }
 
-/** Checks a screen with axe. The short form has time for one screen only. */
+/** Checks a screen with axe. */
 async function review(visitor: Visitor, name: string, part = ':is(dialog, .sheet, .heading, .banner)'): Promise<void> {
   await shot(visitor, name);
-  if (isLong() || name === 'phone-my-boards') await expectAccessible(visitor.page, part);
+  await expectAccessible(visitor.page, part);
 }
 
 /** Saves a picture of a screen, if `GOSSIPSTORE_SHOTS` names a folder. */

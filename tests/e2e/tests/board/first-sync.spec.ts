@@ -3,7 +3,7 @@ import type { Page } from '@playwright/test';
 import { expect, SMALL_PHONE, skipTour, test } from '../../board.ts';
 import { synced } from '../../store.ts';
 
-test('a board that has partly arrived shows its cards and its progress', async ({ visit }) => {
+test('a board that has partly arrived shows its cards and its progress @gate', async ({ visit }) => {
   const ada = await visit({ setUp: skipTour });
   const path = await ada.invite();
   await ada.page.evaluate(async () => {

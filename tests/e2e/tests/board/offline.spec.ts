@@ -175,7 +175,7 @@ test('a browser restarted offline has the board, and merges its edits later', as
   for (const person of [ada, cleo]) await expect(person.likes('Pack nothing')).toHaveText('1', { timeout: 45_000 });
 });
 
-test('the board can be installed, and its worker leaves other pages alone', async ({ profile, site }) => {
+test('the board can be installed, and its worker leaves other pages alone @gate', async ({ profile, site }) => {
   const { page } = await install(profile);
   const manifest = await page.evaluate(async () =>
     (await fetch(document.querySelector<HTMLLinkElement>('[rel=manifest]')?.href ?? '')).json(),
@@ -209,7 +209,7 @@ test('a new version is loaded in the tab that asks for it, and typed text is kep
   await expect(other.card('Pack light')).toBeVisible();
 });
 
-test('an incomplete new version is not installed', { tag: '@long' }, async ({ profile, site, build }) => {
+test('an incomplete new version is not installed', { tag: '@gate' }, async ({ profile, site, build }) => {
   const { page } = await install(profile);
   const folder = await build();
   // The server is in the middle of its own update: the new worker is there, but not its page.

@@ -39,7 +39,7 @@ test('a viewer cannot edit until it is promoted, and a removed person gets nothi
   await expect(cleo.likes('Pack snacks')).toBeDisabled();
 });
 
-test('a public link shows the board to anybody, until it is ended', { tag: '@long' }, async ({ visit }) => {
+test('a public link shows the board to anybody, until it is ended', { tag: '@gate' }, async ({ visit }) => {
   const ada = await visit();
   const path = await ada.invite('Public');
   await expect(ada.whereabouts).toContainText('in the encrypted mailbox');
@@ -51,7 +51,7 @@ test('a public link shows the board to anybody, until it is ended', { tag: '@lon
   await expect(visitor.root).toContainText('This link lets nobody in any more.', { timeout: 30_000 });
 });
 
-test('a late guest waits until it is let in, gets the board, and its first owner leaves', async ({ visit }) => {
+test('a late guest waits until it is let in, gets the board, and its first owner leaves @gate', async ({ visit }) => {
   const ada = await visit();
   await expect(ada.whereabouts).toContainText('in the encrypted mailbox');
   const path = new URL(await ada.page.evaluate(() => window.gossipstore?.store.link({ uses: 1 }) ?? '')).hash;

@@ -35,7 +35,7 @@ test('the QR code is a link for a week, which works through the mailbox alone', 
   await expect(cleo.card('Pack light')).toBeVisible();
 });
 
-test('a pasted link joins a board beside the own one, and ends the tour of the host', { tag: '@long' }, async ({
+test('a pasted link joins a board beside the own one, and ends the tour of the host', { tag: '@gate' }, async ({
   visit,
 }) => {
   const [ada, cleo] = [await visit(), await visit()];
@@ -95,7 +95,7 @@ test('a photo becomes a cover, also in a browser that was never online with its 
   await expectPhoto(cleo);
 });
 
-test('the board warns before it closes with a photo that is not stored yet @long', async ({ visit }) => {
+test('the board warns before it closes with a photo that is not stored yet @gate', async ({ visit }) => {
   const ada = await visit();
   await ada.button('Pack').click();
   const mayClose = () => ada.page.evaluate(() => dispatchEvent(new Event('beforeunload', { cancelable: true })));
@@ -132,7 +132,7 @@ test('a bad link is explained, and a link cannot choose a relay', async ({ visit
   await expect(page).toHaveTitle(/^Lisbon/);
 });
 
-test('a relay that is down or invalid is explained, and the board goes on', async ({ visit }) => {
+test('a relay that is down or invalid is explained, and the board goes on @gate', async ({ visit }) => {
   const ada = await visit();
   await expect(ada.whereabouts).toContainText('in the encrypted mailbox');
   ada.line.cut();
@@ -149,7 +149,7 @@ test('a relay that is down or invalid is explained, and the board goes on', asyn
 });
 
 test('without https, as with `--lan`, a phone joins, is told that it saves nothing, and can reload', {
-  tag: '@long',
+  tag: '@gate',
 }, async ({ visit }) => {
   const ada = await visit();
   const setUp: Parameters<typeof visit>[0] = {
@@ -165,7 +165,7 @@ test('without https, as with `--lan`, a phone joins, is told that it saves nothi
   await expect(cleo.root.locator('.faces .face')).toHaveCount(3);
 });
 
-test('a full disk is explained, and the change is saved when there is space again', async ({ visit }) => {
+test('a full disk is explained, and the change is saved when there is space again @gate', async ({ visit }) => {
   const ada = await visit({ relays: [] });
   await ada.button('End the tour').click();
   const restore = await ada.page.evaluateHandle(() => {

@@ -37,7 +37,7 @@ test('cards, checklists, tags, covers, the title and undo reach the other browse
   await expect(cleo.card('Market')).toHaveCount(0);
 });
 
-test('names, cursors, dragged cards and carets are seen by the other', async ({ pair: [ada, cleo] }) => {
+test('names, cursors, dragged cards and carets are seen by the other @gate', async ({ pair: [ada, cleo] }) => {
   await cleo.button('People and boards').click();
   await replaceText(cleo.page.getByLabel('Your name'), 'Zoë');
   await cleo.page.keyboard.press('Escape');
@@ -64,7 +64,7 @@ test('names, cursors, dragged cards and carets are seen by the other', async ({ 
   await expect(ada.root.locator('.faces .away')).toHaveAccessibleName('Zoë');
 });
 
-test('a rename beside a like or a move gives no conflict, and is news', async ({ pair }) => {
+test('a rename beside a like or a move gives no conflict, and is news @gate', async ({ pair }) => {
   const [ada, cleo] = pair;
   await apart(pair, async () => {
     await ada.rename(DINNER, 'Dinner with fado');
@@ -117,7 +117,7 @@ test('two titles are both shown, until either person keeps one or both', async (
   }
 });
 
-test('a card that is edited while it is deleted comes back whole, unless it is erased', async ({ pair }) => {
+test('a card that is edited while it is deleted comes back whole, unless it is erased @gate', async ({ pair }) => {
   const [ada, cleo] = pair;
   await apart(pair, async () => {
     await ada.delete('Pack');
@@ -137,7 +137,7 @@ test('a card that is edited while it is deleted comes back whole, unless it is e
   await expect.poll(() => ada.page.evaluate(() => window.gossipstore?.store.collection('items').count())).toBe(0);
 });
 
-test('typing goes on while the other moves and deletes the card, and survives a reload', async ({
+test('typing goes on while the other moves and deletes the card, and survives a reload @gate', async ({
   pair: [ada, cleo],
 }) => {
   await ada.button(DINNER).click();
@@ -154,7 +154,7 @@ test('typing goes on while the other moves and deletes the card, and survives a 
   await expect(cleo.card(DINNER)).toContainText('Call a taxi');
 });
 
-test('data of a hostile member is shown as text or left out', { tag: '@long' }, async ({ pair: [ada, cleo] }) => {
+test('data of a hostile member is shown as text or left out', { tag: '@gate' }, async ({ pair: [ada, cleo] }) => {
   const markup = '<img src=x onerror=alert(1)>';
   await cleo.page.evaluate(async (markup) => {
     const store = window.gossipstore?.store as NonNullable<typeof window.gossipstore>['store'];
@@ -175,7 +175,7 @@ test('data of a hostile member is shown as text or left out', { tag: '@long' }, 
   await expect(ada.page.getByText('this version of the board cannot show')).toBeVisible();
 });
 
-test('a writer cannot rename another member', async ({ pair: [ada, cleo] }) => {
+test('a writer cannot rename another member @gate', async ({ pair: [ada, cleo] }) => {
   await cleo.page.evaluate(async () => {
     const store = window.gossipstore?.store as NonNullable<typeof window.gossipstore>['store'];
     for (const { id } of store.members.current)
@@ -188,7 +188,7 @@ test('a writer cannot rename another member', async ({ pair: [ada, cleo] }) => {
   await expect(ada.page.getByLabel('Troll')).toHaveCount(0);
 });
 
-test('with 2,000 cards and a peer that edits, tasks stay short', { tag: ['@alone', '@long'] }, async ({
+test('with 2,000 cards and a peer that edits, tasks stay short', { tag: ['@alone', '@gate'] }, async ({
   pair: [ada, cleo],
 }) => {
   await cleo.page.evaluate(() => {

@@ -3,7 +3,7 @@ import { expect, expectAccessible, SMALL_PHONE, test, type Visitor } from '../..
 
 const step = ({ root }: Visitor) => root.locator('[aria-current=step]');
 
-test('a visitor without a relay sees sync, offline work and a conflict @smoke', async ({ visit }) => {
+test('a visitor without a relay sees sync, offline work and a conflict @quick @firefox', async ({ visit }) => {
   const ada = await visit({ relays: [] });
   const { phone } = ada;
   await expect(ada.whereabouts).toContainText('with Ben');
@@ -53,12 +53,12 @@ test('the phone keeps its offline changes over a reload, and moves to the tab th
   await expect(second.getByRole('button', { name: 'Pack light', exact: true })).toHaveCount(2);
 });
 
-test('the first paint shows the cards, and waits for no script', async ({ visit }) => {
+test('the first paint shows the cards, and waits for no script @gate', async ({ visit }) => {
   const { page } = await visit({ javaScriptEnabled: false });
   await expect(page.getByText('Tram 28 up to Graça')).toBeVisible();
 });
 
-test('everything works by keyboard', async ({ visit }) => {
+test('everything works by keyboard @gate', async ({ visit }) => {
   const ada = await visit();
   const { keyboard } = ada.page;
   /** Presses Tab until this control of the board has the focus, and then another key. */
@@ -114,7 +114,7 @@ test('everything works by keyboard', async ({ visit }) => {
   await expect(ada.button('Add a card to Saturday')).toBeFocused();
 });
 
-test('a finger moves cards within a day and to another, at 360 pixels', async ({ visit, browsers }) => {
+test('a finger moves cards within a day and to another, at 360 pixels @gate', async ({ visit, browsers }) => {
   test.skip(browsers[0] !== 'chromium', 'touches need the DevTools protocol');
   const ada = await visit(SMALL_PHONE);
   const cdp = await ada.page.context().newCDPSession(ada.page);
@@ -148,7 +148,7 @@ test('a finger moves cards within a day and to another, at 360 pixels', async ({
 });
 
 for (const [size, options] of Object.entries({ 'on a desktop': {}, 'at 360 pixels': SMALL_PHONE })) {
-  test(`axe finds nothing ${size}: offline, in conflict, while editing and in dialogs`, async ({ visit }) => {
+  test(`axe finds nothing ${size}: offline, in conflict, while editing and in dialogs @gate`, async ({ visit }) => {
     const ada = await visit(options);
     await ada.grip('Pack').press('ArrowUp');
     await ada.button('Do it for me').click();

@@ -9,7 +9,7 @@ use wasm_bindgen_cli_support::Bindgen;
 fn main() -> Result<()> {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let [input, folder, name] = arguments.as_slice() else {
-        bail!("usage: gossipstore-bindgen <wasm file> <output folder> <output name>");
+        bail!("usage: bindgen <wasm file> <output folder> <output name>");
     };
     Bindgen::new()
         .web(true)?

@@ -1,9 +1,7 @@
-# Runs the long form of the tests every night, each kind in a job of its own.
-name: test-long
+# Runs the gate before a release, each kind in a job of its own.
+name: gate
 
 on:
-  schedule:
-    - cron: "17 2 * * *"
   workflow_dispatch:
 
 permissions:
@@ -19,9 +17,11 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 24
+      # The rehearsal needs the files of `release`, so the two share a job.
       - id: list
         run: |
-          kinds=$(node -e "import('./scripts/test-kinds.mjs').then(({ KINDS }) => console.log('%j', Object.keys(KINDS)))")
+          kinds=$(node -e "import('./scripts/tiers.mjs').then(({ TIERS }) => console.log('%j', Object.keys(TIERS.gate)))" |
+            sed 's/"release","rehearsal"/"release rehearsal"/')
           echo "kinds=$kinds" >> "$GITHUB_OUTPUT"
 
   test:
@@ -35,16 +35,15 @@ jobs:
     container:
       image: rust:1-bookworm
       options: --privileged --init --shm-size=2g
-    timeout-minutes: 300
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
-        with:
-          # A test builds the package of an earlier commit.
-          fetch-depth: 0
       - uses: ./.github/actions/prepare
+        with:
+          cache: ${{ matrix.kind }}
       # It installs the S3 server.
-      - if: matrix.kind == 's3' || matrix.kind == 'release'
+      - if: matrix.kind == 's3' || matrix.kind == 'release rehearsal'
         uses: mamba-org/setup-micromamba@v2
-      - if: matrix.kind == 'release'
+      - if: matrix.kind == 'release rehearsal'
         run: apt-get update && apt-get install -y python3-pip && pip install --break-system-packages cargo-zigbuild ziglang
-      - run: npm run test:long -- ${{ matrix.kind }}
+      - run: npm run gate -- ${{ matrix.kind }}
