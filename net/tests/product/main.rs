@@ -49,7 +49,7 @@ const BUGS: [(Mutation, Promise, u64); 16] = [
     (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 15),
     (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 115),
     (Mutation::GarbageKept, Promise::GarbageCollected, 0),
-    (Mutation::UnsentFilesIgnored, Promise::NothingPending, 63),
+    (Mutation::UnsentFilesIgnored, Promise::NothingPending, 63 + (1 << 32)),
     (Mutation::StrandedPackReplaced, Promise::MissedRemovalKeepsWrites, 8),
     (Mutation::RemovalWithoutNotice, Promise::RemovalKeepsWrites, 1606),
     (Mutation::RestoreCopiesSubtotals, Promise::Counts, 19 + (2 << 32)),
