@@ -1,11 +1,10 @@
 // Fuzzes the core: builds the fuzz targets in `tests/fuzz/` with the stable toolchain and runs
 // them.
 //
-// `npm run fuzz -- [target …]` fuzzes each target for a minute, or for
-// `--seconds N`. Each run continues with the inputs of the last one. Useful new
-// inputs are stored in `tests/fuzz/found`, and failing ones in `tests/fuzz/artifacts`. `--corpus`
-// writes the seeds in `tests/fuzz/corpus` again, and adds the inputs of `tests/fuzz/found` that
-// cover more code.
+// `npm run fuzz -- [target …]` fuzzes each target for a minute, or for `--seconds N`. Each run
+// continues with the inputs of the last one. Useful new inputs are stored in `tests/fuzz/found`,
+// and failing ones in `tests/fuzz/artifacts`. `--corpus` writes the seeds in `tests/fuzz/corpus`
+// again, and adds the inputs of `tests/fuzz/found` that cover more code.
 import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Failure, heading, isMain, main, outputOf, run } from './console.mjs';

@@ -33,7 +33,8 @@ const WAITING = ['network::', 'command::'];
 /** These compute for 10 seconds or more, and `npm test` leaves them to `.ci/run`. */
 const HEAVY = ['model::', 'simulation::', 'large_group', 'flood', 'attacks::', 'same_seed', 'exchange_everything'];
 /** The ignored tests that belong to the soak. The other ones belong to the gate. */
-const [LARGE_SCOPE, LARGE_CLUSTER] = ['large_scope', 'among_1_000_relays'];
+const LARGE_SCOPE = 'large_scope';
+const LARGE_CLUSTER = 'among_1_000_relays';
 const skip = (...names) => names.flatMap((name) => ['--skip', name]);
 const rust = (...args) =>
   sideBySide(
@@ -73,7 +74,7 @@ const merge = {
   doctests: { run: cargo(['--doc']) },
   api: { ...IN_CHROMIUM, run: api(BELOW_GATE) },
   demo: quick.demo,
-  wasm: { tools: ['chromium', 'chromedriver', 'wasmTests'], run: wasmTests },
+  wasm: { tools: ['chromium', 'chromedriver', 'wasmTests'], parts: ['package'], run: wasmTests },
   size: { parts: ['package'], isPublished: true, run: () => checkDownload(PACKAGE_DIST).then(passed) },
   lint: { tools: ['lint'], run: script('lint.mjs') },
   e2e: { ...E2E, run: chromium('--grep-invert=@gate') },
@@ -86,7 +87,7 @@ const gate = {
   bugs: { run: cargo(['--tests'], ['--ignored', 'bug']) },
   simulations: { run: inRounds(6, simulations()) },
   s3: { tools: ['s3'], run: withBucket },
-  wasm: { tools: ['chromium', 'chromedriver', 'firefox', 'wasmTests', 'wasmPack'], run: wasmPack },
+  wasm: { tools: ['chromium', 'chromedriver', 'firefox', 'wasmTests', 'wasmPack'], parts: ['package'], run: wasmPack },
   interop: { tools: ['chromium'], parts: ['relay', 'interop'], run: playwright('tests/interop') },
   api: { ...IN_CHROMIUM, isPublished: true, run: api(BELOW_GATE, 'quick', 'merge') },
   'api-faults': { ...IN_CHROMIUM, isPublished: true, run: api('@gate', 'models') },

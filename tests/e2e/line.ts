@@ -24,7 +24,7 @@ export class Line {
   readonly #server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => this.#accept(client));
   readonly #connections = new Set<Connection>();
   #fault: { readonly kind: LineFault; readonly dice?: Dice | undefined } | undefined;
-  readonly #webSockets: Socket[] = [];
+  #webSockets = 0;
   #bytes = 0;
   #stallAt = Number.POSITIVE_INFINITY;
 
@@ -43,11 +43,7 @@ export class Line {
 
   /** How many WebSockets were opened. The first requests to a mailbox use plain HTTP. */
   get webSockets(): number {
-    return this.#webSockets.length;
-  }
-
-  get openWebSockets(): number {
-    return this.#webSockets.filter(({ destroyed }) => !destroyed).length;
+    return this.#webSockets;
   }
 
   /** How many bytes were forwarded, in both directions together. */
@@ -94,7 +90,7 @@ export class Line {
       return;
     }
     client.once('data', (request) => {
-      if (/^upgrade: websocket/im.test(String(request))) this.#webSockets.push(client);
+      if (/^upgrade: websocket/im.test(String(request))) this.#webSockets += 1;
     });
     const upstream = connect({ port: this.target, host: '127.0.0.1', allowHalfOpen: true, noDelay: true });
     const connection: Connection = { sockets: [client, upstream], isSilent: false };
