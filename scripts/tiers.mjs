@@ -34,7 +34,7 @@ const WAITING = ['network::', 'command::'];
 const HEAVY = ['model::', 'simulation::', 'large_group', 'flood', 'attacks::', 'same_seed', 'exchange_everything'];
 /** The ignored tests that belong to the soak. The other ones belong to the gate. */
 const LARGE_SCOPE = 'large_scope';
-const LARGE_CLUSTER = 'among_1_000_relays';
+const LARGE_NETWORKS = ['_1_000_relays', '_200_members'];
 const skip = (...names) => names.flatMap((name) => ['--skip', name]);
 const rust = (...args) =>
   sideBySide(
@@ -83,7 +83,7 @@ const merge = {
 
 /** It follows `merge`. If a kind takes over 15 minutes, its slowest tests move to the soak. */
 const gate = {
-  rust: { run: cargo(['--tests'], ['--ignored', ...skip('bug', LARGE_SCOPE, LARGE_CLUSTER)]) },
+  rust: { run: cargo(['--tests'], ['--ignored', ...skip('bug', LARGE_SCOPE, ...LARGE_NETWORKS)]) },
   bugs: { run: cargo(['--tests'], ['--ignored', 'bug']) },
   simulations: { run: inRounds(6, simulations()) },
   s3: { tools: ['s3'], run: withBucket },
@@ -116,7 +116,7 @@ const soak = {
   chaos: { ...gate.chaos, run: inRounds(5, chaos('-g@seeded')) },
   fuzz: { tools: ['fuzz'], run: script('fuzz.mjs', '--seconds', '40') },
   scopes: { run: cargo(['--test=simulation', '--profile=soak'], ['--ignored', LARGE_SCOPE]) },
-  cluster: { run: cargo(['--lib', '--profile=soak'], ['--ignored', LARGE_CLUSTER]) },
+  networks: { run: cargo(['--lib', '--test=integration', '--profile=soak'], ['--ignored', ...LARGE_NETWORKS]) },
   firefox: {
     ...E2E,
     tools: FIREFOX.tools,

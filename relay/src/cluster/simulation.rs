@@ -201,7 +201,7 @@ fn stores_and_records_are_spread_over_all_relays() {
 }
 
 #[test]
-#[ignore = "runs in the gate"]
+#[ignore = "runs in the soak"]
 fn a_million_stores_are_spread_over_1_000_relays() {
     spread(1_000, 1_000_000);
 }

@@ -1,4 +1,4 @@
-//! Many members of one store at once: 24, and 200 in the gate. Prints what a write costs.
+//! Many members of one store at once: 24, and 200 in the soak. Prints what a write costs.
 
 use std::{collections::HashMap, sync::atomic::Ordering, time::Instant};
 
@@ -73,7 +73,7 @@ async fn writes_and_presences_reach_all_while_members_come_and_go() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "runs in the gate"]
+#[ignore = "runs in the soak"]
 async fn writes_and_presences_reach_all_of_200_members() {
     come_and_go(200).await;
 }
