@@ -291,7 +291,12 @@ impl World {
             .call(0, readable(store.files(), self.files.clone().into_iter().collect()))
             .unwrap();
         for (id, number) in shown {
-            if promised.files.contains_key(&id) && !files.contains(&number) {
+            // A relay that has missed a demotion still takes that member for a writer, and so
+            // deletes the files of the references that it has deleted.
+            let is_deleted_by_former_writer = self.has_missed_removal[relay]
+                && (self.history.calls.iter())
+                    .any(|call| self.people[call.device].was_demoted && call.effect.removes.contains(&id));
+            if promised.files.contains_key(&id) && !files.contains(&number) && !is_deleted_by_former_writer {
                 self.report(
                     Promise::MailboxHasFiles,
                     format!("relay {relay} lacks the file {number}"),
