@@ -136,8 +136,8 @@ impl<K, V> OrderedMap<K, V> {
         if let (Some(one), Some(next)) = (len(chunk), len(chunk.wrapping_add(1)))
             && one + next <= CHUNK_MAX / 2
         {
-            let next = self.chunks.remove(chunk + 1);
-            self.chunks[chunk].extend(next);
+            let mut next = self.chunks.remove(chunk + 1);
+            self.chunks[chunk].append(&mut next);
         }
     }
 }
@@ -213,28 +213,21 @@ impl<K: Ord, V> OrderedMap<K, V> {
     /// Inserts an entry at the place that [`Self::find`] has returned. Returns its place.
     fn insert_at(&mut self, (mut chunk, mut at): Position, key: K, value: V) -> Position {
         self.len += 1;
-        let is_last = chunk + 1 == self.chunks.len();
-        match self.chunks.get_mut(chunk) {
-            None => self.chunks.push(Vec::from([(key, value)])),
-            Some(entries) => {
-                if entries.len() == CHUNK_MAX {
-                    // Keys are often added in order. Then the last chunk stays full.
-                    let middle = if at == CHUNK_MAX && is_last { at } else { CHUNK_MAX / 2 };
-                    let mut upper = Vec::with_capacity(CHUNK_MAX);
-                    upper.extend(entries.drain(middle..));
-                    if at >= middle {
-                        (chunk, at) = (chunk + 1, at - middle);
-                        upper.insert(at, (key, value));
-                        self.chunks.insert(chunk, upper);
-                        return (chunk, at);
-                    }
-                    entries.insert(at, (key, value));
-                    self.chunks.insert(chunk + 1, upper);
-                } else {
-                    entries.insert(at, (key, value));
-                }
+        if self.chunks.is_empty() {
+            // Many maps never get a second entry.
+            self.chunks.insert(0, Vec::with_capacity(1));
+        } else if self.chunks[chunk].len() == CHUNK_MAX {
+            // Keys are often added in order. Then the last chunk stays full.
+            let is_append = at == CHUNK_MAX && chunk + 1 == self.chunks.len();
+            let middle = if is_append { at } else { CHUNK_MAX / 2 };
+            let upper = self.chunks[chunk].split_off(middle);
+            self.chunks.insert(chunk + 1, upper);
+            if at >= middle {
+                chunk += 1;
+                at -= middle;
             }
         }
+        self.chunks[chunk].insert(at, (key, value));
         (chunk, at)
     }
 

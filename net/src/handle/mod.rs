@@ -294,20 +294,7 @@ impl Handle {
         let replica = Arc::clone(&self.replica);
         Read::Later(Box::pin(async move {
             loop {
-                let loaded = replica.load(std::mem::take(&mut values.missing)).await?;
-                let (found, not_stored): (Vec<_>, Vec<_>) = loaded.into_iter().partition(|(_, value)| value.is_some());
-                let found = found.into_iter().map(|(value_ref, value)| (value_ref.dot, value));
-                values.read.extend(found);
-                let not_stored: Vec<Dot> = not_stored.into_iter().map(|(value_ref, _)| value_ref.dot).collect();
-                if !not_stored.is_empty() {
-                    replica.fetch(not_stored.clone()).await;
-                    // Fetched values are in memory, or back in the storage.
-                    let lost = replica.read(|replica| {
-                        let lost = not_stored.into_iter().filter(|dot| replica.lacks_value(dot));
-                        lost.collect::<Vec<_>>()
-                    });
-                    values.read.extend(lost.into_iter().map(|dot| (dot, None)));
-                }
+                load_missing(&replica, &mut values).await?;
                 // The replica may have changed in the meantime, so this call may need further
                 // values.
                 if let Some(result) = replica.try_read(&mut read, &mut values) {
@@ -439,4 +426,26 @@ impl Handle {
     pub fn close(&self) -> impl Future<Output = ()> + 'static {
         self.replica.close()
     }
+}
+
+/// Loads the values that a read has missed: from the storage, or else from linked members.
+async fn load_missing(replica: &Arc<SharedReplica>, values: &mut Values) -> Result<(), StorageError> {
+    let mut not_stored = Vec::new();
+    for (value_ref, value) in replica.load(std::mem::take(&mut values.missing)).await? {
+        if value.is_some() {
+            values.read.insert(value_ref.dot, value);
+        } else {
+            not_stored.push(value_ref.dot);
+        }
+    }
+    if not_stored.is_empty() {
+        return Ok(());
+    }
+    replica.fetch(not_stored.clone()).await;
+    // Fetched values are in memory, or back in the storage.
+    replica.read(|replica| not_stored.retain(|dot| replica.lacks_value(dot)));
+    for dot in not_stored {
+        values.read.insert(dot, None);
+    }
+    Ok(())
 }

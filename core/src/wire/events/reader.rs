@@ -69,7 +69,7 @@ impl EventReader {
     fn event(
         &mut self,
         reader: &mut Reader<'_>,
-        key_of: &impl Fn(&Dot) -> Option<Key>,
+        key_of: &dyn Fn(&Dot) -> Option<Key>,
     ) -> Result<Option<EventRecord>, WireError> {
         let mut header = reader.varint()?;
         let (mut by_hash, mut counter, mut forgotten, mut deferred) = (false, false, false, false);
