@@ -191,12 +191,11 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
 }
 
 fn check_complete(store: &Handle, allows_partial: bool) -> Result<()> {
-    match store.status().partial {
-        Some(_) if !allows_partial => {
-            Err("only a part of the store has arrived; try again later, or pass --allow-partial".into())
-        }
-        _ => Ok(()),
+    let status = store.status();
+    if (status.partial.is_some() || !status.arrived) && !allows_partial {
+        return Err("the store has not arrived in full; try again later, or pass --allow-partial".into());
     }
+    Ok(())
 }
 
 async fn watch(store: &Handle, prefix: &str) -> Result<()> {

@@ -37,6 +37,7 @@ const SECTIONS = {
     LRUCache: 'guides/lru-cache',
   },
   'Edit together': {
+    Forms: 'guides/forms',
     Conflicts: 'guides/conflicts',
     Counters: 'guides/counters',
     'Ordered lists': 'guides/ordered-lists',
@@ -46,6 +47,7 @@ const SECTIONS = {
   },
   Share: {
     Invitations: 'guides/invitations',
+    Groups: 'guides/groups',
     'Members and roles': 'guides/members',
     'Administering a store': 'guides/administration',
     'Several stores': 'guides/several-stores',

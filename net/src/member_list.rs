@@ -22,6 +22,8 @@ pub struct MemberList {
     pub invitations: Vec<InvitationInfo>,
     /// Whether a relay or a peer follows another owner.
     pub has_owner_conflict: bool,
+    /// Whether the log has a removal, so that rows may name a former member.
+    pub has_removals: bool,
 }
 
 /// The rights of a member. Each role includes the lower ones.
@@ -154,6 +156,7 @@ impl MemberList {
                 .map(invitation)
                 .collect(),
             has_owner_conflict: roster.has_owner_conflict(),
+            has_removals: log.removed_seats().next().is_some(),
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use gossipstore_core::{
     replica::Key,
-    rows::{Column, Conflict, Page, Query, Row, RowKey, Selection, Unreadable},
+    rows::{Column, Conflict, FieldAuthor, Page, Query, Row, RowKey, Selection, Unreadable},
 };
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
@@ -63,6 +63,10 @@ pub(crate) enum EncodedRow {
         #[serde(skip_serializing_if = "Vec::is_empty")]
         #[tsify(optional)]
         conflicts: Vec<EncodedFieldValue>,
+        /// The writers of the shown values, in a row with an upgrade. These have no `value`.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        #[tsify(optional)]
+        authors: Vec<EncodedFieldValue>,
         /// The fields with documents, each with its version.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         #[tsify(optional, type = "[field: string, version: string][]")]
@@ -140,6 +144,12 @@ impl EncodedRow {
                 at: one.at.0 as f64,
             })
         };
+        let author = |FieldAuthor { field, by, at }| EncodedFieldValue {
+            field,
+            value: Bytes([].into()),
+            by: by.to_string(),
+            at: at.0 as f64,
+        };
         match row {
             Ok(row) => Self::Readable {
                 id,
@@ -148,6 +158,7 @@ impl EncodedRow {
                 by: row.updated_by.to_string(),
                 version: row.version.encode(),
                 conflicts: row.conflicts.into_iter().flat_map(values).collect(),
+                authors: row.authors.into_iter().map(author).collect(),
                 documents: row.documents.into_iter().map(|one| (one.field, one.version)).collect(),
                 is_deleted: row.is_deleted.then_some(true),
             },

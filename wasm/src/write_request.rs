@@ -102,6 +102,12 @@ pub(crate) struct EncodedChange {
     version: String,
     /// Whether it also replaces the present winner, because the caller does not show the row.
     is_blind: bool,
+    /// In place of a version: it replaces the entries up to this time, in milliseconds since 1970.
+    #[tsify(optional, type = "number | undefined")]
+    until: Option<f64>,
+    /// For `set` with an integer: the one that the caller has shown.
+    #[tsify(optional, type = "number | undefined")]
+    from: Option<f64>,
 }
 
 /// What a batch has done.
@@ -212,7 +218,10 @@ impl TryFrom<EncodedChange> for FieldChange {
     fn try_from(change: EncodedChange) -> Result<Self, Failure> {
         let InputBytes(value) = change.value;
         let operation = match change.kind.as_str() {
-            "set" => FieldOperation::Set(value),
+            "set" => match change.from.zip(counter::decode(&value)) {
+                Some((from, to)) => FieldOperation::Adjust { from: from as i64, to },
+                None => FieldOperation::Set(value),
+            },
             "keep" => FieldOperation::Keep(value),
             "assign" => FieldOperation::Assign(value),
             "add" => FieldOperation::Add(value),
@@ -224,10 +233,10 @@ impl TryFrom<EncodedChange> for FieldChange {
             field: change.field.into(),
             operation,
             default: change.fallback.map(|default| default.0),
-            seen: if change.is_blind {
-                Seen::WinnersAnd(version)
-            } else {
-                Seen::Version(version)
+            seen: match change.until {
+                Some(time) => Seen::Until(Timestamp(time as u64)),
+                None if change.is_blind => Seen::WinnersAnd(version),
+                None => Seen::Version(version),
             },
         })
     }

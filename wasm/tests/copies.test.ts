@@ -1,7 +1,8 @@
 /** Rows that are written back, copied and moved. */
-import { defineCollection, defineSchema, typed } from '@gossipstore/core';
+import { defineCollection, defineSchema } from '@gossipstore/core';
 import { vector } from '@gossipstore/core/inspect';
 import { expect, it } from 'vitest';
+import { z } from 'zod';
 import { editor, type Notebook, noteOf, schema, textOf } from './notes.js';
 import { errorsOf, failure, open } from './store.js';
 
@@ -119,7 +120,7 @@ it.each(['delete', 'deleteMany', 'transaction', 'clear', 'restore', 'forget'] as
 );
 
 it('copies what another version of the app needs, and this one does not show', async () => {
-  const rows = defineCollection(typed<{ list?: number[] | undefined }>(), {
+  const rows = defineCollection(z.object({ list: z.array(z.number()).optional() }), {
     upgrade: { list: { json: (json: string) => JSON.parse(json) } },
   });
   const store = await open({ schema: defineSchema({ collections: { rows } }), storage: 'memory', relays: [] });

@@ -50,7 +50,7 @@ const docs = readdirSync(join(ROOT, 'docs')).flatMap((name) => {
   return isSection ? readdirSync(join(ROOT, 'docs', name)).map((page) => `docs/${name}/${page}`) : [];
 });
 
-const pages = ['README.md', 'wasm/README.md', ...docs].map((page) => ({
+const pages = ['README.md', 'wasm/README.md', 'docs/.vitepress/api-examples.md', ...docs].map((page) => ({
   page,
   text: readFileSync(join(ROOT, page), 'utf8'),
 }));

@@ -290,3 +290,18 @@ it('keeps the text that is typed right after `disconnect` in a row that is delet
   await ben.reconnect();
   await expect.poll(() => textOf(ada)).toContain(', offline');
 });
+
+it('reads a paragraph with inline nodes as one line', async () => {
+  const body = new Doc();
+  const paragraph = (...children: (string | [name: string])[]) => {
+    const element = new XmlElement('paragraph');
+    element.push(children.map((child) => (typeof child === 'string' ? new XmlText(child) : new XmlElement(child[0]))));
+    return element;
+  };
+  body
+    .getXmlFragment('default')
+    .push([paragraph('Ask ', ['mention'], 'today'), paragraph('one', ['hardBreak'], 'two')]);
+  const store = await member({ schema });
+  await store.collection('notes').insert({ id: 'r', body });
+  expect(await textOf(store)).toBe('Ask today\none\ntwo');
+});

@@ -30,7 +30,7 @@ it.each([0, 1, CHUNK, CHUNK + 1, 5 * CHUNK - 1])('keeps a file of %i bytes over 
   await before.close();
   const store = await open(options, 'files');
   const file = await read(store, 'photo');
-  expect({ ...file }).toEqual({ name: 'a.jpg', type: 'image/jpeg', size: length, lastModified: 5 });
+  expect({ ...file }).toEqual({ '~file': true, name: 'a.jpg', type: 'image/jpeg', size: length, lastModified: 5 });
   expect(await same(file, contents(length))).toBe(true);
   expect(await file.blob()).toMatchObject({ type: 'image/jpeg', size: length });
   expect(store.status).toMatchObject({ sync: 'offline', files: { pending: 1, pendingBytes: length } });

@@ -16,32 +16,16 @@ import {
 } from '@gossipstore/core/react';
 import { connect } from '@gossipstore/core/testing';
 import type { OpenDoc } from '@gossipstore/core/yjs';
-import { type ReactElement, StrictMode } from 'react';
+import { StrictMode } from 'react';
 import { renderToString } from 'react-dom/server';
-// @ts-expect-error it has no types
-import { act, create } from 'react-test-renderer';
 import { describe, expect, it } from 'vitest';
 import { noteOf, editor as openNote, schema } from './notes.js';
+import { act, render, shows } from './render.js';
 import { meet, member, open } from './store.js';
-
-Object.assign(globalThis, { IS_REACT_ACT_ENVIRONMENT: true });
 
 interface Item {
   text: string;
   done?: boolean;
-}
-
-async function render(element: ReactElement): Promise<{
-  root: { findByType(type: string): { props: unknown } };
-  toJSON(): unknown;
-  update(element: ReactElement): void;
-  unmount(): void;
-}> {
-  let rendered: unknown;
-  await act(async () => {
-    rendered = create(<StrictMode>{element}</StrictMode>);
-  });
-  return rendered as never;
 }
 
 it('renders the account of the device, from signing in to signing out', async () => {
@@ -131,15 +115,6 @@ it('renders one URL for each file, and revokes it', async () => {
   await act(async () => photo.unmount());
   expect([...urls].map(resolveObjectURL)).toEqual([undefined, undefined]);
 });
-
-/** Lets React render until it shows a text. */
-const shows = (rendered: { toJSON(): unknown }, text: string) =>
-  expect
-    .poll(async () => {
-      await act(async () => {});
-      return rendered.toJSON();
-    })
-    .toBe(text);
 
 it('opens a store once for each key, and closes it after its last component', async () => {
   const opened: Awaited<ReturnType<typeof open>>[] = [];

@@ -20,7 +20,7 @@ const join = async (invitation: string, options = {}) =>
 
 const untilAccess = (store: GossipStore, access: string) => expect.poll(() => store.status.access).toBe(access);
 
-it('lists the members with their names, and names the writer of a row until its removal', async () => {
+it('lists the members with their names, and names the writer of a row after its removal, too', async () => {
   const ada = await owner();
   const lists: string[][] = [];
   ada.members.subscribe((members) => lists.push(members.map(({ name }) => name ?? '')));
@@ -37,7 +37,7 @@ it('lists the members with their names, and names the writer of a row until its 
   const row = await ada.collection('cards').get('a');
   expect(ada.members.get(row?.updatedBy)).toMatchObject({ name: 'Benjamin', role: 'writer' });
   await ada.members.remove(ben.me);
-  expect(ada.members.get(row?.updatedBy)).toBeUndefined();
+  expect(ada.members.get(row?.updatedBy)).toMatchObject({ name: 'Benjamin', role: 'removed' });
   expect([lists[0], lists.at(-1)]).toEqual([['Ada'], ['Ada']]);
 });
 
@@ -275,7 +275,7 @@ it.each([true, false])('takes the newcomers of an admin with it only in a purge 
   const puppet = await add(bob);
   await expect.poll(() => ada.members.current.length).toBe(3);
   await ada.members.remove(bob.me, { purge });
-  expect(ada.members.get(puppet.me)?.role).toBe(purge ? undefined : 'writer');
+  expect(ada.members.get(puppet.me)?.role).toBe(purge ? 'removed' : 'writer');
 });
 
 it('lets a member leave once its writes have a copy, and come back only by an admin', async () => {

@@ -48,7 +48,7 @@ beforeEach(() => {
     size: 0,
     revision: 0,
     status: {} as never,
-    members: { members: [], waiting: [], invitations: [], hasOwnerConflict: false },
+    members: { members: [], waiting: [], invitations: [], hasOwnerConflict: false, hasRemovals: false },
     presences: encodePresences({ ada: { name: 'Ada' } }),
   };
   presences = new Presences(host, opened, 'tab');
@@ -164,7 +164,7 @@ it('shows a value of a newer version as unreadable', () => {
     size: 0,
     revision: 0,
     status: {} as never,
-    members: { members: [], waiting: [], invitations: [], hasOwnerConflict: false },
+    members: { members: [], waiting: [], invitations: [], hasOwnerConflict: false, hasRemovals: false },
     presences: [['eve', { by: 'eve', bytes: bytes as never }]] as const,
   };
   const [eve] = new Presences(host, opened, 'tab').channel('').others.current;

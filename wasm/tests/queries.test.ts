@@ -223,3 +223,17 @@ describe('a view', () => {
     expect([[...view.current.values()], view.hasMore]).toEqual([[49, 48], true]);
   });
 });
+
+it.each([1, 9])('finds the rows that another opening moves backwards between the pages, %i times', async (moves) => {
+  const store = await member();
+  const other = (await member({}, store.name)).collection('rows');
+  const count = 2_500;
+  await other.insertMany(Array.from({ length: count }, (_, rank) => ({ id: `r${rank}`, rank })));
+  let moved = 0;
+  // It is called for each row of a page, so the move comes before the next page.
+  const filter = ({ id }: { id: string }) => {
+    if (id === 'r0' && moved < moves) void other.update(`r${count - ++moved}`, { rank: -1 });
+    return true;
+  };
+  expect(await store.collection('rows').find({ orderBy: 'rank', filter })).toHaveLength(count);
+});

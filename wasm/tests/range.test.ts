@@ -171,3 +171,11 @@ it.each([
     await failure('InvalidOptions', () => store[read](range as Range));
   }
 });
+
+it('reads a long range into an array before later writes', async () => {
+  const store = await open({ storage: 'memory' });
+  const keys = Array.from({ length: 30_000 }, (_, n) => `k${n}`);
+  await store.setMany(keys.map((key) => [key, 'x'.repeat(100)]));
+  const [entries] = await Promise.all([store.toArray(), store.delete('k9999')]);
+  expect(entries).toHaveLength(keys.length);
+});

@@ -19,6 +19,7 @@ const HASHES: Record<number, string> = {
   22: '6677d3995372227c',
   23: '8c5357c48f0e3732',
   24: 'a9f8ef98e509cbba',
+  25: '80ef75149ac412cd',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -98,6 +98,10 @@ export const anyStore: GossipStore<any> = board;
 board.collection('card');
 // @ts-expect-error a declared store allows no cast
 board.collection<{ x: 1 }>('cards');
+// @ts-expect-error the schema is forgotten
+export const withoutSchema = (): Promise<Notebook> => GossipStore.open('x', {});
+// @ts-expect-error the same for a link
+export const joinedWithoutSchema = (): Promise<Notebook> => GossipStore.join('x');
 // @ts-expect-error another kind of store
 export const wrongKind: Notebook = board;
 // @ts-expect-error a default of another type

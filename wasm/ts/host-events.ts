@@ -1,4 +1,5 @@
-import { CLOSED, toError } from './engine/failure.js';
+import { CLOSED, FORGOTTEN, toError } from './engine/failure.js';
+import type { Failure } from './engine/host.js';
 import { eventsOf, StoreErrorEvent, type StoreEventTarget } from './events.js';
 import type { Internals } from './internals.js';
 import { accessErrors, memberErrors } from './membership/access.js';
@@ -24,6 +25,12 @@ export function dispatchHostEvents(target: StoreEventTarget, internals: Internal
     for (const error of unreported) target.dispatchEvent(new StoreErrorEvent(error));
   };
 
+  const end = (failure: Failure) => {
+    documents.end(toError(failure));
+    // Unless `close` has begun it, a store ends without an error only when it is forgotten.
+    internals.ended.abort(toError(failure === CLOSED ? FORGOTTEN : failure));
+  };
+
   host.subscribe((event) => {
     if (event.event === 'members') {
       members.update(event.list);
@@ -46,8 +53,8 @@ export function dispatchHostEvents(target: StoreEventTarget, internals: Internal
     if (host.hasEnded) {
       views.end();
       // Deferred, because the error that says why follows the last status.
-      if (event.event === 'error') documents.end(toError(event.failure));
-      else queueMicrotask(() => documents.end(toError(CLOSED)));
+      if (event.event === 'error') end(event.failure);
+      else queueMicrotask(() => end(CLOSED));
     }
     for (const domEvent of eventsOf(event)) {
       // The engine has stopped, or the store was deleted: no more changes will come.

@@ -14,6 +14,7 @@ import type { GossipStoreError } from './errors.js';
 import { StatusEvent, StoreErrorEvent } from './events.js';
 import { Files } from './files/files.js';
 import type { Members } from './membership/members.js';
+import { Metadata } from './membership/metadata.js';
 import type { AcquiredStore } from './openings/open-stores.js';
 import { ChangeStreams } from './operations/changes.js';
 import { PendingWrites } from './operations/pending-writes.js';
@@ -109,6 +110,8 @@ export function assemble(
   const errors: { readonly at: number; readonly error: GossipStoreError }[] = [];
   /** The account that has opened the store. It enters itself, for `/inspect`. */
   const openedBy: { account?: AccountOption } = {};
+  const ended = new AbortController();
+  ended.signal.addEventListener('abort', () => arrival.end(ended.signal.reason));
   const opening = { name, schema, presence, host, shared, state, place, simulation };
   return {
     ...base,
@@ -118,10 +121,12 @@ export function assemble(
     updates,
     transactions,
     collections,
+    metadata: new Metadata(collections),
     documents,
     arrival,
     streams,
     errors,
+    ended,
     openedBy,
   };
 }

@@ -13,6 +13,7 @@ import {
 import { fromBytes, toBytes, toSink } from './codec/payload.js';
 import { increment } from './collections/operators.js';
 import { put } from './engine/operation.js';
+import { notArrived } from './errors.js';
 import { StoreEventTarget } from './events.js';
 import { asFile } from './files/attachments.js';
 import type { ValueBytes } from './gossipstore.js';
@@ -132,7 +133,8 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
 
   /**
    * Deletes every key and row, on all replicas (`forget` affects this device alone). Concurrent
-   * writes of peers survive.
+   * writes of peers survive, and so do the title and the names of former members. Rejects with
+   * `StorePartial` until the store has arrived in full, because it would leave the rest.
    */
   async clear(options: { everywhere: true }): Promise<void> {
     if (checkOptions('clear', options, ['everywhere']).everywhere !== true) {
@@ -141,6 +143,8 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
         'this deletes the data of all members; pass `{ everywhere: true }`, or call `forget`',
       );
     }
+    const { arrived, partial } = this.internals.status.current;
+    if (!arrived || partial) throw notArrived('clear', 'await `synced()` first');
     this.internals.pending.flush();
     this.internals.ranges.skip(undefined);
     await this.internals.writer.clear();
@@ -261,7 +265,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
     ]);
   }
 
-  /** Returns the entries of a range as an array in key order. */
+  /** Returns the entries of a range as an array in key order. Later writes wait for it. */
   toArray<T = unknown>(this: IfUntyped<KeysOf<S>, unknown>, range?: Range): Promise<[key: string, value: T][]>;
   toArray<Prefix extends string = ''>(
     range?: Range & { prefix?: Prefix | undefined },
@@ -269,10 +273,12 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
   async toArray<T>(range?: Range): Promise<[key: string, value: T][]> {
     const checked = checkRange('toArray', range);
     const entries: [key: string, value: T][] = [];
-    const iterator = this.internals.ranges.read(checked, { values: true, bulk: true }, (key, bytes) => {
-      entries.push([key, fromBytes<T>(bytes as ValueBytes, this.internals.files)]);
+    const { ranges, scheduler, files } = this.internals;
+    const add = (key: string, bytes: ValueBytes | undefined) =>
+      entries.push([key, fromBytes<T>(bytes as ValueBytes, files)]);
+    await scheduler.read(async () => {
+      for await (const _ of ranges.read(checked, { values: true, bulk: true }, add, (page) => scheduler.callNow(page)));
     });
-    for await (const _ of iterator);
     return entries;
   }
 

@@ -34,7 +34,7 @@ export interface LRUCacheOptions<V, K = unknown> {
   maxItems?: number;
   /**
    * The highest total size of the values in bytes: from 1, or `Infinity` for no limit. If neither
-   * limit is given, it is {@link DEFAULT_MAX_MEMORY_BYTES}.
+   * limit is given, it is `DEFAULT_MAX_MEMORY_BYTES`, 64 MiB.
    */
   maxMemoryBytes?: number;
   /**
@@ -43,7 +43,7 @@ export interface LRUCacheOptions<V, K = unknown> {
    * bytes of the JSON text for a plain object or array, the bytes of a buffer or `Blob`. Keys do
    * not count.
    *
-   * {@link heapSize} estimates the memory that a value takes instead.
+   * `heapSize` estimates the memory that a value takes instead.
    */
   sizeCalculator?: (value: V) => number;
   /**

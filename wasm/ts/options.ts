@@ -4,6 +4,7 @@ import { checkOptions, checkText, invalidOptions } from './check.js';
 import { ACCOUNT_PREFIX } from './engine/account-names.js';
 import { locateWasm, type WasmSource } from './engine/wasm-source.js';
 import { checkLimits } from './lru/limits.js';
+import { isLabel, LABEL_BYTES_MAX } from './membership/label.js';
 import type { Schema } from './schema-types.js';
 
 /**
@@ -122,6 +123,8 @@ export interface StoreOpener {
   has(name: string): Promise<boolean>;
   /** Returns where this device keeps a listed store. */
   locate(name: string): Promise<Pick<EngineSettings, 'name' | 'storageKey'> | undefined>;
+  /** Marks a listed store as one that the person has left. */
+  markLeft(name: string): Promise<void>;
   /** Resolves with the `GossipStore` of a name or an invitation. */
   open(options: CheckedOptions): Promise<unknown>;
 }
@@ -155,8 +158,6 @@ export const OPEN_OPTIONS = [
 /** The length of a member's secret. */
 const SECRET_BYTES = 32;
 
-const MEMBER_NAME_BYTES_MAX = 128;
-
 export interface IceServer {
   /**
    * The server's address, such as `stun:stun.example.org:3478`. For `turn:` there may be several
@@ -174,6 +175,8 @@ export interface CheckedOptions extends EngineSettings {
   readonly account: StoreOpener | undefined;
   /** The name that the application sees, if the store is kept under another. */
   readonly label?: string | undefined;
+  /** For an account: the title in the link, which it lists until the store has arrived. */
+  readonly title?: string | undefined;
 }
 
 /** The checked options that concern the engine. */
@@ -265,7 +268,7 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     schema: checkSchema(options?.schema),
     account,
     secret: secretBytes?.slice(),
-    memberName: checkMemberName('open', memberName),
+    memberName: checkLabel('open', 'memberName', memberName),
     relays: relays && [...relays],
     storage: typeof storage === 'string' ? storage : { directory: storage.directory },
     ice: ice?.map(checkIce),
@@ -278,11 +281,11 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
   };
 }
 
-/** Returns an optional name of a member. */
-export function checkMemberName(method: string, name: unknown): string | undefined {
-  const text = checkText(method, 'memberName', name);
-  if (new TextEncoder().encode(text).length <= MEMBER_NAME_BYTES_MAX) return text;
-  throw invalidOptions(method, `a member's name may have up to ${MEMBER_NAME_BYTES_MAX} bytes of UTF-8; shorten it`);
+/** Returns an optional title of a store, or name of a member. */
+export function checkLabel(method: string, name: string, label: unknown): string | undefined {
+  const text = checkText(method, name, label);
+  if (text === undefined || isLabel(text)) return text;
+  throw invalidOptions(method, `\`${name}\` may have up to ${LABEL_BYTES_MAX} bytes of UTF-8; shorten it`);
 }
 
 /**

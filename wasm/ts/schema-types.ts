@@ -14,13 +14,11 @@ export type FieldsOf<C> = C extends { readonly '~types': { readonly fields: infe
 export type InputOf<C> = C extends { readonly '~types': { readonly input: infer T } } ? T : never;
 export type KeysOf<S extends Schema> = S['~types']['keys'];
 
-/** Allows an overload with a type argument only for a part that the schema leaves out. */
-export type IfUntyped<Part, T = string> = unknown extends Part ? T : NameWithoutTypeArgument;
-
-/** No value has this type. Its name explains the error of the compiler. */
-interface NameWithoutTypeArgument {
-  readonly 'use a declared name, without a type argument': never;
-}
+/**
+ * Allows an overload with a type argument only for a part that the schema leaves out. Otherwise it
+ * is a text, which the compiler prints in its error.
+ */
+export type IfUntyped<Part, T = string> = unknown extends Part ? T : 'use a declared name, without a type argument';
 
 /** The plain keys of a schema. */
 export type Key<S extends Schema> = unknown extends KeysOf<S> ? string : keyof KeysOf<S> & string;

@@ -40,19 +40,30 @@ import {
   readInvitation,
 } from './membership/invitation.js';
 import { hasStore, join } from './membership/join.js';
-import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, toLink } from './membership/link.js';
+import { type LeaveOptions, leave } from './membership/leave.js';
+import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, previewLink, toLink } from './membership/link.js';
+import { type LinkPreview, withPreview } from './membership/link-preview.js';
 import { checkMove, Members } from './membership/members.js';
+import { textOf } from './membership/metadata.js';
 import { type AcquiredStore, acquire, acquireSimulated } from './openings/open-stores.js';
 import { type Change, type ChangesOptions, checkChanges } from './operations/changes.js';
 import type { Presence } from './operations/presence.js';
 import { checkSynced, type SyncedOptions, untilSynced } from './operations/synced.js';
 import type { Transaction } from './operations/transaction.js';
-import { type CheckedOptions, checkOpen, type EngineOptions, type ForgetOptions, type OpenOptions } from './options.js';
+import {
+  type CheckedOptions,
+  checkLabel,
+  checkOpen,
+  type EngineOptions,
+  type ForgetOptions,
+  type OpenOptions,
+} from './options.js';
 import type { CollectionsOf, FieldsOf, IfUntyped, InputOf, KeysOf, Schema, ValueUnder } from './schema-types.js';
 import { forget } from './storage/forget.js';
 import { allNamesIn, type ListedStore, type ListOptions, list } from './storage/list.js';
 import { rescue } from './storage/rescue.js';
 import { type UploadOptions, type UploadResult, upload } from './storage/upload.js';
+import type { View } from './views/view.js';
 
 /**
  * A replicated key-value store. Every call works offline. Writes are exchanged with other replicas
@@ -84,14 +95,21 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    */
   readonly me: string;
 
+  /**
+   * Aborts when this opening ends. The code of its `reason` says why: `Closed`, `Forgotten`,
+   * `Locked`, `SignedOut`, `Outdated` or `Internal`.
+   */
+  readonly signal: AbortSignal;
+
   private constructor({ name, label, schema }: CheckedOptions, acquired: AcquiredStore, simulation?: Simulation) {
     super((target) => assemble(name, schema, acquired, simulation, target as GossipStore));
     const { store, me, members } = acquired.state.opened;
     this.name = label ?? name;
     this.id = store;
     this.me = me;
+    this.signal = this.internals.ended.signal;
     this.presence = this.internals.presence;
-    this.members = new Members(members, (change) => this.#changeMembers(change));
+    this.members = new Members(members, (change) => this.#changeMembers(change), this.internals.metadata);
     dispatchHostEvents(this, this.internals, this.members);
   }
 
@@ -102,8 +120,11 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * It may be called again while the store is open, opening or closing: all openings of a name in a
    * page share one store. Close each of them; the store itself closes with the last.
    */
-  static async open<S extends Schema = Schema>(name: string, options?: OpenOptions<S>): Promise<GossipStore<S>> {
-    return GossipStore.#open(checkOpen(name, options));
+  static async open<S extends Schema = Schema>(
+    name: string,
+    options?: OpenOptions<S>,
+  ): Promise<GossipStore<NoInfer<S>>> {
+    return GossipStore.#open<S>(checkOpen(name, options));
   }
 
   /**
@@ -117,8 +138,11 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * event, and `synced` rejects with it. Joining again is harmless, and changes something only for
    * a higher role.
    */
-  static async join<S extends Schema = Schema>(invitation: string, options?: JoinOptions<S>): Promise<GossipStore<S>> {
-    return join(invitation, options, true, (checked) => GossipStore.#open(checked));
+  static async join<S extends Schema = Schema>(
+    invitation: string,
+    options?: JoinOptions<S>,
+  ): Promise<GossipStore<NoInfer<S>>> {
+    return join(invitation, options, true, (checked) => GossipStore.#open<S>(checked));
   }
 
   /**
@@ -133,12 +157,12 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   static openLink<S extends Schema = Schema>(
     link: string | { readonly href: string },
     options: OpenLinkOptions<S> & { name: string },
-  ): Promise<GossipStore<S>>;
+  ): Promise<GossipStore<NoInfer<S>>>;
   /** Without a `name`, an address that leads to no store opens none. */
   static openLink<S extends Schema = Schema>(
     link: string | { readonly href: string },
     options?: OpenLinkOptions<S>,
-  ): Promise<GossipStore<S> | undefined>;
+  ): Promise<GossipStore<NoInfer<S>> | undefined>;
   static async openLink<S extends Schema>(
     link: string | { readonly href: string },
     options?: OpenLinkOptions<S>,
@@ -172,6 +196,14 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   }
 
   /**
+   * Returns the title and the inviter's name in a link, or `undefined` if it has no invitation. It
+   * needs neither the engine nor the network, so a page can show them at once.
+   */
+  static previewLink(link: string | { readonly href: string }): LinkPreview | undefined {
+    return previewLink(link);
+  }
+
+  /**
    * Returns the stores that are kept in this browser or in a directory, in the order of their
    * names, and how many writes of each exist only here. It uses no network.
    */
@@ -197,7 +229,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
       simulation: Simulation,
     ) =>
       GossipStore.#open<S>(
-        { ...checkOpen(name, options), invitation: invitation && checkInvitation('join', invitation) },
+        { ...checkOpen(name, options), invitation: invitation && checkInvitation('join', invitation)[0] },
         simulation,
       ),
     seedOrderKeys,
@@ -238,6 +270,19 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     return this.internals.status.current;
   }
 
+  /** The title that people see, as a live view. Unlike `name`, all members share it. */
+  get title(): View<string | undefined> {
+    return this.internals.metadata.title;
+  }
+
+  /**
+   * Sets the title, up to 128 bytes. Any writer can, and of concurrent titles the latest is shown.
+   * Resolves when that is durable on this device. `undo`, `restore` and `clear` leave it alone.
+   */
+  async setTitle(title: string): Promise<void> {
+    await this.internals.metadata.setTitle(checkLabel('setTitle', 'title', title ?? null) as string);
+  }
+
   /**
    * Returns a link with an invitation: the address of this page, or of another one that calls
    * `openLink`. Without a page, as in Node, it is only the fragment, which `join` takes, too. It
@@ -249,8 +294,13 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * each other.
    */
   async link(options?: LinkOptions): Promise<string> {
-    const { page, invite } = checkLink(options);
-    return toLink(page, await this.#changeMembers(checkInvite(invite, this, this.internals.environment.now())));
+    const { page, invite, hasPreview } = checkLink(options);
+    const { environment, metadata } = this.internals;
+    const change = checkInvite(invite, this, environment.now());
+    const [title, invitation] = await Promise.all([metadata.readTitle(), this.#changeMembers(change)]);
+    // The names of members are for members, and a public link is for anybody.
+    const inviter = invite.public ? undefined : this.members.get(this.me)?.name;
+    return toLink(page, hasPreview ? withPreview(invitation, textOf(title), inviter) : invitation);
   }
 
   /**
@@ -328,7 +378,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
 
   /**
    * Exports the whole replica, including conflicts and files, as a backup for `restore` or
-   * `import`. Files that this device lacks are fetched; progress counts their bytes.
+   * `import`. Files that this device lacks are fetched; progress counts their bytes. Rejects with
+   * `StorePartial` until the store has arrived in full, as does `restore`.
    */
   async export(options?: ExportOptions): Promise<Blob> {
     const { pending, scheduler, files } = this.internals;
@@ -464,6 +515,19 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     await this.internals.scheduler.call({ call: 'status' });
   }
 
+  /**
+   * Leaves the store: gives up the role on all devices of this member, tells the others, marks the
+   * store as `left` in its account, and deletes it from this device. The others keep all writes
+   * of this device. Those that another device of the member has not sent yet stay there.
+   *
+   * It needs the network. It rejects with `UnsavedWrites` if nobody takes the last writes or the
+   * news; calling it again completes it. The owner gets `NotAllowed`, and has to hand the store over
+   * first, unless it has an account and is the only member.
+   */
+  leave(options?: LeaveOptions): Promise<void> {
+    return leave(this, options);
+  }
+
   /** Deletes the store from this device only; see `GossipStore.forget`. */
   async forget(options?: Pick<ForgetOptions, 'discard'>): Promise<void> {
     const { pending, scheduler, files, name, place } = this.internals;
@@ -488,6 +552,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   close(): Promise<void> {
     this.internals.pending.flush();
     this.#closing ??= this.#close();
+    this.internals.ended.abort(toError(this.internals.scheduler.closedFailure));
     return this.#closing;
   }
 

@@ -231,11 +231,12 @@ impl Invitation {
     }
 }
 
-/// Strips the whitespace and the `#` that people paste along with a fragment, and checks the
-/// characters.
+/// Strips the whitespace and the `#` that people paste along with a fragment, and the preview that
+/// follows a `~` in a link. Checks the characters.
 fn fragment(input: &str) -> Result<&str, InvitationError> {
     let text = input.trim();
     let text = text.strip_prefix('#').unwrap_or(text);
+    let text = text.split('~').next().unwrap_or(text);
     let is_invalid = |char: char| !(char.is_ascii_alphanumeric() || matches!(char, '-' | '_'));
     match text.chars().enumerate().find(|(_, char)| is_invalid(*char)) {
         Some((at, found)) => Err(InvitationError::Character { found, at: at + 1 }),

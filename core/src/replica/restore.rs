@@ -118,7 +118,7 @@ impl Restore {
             count += 1 + present.len() + wanted.len();
             bytes += rows::stored_size(&wanted);
             let exists = |entries: &[Entry]| entries.first().is_some_and(|entry| entry.key == unit);
-            let is_kept = !exists(&wanted) && self.keeps_new;
+            let is_kept = !exists(&wanted) && self.keeps_new || rows::is_metadata(&unit);
             let is_later = |entry: &mut Entry| {
                 row.as_ref()
                     .is_some_and(|row| is_later_update(row, &entry.key, &wanted))

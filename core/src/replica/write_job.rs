@@ -17,6 +17,7 @@ use crate::{
     limits::{REMOVES_MAX, TXN_EVENTS_MAX},
     mutation::Mutation,
     ordered,
+    rows::is_metadata,
     store::Scan,
     time::{Hlc, Timestamp},
 };
@@ -197,7 +198,7 @@ impl Replica {
         // Also the keys that are hidden here: this clock may be ahead.
         let mut previous = None;
         let keys = self.store.entries(&scan).map(|entry| entry.key);
-        for key in keys.filter(|key| previous.replace(*key) != Some(*key)) {
+        for key in keys.filter(|key| previous.replace(*key) != Some(*key) && !is_metadata(key)) {
             let dots = self.store.live_siblings(key).map(|entry| entry.dot);
             let seen: Dots = dots.filter(|dot| writer.could_see(dot)).take(REMOVES_MAX).collect();
             job.plan.delete(&seen);

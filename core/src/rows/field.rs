@@ -19,6 +19,9 @@ pub(crate) const SAFE_INTEGER_MAX: i128 = (1 << 53) - 1;
 /// and merge events soon remove any further ones.
 const PROPERTY_VALUES_MAX: usize = 16;
 
+/// The CBOR tag 128 in front of the map of a head that a seed has written.
+pub(crate) const SEED_TAG: &[u8] = &[0xd8, 128];
+
 /// An encoded value, and the entry that holds it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate<'a> {
@@ -92,11 +95,16 @@ impl<'a> Fields<'a> {
     }
 }
 
+/// Returns the map of the initial values in a head, and whether a seed has written it.
+pub(super) fn split_head(head: &Entry) -> Result<(&[u8], bool), Unreadable> {
+    let value = head.value.loaded().ok_or(Unreadable::ValueLost)?;
+    Ok(value.strip_prefix(SEED_TAG).map_or((value, false), |map| (map, true)))
+}
+
 fn initial_values(heads: &[Entry]) -> Result<Vec<(&[u8], Candidate<'_>)>, Unreadable> {
     let mut initial = Vec::new();
     for entry in heads {
-        let head = entry.value.loaded().ok_or(Unreadable::ValueLost)?;
-        for (name, value) in cbor::pairs(head).ok_or(Unreadable::Malformed)? {
+        for (name, value) in cbor::pairs(split_head(entry)?.0).ok_or(Unreadable::Malformed)? {
             cbor::text(name)
                 .filter(|name| super::is_name(name))
                 .ok_or(Unreadable::Malformed)?;
@@ -104,8 +112,14 @@ fn initial_values(heads: &[Entry]) -> Result<Vec<(&[u8], Candidate<'_>)>, Unread
         }
     }
     if heads.len() > 1 {
+        let is_seed = |head| matches!(split_head(head), Ok((_, true)));
         ordered::sort_by(&mut initial, |(name, one), (other_name, other)| {
-            name.cmp(other_name).is_lt() || name == other_name && super::rank_order(one.entry, other.entry)
+            let order = name.cmp(other_name).then(is_seed(one.entry).cmp(&is_seed(other.entry)));
+            order.is_lt() || order.is_eq() && super::rank_order(one.entry, other.entry)
+        });
+        // The value of a plain insert replaces those of seeds, which follow it.
+        initial.dedup_by(|(name, later), (kept_name, kept)| {
+            name == kept_name && is_seed(later.entry) && !is_seed(kept.entry)
         });
     }
     Ok(initial)

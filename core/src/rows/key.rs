@@ -25,6 +25,15 @@ use crate::{
 
 const SEPARATOR: char = '\0';
 
+/// Begins the names of the fields and collections that applications do not see.
+pub(super) const HIDDEN: char = '\x01';
+
+/// Returns whether a key describes the store itself, as its title does. A clear and a restore
+/// leave such keys alone (PROTOCOL.md, "Metadata").
+pub fn is_metadata(key: &str) -> bool {
+    key.strip_prefix(SEPARATOR).is_some_and(|rest| rest.starts_with(HIDDEN))
+}
+
 /// Returns the prefix of all keys of a collection.
 pub fn collection_prefix(collection: &str) -> String {
     ["\0", collection, "\0"].concat()

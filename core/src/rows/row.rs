@@ -6,7 +6,10 @@ use core::fmt;
 use super::{
     DocumentVersion, Fields, ROW_BYTES_MAX, RowKey, RowVersion, ValueSource, cbor, documents_in,
     entries::{STORED_BYTES_MAX, load},
-    entries_of, stored_size,
+    entries_of,
+    field::split_head,
+    key::HIDDEN,
+    stored_size,
 };
 use crate::{
     causality::{Entry, Key, Value},
@@ -22,6 +25,9 @@ pub struct Row {
     pub fields: Value,
     /// The fields with several concurrent values. Of a deleted row, all fields.
     pub conflicts: Vec<Conflict>,
+    /// The writers of the shown values, if the row has a record of an upgrade and was updated. A
+    /// reader needs them to list an old field and its successor as one conflict.
+    pub authors: Vec<FieldAuthor>,
     /// The fields that have updates of a document. Reading the row does not load these.
     pub documents: Vec<DocumentVersion>,
     /// Whether the row was deleted, and only updates that were concurrent with that are left.
@@ -48,6 +54,17 @@ pub struct Conflict {
 pub struct FieldValue {
     /// The value, in CBOR.
     pub value: Value,
+    /// The writer.
+    pub by: MemberId,
+    /// The time by the writer's clock.
+    pub at: Timestamp,
+}
+
+/// The write that has given a field its shown value.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct FieldAuthor {
+    /// The name of the field.
+    pub field: Key,
     /// The writer.
     pub by: MemberId,
     /// The time by the writer's clock.
@@ -89,10 +106,14 @@ impl Row {
         let fields = Fields::new(key, entries, store.mutated());
         let (names, latest) = (fields.names()?, fields.latest().ok_or(Unreadable::Malformed)?);
         let mut conflicts = Vec::new();
+        let mut authors = Vec::new();
         let merged = match (fields.heads, fields.later) {
             // Most rows are never updated.
-            ([head], []) => head.value.loaded().cloned().ok_or(Unreadable::ValueLost)?,
-            _ => merge_fields(&fields, &names, &mut conflicts)?,
+            ([head], []) => match split_head(head)? {
+                (map, true) => map.into(),
+                (_, false) => head.value.loaded().cloned().ok_or(Unreadable::ValueLost)?,
+            },
+            _ => merge_fields(&fields, &names, &mut conflicts, &mut authors)?,
         };
         if merged.len() > ROW_BYTES_MAX {
             return Err(Unreadable::TooLarge);
@@ -100,6 +121,7 @@ impl Row {
         Ok(Self {
             fields: merged,
             conflicts,
+            authors,
             documents: documents_in(key, fields.later),
             is_deleted: fields.heads.is_empty(),
             updated_at: latest.hlc.timestamp(),
@@ -109,11 +131,26 @@ impl Row {
     }
 }
 
-fn merge_fields(fields: &Fields<'_>, names: &[&str], conflicts: &mut Vec<Conflict>) -> Result<Value, Unreadable> {
+fn merge_fields(
+    fields: &Fields<'_>,
+    names: &[&str],
+    conflicts: &mut Vec<Conflict>,
+    authors: &mut Vec<FieldAuthor>,
+) -> Result<Value, Unreadable> {
+    let has_record = names.iter().any(|name| name.starts_with(HIDDEN));
     let (mut count, mut pairs) = (0, Vec::new());
     for name in names {
         let values = fields.get(name).values()?;
-        let Some((winner, _)) = values.first() else { continue };
+        let Some((winner, entry)) = values.first() else {
+            continue;
+        };
+        if has_record {
+            authors.push(FieldAuthor {
+                field: Key::from(*name),
+                by: entry.dot.author.member(),
+                at: entry.hlc.timestamp(),
+            });
+        }
         count += 1;
         pairs.extend(cbor::encode_text(name));
         pairs.extend_from_slice(winner);

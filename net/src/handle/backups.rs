@@ -8,7 +8,8 @@ use gossipstore_core::{
     mutation::Mutation,
     pack::Export,
     replica::{Replica, Restore, Restored, Value},
-    rows::unexpired_files,
+    rows::{is_metadata, unexpired_files},
+    store::Scan,
 };
 
 use super::Handle;
@@ -138,8 +139,10 @@ impl Handle {
             let began = options
                 .began
                 .unwrap_or_else(|| handle.read(|replica| replica.vector().clone()));
-            let is_foreign =
-                |replica: &Replica| origin != replica.id() && replica.live_dots().any(|dot| began.covers(&dot));
+            let is_foreign = |replica: &Replica| {
+                let mut entries = replica.store().entries(&Scan::default());
+                origin != replica.id() && entries.any(|entry| began.covers(&entry.dot) && !is_metadata(entry.key))
+            };
             if !options.accepts_other_store && handle.read(is_foreign) {
                 return Err(ImportError::OtherStore);
             }

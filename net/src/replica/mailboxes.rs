@@ -256,6 +256,11 @@ impl State {
             && mailboxes.all(|mailbox| mailbox.stored.is_some() || mailbox.error.is_some())
     }
 
+    /// Returns whether a mailbox has never been read, also because it has failed.
+    pub(super) fn has_unread_mailbox(&self) -> bool {
+        self.relays.mailboxes.iter().any(|mailbox| mailbox.stored.is_none())
+    }
+
     /// Returns whether a connected mailbox holds all events of this device.
     pub(super) fn has_mailbox_with_own_writes(&self) -> bool {
         let own = self.replica.store().own_authors();

@@ -128,6 +128,7 @@ export class Caller {
       () => this.#find(),
       () => this.#transfer(),
       () => this.#refused(),
+      () => this.#saveForm(),
     ];
   }
 
@@ -175,6 +176,26 @@ export class Caller {
       );
     this.#lateRows.add(id);
     this.#expect(`update ${id} by a function`, this.#client.rows.update(id, change), row ? undefined : 'NoSuchRow');
+  }
+
+  /**
+   * Opens a form, makes another call, and saves. In a shared row, other tabs write meanwhile, too.
+   * The save must change no field but the edited one.
+   */
+  async #saveForm(): Promise<void> {
+    const { model } = this.#scene;
+    const dice = this.#dice;
+    const id = dice.pick([this.#ownRow(), ...this.#plan.sharedRows.map(({ id }) => id)]);
+    const [field, other] = [0, 1].map(() => dice.pick(this.#plan.fieldsOf(this.#tab, id)));
+    const value = field === 'title' ? `form ${dice.fraction()}` : dice.below(2 ** 30);
+    const changes = changesOf(dice, [other ?? 'any']);
+    const opened = await this.#client.rows.get(id);
+    if (!opened || !field || ['tags', 'style'].includes(field)) return;
+    this.#write('update', id, changes);
+    await this.#pause();
+    model.upsert(id, [[field, 'set', value]]);
+    const save = () => this.#client.rows.update(id, { ...opened, [field]: value });
+    this.#shown(id, () => this.#expect(`save a form of ${id} with ${field} ${value}`, save()));
   }
 
   #updateOwnField(): void {

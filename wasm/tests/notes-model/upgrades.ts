@@ -8,6 +8,8 @@ type Tagged = Record<string, string | Iterable<string>>;
 const rowsOf = ({ store }: Device) => (store as unknown as GossipStore).collection('tagged');
 const wordsOf = (value: unknown = []) => (typeof value === 'string' ? [value] : [...(value as Iterable<string>)]);
 
+const tagOf = ({ version }: Device, word: string) => [word, [word], new Set([word])][version];
+
 export async function runUpgrades(world: World, id: string, dice: Dice, log: string[]): Promise<void> {
   const { devices, network, code } = world;
   const read = async (device: Device) => {
@@ -29,9 +31,12 @@ export async function runUpgrades(world: World, id: string, dice: Dice, log: str
     : undefined;
 
   const words = new Set(['first']);
+  /** The rows of open forms, and the version that has inserted each further row. */
+  const forms = new Map<Device, Row<Tagged>>();
+  const inserted = new Map<string, number>();
   for (let step = 2 + dice.below(14); step > 0; step -= 1) {
     const device = dice.pick(devices);
-    const kind = dice.pick(['sync', 'sync', 'toggle', 'set', 'set', 'add', 'add', 'write back']);
+    const kind = dice.pick(['sync', 'sync', 'toggle', 'set', 'set', 'add', 'add', 'write back', 'form', 'insert']);
     const word = `w${step}`;
     const { row, field, shown, all } = await read(device);
     log.push(`${devices.indexOf(device)} (${field}): ${kind} ${word}, seeing ${all}`);
@@ -39,25 +44,54 @@ export async function runUpgrades(world: World, id: string, dice: Dice, log: str
     else if (kind === 'toggle') setOnline(world, device, !device.isOnline);
     else if (kind === 'write back')
       await expectNoEvent(world, 'writing back makes no event', () => rowsOf(device).update(id, row));
-    else if (kind === 'add' && field === 'tags') {
+    else if (kind === 'insert') {
+      await rowsOf(device).insertMany([{ id: `${id} ${word}`, [field]: tagOf(device, word) }]);
+      inserted.set(`${id} ${word}`, device.version);
+    } else if (kind === 'form') {
+      // It has been open since this device's last step, and only its other field is edited.
+      await rowsOf(device).update(id, { ...(forms.get(device) ?? row), other: word });
+      checkEqual((await read(device)).all, all, 'a form leaves the fields alone that it has not changed');
+    } else if (kind === 'add' && field === 'tags') {
       await rowsOf(device).update(id, { tags: code.add(word) });
       checkEqual((await read(device)).shown.sort(), [...shown, word].sort(), 'an operator starts from the shown value');
       words.add(word);
     } else {
-      await rowsOf(device).update(id, { [field]: [word, [word], new Set([word])][device.version] });
+      await rowsOf(device).update(id, { [field]: tagOf(device, word) });
       checkEqual((await read(device)).all, [word], 'a new value replaces all that were seen');
       for (const seen of all) words.delete(seen);
       words.add(word);
     }
+    forms.set(device, row);
   }
   for (const device of devices) setOnline(world, device, true);
   await network.settle();
   const { all, row } = await read(newest);
   for (const word of words) check(all.includes(word), `an edit is shown or in conflict (${word} is not in ${all})`);
-  checkEqual((await rowsOf(newest).conflicts()).length, row.conflicts.tags ? 1 : 0, 'conflicts are listed');
+  const hasConflict = Object.keys(row.conflicts).length > 0;
+  checkEqual((await rowsOf(newest).conflicts()).length, hasConflict ? 1 : 0, 'conflicts are listed');
   const oldest = devices[0] as Device;
   if ('tags' in (await read(oldest)).row) check(oldest.store.status.outdated, 'an old version is told');
   check(!newest.store.status.outdated, 'the newest version is not outdated');
+  for (const device of devices) {
+    const leftOut = (await rowsOf(device).conflicts()).filter(({ invalid }) => invalid).map(({ id }) => id);
+    for (const [id, version] of inserted) {
+      const row = await rowsOf(device).get(id);
+      const isNewer = version > device.version;
+      checkEqual(
+        [!row, leftOut.includes(id)],
+        [isNewer, isNewer],
+        'just the rows of newer versions are left out, and listed',
+      );
+      check(
+        row ? (TAG_FIELDS[device.version] as string) in row : device.store.status.outdated,
+        'a row has its type, or the version is told',
+      );
+    }
+  }
+  // Each row that is left out is reported.
+  await network.settle();
+  const isReport = (error: unknown) => [...inserted.keys()].some((id) => String(error).includes(`the row ${id} of`));
+  world.errors.push(...world.errors.splice(0).filter((error) => !isReport(error)));
   unsubscribe?.();
-  await rowsOf(newest).deleteMany([id]);
+  await rowsOf(newest).deleteMany([id, ...inserted.keys()]);
 }

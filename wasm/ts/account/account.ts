@@ -139,6 +139,10 @@ export class Account {
         const entry = await find(name);
         return entry && { name: this.#life.device.nameOf(entry.part), storageKey: this.#life.open.replicas.key };
       },
+      markLeft: async (name) => {
+        const entry = await find(name);
+        if (entry) await this.#life.open.setHidden(entry, true, true);
+      },
       open: async (options) => {
         const store = await (await this.#life.whenOpen()).open(options, this.#life.tabs);
         store.internals.openedBy.account = this;

@@ -1,21 +1,24 @@
 /**
  * An account while it is open in this page: its own store, and the list that follows from that.
  * Beside the engine's keys, that store has `name`, `visited`, and for each store `hidden/<slot>`,
- * `relays/<slot>` and `shared/<slot>`.
+ * `left/<slot>`, `title/<slot>`, `relays/<slot>` and `shared/<slot>`.
  */
 import { invalidOptions } from '../check.js';
 import type { Failure } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
 import type { AccountCall } from '../gossipstore.js';
+import { isLabel } from '../membership/label.js';
 import type { CheckedOptions } from '../options.js';
 import type { GossipStore } from '../replicated-store.js';
 import { call, core, forEach, withStore } from './calls.js';
 import { LIST } from './device.js';
 import type { Replicas } from './replicas.js';
-import { type Listed, nameEntries, withSuffix } from './store-list.js';
+import { type Listed, type ListedTitle, nameEntries, withSuffix } from './store-list.js';
 import type { Tabs } from './tabs.js';
 
 const HIDDEN = 'hidden/';
+const LEFT = 'left/';
+const TITLE = 'title/';
 const RELAYS = 'relays/';
 const SHARED = 'shared/';
 
@@ -122,6 +125,7 @@ export class Session {
   /** Opens a store for the application, and lists it first if it is new. */
   async open(options: CheckedOptions, tabs: Tabs): Promise<GossipStore> {
     this.#checkOpen(options);
+    const { title, ...rest } = options;
     const { name, invitation } = options;
     let isNewStore = false;
     const add = async () => {
@@ -133,8 +137,16 @@ export class Session {
     const entry =
       (await this.#lookUp(options)) ?? (await tabs.inTurn(async () => (await this.#lookUp(options)) ?? add()));
     const memberName = this.name ?? options.memberName;
-    const store = await this.openEntry(entry, { ...options, label: entry.name, memberName, isNewStore });
+    if (invitation !== undefined && entry.hasLeft) await this.setHidden(entry, false);
+    if (title !== undefined && !entry.title) await this.#recordTitle(entry.slot, [title, 0]);
+    const store = await this.openEntry(entry, { ...rest, label: entry.name, memberName, isNewStore });
     store.members.subscribe(() => this.#giveName(store));
+    store.title.subscribe(async () => {
+      // The view also shows a title that the engine is about to refuse.
+      const row = await store.internals.metadata.readTitle();
+      // After a failure, the next opening tries again.
+      if (isLabel(row?.text)) this.#recordTitle(entry.slot, [row.text, row.updatedAt]).catch(() => {});
+    });
     return store;
   }
 
@@ -172,9 +184,13 @@ export class Session {
     return this.store.has(SHARED + slot);
   }
 
-  async setHidden({ slot }: Listed, isHidden: boolean): Promise<void> {
+  async setHidden({ slot }: Listed, isHidden: boolean, hasLeft = false): Promise<void> {
     await this.refresh();
-    await (isHidden ? this.store.set(HIDDEN + slot, this.#generation) : this.store.delete(HIDDEN + slot));
+    await this.store.transaction((tx) => {
+      if (hasLeft) tx.set(LEFT + slot, true);
+      if (isHidden) tx.set(HIDDEN + slot, this.#generation);
+      else for (const prefix of [HIDDEN, LEFT]) tx.delete(prefix + slot);
+    });
     await this.refresh();
   }
 
@@ -197,14 +213,22 @@ export class Session {
       const values = await Promise.all(stores.map(({ slot }) => this.store.get(prefix + slot).catch(() => undefined)));
       return stores.flatMap(({ slot }, i) => (values[i] === undefined ? [] : [[slot, values[i]] as const]));
     };
-    const [hidden, relays] = [new Map(await valuesUnder(HIDDEN)), await valuesUnder(RELAYS)];
+    const hidden = new Map(await valuesUnder(HIDDEN));
+    const left = new Map(await valuesUnder(LEFT));
+    const titles = new Map(await valuesUnder(TITLE));
+    const relays = await valuesUnder(RELAYS);
     this.#laterRelays = new Map(relays.flatMap(([slot, value]) => (isRelays(value) ? [[slot, value]] : [])));
     this.#parts = parts;
     this.#generation = generation;
-    this.entries = nameEntries(stores, { generation, hidden, parts: new Set([...parts, ...this.#reservedParts]) });
+    const named = nameEntries(stores, { generation, hidden, parts: new Set([...parts, ...this.#reservedParts]) });
+    this.entries = named.map((entry) => ({
+      ...entry,
+      hasLeft: left.has(entry.slot),
+      title: toTitle(titles.get(entry.slot)),
+    }));
     this.isComplete = isComplete;
     this.isSignedOut = access === 'signed-out';
-    this.name = isName(name) ? name : undefined;
+    this.name = isLabel(name) ? name : undefined;
     for (const [store, part] of this.replicas.stores) {
       const entry = this.entries.find((entry) => entry.part === part);
       if (entry) this.#giveKeys(store, entry);
@@ -246,6 +270,20 @@ export class Session {
   async #setShared(slot: string, isShared: boolean): Promise<void> {
     if (this.isSignedOut || (await this.store.has(SHARED + slot)) === isShared) return;
     await (isShared ? this.store.set(SHARED + slot, true) : this.store.delete(SHARED + slot));
+  }
+
+  /**
+   * Lets all devices list a store under its title. A device whose replica is behind must not bring
+   * an earlier title back. So only a later one replaces the listed one, unless that is dated ahead.
+   */
+  async #recordTitle(slot: string, title: ListedTitle): Promise<void> {
+    const isNews = (listed: unknown) => {
+      const [text, at = -1] = toTitle(listed) ?? [];
+      return text !== title[0] && (at <= title[1] || at > Date.now() + DAY_MS);
+    };
+    if (this.isSignedOut) return;
+    await this.store.transaction(async (tx) => isNews(await tx.get(TITLE + slot)) && tx.set(TITLE + slot, title));
+    await this.refresh();
   }
 
   /** Lets new devices find a store after the relays of its entry are gone. */
@@ -316,10 +354,6 @@ function isRelays(value: unknown): value is string[] {
   return Array.isArray(value) && value.length <= LATER_RELAYS_MAX && value.every(isAddress);
 }
 
-function isName(name: unknown): name is string {
-  try {
-    return core.checkOpen('any', { memberName: name as string }).memberName !== undefined;
-  } catch {
-    return false;
-  }
+function toTitle(value: unknown): ListedTitle | undefined {
+  return Array.isArray(value) && isLabel(value[0]) && typeof value[1] === 'number' ? [value[0], value[1]] : undefined;
 }

@@ -9,17 +9,26 @@ export interface AccountStore {
   readonly id: string;
   /** The name for `GossipStore.open`. Of two stores with one name, one has a suffix. */
   readonly name: string;
-  /** Whether `hide` was called for it. It can still be opened. */
+  /** As in `store.title`, when any device of the account has last had the store open. */
+  readonly title: string | undefined;
+  /** Whether `hide` or `leave` was called for it. It can still be opened. */
   readonly hidden: boolean;
+  /** Whether `store.leave` was called for it. Joining it again ends that, and `hidden`. */
+  readonly left: boolean;
   /** Whether the last `signOutOthers` has yet to reach it, so that a stolen device still has it. */
   readonly exposed: boolean;
 }
+
+/** A title, and when it was set, in milliseconds since 1970. That of a link has the time 0. */
+export type ListedTitle = readonly [text: string, at: number];
 
 /** An entry with its name and its place on this device. */
 export interface Listed extends AccountEntry {
   /** The name without a suffix. */
   readonly addedName: string;
   readonly isHidden: boolean;
+  readonly hasLeft?: boolean;
+  readonly title?: ListedTitle | undefined;
   /** See `Device`. */
   readonly part: string;
 }
@@ -77,8 +86,8 @@ function holderOf(group: AccountEntry[], { generation, hidden, parts }: Naming):
   return own ?? (candidates.length === 1 || generation === '0' ? candidates[0] : undefined);
 }
 
-export function toAccountStore({ id, name, isHidden, isExposed }: Listed): AccountStore {
-  return { id, name, hidden: isHidden, exposed: isExposed };
+export function toAccountStore({ id, name, title, isHidden, hasLeft, isExposed }: Listed): AccountStore {
+  return { id, name, title: title?.[0], hidden: isHidden, left: hasLeft === true, exposed: isExposed };
 }
 
 /** The view `account.stores`. */

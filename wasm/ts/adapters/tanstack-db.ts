@@ -6,12 +6,13 @@
  */
 import type { CollectionConfig } from '@tanstack/db';
 import type { Collection } from '../replicated-store.js';
+import type { Arriving } from '../views/arrival.js';
 
 type Item<T> = T & { id: string };
 
 /**
  * Returns the options for `createCollection`. Changes go both ways, at once. A mutation counts as
- * persisted when it is durable on this device.
+ * persisted when it is durable on this device. The collection is ready once the store has arrived.
  */
 export function gossipCollectionOptions<T extends object, New>(
   rows: Collection<T, New>,
@@ -34,7 +35,7 @@ export function gossipCollectionOptions<T extends object, New>(
           commit();
         });
         // The store reports a view that cannot be loaded.
-        view.ready.then(markReady, markReady);
+        view.ready.then(() => (view as unknown as Arriving).arrival.settled()).then(markReady, markReady);
         return stop;
       },
     },

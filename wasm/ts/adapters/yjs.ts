@@ -13,11 +13,15 @@ import { Binding } from '../yjs/binding.js';
 import { textOf } from '../yjs/content.js';
 import { Cursors } from '../yjs/cursors.js';
 import { revert } from '../yjs/revert.js';
+import { toSeed } from '../yjs/seed.js';
 import { compact } from '../yjs/updates.js';
 
 /** The result of `StoredDoc.open`. A write that fails is an `error` event, and is repeated. */
 export interface OpenDoc extends AsyncDisposable {
-  /** Has the stored content. Its edits are stored, and it gets those of others. */
+  /**
+   * Has the stored content. Its edits are stored, and it gets those of others. The store owns it:
+   * `doc.destroy()` does nothing until `close` has ended it.
+   */
   readonly doc: Doc;
   /** The cursors and selections of those who have the document open. */
   readonly awareness: Awareness;
@@ -31,7 +35,10 @@ export interface OpenDoc extends AsyncDisposable {
 }
 
 const format: DocumentFormat = {
-  encode: (content) => (content instanceof Doc ? compact([encodeStateAsUpdate(content)])[0] : undefined),
+  encode(content, isSeed) {
+    const [update] = content instanceof Doc ? compact([encodeStateAsUpdate(content)]) : [];
+    return update && isSeed ? toSeed(update) : update;
+  },
   compact,
   text: textOf,
   revert,

@@ -25,7 +25,7 @@ interface ShareStateOptions<S> {
 }
 
 interface SharedState {
-  /** Resolves when the stored fields are in the state. Nothing is written before. */
+  /** Resolves when the store has arrived, and its fields are in the state. */
   readonly ready: Promise<void>;
   /** Stops sharing. */
   stop(): void;
@@ -95,7 +95,7 @@ export function shareState<S extends object>(
   };
 
   const unsubscribes = [api.subscribe(exchange), view.subscribe(exchange)];
-  const ready = view.ready.then(exchange);
+  const ready = view.ready.then(exchange).then(() => store.internals.arrival.settled());
   // Nobody has to wait for it. The store reports the error as well.
   ready.catch(() => {});
   return {

@@ -190,6 +190,8 @@ export class Encoder {
   }
 
   #plainObject(object: Record<string, unknown>): void {
+    if (object['~file'] === true)
+      throw this.#error('is a copy of a stored file, without its content', 'pass the file itself, or leave it out');
     const depth = this.#enter(object);
     const keys = this.#keyOrder.sortedKeys(object);
     this.#writer.head(MAP, keys.length);

@@ -11,15 +11,15 @@ export interface OrderKey {
 /** A noncharacter, which no sort key contains. */
 const SEPARATOR = '\uffff';
 
-/** An order of rows in which texts sort by the rules of a language. No index has it. */
+/** An order of rows that the tab computes. With a locale, texts sort by the rules of a language. */
 export class Collation {
-  readonly #collator: Intl.Collator;
+  readonly #collator: Intl.Collator | undefined;
   readonly #keys: readonly OrderKey[];
 
-  constructor(method: string, locale: string, keys: readonly OrderKey[]) {
+  constructor(method: string, locale: string | undefined, keys: readonly OrderKey[]) {
     this.#keys = keys;
     try {
-      this.#collator = new Intl.Collator(checkText(method, 'locale', locale));
+      if (locale !== undefined) this.#collator = new Intl.Collator(checkText(method, 'locale', locale));
     } catch (cause) {
       throw invalidOptions(method, "`locale` must be a language tag, such as 'sv' or `navigator.language`", { cause });
     }
@@ -28,7 +28,7 @@ export class Collation {
   positionOf(row: Readonly<Record<string, unknown>>): string {
     const parts = this.#keys.map(({ name }) => {
       const value = Object.hasOwn(row, name) ? row[name] : undefined;
-      return name !== 'id' && typeof value === 'string'
+      return this.#collator && name !== 'id' && typeof value === 'string'
         ? TEXT + value.replaceAll(SEPARATOR, '\ufffd')
         : keyOf(name, value);
     });
@@ -42,7 +42,8 @@ export class Collation {
       const one = ours[i] as string;
       const other = theirs[i] as string;
       const areTexts = name !== 'id' && one[0] === TEXT && other[0] === TEXT;
-      const order = areTexts ? this.#collator.compare(one.slice(1), other.slice(1)) : compareBytes(one, other);
+      const order =
+        areTexts && this.#collator ? this.#collator.compare(one.slice(1), other.slice(1)) : compareBytes(one, other);
       if (order !== 0) return isDescending ? -order : order;
     }
     return 0;

@@ -117,10 +117,10 @@ export class CollectionDefinition {
 }
 
 export function checkCollectionName(method: string, name: unknown): void {
-  if (isName(name) && name.length <= NAME_LENGTH_MAX) return;
+  if (isName(name) && name.length <= NAME_LENGTH_MAX && !name.includes('\x01')) return;
   throw invalidOptions(
     method,
-    `the name of a collection is a text of 1 to ${NAME_LENGTH_MAX} whole characters, without U+0000`,
+    `the name of a collection is a text of 1 to ${NAME_LENGTH_MAX} whole characters, without U+0000 and U+0001`,
   );
 }
 

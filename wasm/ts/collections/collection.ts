@@ -14,6 +14,7 @@ import type { Views } from '../views/views.js';
 import { pendingCopies, trackCopy } from './copies.js';
 import type { Edit } from './edit.js';
 import { FieldEditor } from './field-editor.js';
+import { trackSave } from './form.js';
 import type { Query } from './query.js';
 import { checkEdits, recordEdits, withOutput } from './resolve-edits.js';
 import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowConflict, RowFields } from './row.js';
@@ -99,7 +100,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
     const done = trackCopy(async (notice) => {
       notice(row);
       this.#checkOutsideTransaction('insert');
-      const copied = this.#writes.copyDocuments('insert', row);
+      const copied = this.#writes.copyDocuments('insert', row, options);
       await this.#store.writer.write(this.#writes.insert('insert', id, copied, checkInsert('insert', options)).write);
     });
     return toInserted(id, done);
@@ -109,6 +110,9 @@ export class Collection<T = Record<string, unknown>, New = T> {
    * Changes some fields of a row. `undefined` removes one; `increment`, `add`, `remove` and
    * `assign` merge with concurrent changes. Only fields that differ are sent. Values that others
    * have written meanwhile, and that the row's subscribers have not got yet, become conflicts.
+   *
+   * A form passes the row that it has opened with, and the new values: `{ ...row, title }`. Only
+   * the fields that differ from that row are written, and they replace only its values.
    *
    * Views that hold the row show the change at once; with a schema, one of them needs a subscriber
    * for that. A function gets the row, is called again if that changes before the commit, and is
@@ -151,7 +155,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
       const copied = function* () {
         for (const row of checkIterable(method, 'rows', rows)) {
           if (!Array.isArray(rows)) notice(row);
-          yield writes.copyDocuments(method, row);
+          yield writes.copyDocuments(method, row, options);
         }
       };
       const { signal, onProgress, ...rest } = checkOptions(method, options, [
@@ -189,10 +193,13 @@ export class Collection<T = Record<string, unknown>, New = T> {
     if (validator || upgrades.size > 0 || all.some((entry) => typeof entry?.[1] === 'function')) {
       return this.#readAndUpdateMany(all.map(toUpdate), checkBatch('updateMany', options));
     }
-    await this.#writeMany('updateMany', all, options, (entry, index) => {
+    const ofCopies: Edit[] = [];
+    const written = this.#writeMany('updateMany', all, options, (entry, index) => {
       const { id, change } = toUpdate(entry, index);
+      ofCopies.push(...(change as Edit[]).filter(({ base }) => base));
       return this.#writes.update('update', id, change as Edit[]);
     });
+    await trackSave(ofCopies, written);
   }
 
   /** Deletes many rows; otherwise as `insertMany`. */
@@ -228,13 +235,17 @@ export class Collection<T = Record<string, unknown>, New = T> {
     return this.#reads.find(query as never) as Promise<Row<T>[]>;
   }
 
-  /** Returns the number of rows of a query. With a `filter` or a schema, it reads all of them. */
+  /**
+   * Returns the number of rows of a query. With a `filter` or a validator, it reads all of them.
+   * Until `status.outdated` is set, it may include rows that only a newer version can show.
+   */
   count(query?: Query<T>): Promise<number> {
     return this.#reads.count(query as never);
   }
 
   /**
-   * Returns the rows with concurrent values, and the updates of rows that were deleted meanwhile.
+   * Returns the rows that need a person's attention: those with concurrent values, those that
+   * queries leave out, and the updates of rows that were deleted meanwhile. It reads all rows.
    */
   conflicts(): Promise<RowConflict<T>[]> {
     return this.#reads.conflicts() as Promise<RowConflict<T>[]>;
@@ -269,7 +280,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
       const upgrade = this.#format.definition.upgrades.get(name);
       const cell = this.#writes.seen(id) ?? seen;
       let edits = given;
-      if (this.#writes.needsRow(given)) {
+      if (this.#writes.needsRow('update', given)) {
         if (!cell) return this.#update('update', id, given);
         const { results, output } = checkEdits('update', this.#format, cell, given);
         edits = [
@@ -283,6 +294,11 @@ export class Collection<T = Record<string, unknown>, New = T> {
       (value) => void write(value).catch(reportError),
       () => edited.isSuperseded,
     );
+  }
+
+  /** @internal Returns a live view of a value that follows from one row. */
+  projectedRow<V>(id: string, project: (row: Row<T> | undefined) => V): View<V> {
+    return this.#reads.row(id, project as never) as View<V>;
   }
 
   /** @internal Returns the result of `tx.collection`. */
@@ -307,15 +323,21 @@ export class Collection<T = Record<string, unknown>, New = T> {
   }
 
   #update(method: UpdateMethod, id: string, change: Change): Promise<void> {
-    const { writer, pending } = this.#store;
-    const readFirst = () => pending.add(this.#readAndUpdate(method, id, change, true));
-    if (typeof change === 'function') return readFirst();
+    const readFirst = () => this.#store.pending.add(this.#readAndUpdate(method, id, change, true));
+    return typeof change === 'function' ? readFirst() : trackSave(change, this.#write(method, id, change, readFirst));
+  }
+
+  #write(method: UpdateMethod, id: string, change: readonly Edit[], readFirst: () => Promise<void>): Promise<void> {
+    const { writer } = this.#store;
     const edits = this.#checkedNow(method, id, change);
     if (!edits) return readFirst();
     const { write } = this.#writes.update(method, id, edits);
     // The row decides whether a validator accepts a value, and whether it transforms it. If the
-    // views may be behind, they only show their guess, and the stored row decides.
-    const isGuess = this.#format.definition.validator && this.#mayLag(this.#reads.table.seen(id));
+    // views may be behind, they only show their guess, and the stored row decides. It also decides
+    // whether an upsert needs the unchanged fields of a copy.
+    const isGuess =
+      change.some(({ isUnchanged }) => isUnchanged) ||
+      (this.#format.definition.validator && this.#mayLag(this.#reads.table.seen(id)));
     return isGuess ? writer.preview(write, readFirst) : writer.write(write);
   }
 
@@ -329,13 +351,14 @@ export class Collection<T = Record<string, unknown>, New = T> {
 
   /** Returns the edits to write at once, or `undefined` if the row has to be read first. */
   #checkedNow(method: UpdateMethod, id: string, edits: readonly Edit[]): readonly Edit[] | undefined {
-    if (!this.#writes.needsRow(edits)) return edits;
+    if (!this.#writes.needsRow(method, edits)) return edits;
     const cell = this.#reads.table.seen(id);
     if (!cell) return undefined;
     try {
       const resolved = this.#writes.resolve(method, id, cell, edits, true);
       // An earlier call that views do not show yet may have written a field that seems converted.
-      const isKept = ({ name, kind }: Edit) =>
+      const isKept = ({ name, kind, isUnchanged }: Edit) =>
+        isUnchanged ||
         !this.#format.definition.upgrades.has(name) ||
         resolved.some((edit) => edit.name === name && edit.kind === kind);
       return edits.every(isKept) ? resolved : undefined;
@@ -366,7 +389,8 @@ export class Collection<T = Record<string, unknown>, New = T> {
     this.#checkOutsideTransaction('updateMany');
     let done = 0;
     const all = updates.map(async ({ id, change }) => {
-      await this.#readAndUpdate('update', id, change, false, signal);
+      const written = this.#readAndUpdate('update', id, change, false, signal);
+      await (typeof change === 'function' ? written : trackSave(change, written));
       onProgress?.(++done, updates.length);
     });
     for (const result of await this.#store.pending.add(Promise.allSettled(all))) {

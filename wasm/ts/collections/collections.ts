@@ -1,6 +1,7 @@
 /** The collections of a store, by their names. */
 import { invalidOptions } from '../check.js';
 import type { DocumentFormat } from '../documents/document-format.js';
+import type { StatusTracker } from '../engine/status-tracker.js';
 import type { RowQueryRequest } from '../gossipstore.js';
 import type { SchemaDefinition } from '../schema.js';
 import { Collection, type CollectionStore } from './collection.js';
@@ -71,16 +72,12 @@ export class Collections {
       this.#indexes.push(request);
       this.#build(request);
     }
-    return new Collection(
-      name,
-      this.#format(name, definition, () => this.#store.status.markOutdated()),
-      this.#store,
-    );
+    return new Collection(name, this.#format(name, definition, this.#store.status), this.#store);
   }
 
-  #format(name: string, definition: CollectionDefinition, onOutdated = () => {}): RowFormat {
+  #format(name: string, definition: CollectionDefinition, status?: StatusTracker): RowFormat {
     const { documents, views } = this.#store;
-    return new RowFormat(name, definition, { documents, onOutdated, reportError: (error) => views.reportError(error) });
+    return new RowFormat(name, definition, { documents, status, reportError: (error) => views.reportError(error) });
   }
 
   #build(request: RowQueryRequest): void {

@@ -5,6 +5,7 @@ import { FILE_DEPTH_IN_ROW, FILES_ANYWHERE, UNDEFINED } from '../codec/format.js
 import { GossipStoreError } from '../errors.js';
 import { attach, attachedTo } from '../files/attachments.js';
 import type { FieldOperator, OperatorKind } from './operators.js';
+import type { RowCell } from './row-cell.js';
 import { compareBytes } from './sort-key.js';
 
 export interface Edit {
@@ -13,6 +14,15 @@ export interface Edit {
   readonly kind: 'set' | OperatorKind;
   /** The encoded value or argument. */
   readonly bytes: Uint8Array;
+  /**
+   * For a field of a copied row: the state that the copy shows. The edit replaces only its values.
+   * Of a deep copy, only the `updatedAt` is known.
+   */
+  readonly base?: RowCell | number | undefined;
+  /** Whether the field is as in `base`. Only an upsert that creates the row writes it then. */
+  readonly isUnchanged?: boolean;
+  /** For an integer: the one that the form has shown. Increments since then are kept. */
+  readonly from?: number | undefined;
 }
 
 /** Encodes a value or an operator. Throws if it cannot be stored. */

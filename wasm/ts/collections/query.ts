@@ -85,13 +85,16 @@ export class QueryPlan {
   readonly #residual = new Map<string, Condition>();
   /** Set if the tab sorts. Positions are then those of the collation, as is `#after`. */
   readonly collation: Collation | undefined;
+  /** Whether rows are read in the order of a field, so that a change can move them. */
+  readonly usesIndexOrder: boolean;
   readonly #after: string | undefined;
   readonly limit: number;
   readonly filter: ((row: never) => unknown) | undefined;
   /** The same for queries with the same rows, apart from their filters. */
   readonly key: string;
 
-  constructor(method: string, collection: string, format: RowFormat, query: Query<Fields>) {
+  /** @param sortsInTab whether to sort in the tab even if an index has the order */
+  constructor(method: string, collection: string, format: RowFormat, query: Query<Fields>, sortsInTab = false) {
     const { where = {}, orderBy = 'id', locale, after } = query;
     const { definition } = format;
     this.#collection = collection;
@@ -105,7 +108,10 @@ export class QueryPlan {
     const order = parseOrder(method, orderBy);
     for (const name of [...this.#residual.keys(), ...order.map(({ name }) => name)])
       columnOf(method, definition, { ...BY_ID, name });
-    this.collation = locale === undefined ? undefined : new Collation(method, locale, order);
+    // No index holds a field with an upgrade, because only the tab can convert its old values.
+    const isIndexed = locale === undefined && !order.some(({ name }) => definition.upgrades.has(name));
+    this.collation = isIndexed && !sortsInTab ? undefined : new Collation(method, locale, order);
+    this.usesIndexOrder = !this.collation && order.length > 1;
 
     const indexed = this.collation ? [BY_ID] : order;
     this.#isReverse = indexed.at(-1)?.isDescending === true;
@@ -217,7 +223,7 @@ function sortColumns(method: string, definition: CollectionDefinition, order: re
     if (definition.upgrades.has(name))
       throw invalidOptions(
         method,
-        `no index can hold \`${name}\`, which has an \`upgrade\`; pass a \`locale\` to sort in the tab`,
+        `no index can hold \`${name}\`, which has an \`upgrade\`; leave it out of \`indexes\``,
       );
     return columnOf(method, definition, { name, isDescending: isDescending !== order.at(-1)?.isDescending });
   });

@@ -29,7 +29,7 @@ export function resolveEdits(
   isSeen: boolean,
 ): Edit[] {
   const { shown, results, changed, output } = checkEdits(method, format, cell, edits);
-  return edits.flatMap((edit) => {
+  const resolve = (edit: Edit): Edit | Edit[] => {
     const { name } = edit;
     const isSet = edit.kind === 'set';
     const upgrade = format.definition.upgrades.get(name);
@@ -45,9 +45,18 @@ export function resolveEdits(
     if (!upgrade || (!isSet && stored !== undefined)) return validated;
     // An operator stores the converted value as its start. That holds no files, and a concurrent
     // `set` hides it, which only different records reveal.
-    const needsWhole = !isSet && cell && (upgrade.hasRecord(cell) || filesIn(own(shown, name)).length > 0);
-    return [needsWhole ? toEdit(name, own(output, name)) : validated, ...recordEdits(upgrade, cell, isSet && isSeen)];
-  });
+    const isConverted = cell && upgrade.valuesIn(cell).length > 0;
+    const needsWhole = !isSet && isConverted && (upgrade.hasRecord(cell) || filesIn(own(shown, name)).length > 0);
+    const records = recordEdits(upgrade, seenState(edit, cell), isSet && (isSeen || edit.base !== undefined));
+    return [needsWhole ? toEdit(name, own(output, name)) : validated, ...records];
+  };
+  return edits.flatMap((edit) => [resolve(edit)].flat().map((resolved) => ({ ...resolved, base: edit.base })));
+}
+
+/** Returns the state whose old values an edit replaces. A deep copy may predate the present one. */
+function seenState({ base }: Edit, present: RowCell | undefined): RowCell | undefined {
+  if (typeof base !== 'number') return base ?? present;
+  return present && present.at <= base ? present : undefined;
 }
 
 export function recordEdits(upgrade: Upgrade | undefined, cell: RowCell | undefined, replacesAll: boolean): Edit[] {

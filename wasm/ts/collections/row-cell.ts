@@ -1,6 +1,6 @@
 /** A row as it is stored, or as it will be after this tab's own writes. */
-import { isPlainObject } from '../built-in.js';
-import { decodeValue } from '../codec/codec.js';
+import { bytesOf, isPlainObject } from '../built-in.js';
+import { decodeValue, encodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
 import { fromBytes } from '../codec/payload.js';
 import { filesIn } from '../files/attachments.js';
@@ -20,6 +20,8 @@ export interface RowCell {
   /** The time and the writer of the last change. */
   readonly at: number;
   readonly by: string;
+  /** In a row with an upgrade: the time and the writer of each field, if they may differ. */
+  readonly authors?: Fields<Omit<Sibling, 'value'>> | undefined;
   /** The engine's version of the row. `undefined` if it has not reported the row yet. */
   readonly version: string | undefined;
   /**
@@ -69,6 +71,7 @@ export function toCell(row: EncodedRow, files: FileSource): RowCell {
       conflicts: conflicts.size > 0 ? freeze(Object.fromEntries(conflicts)) : NO_FIELDS,
       at,
       by,
+      authors: row.authors && Object.fromEntries(row.authors.map(({ field, by, at }) => [field, { by, at }])),
       version,
     };
   } catch (error) {
@@ -86,6 +89,11 @@ export function versionOf({ fieldVersions, version }: RowCell, field: string): s
   return fieldVersions && Object.hasOwn(fieldVersions, field) ? fieldVersions[field] : version;
 }
 
+/** Returns the writer of the value that a field shows, as far as the engine has reported it. */
+export function authorOf({ authors, by, at }: RowCell, field: string): Omit<Sibling, 'value'> {
+  return (authors && own(authors, field)) ?? { by, at };
+}
+
 /** The resulting value of a field, and the version that its write replaces. */
 export interface Result {
   readonly field: string;
@@ -98,7 +106,9 @@ export interface Result {
 export function withResults(cell: RowCell, results: readonly Result[], at: number, by: string): RowCell {
   const values = new Map(Object.entries(cell.values));
   const conflicts = new Map(Object.entries(cell.conflicts));
+  const authors = new Map(Object.entries(cell.authors ?? NO_FIELDS));
   for (const { field, value, resolvesConflict } of results) {
+    authors.delete(field);
     if (value === undefined) values.delete(field);
     else values.set(field, value);
     if (resolvesConflict) conflicts.delete(field);
@@ -107,6 +117,7 @@ export function withResults(cell: RowCell, results: readonly Result[], at: numbe
     ...newCell(cell.id, Object.fromEntries(values), Math.max(at, cell.at), by),
     conflicts: conflicts.size > 0 ? Object.fromEntries(conflicts) : NO_FIELDS,
     documents: cell.documents,
+    authors: cell.authors && Object.fromEntries(authors),
     version: cell.version,
     fieldVersions: {
       ...cell.fieldVersions,
@@ -146,9 +157,29 @@ function areConflictsEqual(a: RowCell, b: RowCell): boolean {
   return ours.length === theirs.length && ours.every((value, i) => areEqual(value, theirs[i]));
 }
 
-/** Freezes the arrays and plain objects in a value. Other objects cannot be frozen. */
+/** The contents of the objects that cannot be frozen, such as sets, as they were handed out. */
+const firstContents = new WeakMap<object, unknown>();
+
+/** Freezes the arrays and plain objects in a value. Of other objects, it notes the contents. */
 export function freeze<T>(value: T): T {
-  if (!(Array.isArray(value) || isPlainObject(value)) || Object.isFrozen(value)) return value;
+  if (Object.isFrozen(value)) return value;
+  if (!(Array.isArray(value) || isPlainObject(value))) {
+    if (!firstContents.has(value as object)) firstContents.set(value as object, contentsOf(value));
+    return value;
+  }
   for (const item of Object.values(value)) if (typeof item === 'object') freeze(item);
   return Object.freeze(value);
+}
+
+/** Returns whether the application has changed a result of `freeze`, as by `row.tags.add(…)`. */
+export function isMutated(value: unknown): boolean {
+  if (Array.isArray(value) || isPlainObject(value)) return Object.values(value).some(isMutated);
+  const first = firstContents.get(value as object);
+  return first !== undefined && !areEqual(first, contentsOf(value));
+}
+
+function contentsOf(value: unknown): unknown {
+  // Dates are common, and encoding each would slow down all reads.
+  if (value instanceof Date) return value.getTime();
+  return value instanceof Set || value instanceof Map || bytesOf(value) ? encodeValue(value) : undefined;
 }

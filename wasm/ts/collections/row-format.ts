@@ -2,6 +2,7 @@
 import { areEqual } from '../codec/equal.js';
 import { DocumentHandle } from '../documents/document-handle.js';
 import type { Documents } from '../documents/documents.js';
+import type { StatusTracker } from '../engine/status-tracker.js';
 import { GossipStoreError } from '../errors.js';
 import { filesIn } from '../files/attachments.js';
 import type { Sibling } from '../operations/siblings.js';
@@ -9,8 +10,8 @@ import type { CollectionDefinition } from './collection-definition.js';
 import { sourceCells } from './copies.js';
 import type { RowInfo } from './row.js';
 import { type Fields, freeze, NO_FIELDS, own, type RowCell } from './row-cell.js';
-import { isRecord } from './upgrade.js';
-import { validate, withMissing } from './validation.js';
+import { fieldsOfRecord, isRecord } from './upgrade.js';
+import { validate, withMissing, withTypes } from './validation.js';
 
 /** How many invalid rows are remembered, so that each is reported once. */
 const REPORTED_IDS_MAX = 10_000;
@@ -21,8 +22,8 @@ type Conflicts = Fields<readonly Sibling[]>;
 export interface FormatStore {
   readonly documents: Documents;
   reportError(error: unknown): void;
-  /** Called for a row with an upgrade that the definition lacks. */
-  onOutdated(): void;
+  /** Learns of a row with an upgrade that the definition lacks. Absent for stored rows as they are. */
+  readonly status?: StatusTracker | undefined;
 }
 
 export class RowFormat {
@@ -37,6 +38,21 @@ export class RowFormat {
     this.definition = definition;
     this.#owner = { replica: store.documents.replica, collection, hiddenFields: (cell) => this.#hiddenFields(cell) };
     this.#store = store;
+  }
+
+  /** Whether rows are shown as they are stored, as for an inspector. */
+  get isRaw(): boolean {
+    return this.#store.status === undefined;
+  }
+
+  /** Whether rows may be left out, so that the engine cannot count them. */
+  get mayLeaveOut(): boolean {
+    return this.definition.validator !== undefined || this.#store.status?.current.outdated === true;
+  }
+
+  /** Sets `status.outdated` if a newer version has written a row. */
+  noticeVersion(cell: RowCell): void {
+    if (this.#unknownRecords(cell).length > 0) this.#store.status?.markOutdated();
   }
 
   /** Returns the application's row, or `undefined` if it is left out. That is reported. */
@@ -68,7 +84,15 @@ export class RowFormat {
   /** Returns the row as it is shown, or would be if it fitted the schema. */
   looseRowOf(cell: RowCell): Fields & { readonly conflicts: Conflicts } {
     if (cell.problem !== undefined) throw this.#invalid(cell.id, cell.problem);
-    return (this.quietRowOf(cell) ?? freeze(this.#unchecked(cell))) as never;
+    const row = (this.quietRowOf(cell) ?? freeze(this.#unchecked(cell))) as Fields & { conflicts: Conflicts };
+    sourceCells.set(row.conflicts, cell);
+    return row;
+  }
+
+  /** Returns the fields of a row that is left out, with the old ones that cannot be converted. */
+  valuesOf(cell: RowCell): Fields {
+    const unconverted = Object.entries(this.#hiddenFields(cell)).filter(([field]) => !isRecord(field));
+    return { ...Object.fromEntries(unconverted), ...fieldsOf(this.looseRowOf(cell)) };
   }
 
   /** Returns the fields in conflict. Those of a deleted row are all that it has. */
@@ -134,10 +158,10 @@ export class RowFormat {
     let values = this.definition.renamed(cell.values);
     let conflicts = this.definition.renamed(cell.conflicts);
     if (values === cell.values) return { values, conflicts };
-    if (this.#unknownRecords(cell).length > 0) this.#store.onOutdated();
+    this.noticeVersion(cell);
     for (const [name, upgrade] of upgrades) {
       const siblings = upgrade.valuesIn(cell, (cause) => {
-        const message = `the row ${cell.id} of ${this.#owner.collection} is shown without an old value, because \`upgrade.${name}\` has thrown ${cause}`;
+        const message = `an old value of the row ${cell.id} of ${this.#owner.collection} is not shown, because \`upgrade.${name}\` has thrown ${cause}`;
         this.#reportOnce(cell.id, () => new GossipStoreError('InvalidRow', message, { cause }));
       });
       if (siblings[0]) values = { ...values, [name]: siblings[0].value };
@@ -175,16 +199,32 @@ export class RowFormat {
     if (cell.problem !== undefined) return cell.problem;
     const { validator } = this.definition;
     const row = this.#unchecked(cell);
-    if (!validator) return freeze(row);
+    if (!validator) return this.#missingField(cell, row) ?? freeze(row);
     try {
       const result = validate(validator, fieldsOf(row));
       if ('problem' in result) return `it does not fit the schema: ${result.problem}`;
-      const filled = withMissing(row, result.value) as Fields;
+      const filled = withTypes(withMissing(row, result.value) as Fields, result.value as Fields);
       if (filled !== row) for (const name in filled) if (!Object.hasOwn(row, name)) this.#warnOfFilled(name);
       return freeze(filled);
     } catch (error) {
       return `the schema has thrown ${error}`;
     }
+  }
+
+  /**
+   * Returns why a row lacks a field that its type promises. Without a validator, the type is
+   * unknown here. But an upgrade shows that a field exists, and it is assumed to be required.
+   */
+  #missingField(cell: RowCell, row: Fields): string | undefined {
+    const { definition } = this;
+    for (const [name, upgrade] of definition.upgrades) {
+      if (!Object.hasOwn(row, name) && upgrade.unconverted(cell).length > 0) return `\`upgrade.${name}\` has thrown`;
+    }
+    const records = this.isRaw ? [] : this.#unknownRecords(cell).map(fieldsOfRecord);
+    // A new field has a record for each of its predecessors, and this version uses one of those.
+    const isShown = (old: string) => Object.hasOwn(row, definition.nameOf(old) ?? '');
+    const missing = records.find(([field]) => !records.some(([other, old]) => other === field && isShown(old)));
+    return missing && `a newer version of the app has replaced \`${missing[1]}\` by \`${missing[0]}\``;
   }
 
   #warnOfFilled(name: string): void {
@@ -203,7 +243,7 @@ export class RowFormat {
   }
 
   #invalid(id: string, problem: string): GossipStoreError {
-    const message = `the row ${id} of ${this.#owner.collection} is not shown, because ${problem}; update or delete it by its id`;
+    const message = `the row ${id} of ${this.#owner.collection} is not shown, because ${problem}; \`conflicts()\` lists it with its values`;
     return new GossipStoreError('InvalidRow', message);
   }
 }

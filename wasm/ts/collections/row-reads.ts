@@ -20,6 +20,9 @@ import { compareBytes } from './sort-key.js';
 const PAGE_ROWS_MAX = 1_000;
 const PAGE_ROWS_MIN = 64;
 
+/** How often `find` reads an index that changes meanwhile. */
+const INDEX_ATTEMPTS_MAX = 2;
+
 const LIST: Projection<readonly unknown[], unknown> = {
   all: (entries) => Object.freeze(entries.map(({ item }) => item)),
   one: ({ item }) => item,
@@ -35,6 +38,12 @@ function numberOf(object: object | undefined): number | undefined {
   if (object && !numbers.has(object)) numbers.set(object, ++lastNumber);
   return object && numbers.get(object);
 }
+
+/** Returns the request for a page of some size, after a position. */
+type RequestOf = (size: number, after?: string) => RowQueryRequest;
+
+/** Returns the item for a row, or `undefined` to leave it out. */
+type Select<Item> = (cell: RowCell, isDeleted: boolean) => Item | undefined;
 
 export class RowReads {
   readonly #collection: string;
@@ -58,7 +67,7 @@ export class RowReads {
     this.#views = views;
     this.#files = files;
     this.#onRead = onRead;
-    this.table = new Table(rowCells(collection, files), views);
+    this.table = new Table(rowCells(collection, format, files), views);
   }
 
   async get(id: string): Promise<object | undefined> {
@@ -71,13 +80,25 @@ export class RowReads {
   }
 
   async find(options: Query<Fields> | undefined): Promise<object[]> {
-    const query = this.#query('find', checkOptions('find', options, QUERY_OPTIONS));
+    const checked = checkOptions('find', options, QUERY_OPTIONS);
+    const planned = this.#query('find', checked);
+    // Made now, because the caller may change its options later.
+    const byId = planned.usesIndexOrder && new QueryPlan('find', this.#collection, this.#format, checked, true);
+    let query = planned;
+    const rows = await this.#inTurn(async () => {
+      for (let attempt = 1; ; attempt += 1) {
+        const { items, hasChanged } = await this.#readPages(
+          (size, after) => query.request('rows', size, after),
+          query.collation ? Number.POSITIVE_INFINITY : query.limit,
+          (cell) => this.#rowOf(cell, query),
+        );
+        // Between two pages, another member may have moved a row to a position that was passed.
+        // Ids never move, so a busy store is at last read in their order, and sorted here.
+        if (!hasChanged || !byId || query === byId) return items;
+        if (attempt === INDEX_ATTEMPTS_MAX) query = byId;
+      }
+    });
     const { collation, limit } = query;
-    const rows = await this.#read(
-      (size, after) => query.request('rows', size, after),
-      collation ? Number.POSITIVE_INFINITY : limit,
-      (cell) => this.#rowOf(cell, query),
-    );
     if (!collation) return rows;
     const placed = rows.map((row) => ({ row, position: collation.positionOf(row as Fields) }));
     return placed
@@ -88,7 +109,7 @@ export class RowReads {
 
   async count(options: Query<Fields> | undefined): Promise<number> {
     const query = this.#query('count', checkOptions('count', options, QUERY_OPTIONS));
-    if (query.isFiltered || this.#format.definition.validator) {
+    if (query.isFiltered || this.#format.mayLeaveOut) {
       const isSelected = (cell: RowCell) => (this.#rowOf(cell, query) ? true : undefined);
       return (await this.#read((size, after) => query.request('rows', size, after), query.limit, isSelected)).length;
     }
@@ -101,16 +122,19 @@ export class RowReads {
   async conflicts(): Promise<RowConflict<Fields>[]> {
     const all = this.#query('conflicts', {});
     const toConflict = (cell: RowCell, deleted: boolean) => {
-      if (cell.problem !== undefined) return void this.#format.rowOf(cell);
-      const fields = this.#format.conflictsOf(cell, deleted);
-      if (Object.keys(fields).length === 0) return undefined;
+      const format = this.#format;
+      const isReadable = cell.problem === undefined;
+      const fields = isReadable ? format.conflictsOf(cell, deleted) : NO_FIELDS;
+      const reason = deleted ? undefined : format.problemOf(cell);
+      if (reason === undefined && Object.keys(fields).length === 0) return undefined;
       this.#onRead(cell);
-      return freeze({ id: cell.id, deleted, fields });
+      const invalid = reason && { reason, values: isReadable ? format.valuesOf(cell) : NO_FIELDS };
+      return freeze({ id: cell.id, deleted, fields, ...(invalid && { invalid }) });
     };
     const read = (select: 'conflicts' | 'rows') =>
       this.#read((size, after) => all.request(select, size, after), all.limit, toConflict);
-    if (this.#format.definition.upgrades.size === 0) return read('conflicts');
-    // The engine does not know that an old field is in conflict with its successor.
+    if (this.#format.isRaw) return read('conflicts');
+    // The engine knows neither the validator, nor that an old field may conflict with its successor.
     const [listed, existing] = await Promise.all([read('conflicts'), read('rows')]);
     return [...existing, ...listed.filter(({ deleted }) => deleted)];
   }
@@ -139,7 +163,7 @@ export class RowReads {
     );
   }
 
-  row(id: string) {
+  row(id: string, project?: (row: unknown) => unknown) {
     const selection: Selection<RowCell> = {
       ...this.#selection(() => rowRequest(this.#collection, id)),
       id,
@@ -148,7 +172,9 @@ export class RowReads {
       compare: compareBytes,
       itemOf: (cell) => this.#format.rowOf(cell),
     };
-    return this.#views.view(`row ${numberOf(this)} ${id}`, this.table, selection, this.#asRead(SINGLE));
+    const projection: typeof SINGLE = project ? { ...SINGLE, all: ([entry]) => project(entry?.item) } : SINGLE;
+    const key = `row ${numberOf(this)} ${numberOf(project)} ${id}`;
+    return this.#views.view(key, this.table, selection, this.#asRead(projection));
   }
 
   /** Returns a projection for which `view.current` counts as a read of conflicts, like `find`. */
@@ -169,9 +195,7 @@ export class RowReads {
     return new QueryPlan(method, this.#collection, this.#format, query);
   }
 
-  #selection(
-    requestOf: (size: number, after?: string) => RowQueryRequest,
-  ): Pick<Selection<RowCell>, 'prefix' | 'read'> {
+  #selection(requestOf: RequestOf): Pick<Selection<RowCell>, 'prefix' | 'read'> {
     return {
       prefix: collectionPrefix(this.#collection),
       read: async (after, size, isFirstPage) => {
@@ -204,45 +228,56 @@ export class RowReads {
     }
   }
 
-  /** Reads pages until `select` has returned `limit` items, or there are no more rows. */
-  async #read<Item>(
-    requestOf: (size: number, after?: string) => RowQueryRequest,
-    limit: number,
-    select: (cell: RowCell, isDeleted: boolean) => Item | undefined,
-  ): Promise<Item[]> {
-    // A row that another member moves between two pages is returned once.
-    const items = new Map<string, Item>();
-    await this.#scheduler.read(async () => {
-      const slice = new TimeSlice();
-      let after: string | undefined;
-      for (let size = limit; items.size < limit; size = Math.max(2 * size, PAGE_ROWS_MIN)) {
-        const page = await this.#scheduler.callNow({
-          call: 'query',
-          ...requestOf(Math.min(size, PAGE_ROWS_MAX), after),
-        });
-        this.#views.expect(page.revision);
-        for (const row of page.rows) {
-          const item = items.size < limit ? select(toCell(row, this.#files), 'isDeleted' in row) : undefined;
-          if (item !== undefined) items.set(row.id, item);
-        }
-        after = page.last;
-        if (after === undefined) return;
-        if (slice.isExpired()) await slice.yield();
-      }
-    });
+  #read<Item>(requestOf: RequestOf, limit: number, select: Select<Item>): Promise<Item[]> {
+    return this.#inTurn(async () => (await this.#readPages(requestOf, limit, select)).items);
+  }
+
+  /** Reads after all earlier calls, and before all later writes. */
+  async #inTurn<T>(read: () => Promise<T>): Promise<T> {
+    const result = await this.#scheduler.read(read);
     // An update replaces what the views show, so they must not be older than this result.
     if (this.table.hasWindows) await this.#views.settled();
-    return [...items.values()];
+    return result;
+  }
+
+  /**
+   * Reads pages until `select` has returned `limit` items, or there are no more rows. `hasChanged`
+   * tells whether the store has changed between two pages.
+   */
+  async #readPages<Item>(requestOf: RequestOf, limit: number, select: Select<Item>) {
+    // A row that another member moves between two pages is returned once.
+    const items = new Map<string, Item>();
+    const revisions = new Set<number>();
+    const slice = new TimeSlice();
+    let after: string | undefined;
+    for (let size = limit; items.size < limit; size = Math.max(2 * size, PAGE_ROWS_MIN)) {
+      const page = await this.#scheduler.callNow({ call: 'query', ...requestOf(Math.min(size, PAGE_ROWS_MAX), after) });
+      this.#views.expect(page.revision);
+      revisions.add(page.revision);
+      for (const row of page.rows) {
+        const item = items.size < limit ? select(toCell(row, this.#files), 'isDeleted' in row) : undefined;
+        if (item !== undefined) items.set(row.id, item);
+      }
+      after = page.last;
+      if (after === undefined) break;
+      if (slice.isExpired()) await slice.yield();
+    }
+    return { items: [...items.values()], hasChanged: revisions.size > 1 };
   }
 }
 
-function rowCells(collection: string, files: FileSource): CellType<RowCell> {
+function rowCells(collection: string, format: RowFormat, files: FileSource): CellType<RowCell> {
   return {
     changesIn({ collections }) {
       const changes = collections.find((changes) => changes.collection === collection);
       if (changes?.isIncomplete) return undefined;
       const cells = new Map<string, RowCell | undefined>(changes?.removed.map((id) => [id, undefined]));
-      for (const row of changes?.rows ?? []) cells.set(row.id, toCell(row, files));
+      for (const row of changes?.rows ?? []) {
+        const cell = toCell(row, files);
+        // Also a row that no view selects: a condition on a replaced field misses all new rows.
+        format.noticeVersion(cell);
+        cells.set(row.id, cell);
+      }
       return cells;
     },
     reuse,

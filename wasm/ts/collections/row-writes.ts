@@ -13,12 +13,12 @@ import { GossipStoreError } from '../errors.js';
 import type { FileSource } from '../files/files.js';
 import type { EncodedChange, Limits, WriteOperation } from '../gossipstore.js';
 import { postpone } from '../operations/postponed.js';
-import type { Sibling } from '../operations/siblings.js';
 import type { Access, Write } from '../operations/writer.js';
 import type { Table } from '../views/table.js';
 import { type CollectionDefinition, isName } from './collection-definition.js';
 import { pendingCopies, sourceCells, untilCopied } from './copies.js';
 import { applyEdit, type Edit, toEdit } from './edit.js';
+import { markUnchanged, repeatsWinner } from './form.js';
 import { checkEdits, resolveEdits } from './resolve-edits.js';
 import { type Inserted, type InsertOptions, RESERVED_FIELDS } from './row.js';
 import { type Fields, NO_FIELDS, newCell, own, type Result, type RowCell, versionOf, withResults } from './row-cell.js';
@@ -109,7 +109,7 @@ export class RowWrites {
    * Returns a new row with a `DocumentCopy` of each document, as it is now.
    * @param read reads the documents of this store, inside a transaction
    */
-  copyDocuments(method: string, row: unknown, read?: Access['read']): unknown {
+  copyDocuments(method: string, row: unknown, options: InsertOptions | undefined, read?: Access['read']): unknown {
     if (!isPlainObject(row)) return row;
     let copied = row;
     for (const [name, value] of Object.entries(row)) {
@@ -117,7 +117,7 @@ export class RowWrites {
       if (value instanceof DocumentHandle)
         copied = { ...copied, [name]: value.copy(format, value.replica === this.#replica ? read : undefined) };
       else if (format && value !== undefined) {
-        const update = format.encode(value);
+        const update = format.encode(value, options?.ifMissing === true);
         if (!update)
           throw new GossipStoreError(
             'InvalidRow',
@@ -202,18 +202,22 @@ export class RowWrites {
         `${method}: the document \`${name}\` cannot be replaced; edit it by \`open\`, or copy it by \`insert\``,
       );
     });
-    // A copy of the row repeats the winner of each conflict. That is no choice among the values.
-    const conflicts = Object((changes as Fields).id === id && (changes as Fields).conflicts) as Fields<
-      readonly Sibling[]
-    >;
-    const isRepeated = ([name, value]: [string, unknown]) =>
-      Object.hasOwn(conflicts, name) && areEqual(conflicts[name]?.[0]?.value, value);
-    return entries.filter((entry) => !isRepeated(entry)).map(([name, change]) => toEdit(name, change));
+    const copy = changes as Fields;
+    const base = this.#baseOf(id, copy);
+    const given = entries.map(([name, change]): Edit => ({ ...toEdit(name, change), base }));
+    if (base === undefined) return given;
+    const edits =
+      typeof base === 'object'
+        ? markUnchanged(given, copy, base, this.#format.looseRowOf(base))
+        : given.map((edit) => ({ ...edit, isUnchanged: repeatsWinner(copy, edit.name, copy[edit.name]) }));
+    return edits.filter(({ isUnchanged }) => !isUnchanged || method === 'upsert');
   }
 
   /** Returns whether edits can be made only with the row at hand. */
-  needsRow(edits: readonly Edit[]): boolean {
-    return this.#definition.validator !== undefined || edits.some(({ name }) => this.#definition.upgrades.has(name));
+  needsRow(method: UpdateMethod, edits: readonly Edit[]): boolean {
+    const { validator, upgrades } = this.#definition;
+    if (validator || (method === 'upsert' && upgrades.size > 0)) return true;
+    return edits.some(({ name, isUnchanged }) => isUnchanged || upgrades.has(name));
   }
 
   /**
@@ -232,7 +236,8 @@ export class RowWrites {
     // The engine cannot read the row either. It lets an update repair a damaged field.
     if (cell?.problem !== undefined) return edits;
     const seenVersion = this.seen(id)?.version ?? this.#readVersions.get(id);
-    return resolveEdits(method, this.#format, cell, edits, isSeen || seenVersion === cell?.version);
+    const needed = cell ? edits.filter(({ isUnchanged }) => !isUnchanged) : edits;
+    return resolveEdits(method, this.#format, cell, needed, isSeen || seenVersion === cell?.version);
   }
 
   /** Returns a row as its subscribers have it. */
@@ -241,14 +246,15 @@ export class RowWrites {
   }
 
   /**
-   * Returns an insert of the values that the schema fills in when these edits create a row, if
-   * there are any. As initial values, they lose against the concurrent edits of others.
+   * Returns an insert of the values that the schema fills in when these edits create a row, and of
+   * the records of its upgrades. As initial values, they lose against the concurrent edits of others.
    */
   fillingInsert(id: string, edits: readonly Edit[]): RowWrite | undefined {
     const { input, output } = checkEdits('upsert', this.#format, undefined, edits);
     const isFilled = (name: string) => !Object.hasOwn(input, name) && edits.every((edit) => edit.name !== name);
     const filled = Object.entries(output).filter(([name]) => isFilled(name));
     const stored = filled.map(([name, value]) => [this.#definition.storedName('upsert', name), value]);
+    stored.push(...this.#initialRecords());
     return stored.length > 0 ? this.#insert(id, Object.fromEntries(stored), [], { ifMissing: true }) : undefined;
   }
 
@@ -295,9 +301,9 @@ export class RowWrites {
   #plan(id: string, edits: readonly Edit[], shown: RowCell | undefined, seen: RowCell | undefined) {
     const results: Result[] = [];
     const changes = edits.map((edit): EncodedChange => {
-      const { name, kind, bytes } = edit;
+      const { name, kind, bytes, base, from } = edit;
       const field = isRecord(name) ? name : this.#definition.storedName('update', name);
-      const version = seen && versionOf(seen, field);
+      const version = typeof base === 'object' ? (versionOf(base, field) ?? '') : seen && versionOf(seen, field);
       const start = this.#startOf(name, field, seen ?? shown, kind);
       const result = shown && this.#resultOf(edit, own(shown.values, field), start?.value);
       const resolvesConflict = kind === 'set' && shown !== undefined && Object.hasOwn(shown.conflicts, field);
@@ -313,6 +319,8 @@ export class RowWrites {
         fallback: start?.bytes,
         version: seenVersion,
         isBlind: version === undefined,
+        from,
+        until: typeof base === 'number' ? base : undefined,
       };
     });
     return { changes, results };
@@ -357,8 +365,21 @@ export class RowWrites {
       entries = output.filter(([name, value]) => value !== undefined && !isDefault(name));
     }
     const stored = entries.map(([name, value]) => [definition.storedName(method, name), value]);
-    for (const [name] of entries) stored.push(...(definition.upgrades.get(name)?.recordsFor(undefined, false) ?? []));
-    return Object.fromEntries(stored);
+    return Object.fromEntries([...stored, ...this.#initialRecords()]);
+  }
+
+  /** A new row has the records of all upgrades, so that older versions know which fields it lacks. */
+  #initialRecords(): [record: string, encodings: Uint8Array[]][] {
+    return [...this.#definition.upgrades.values()].flatMap((upgrade) => upgrade.recordsFor(undefined, false));
+  }
+
+  /** Returns the `base` for the fields of an argument, if it is a copy of the row itself. */
+  #baseOf(id: string, { id: copiedId, conflicts, updatedAt }: Fields): Edit['base'] {
+    // A spread keeps the very object `conflicts`, and a deep copy does not.
+    const cell = sourceCells.get(conflicts as object);
+    if (!cell) return copiedId === id && typeof updatedAt === 'number' ? updatedAt : undefined;
+    const isHere = cell.owner?.replica === this.#replica && cell.owner.collection === this.#collection;
+    return isHere && cell.id === id ? cell : undefined;
   }
 
   /** Returns the fields of an argument. It may be a copy of a row, and may repeat the id. */

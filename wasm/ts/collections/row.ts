@@ -26,8 +26,9 @@ export type NewRow<New> = { [K in keyof New]: Written<New[K]> } & { id?: string 
 
 export interface InsertOptions extends ExpiryOptions {
   /**
-   * Whether to do nothing if the row exists. Every update wins over initial values, so each device
-   * may insert the same row at its start. Default: the call rejects with `RowExists`.
+   * Whether to do nothing if the row exists. Every update and every plain insert wins over these
+   * values, so each device may insert the same row at its start. Default: the call rejects with
+   * `RowExists`.
    */
   ifMissing?: boolean | undefined;
 }
@@ -68,7 +69,7 @@ type MayRemove<Changes, K extends keyof Changes> = unknown extends Changes[K]
     ? never
     : 'a required field';
 
-/** A row with concurrent values, or the updates of a row that was deleted at the same time. */
+/** A row with concurrent values, a row that is left out, or the updates of a deleted row. */
 export interface RowConflict<T> {
   readonly id: string;
   /**
@@ -78,6 +79,16 @@ export interface RowConflict<T> {
   readonly deleted: boolean;
   /** As `conflicts` of a row. Of a deleted row, the values of all its updated fields. */
   readonly fields: RowInfo<T>['conflicts'];
+  /**
+   * Set if queries leave the row out: it does not fit the validator, a newer version has replaced
+   * one of its fields, or it cannot be read. An `update` that makes it fit brings it back.
+   */
+  readonly invalid?: {
+    /** A text for developers. */
+    readonly reason: string;
+    /** All fields of the row, which may have any types. None if it cannot be read. */
+    readonly values: Readonly<Record<string, unknown>>;
+  };
 }
 
 /** The names that a field cannot have, because every row has these properties. */

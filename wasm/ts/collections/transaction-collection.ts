@@ -3,6 +3,7 @@
 import { rowRequest } from '../engine/row-request.js';
 import type { Transaction } from '../operations/transaction.js';
 import type { Edit } from './edit.js';
+import { beginSave } from './form.js';
 import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowFields } from './row.js';
 import { type RowCell, toCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
@@ -53,7 +54,7 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
   insert(row: NewRow<New>, options?: InsertOptions): Inserted {
     const id = this.#writes.idOf(row);
     this.#tx.givenRows.push(row);
-    const copied = this.#writes.copyDocuments('insert', row, this.#tx.read);
+    const copied = this.#writes.copyDocuments('insert', row, options, this.#tx.read);
     const write = this.#writes.insert('insert', id, copied, checkInsert('insert', options));
     return this.#tx.require(toInserted(id, Promise.resolve(this.#step('insert', id, () => this.#write(id, write)))));
   }
@@ -87,8 +88,9 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
 
   #update(method: UpdateMethod, id: string, changes: unknown): Promise<void> {
     const change = toChange(this.#writes, method, id, changes);
+    if (typeof change !== 'function') this.#tx.outcomeListeners.push(beginSave(change));
     const done = this.#step(method, id, () => {
-      const needsRow = typeof change === 'function' || this.#writes.needsRow(change) || this.#draftOf(id).read;
+      const needsRow = typeof change === 'function' || this.#writes.needsRow(method, change) || this.#draftOf(id).read;
       if (needsRow) return this.#readAndUpdate(method, id, change);
       return this.#write(id, this.#writes.update(method, id, change));
     });
@@ -102,6 +104,7 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
     const given = typeof change === 'function' ? this.#writes.edits(method, id, change(row())) : change;
     const isSeen = typeof change === 'function' || this.#draftOf(id).isSeen === true;
     const edits = this.#writes.resolve(method, id, current, given, isSeen);
+    if (typeof change === 'function') this.#tx.outcomeListeners.push(beginSave(given));
     const insert = current ? undefined : this.#writes.fillingInsert(id, edits);
     if (insert) this.#write(id, insert);
     // The commit fails if the row has changed, so the write replaces all that the caller has read.

@@ -8,13 +8,19 @@ import { areEqual, areEqualBytes } from '../codec/equal.js';
 import { FILES_ANYWHERE } from '../codec/format.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
 import type { Sibling } from '../operations/siblings.js';
-import { own, type RowCell } from './row-cell.js';
+import { authorOf, own, type RowCell } from './row-cell.js';
 
 export type Conversion = (old: unknown) => unknown;
 
 /** Returns whether a stored field is a record. */
 export function isRecord(field: string): boolean {
   return field.charCodeAt(0) === 1;
+}
+
+/** Returns the stored names of the new field and of the old field that a record is about. */
+export function fieldsOfRecord(record: string): [field: string, old: string] {
+  const [, field = '', old = ''] = record.split('\x01');
+  return [field, old];
 }
 
 export class Upgrade {
@@ -40,7 +46,7 @@ export class Upgrade {
     return [...this.#records.values()].some((records) => records.includes(record));
   }
 
-  /** Returns whether the new field was ever written. It may have been removed since. */
+  /** Returns whether a version with the new field has inserted the row, or has written that field. */
   hasRecord({ values }: RowCell): boolean {
     return [...this.#conversions.keys()].some((old) => Object.hasOwn(values, recordName(this.field, old)));
   }
@@ -110,7 +116,9 @@ function isReplaced(cell: RowCell, record: string, old: unknown): boolean {
   return siblings.every(({ value }) => Array.isArray(value) && value.some((seen) => areEqualBytes(seen, bytes)));
 }
 
-/** Without a conflict, the engine reports only the last writer of the whole row. */
-function siblingsOf({ conflicts, values, by, at }: RowCell, field: string): readonly Sibling[] {
-  return own(conflicts, field) ?? (Object.hasOwn(values, field) ? [{ value: values[field], by, at }] : []);
+function siblingsOf(cell: RowCell, field: string): readonly Sibling[] {
+  const { conflicts, values } = cell;
+  return (
+    own(conflicts, field) ?? (Object.hasOwn(values, field) ? [{ value: values[field], ...authorOf(cell, field) }] : [])
+  );
 }

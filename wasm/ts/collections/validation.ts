@@ -1,9 +1,9 @@
 /** Optional validation of rows, by any library that implements Standard Schema. */
-import { isPlainObject } from '../built-in.js';
+import { classOf, isPlainObject } from '../built-in.js';
 import { invalidOptions } from '../check.js';
 import { areEqual } from '../codec/equal.js';
 import { FILE_DEPTH_IN_ROW } from '../codec/format.js';
-import { withPlaceholders } from '../files/attachments.js';
+import { asFile, withPlaceholders } from '../files/attachments.js';
 import { RESERVED_FIELDS } from './row.js';
 
 /** Bounds the search for the items that a schema has moved in an array. */
@@ -77,6 +77,28 @@ export function withMissing(value: unknown, other: unknown): unknown {
     return Object.is(result, present) ? [] : [[name, result]];
   });
   return filled.length === 0 ? value : { ...value, ...Object.fromEntries(filled) };
+}
+
+/**
+ * Returns a row with the validator's output for each field whose stored value has another type.
+ * `z.coerce` and `catch` accept such values, but the row must have the type that they promise.
+ */
+export function withTypes(row: Readonly<Record<string, unknown>>, output: Readonly<Record<string, unknown>>) {
+  let result = row;
+  for (const name in output) {
+    if (!haveSameType(row[name], output[name])) result = { ...result, [name]: withMissing(output[name], row[name]) };
+  }
+  return result;
+}
+
+function haveSameType(stored: unknown, output: unknown): boolean {
+  // The validator has seen a placeholder of each file.
+  if (stored === output || (asFile(stored) && asFile(output))) return true;
+  if (classOf(stored) !== classOf(output)) return false;
+  if (!Array.isArray(output) && !isPlainObject(output)) return true;
+  // `withMissing` has filled in the absent properties, and the validator may have sorted the items.
+  const parts = stored as Record<string, unknown>;
+  return Object.entries(output).every(([name, part]) => !(name in parts) || haveSameType(parts[name], part));
 }
 
 /**

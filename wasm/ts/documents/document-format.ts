@@ -5,8 +5,11 @@ import type { PresenceChannel } from '../operations/presence-channel.js';
 
 /** A `DocKind` at run time. Its functions skip malformed updates, or keep them as they are. */
 export interface DocumentFormat {
-  /** Returns the update that makes this content, or `undefined` for a value of another type. */
-  encode(content: unknown): Uint8Array | undefined;
+  /**
+   * Returns the update that makes this content, or `undefined` for a value of another type.
+   * @param isSeed whether other devices may insert the same content, which must then not double
+   */
+  encode(content: unknown, isSeed: boolean): Uint8Array | undefined;
   /** Returns as few updates as have the same effect, without deleted content. */
   compact(updates: readonly Uint8Array[]): Uint8Array[];
   text(updates: readonly Uint8Array[]): string;

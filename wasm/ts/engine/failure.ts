@@ -10,6 +10,12 @@ import type { Failure } from './host.js';
 
 export const NOT_OPEN: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
 export const CLOSED: Failure = { code: 'Closed', message: 'the store is closed; open it again' };
+/** The failure in tabs that had the store open when it was deleted. */
+export const FORGOTTEN: Failure = {
+  code: 'Forgotten',
+  message:
+    'the store was deleted from this device; open it again to create a new one, or join its members with an invitation',
+};
 export const SUPERSEDED: Failure = { code: 'Superseded', message: 'another tab has taken the store over' };
 
 const DEBUG_HINT = "For details, add the line `import '@gossipstore/core/debug';` to your app and look at the console.";

@@ -1,14 +1,14 @@
 /** Backups: a snapshot, and the bytes of its files (PROTOCOL.md, "Backups"). */
 import { checkFlag, checkFunction, checkOptions } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
-import { GossipStoreError } from '../errors.js';
+import { GossipStoreError, notArrived } from '../errors.js';
 import type { Exported, Status } from '../gossipstore.js';
 import { contentOf } from './attachments.js';
 import type { Files } from './files.js';
 import { checkRead, type ReadOptions, StoredFile } from './stored-file.js';
 
 export interface ExportOptions extends ReadOptions {
-  /** Whether to go on while `status.partial` is set. Default: it rejects with `StorePartial`. */
+  /** Whether to go on during the first sync. Default: it rejects with `StorePartial`. */
   allowPartial?: boolean | undefined;
   /** Whether the backup has the bytes of files, and not only their references. Default: `true`. */
   files?: boolean | undefined;
@@ -20,7 +20,7 @@ export interface ExportOptions extends ReadOptions {
 }
 
 export interface RestoreOptions extends ReadOptions {
-  /** Whether to go on while `status.partial` is set. Default: it rejects with `StorePartial`. */
+  /** Whether to go on during the first sync. Default: it rejects with `StorePartial`. */
   allowPartial?: boolean | undefined;
   /** Whether keys and rows stay that the backup lacks. Default: they are deleted. */
   keepNewKeys?: boolean | undefined;
@@ -82,10 +82,13 @@ export function checkRestore(options: RestoreOptions | undefined): RestoreOption
   };
 }
 
-/** Refuses a partial store. Its backup would lack rows, and a restore would miss later changes. */
-export function checkComplete(method: string, { partial }: Status): void {
-  const remedy = 'wait until `status.partial` ends, or pass `allowPartial: true`';
-  if (partial) throw new GossipStoreError('StorePartial', `${method}: the store is still arriving; ${remedy}`);
+/** Refuses a store that is still arriving. Its backup would lack rows, and a restore would miss some. */
+export function checkComplete(method: string, { arrived, partial }: Status): void {
+  if (arrived && !partial) return;
+  throw notArrived(
+    method,
+    'wait until `status.arrived` is set and `status.partial` ends, or pass `allowPartial: true`',
+  );
 }
 
 /** Fetches the files of a snapshot, and returns the backup. */

@@ -61,6 +61,8 @@ export class StoredFile {
   readonly size: number;
   /** In milliseconds since 1970; 0 if a `Blob` was stored. */
   readonly lastModified: number;
+  /** @internal A deep copy has this property, but no content. The encoder refuses it by that. */
+  readonly '~file' = true;
   readonly #content: FileContent;
   #reference: Uint8Array | undefined;
 

@@ -16,14 +16,19 @@ export function isShutOut(access: Status['access']): boolean {
 
 /** Returns what a status says about lost or refused rights, the gravest first. */
 export function accessErrors(status: Status): GossipStoreError[] {
-  const { access, invitationRefused, writesRejected, network, mailboxes } = status;
+  const { access, invitationRefused, writesRejected, network, mailboxes, arrived, sync } = status;
   // The first contact may show that the member is back, by an invitation on another device.
   const isChecking = network === 'connecting' || mailboxes.some(({ state }) => state === 'reading');
-  if ((access === 'removed' || access === 'waiting') && isChecking) return [];
+  if (['removed', 'waiting', 'left'].includes(access) && isChecking) return [];
   const errors: GossipStoreError[] = [];
   if (access === 'removed') {
     const remedy = 'this device keeps the data that it has, and a new invitation lets it in again';
     errors.push(new GossipStoreError('Removed', `this member was removed from the store; ${remedy}`));
+  }
+  // The device that has left knows that. Another one may wait for the data, or have unsent writes.
+  if (access === 'left' && (!arrived || sync === 'blocked')) {
+    const remedy = 'this device keeps the data that it has; to come back, join by a new invitation';
+    errors.push(new GossipStoreError('Removed', `this member has left the store; ${remedy}`));
   }
   if (access === 'signed-out') {
     const remedy = 'it keeps its data, and sends its writes when it has signed in again';

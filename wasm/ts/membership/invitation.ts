@@ -8,6 +8,7 @@ import { GossipStoreError } from '../errors.js';
 import type { DecodedInvitation, MemberChange, MemberRole, Status } from '../gossipstore.js';
 import { type EngineOptions, OPEN_OPTIONS, type OpenOptions } from '../options.js';
 import type { Schema } from '../schema-types.js';
+import { type LinkPreview, splitPreview } from './link-preview.js';
 import { readField } from './url-fields.js';
 
 /** The field of a link's fragment with the invitation. */
@@ -46,7 +47,7 @@ export interface JoinOptions<S extends Schema = Schema> extends OpenOptions<S> {
 }
 
 /** The readable contents of an invitation. */
-export interface Invitation {
+export interface Invitation extends LinkPreview {
   /** The id of its store, as in `store.id`. */
   readonly id: string;
   /** The store's name where the invitation was made. */
@@ -102,11 +103,11 @@ function checkExpiry(ttl: number | undefined, now: number): number | undefined {
   return Math.ceil((now + (checkTtl('link', ttl) ?? Number.POSITIVE_INFINITY)) / 1_000);
 }
 
-/** Returns the invitation in a text, which may be a whole link. */
-export function checkInvitation(method: string, invitation: unknown): string {
+/** Returns the invitation in a text, which may be a whole link, and the preview that follows it. */
+export function checkInvitation(method: string, invitation: unknown): [invitation: string, preview: LinkPreview] {
   const text = checkText(method, 'invitation', invitation);
   if (text === undefined) throw invalidOptions(method, 'the invitation is missing; pass the text that `link` returned');
-  return readField(text.trim(), INVITATION_FIELD) ?? text;
+  return splitPreview(readField(text.trim(), INVITATION_FIELD) ?? text);
 }
 
 export function checkJoin(method: string, options: JoinOptions | undefined): JoinOptions {
@@ -119,8 +120,9 @@ export function checkJoin(method: string, options: JoinOptions | undefined): Joi
 /** Returns the readable contents of an invitation, for `GossipStore.readInvitation`. */
 export async function readInvitation(invitation: string, options: EngineOptions | undefined): Promise<Invitation> {
   locateWasm('readInvitation', checkOptions('readInvitation', options, ['wasm']).wasm);
-  const { store: id, ...readable } = await decode(checkInvitation('readInvitation', invitation));
-  return { id, ...readable };
+  const [text, preview] = checkInvitation('readInvitation', invitation);
+  const { store: id, ...readable } = await decode(text);
+  return { id, ...readable, ...preview };
 }
 
 /** Returns what `join` adds to the name of a store. */

@@ -37,7 +37,7 @@ export async function join<S>(
   open: (options: CheckedOptions) => Promise<S>,
 ): Promise<S> {
   const { name: requested, ...rest } = checkJoin('join', options);
-  const text = checkInvitation('join', invitation);
+  const [text, { title }] = checkInvitation('join', invitation);
   const given = checkOpen(requested ?? 'unnamed', rest);
   const hint = peekInvitation(text);
   if (hint && !engineChoice().hasStarted) preconnect({ ...given, ...hint, relays: given.relays ?? hint.relays });
@@ -50,7 +50,8 @@ export async function join<S>(
   const freeNames = isNameExact && requested !== undefined ? [requested] : joinedNames;
   if (checked.account) {
     const isTaken = await checked.account.has(freeNames[0] as string);
-    return open({ ...checked, name: freeNames.at(isTaken ? -1 : 0) as string, invitation: text, store: decoded.store });
+    const name = freeNames.at(isTaken ? -1 : 0) as string;
+    return open({ ...checked, name, invitation: text, store: decoded.store, title });
   }
   // A link can give any name to a store that is here. A second replica would trust its relays.
   const others = freeNames === joinedNames && checked.storage !== 'memory' ? await storedNames(checked.storage) : [];

@@ -1,17 +1,23 @@
 /** Links that open a store: the address of a page, with an invitation in the fragment. */
-import { checkOptions, checkText, invalidOptions } from '../check.js';
+import { checkFlag, checkOptions, checkText, invalidOptions } from '../check.js';
 import { isServer } from '../engine/server.js';
 import { GossipStoreError } from '../errors.js';
 import { type CheckedOptions, checkOpen } from '../options.js';
 import type { Schema } from '../schema-types.js';
 import { checkJoin, INVITATION_FIELD, INVITE_OPTIONS, type InviteOptions, type JoinOptions } from './invitation.js';
 import { hasStore, join } from './join.js';
+import { type LinkPreview, splitPreview } from './link-preview.js';
 import { readField, withField, withoutField } from './url-fields.js';
 
 /** The options of `store.link`: the role that a link gives, its limits and its page. */
 export interface LinkOptions extends InviteOptions {
   /** The address of the page that opens the store. Default: that of this page. */
   page?: string | URL | undefined;
+  /**
+   * Whether the link has the store's title and your name, for `GossipStore.previewLink`. Anybody who
+   * sees the link can read them, also after it has ended. Default: `true`.
+   */
+  preview?: boolean | undefined;
 }
 
 export interface OpenLinkOptions<S extends Schema = Schema> extends JoinOptions<S> {
@@ -27,11 +33,18 @@ const NAME_FIELD = 'store';
 
 let isFollowingAddress = false;
 
-/** Returns the options of the invitation, and the address of the page. */
-export function checkLink(options: LinkOptions | undefined): { page: string; invite: InviteOptions } {
-  const { page, ...invite } = checkOptions('link', options, [...INVITE_OPTIONS, 'page']);
+/** Returns the options of the invitation, the address of the page, and whether to add a preview. */
+export function checkLink(options: LinkOptions | undefined) {
+  const { page, preview = true, ...invite } = checkOptions('link', options, [...INVITE_OPTIONS, 'page', 'preview']);
   const address = page ?? globalThis.location?.href;
-  return { page: address === undefined ? '' : toUrl('link', address).href, invite };
+  const hasPreview = checkFlag('link', 'preview', preview);
+  return { page: address === undefined ? '' : toUrl('link', address).href, invite, hasPreview };
+}
+
+/** See `GossipStore.previewLink`. */
+export function previewLink(link: string | { readonly href: string }): LinkPreview | undefined {
+  const invitation = readField(String(typeof link === 'string' ? link : link?.href), INVITATION_FIELD);
+  return invitation === undefined ? undefined : splitPreview(invitation)[1];
 }
 
 /** Returns the address that opens the store of an invitation. */

@@ -1,15 +1,23 @@
 /** The members of a store, and the calls of its admins. */
 import { checkFlag, checkOptions, checkText, invalidOptions } from '../check.js';
 import type { InvitationInfo, MemberChange, MemberInfo, MemberList, MemberRole, WaitingInfo } from '../gossipstore.js';
-import { checkMemberName } from '../options.js';
+import { checkLabel } from '../options.js';
 import { Listeners } from '../views/listeners.js';
 import type { View } from '../views/view.js';
 import { checkRole } from './invitation.js';
+import { type LabelRow, type Metadata, textOf } from './metadata.js';
 
 /** An entry of `store.members`, with its id, name and role. */
-export type Member = Readonly<MemberInfo>;
-export type WaitingMember = Readonly<WaitingInfo>;
-export type OpenInvitation = Readonly<InvitationInfo>;
+export interface Member extends Readonly<Omit<MemberInfo, 'role'>> {
+  /** Its role, or that it has gone. Only `members.get` returns a member that was removed. */
+  readonly role: MemberRole | 'left' | 'removed';
+}
+
+/** A newcomer that waits for an admin. Its name is unknown until it is a member. */
+export interface WaitingMember extends Readonly<WaitingInfo> {}
+
+/** An invitation that is neither revoked nor used up. */
+export interface OpenInvitation extends Readonly<InvitationInfo> {}
 
 export interface ChangeMemberOptions {
   /**
@@ -47,7 +55,11 @@ export class Members implements View<readonly Member[]> {
   readonly initial: readonly Member[] = Object.freeze([]);
   readonly loaded = true;
   readonly #change: (change: MemberChange) => Promise<unknown>;
+  readonly #metadata: Metadata;
   readonly #listeners = new Listeners();
+  /** The view of the former members' names. Most stores have none, so it is made when needed. */
+  #formerNames: View<readonly LabelRow[]> | undefined;
+  #formerById = new Map<string, Member>();
   #byId = new Map<string, Member>();
   #current = this.initial;
   #left = this.initial;
@@ -57,8 +69,9 @@ export class Members implements View<readonly Member[]> {
   #json = '';
 
   /** @internal */
-  constructor(list: MemberList, change: (change: MemberChange) => Promise<unknown>) {
+  constructor(list: MemberList, change: (change: MemberChange) => Promise<unknown>, metadata: Metadata) {
     this.#change = change;
+    this.#metadata = metadata;
     this.#list = list;
     this.update(list);
   }
@@ -68,8 +81,9 @@ export class Members implements View<readonly Member[]> {
     return this.#current;
   }
 
+  /** Resolves when `get` also knows the former members. */
   get ready(): Promise<readonly Member[]> {
-    return Promise.resolve(this.#current);
+    return Promise.resolve(this.#formerNames?.ready).then(() => this.#current);
   }
 
   /** The invitations that are neither revoked nor used up, in the order of their expiry. */
@@ -106,9 +120,15 @@ export class Members implements View<readonly Member[]> {
     return unsubscribe;
   };
 
-  /** Returns the member behind a `by` or an `updatedBy`. A removed one is unknown. */
+  /**
+   * Returns the member behind a `by` or an `updatedBy`. One that was removed keeps its name, and has
+   * the role `'removed'`.
+   */
   get(id: string | undefined): Member | undefined {
-    return this.#byId.get(id as string);
+    const member = this.#byId.get(id as string) ?? this.#formerById.get(id as string);
+    // A full log forgets removals. Subscribers are called if this finds a name.
+    if (!member && id !== undefined && this.#byId.size > 0) queueMicrotask(() => this.#followFormerNames());
+    return member;
   }
 
   /**
@@ -128,20 +148,21 @@ export class Members implements View<readonly Member[]> {
   async remove(ids: string | readonly string[], options?: RemoveOptions): Promise<void> {
     const { purge, ...rest } = checkOptions('remove', options, ['purge', 'force']);
     const checked = Array.from(Array.isArray(ids) ? ids : [ids], (id) => checkId('remove', id));
-    await this.#change({ remove: [checked, checkFlag('remove', 'purge', purge), checkForce('remove', rest)] });
+    await this.#remove({ remove: [checked, checkFlag('remove', 'purge', purge), checkForce('remove', rest)] });
   }
 
   /** Ends one of `invitations`, or the `invitation` of a member. By default its members stay. */
   async revoke(id: string, options?: RevokeOptions): Promise<void> {
     const { removeMembers, ...rest } = checkOptions('revoke', options, ['removeMembers', 'force']);
     const removes = checkFlag('revoke', 'removeMembers', removeMembers);
-    await this.#change({ revoke: [checkId('revoke', id), removes, checkForce('revoke', rest)] });
+    await this.#remove({ revoke: [checkId('revoke', id), removes, checkForce('revoke', rest)] });
   }
 
   /**
    * Gives up the role of this member, on all its devices. It first waits up to 30 seconds until
    * this device's writes have a copy, and else rejects with `UnsavedWrites`, unless `force` is set.
-   * Await `synced()` before closing the store. The owner has to call `handOver` first.
+   * The data stays on this device, and the news goes out with the next sync; `store.leave` does
+   * all of that in one call. The owner has to call `handOver` first.
    */
   async leave(options?: { force?: boolean | undefined }): Promise<void> {
     await this.#change({ leave: checkForce('leave', options) });
@@ -176,7 +197,7 @@ export class Members implements View<readonly Member[]> {
 
   /** Sets the name of this device's member, up to 128 bytes. */
   async setName(name: string): Promise<void> {
-    await this.#change({ setName: checkMemberName('setName', name ?? null) as string });
+    await this.#change({ setName: checkLabel('setName', 'name', name ?? null) as string });
   }
 
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
@@ -197,8 +218,37 @@ export class Members implements View<readonly Member[]> {
     this.#returned = present.filter(({ returned }) => returned);
     const end = ({ expires }: OpenInvitation) => expires ?? Number.MAX_VALUE;
     this.#list = { ...list, invitations: [...list.invitations].sort((a, b) => end(a) - end(b)) };
+    if (list.hasRemovals) this.#followFormerNames();
     this.#listeners.notify();
   }
+
+  /** Makes a change that may remove members. The log drops their names, so the store keeps those. */
+  async #remove(change: MemberChange): Promise<void> {
+    // The change first reads the mailboxes, which may bring further members and names.
+    const known = new Map(this.#byId);
+    const unsubscribe = this.#listeners.add(() => {
+      for (const [id, member] of this.#byId) known.set(id, member);
+    });
+    await this.#change(change).finally(unsubscribe);
+    const gone = [...known.values()].filter(({ id }) => !this.#byId.has(id));
+    if (gone.length > 0) await this.#metadata.keepNames(gone.map(({ id, name }) => ({ id, text: name })));
+  }
+
+  #followFormerNames(): void {
+    if (this.#formerNames) return;
+    this.#formerNames = this.#metadata.formerNames;
+    this.#formerNames.subscribe((rows) => {
+      if (rows.length + this.#formerById.size === 0) return;
+      this.#formerById = new Map(rows.map((row) => [row.id, toFormerMember(row)]));
+      this.#current = [...this.#current];
+      this.#listeners.notify();
+    });
+  }
+}
+
+function toFormerMember(row: LabelRow): Member {
+  const name = textOf(row);
+  return { id: row.id, ...(name && { name }), role: 'removed', isOwner: false, canChange: false, returned: false };
 }
 
 function checkId(method: string, id: unknown): string {

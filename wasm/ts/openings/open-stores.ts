@@ -170,6 +170,14 @@ class OpenStore {
       const message = `a store named \`${request.name}\` is open, and it is not the store of the invitation or secret; ${remedy}`;
       throw { code: 'NameTaken', message } satisfies Failure;
     }
+    // The tabs of a browser restart the engine with new relays. A process has nobody to do that.
+    const hasRelay = (relay: string) => state.status.relays.some(({ address }) => address === relay.trim());
+    const isOwnRequest = !request.name.startsWith(ACCOUNT_PREFIX) && request !== this.#request;
+    if (this.host instanceof LocalHost && isOwnRequest && request.relays?.every(hasRelay) === false) {
+      await this.release(opening);
+      const message = `the store \`${request.name}\` is open without these relays; close it first`;
+      throw { code: 'InvalidOptions', message } satisfies Failure;
+    }
     if (request !== this.#request && !request.isInspection) await opening.call({ ...request, call: 'configure' });
     if (isShared && (invitation ?? memberName) !== undefined) {
       // It fails only if the store has ended, which the next call reports.

@@ -65,17 +65,19 @@ export class RangeReader {
    * previous one. Keys that were added since the first page are left out, so a loop that adds keys
    * ends.
    * @param toItem makes the result from a key and, if wanted, its value
+   * @param fetchPage for a caller that has its turn already
    */
   async *read<T>(
     { scan, signal }: CheckedRange,
     options: Pick<ScanRequest, 'values' | 'conflicts' | 'bulk'>,
     toItem: (key: string, value: ValueBytes | undefined) => T,
+    fetchPage = this.#fetchPage,
   ): AsyncGenerator<T, undefined, undefined> {
     const cursorBound = scan.reverse ? 'lt' : 'gt';
     let rest = scan;
     while (rest.limit !== 0) {
       signal?.throwIfAborted();
-      const page = await this.#fetchPage({ call: 'scan', ...rest, ...options });
+      const page = await fetchPage({ call: 'scan', ...rest, ...options });
       const remaining = new Set(page.keys);
       // An array is read at once, so later deletions must not cut it short.
       if (!options.bulk) this.#prefetched.add(remaining);

@@ -65,7 +65,7 @@ export function hasCopy({ sync, pending }: Status): boolean {
 function isSynced(status: Status, minPeers: number | undefined): boolean {
   const { access, mailboxes, files, pending } = status;
   // Only the news of its leaving can still go out, and that counts as one pending write.
-  if (access === 'left' && pending === 0) return true;
+  if (access === 'left' && pending === 0 && status.arrived) return true;
   if (isShutOut(access) || status.writesRejected) {
     const [error] = accessErrors(status);
     if (error) throw error;
@@ -79,5 +79,6 @@ function isSynced(status: Status, minPeers: number | undefined): boolean {
   if (minPeers !== undefined || peers.length > 0 || (access === 'reader' && pending > 0)) return false;
   // A mailbox with `missingFiles` has all writes, and the files of others are no reason to wait.
   const hasWrites = mailboxes.some(({ state, missingFiles }) => state === 'saved' || missingFiles);
-  return hasWrites && !mailboxes.some(({ state }) => state === 'reading');
+  // An empty mailbox proves nothing while another one cannot be read. `arrived` tells that.
+  return hasWrites && status.arrived && !mailboxes.some(({ state }) => state === 'reading');
 }

@@ -42,6 +42,8 @@ export class Transaction<S extends Schema = Schema> {
   readonly copies: readonly Copy[];
   /** @internal The arguments of its inserts and upserts, which may be copies of rows. */
   readonly givenRows: unknown[] = [];
+  /** @internal Called when this attempt has ended. */
+  readonly outcomeListeners: ((isCommitted: boolean) => void)[] = [];
   readonly #collection: TransactionStore['collection'];
   readonly #writes = new Map<string, Put>();
   readonly #readSet = new Map<string, Context>();

@@ -95,13 +95,17 @@ export class Transactions {
       const committed = request && (acquired ? await acquired : this.#access).commit(request);
       // The engine has the commit, so the reads of the next callback see its writes.
       endTurn?.();
+      let isCommitted = false;
       try {
         await committed;
+        isCommitted = 'result' in outcome;
       } catch (error) {
         if (isConflict(error)) continue;
         // If the callback itself has failed, its own error is the better explanation and is thrown
         // below.
         if ('result' in outcome) throw error;
+      } finally {
+        for (const listener of tx.outcomeListeners) listener(isCommitted);
       }
       if ('result' in outcome) return outcome.result;
       throw outcome.error;

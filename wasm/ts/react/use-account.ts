@@ -1,8 +1,10 @@
 import { useEffect, useRef, useState } from 'react';
 import { onAccountChange } from '../account/changes.js';
 import { failed, type Live, LOADING, loaded } from './live.js';
+import { onAccountRendered } from './use-store.js';
 
-interface Account {
+/** The parts of an `Account` that `useAccount` follows. */
+export interface AccountState {
   readonly status: string;
   readonly name: string | undefined;
 }
@@ -13,7 +15,7 @@ interface Account {
  * the account's `status` or `name` changes.
  * @param current is called after each such change, and may be inline
  */
-export function useAccount<A extends Account>(current: () => Promise<A | undefined>): Live<A | undefined> {
+export function useAccount<A extends AccountState>(current: () => Promise<A | undefined>): Live<A | undefined> {
   const [live, setLive] = useState<Live<A | undefined>>(LOADING);
   const latest = useRef(current);
   latest.current = current;
@@ -31,5 +33,7 @@ export function useAccount<A extends Account>(current: () => Promise<A | undefin
       unsubscribe();
     };
   }, []);
+  // Only after this render does the `open` of a `useStore` refer to the new account.
+  useEffect(() => void (live.data && onAccountRendered()), [live.data]);
   return live;
 }

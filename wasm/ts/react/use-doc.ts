@@ -4,7 +4,7 @@ import type { DocKind, StoredDoc } from '../replicated-store.js';
 import { type Live, useEach } from './live.js';
 import { type Resource, Resources } from './resources.js';
 
-const documents = /* @__PURE__ */ new Resources();
+const documents = /* @__PURE__ */ new Resources({ reopensAfter: () => true, prefers: () => false });
 
 /**
  * Keeps a document open: `useDoc(note?.body)`. It is opened again when its `signal` aborts, and not
@@ -18,7 +18,7 @@ export function useDoc<Open>(doc: StoredDoc<DocKind<unknown, Open>> | undefined)
   ) as Live<Open>;
   // The row may be back, or its missing part.
   useEffect(() => {
-    if (key && live.error) documents.retry(key);
+    if (key && live.error) void documents.reopen(key);
   }, [doc, live.error]);
   return live;
 }

@@ -34,7 +34,8 @@ const VIEW: Observer<AnyView, Live<unknown>> = {
 /**
  * Renders a view, or each in an array; also when its `hasMore` or `total` changes. It is `loading`
  * without a view, before that is read, and while it is empty in a store that has not arrived. If
- * the store cannot arrive, as after a refused invitation, `error` says why.
+ * the store cannot arrive, as after a refused invitation, `error` says why. It also takes the place
+ * of the data when the store is forgotten, or its account is locked or signed out.
  *
  * Equal queries share a view, so they may be inline. Keep one with a `filter` by `useMemo`.
  */
@@ -47,6 +48,7 @@ export function useView(views: AnyView | undefined | readonly (AnyView | undefin
 
 function liveOf(view: AnyView): Live<unknown> {
   const error = errors.get(view);
+  if (view.arrival?.withdrawn) return failed(view.arrival.withdrawn);
   if (!view.loaded) return error ? failed(error) : LOADING;
   const { current, initial, arrival } = view;
   if (!arrival || arrival.state === 'shown') return loaded(current);

@@ -10,7 +10,7 @@
  * tab.
  */
 
-import { CLOSED, NOT_OPEN } from '../engine/failure.js';
+import { CLOSED, FORGOTTEN, NOT_OPEN } from '../engine/failure.js';
 import {
   type Calls,
   type Failure,
@@ -45,13 +45,6 @@ const NO_LEADER =
 
 /** How long the receiver of a handover has to take the store. */
 const HANDOVER_TIMEOUT_MS = 1_000;
-
-/** The failure in tabs that had the store open when it was deleted. */
-const FORGOTTEN: Failure = {
-  code: 'Forgotten',
-  message:
-    'the store was deleted from this device; open it again to create a new one, or join its members with an invitation',
-};
 
 /** The failure in tabs whose package is older than that of another tab. */
 const OUTDATED: Failure = {

@@ -3,12 +3,20 @@ import type { Status } from '../gossipstore.js';
 import { accessErrors, isShutOut } from '../membership/access.js';
 import { Listeners } from './listeners.js';
 
+/** A view of rows or keys. */
+export interface Arriving {
+  readonly arrival: Arrival;
+}
+
 /** Tells hooks whether an empty view is a result: whether the views show the first sync. */
 export class Arrival {
   readonly listeners = new Listeners();
   readonly #catchUp: () => Promise<unknown>;
   /** An error says why the store cannot arrive. */
   state: 'awaited' | 'catchingUp' | 'shown' | GossipStoreError;
+  /** Set once the data must leave the screen: the account is locked or gone, or the store is. */
+  withdrawn: GossipStoreError | undefined;
+  #hasEnded = false;
 
   /** @param catchUp resolves when the views show all that the engine has */
   constructor(status: Status, catchUp: () => Promise<unknown>) {
@@ -17,8 +25,24 @@ export class Arrival {
     this.onStatus(status);
   }
 
+  /** Resolves when the views show the first sync, or the store cannot arrive. */
+  async settled(): Promise<void> {
+    while (this.state === 'awaited' || this.state === 'catchingUp') {
+      let stop = () => {};
+      await new Promise<void>((resolve) => (stop = this.listeners.add(resolve)));
+      stop();
+    }
+  }
+
+  /** Handles the end of the store. */
+  end(error: GossipStoreError): void {
+    this.#hasEnded = true;
+    if (['Locked', 'SignedOut', 'Forgotten'].includes(error.code)) this.withdrawn = error;
+    this.#set(this.state === 'awaited' ? error : this.state);
+  }
+
   onStatus(status: Status): void {
-    if (this.state === 'shown' || this.state === 'catchingUp') return;
+    if (this.#hasEnded || this.state === 'shown' || this.state === 'catchingUp') return;
     if (status.arrived) {
       // The status may overtake the changes, which wait for the disk.
       this.#set('catchingUp');

@@ -2,6 +2,9 @@
 import { AbstractType, Text, XmlElement, XmlFragment, Array as YArray, Map as YMap } from 'yjs';
 import { load } from './updates.js';
 
+/** The names of a line break in HTML, Tiptap and ProseMirror. */
+const LINE_BREAK = /^(br|hard_?break)$/i;
+
 /** A shared type, a run of text, or any other value. */
 interface ContentNode {
   /** Its name, attributes or value, encoded. */
@@ -10,13 +13,19 @@ interface ContentNode {
   readonly children: readonly ContentNode[];
   /** Whether a restore leaves it in place, emptied. */
   readonly isKept?: boolean;
+  /** Whether it is an XML element, and whether that stands for a line break inside a block. */
+  readonly isElement?: boolean;
+  readonly isBreak?: boolean;
 }
 
-/** Returns the letters of all shared texts, with a line for each. */
+/** Returns the letters of all shared texts, with a line for each block. */
 export function textOf(updates: readonly Uint8Array[]): string {
-  const join = ({ text, children }: ContentNode): string => {
-    const parts = children.map(join).filter((part) => part !== '');
-    return text ?? parts.join(children.some((child) => child.text !== undefined) ? '' : '\n');
+  const join = ({ text, children, isElement }: ContentNode): string => {
+    if (text !== undefined) return text;
+    // An element with a text of its own is one block, and the elements beside that text are inline.
+    const isBlock = children.some((child) => child.text !== undefined || (isElement && child.label === 'text'));
+    const parts = children.map((child) => (isBlock && child.isBreak ? '\n' : join(child)));
+    return parts.filter((part) => part !== '').join(isBlock ? '' : '\n');
   };
   return join(read(updates, Text));
 }
@@ -52,8 +61,10 @@ function toNode(value: unknown): ContentNode {
     return { label: 'text', isKept, children: [...runs, ...named(value.getAttributes())] };
   }
   if (value instanceof YMap) return { label: 'map', isKept, children: named(Object.fromEntries(value.entries())) };
-  const label = value instanceof XmlElement ? encode([value.nodeName, value.getAttributes()]) : 'list';
-  return { label, isKept, children: (value as YArray<unknown>).toArray().map(toNode) };
+  const children = (value as YArray<unknown>).toArray().map(toNode);
+  if (!(value instanceof XmlElement)) return { label: 'list', isKept, children };
+  const label = encode([value.nodeName, value.getAttributes()]);
+  return { label, isKept, children, isElement: true, isBreak: LINE_BREAK.test(value.nodeName) };
 }
 
 function named(values: Record<string, unknown>, areRoots = false): ContentNode[] {

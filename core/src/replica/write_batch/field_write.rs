@@ -15,6 +15,7 @@ use crate::{
         self, Field, Item, Part, RowKey, RowVersion, SAFE_INTEGER_MAX, Shape, Subtotal,
         cbor::{self, Pair, UNDEFINED},
     },
+    time::Timestamp,
 };
 
 /// A change of one field. An action has at most one for each field.
@@ -38,6 +39,14 @@ pub enum FieldOperation {
     /// Like [`Self::Set`], for a value that the caller shows already. It gives way to a change by
     /// another replica that the caller has not seen.
     Keep(Value),
+    /// Like [`Self::Set`], for an integer. If the caller has missed nothing but increments, it adds
+    /// the difference instead, so that those are kept.
+    Adjust {
+        /// The integer that the caller has shown.
+        from: i64,
+        /// The new one.
+        to: i64,
+    },
     /// Adds to an integer.
     Increment(i64),
     /// Sets the properties of a map in an object. `undefined` removes one.
@@ -55,6 +64,17 @@ pub enum Seen {
     Version(RowVersion),
     /// Those of an earlier version, and the present winners, as for a plain put.
     WinnersAnd(RowVersion),
+    /// Those up to a time. A deep copy of a row has its `updatedAt`, but no version.
+    Until(Timestamp),
+}
+
+impl Seen {
+    fn covers(&self, entry: &Entry) -> bool {
+        match self {
+            Self::Version(version) | Self::WinnersAnd(version) => version.covers(&entry.dot),
+            Self::Until(time) => entry.hlc.timestamp() <= *time,
+        }
+    }
 }
 
 impl Default for Seen {
@@ -81,6 +101,10 @@ impl FieldWriter<'_> {
         match &self.change.operation {
             FieldOperation::Keep(_) if self.has_only_unseen_changes() => Ok(()),
             FieldOperation::Set(value) | FieldOperation::Keep(value) => self.set(value, changes),
+            FieldOperation::Adjust { from, to } if self.has_missed_only_increments() => {
+                self.increment(to.checked_sub(*from).ok_or_else(|| self.overflow())?, changes)
+            }
+            FieldOperation::Adjust { to, .. } => self.set(&counter::encode(*to), changes),
             FieldOperation::Increment(amount) => self.increment(*amount, changes),
             FieldOperation::Assign(map) => self.set_items(Item::Property, cbor::pairs(map), changes),
             FieldOperation::Add(array) => self.set_items(Item::Element, elements(array, cbor::TRUE), changes),
@@ -231,25 +255,34 @@ impl FieldWriter<'_> {
 
     /// Returns those siblings of a key that the change replaces.
     fn replaced<'e>(&self, siblings: &'e [Entry]) -> impl Iterator<Item = &'e Entry> {
-        let (version, has_read) = match &self.change.seen {
-            Seen::Version(version) => (version, None),
-            Seen::WinnersAnd(version) => (version, Some(self.writer.has_read(siblings))),
-        };
+        let seen = &self.change.seen;
+        let has_read = matches!(seen, Seen::WinnersAnd(_)).then(|| self.writer.has_read(siblings));
         siblings.iter().filter(move |entry| {
             let is_shown = has_read.as_ref().is_some_and(|has_read| has_read(entry));
-            is_shown || version.covers(&entry.dot) || self.writer.owns(entry) || self.is(Mutation::UnshownReplaced)
+            is_shown || seen.covers(entry) || self.writer.owns(entry) || self.is(Mutation::UnshownReplaced)
         })
     }
 
     /// Returns whether others have changed the field since the caller read it, and this replica has
     /// not.
     fn has_only_unseen_changes(&self) -> bool {
-        let Seen::Version(version) = &self.change.seen else {
+        let seen = &self.change.seen;
+        if matches!(seen, Seen::WinnersAnd(_)) {
             return false;
-        };
+        }
         let entries = self.field.whole.iter().chain(self.field.below);
-        let mut unseen = entries.filter(|entry| !version.covers(&entry.dot)).peekable();
+        let mut unseen = entries.filter(|entry| !seen.covers(entry)).peekable();
         unseen.peek().is_some() && !unseen.any(|entry| self.writer.owns(entry))
+    }
+
+    /// Returns whether the field has changed by increments since the caller read it, and only so.
+    fn has_missed_only_increments(&self) -> bool {
+        let is_seen = |entry| self.change.seen.covers(entry);
+        let is_missed_subtotal = |entry| matches!(self.field.part(entry), Part::Subtotal) && !is_seen(entry);
+        // An increment would leave a conflict unresolved, and cannot be added to another type.
+        let is_one_integer =
+            matches!(self.field.values().as_deref(), Ok([(value, _)]) if Shape::of(value) == Shape::Integer);
+        is_one_integer && self.field.whole.iter().all(is_seen) && self.field.below.iter().any(is_missed_subtotal)
     }
 
     fn overflow(&self) -> CommandError {

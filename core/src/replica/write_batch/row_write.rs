@@ -19,7 +19,8 @@ use crate::{
 };
 
 /// The longest initial value in a head, in bytes. A head is never written again, so a longer value
-/// gets the key of its field, where an update frees it. So does a file.
+/// gets the key of its field, where an update frees it. So does a file. A seed keeps its long
+/// values in the head, because under the key of a field they would compete with updates.
 const INITIAL_BYTES_MAX: usize = 256;
 
 /// A write of a row.
@@ -45,6 +46,7 @@ pub struct NewRow {
     /// Updates of documents, each with the name of its field.
     pub updates: Vec<(Key, Value)>,
     /// Whether to do nothing if the row exists. Otherwise that is [`CommandError::RowExists`].
+    /// Such an insert is a *seed*: its values rank below those of a concurrent plain insert.
     pub if_missing: bool,
 }
 
@@ -134,7 +136,8 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
             .ok_or(CommandError::Malformed)?;
         check_name(row, field)?;
         let rest = split_files(row, field, value, &mut changes)?;
-        if value.len() > INITIAL_BYTES_MAX || Reference::parse(value).is_some() || matches!(rest, Cow::Owned(_)) {
+        let is_long = value.len() > INITIAL_BYTES_MAX && !new.if_missing;
+        if is_long || Reference::parse(value).is_some() || matches!(rest, Cow::Owned(_)) {
             let key = row.field(field);
             changes.remove(draft.siblings(&key).iter().filter(|entry| writer.owns(entry)));
             changes.put(key, &rest);
@@ -145,7 +148,11 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
     for (field, update) in &new.updates {
         put_update(draft, row, field, update, &mut changes)?;
     }
-    let head = Value::from(cbor::encode_map(&initial));
+    let tag = match new.if_missing && !initial.is_empty() {
+        true => rows::SEED_TAG,
+        false => &[],
+    };
+    let head = Value::from([tag, &cbor::encode_map(&initial)].concat());
     changes.put_as(row.head().clone(), head.into(), Kind::Value, NOW, writer.expires);
     commit(draft, changes)
 }

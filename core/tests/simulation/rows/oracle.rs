@@ -24,6 +24,8 @@ pub(super) struct Call {
     pub(super) kind: Kind,
     /// Decides only which of several concurrent values is shown first.
     pub(super) rank: (Hlc, Dot),
+    /// Whether it is an insert with `if_missing`, which ranks below all other calls.
+    pub(super) is_seed: bool,
     /// The calls that the caller's replica had.
     pub(super) past: Calls,
     /// Those of them that the call may replace: the ones that were shown, and its device's own.
@@ -51,7 +53,7 @@ pub(super) struct Oracle<'a> {
 
 impl<'a> Oracle<'a> {
     pub(super) fn new(mut calls: Vec<&'a Call>) -> Self {
-        calls.sort_by_key(|call| std::cmp::Reverse(call.rank));
+        calls.sort_by_key(|call| (call.is_seed, std::cmp::Reverse(call.rank)));
         let ended = calls.iter().filter_map(|call| match &call.kind {
             Kind::Delete => Some(&call.seen),
             Kind::Drop(dropped) => Some(dropped),
@@ -117,8 +119,12 @@ impl<'a> Oracle<'a> {
             Kind::Insert(fields) => Some((call, item_of(fields, field))),
             _ => None,
         });
+        let mut inserts: Vec<_> = inserts.collect();
+        if inserts.iter().any(|(call, value)| !call.is_seed && value.is_some()) {
+            inserts.retain(|(call, _)| !call.is_seed);
+        }
         let sets: Vec<_> = sets.collect();
-        if sets.is_empty() { inserts.collect() } else { sets }
+        if sets.is_empty() { inserts } else { sets }
     }
 
     fn increments(&self) -> impl Iterator<Item = (usize, i64)> {

@@ -250,7 +250,11 @@ impl World {
         let (version, mut seen) = stale.or(self.present(at, id)?).unwrap_or_default();
         let before = self.devices[at].driver.batches.len();
         let loads_values = self.random.chance(90) || matches!(kind, Kind::Increment(_));
-        let result = self.devices[at].execute(operation(id, &kind, version), loads_values);
+        let mut operation = operation(id, &kind, version);
+        if let Operation::Row(_, RowAction::Insert(new)) = &mut operation {
+            new.if_missing = exists || self.is_next_seed();
+        }
+        let result = self.devices[at].execute(operation, loads_values);
         match (result, &kind) {
             (Ok(_), Kind::Insert(_) | Kind::Delete) => {}
             (Ok(_), _) if exists => {}
@@ -303,7 +307,12 @@ impl World {
         is_right.then_some(()).ok_or_else(|| format!("{kind:?} has no effect"))
     }
 
-    /// Records an insert. Its long values count as updates.
+    /// Returns whether the next call is a seed, if it inserts a row.
+    fn is_next_seed(&self) -> bool {
+        self.calls.len().is_multiple_of(2)
+    }
+
+    /// Records an insert. Unless it is a seed, its long values count as updates.
     fn record_insert(&mut self, at: usize, id: &'static str, fields: &Cbor, batch: &Batch) {
         let own: Calls = self
             .visible(at)
@@ -322,7 +331,8 @@ impl World {
         let values = FIELDS
             .into_iter()
             .filter_map(|field| Some((field, item_of(fields, field)?)));
-        let (long, short): (Vec<_>, Vec<_>) = values.partition(|(_, value)| encode(value).len() > INITIAL_BYTES_MAX);
+        let (long, short): (Vec<_>, Vec<_>) =
+            values.partition(|(_, value)| encode(value).len() > INITIAL_BYTES_MAX && !self.is_next_seed());
         self.record(at, id, Kind::Insert(object(short)), rank_of(id), Calls::new());
         for (field, value) in long {
             self.record(at, id, Kind::Set(field, Some(value)), rank_of(field), own.clone());
@@ -331,6 +341,7 @@ impl World {
 
     fn record(&mut self, at: usize, id: &'static str, kind: Kind, rank: (Hlc, Dot), seen: Calls) {
         let number = self.calls.len();
+        let is_seed = matches!(kind, Kind::Insert(_)) && self.is_next_seed();
         let past = self.visible(at).map(|(_, call)| call.number).collect();
         self.writers.insert(rank.1, number);
         self.calls.push((
@@ -340,6 +351,7 @@ impl World {
                 id,
                 kind,
                 rank,
+                is_seed,
                 past,
                 seen,
             },

@@ -1,0 +1,158 @@
+/** Titles, previews of links, former members and leaving, with a real relay. */
+import { GossipStore } from '@gossipstore/core';
+import { Account } from '@gossipstore/core/account';
+import { collections } from '@gossipstore/core/inspect';
+import { addMember } from '@gossipstore/core/testing';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { Relay } from './accounts.js';
+import { failure, open, temporaryFolder } from './store.js';
+
+const relay = new Relay();
+beforeAll(async () => void (await relay.start()));
+afterAll(() => relay.destroy());
+
+async function signUp(name: string) {
+  const created = await Account.create({ ...relay.device(), name });
+  onTestFinished(() => created.account.close());
+  return created;
+}
+
+/** Ada has created a trip, and Ben has joined it. */
+async function trip() {
+  const [{ account: adas }, { account: bens, phrase }] = [await signUp('Ada'), await signUp('Ben')];
+  const ada = await GossipStore.open('trip', { account: adas });
+  await ada.setTitle('Lisbon');
+  const link = await ada.link();
+  await ada.synced();
+  const ben = await GossipStore.join(link, { account: bens });
+  await ben.synced();
+  await expect.poll(() => ada.members.get(ben.me)?.name).toBe('Ben');
+  return { adas, bens, phrase, ada, ben };
+}
+
+it('lists a store under its latest title on a device that has never opened it', async () => {
+  const { bens, phrase, ada, ben } = await trip();
+  await ada.setTitle('Porto');
+  await expect.poll(() => [ben.title.current, bens.stores.current[0]?.title]).toEqual(['Porto', 'Porto']);
+  await bens.upload();
+  const phone = await Account.signIn({ ...relay.device(), phrase });
+  onTestFinished(() => phone.close());
+  expect(phone.stores.current).toMatchObject([{ title: 'Porto', left: false }]);
+});
+
+it('lists the title of a store that is closed right after it has got one', async () => {
+  const { account } = await signUp('Ada');
+  const store = await GossipStore.open('trip', { account });
+  await store.setTitle('Lisbon').finally(() => store.close());
+  await expect.poll(() => account.stores.current).toMatchObject([{ title: 'Lisbon' }]);
+});
+
+it('puts the title and the inviter into a link, unless that is unwanted', async () => {
+  const { ada } = await trip();
+  await ada.setTitle('Lisbon & <Porto> 🌞');
+  const link = await ada.link({ page: 'https://example.org/#/trips?title=x' });
+  const preview = { title: 'Lisbon & <Porto> 🌞', inviter: 'Ada' };
+  expect([GossipStore.previewLink(link), await GossipStore.readInvitation(link)]).toMatchObject([preview, preview]);
+  expect(GossipStore.previewLink(await ada.link({ preview: false }))).toEqual({});
+  expect(GossipStore.previewLink(await ada.link({ public: true }))).toEqual({ title: preview.title });
+  expect(GossipStore.previewLink('https://example.org/#/trips')).toBeUndefined();
+
+  const [invitation] = link.split('~');
+  const encoded = (value: unknown) => Buffer.from(JSON.stringify(value)).toString('base64url');
+  for (const forged of [
+    '',
+    '%%',
+    link.slice(-9),
+    encoded({}),
+    encoded([{}, 1]),
+    encoded(['x'.repeat(129)]),
+    'A'.repeat(1e6),
+  ]) {
+    expect(GossipStore.previewLink(`${invitation}~${forged}`)).toEqual({});
+    expect((await GossipStore.readInvitation(`${invitation}~${forged}`)).id).toBe(ada.id);
+  }
+});
+
+it('leaves in one call, and joins again', async () => {
+  const { adas, bens, ada, ben } = await trip();
+  void ben.collection('costs').insert({ id: 'last', cents: 1 });
+  await ben.leave();
+  expect([ben.signal.reason.code, bens.stores.current]).toMatchObject(['Forgotten', [{ left: true, hidden: true }]]);
+  await expect.poll(() => ada.members.left.map(({ name }) => name)).toEqual(['Ben']);
+  expect(await ada.collection('costs').get('last')).toMatchObject({ updatedBy: ben.me });
+
+  await ada.members.remove(ben.me);
+  const link = await ada.link();
+  await ada.synced();
+  const again = await GossipStore.join(link, { account: bens });
+  await again.synced();
+  expect([again.status.access, bens.stores.current]).toMatchObject(['writer', [{ left: false, hidden: false }]]);
+  await failure('NotAllowed', () => ada.leave());
+  expect(adas.stores.current).toMatchObject([{ left: false }]);
+});
+
+it('keeps the store while nobody takes its last writes, and completes the leaving later', async () => {
+  const { ben } = await trip();
+  await ben.disconnect();
+  await ben.set('unsent', 1);
+  await failure('UnsavedWrites', () => ben.leave());
+  expect([ben.status.access, await ben.get('unsent')]).toEqual(['writer', 1]);
+  await ben.reconnect();
+  await ben.leave();
+});
+
+it('lets an owner with an account leave a store that has no other member', async () => {
+  const { account } = await signUp('Ada');
+  await (await GossipStore.open('diary', { account })).leave();
+  expect(account.stores.current).toMatchObject([{ left: true }]);
+});
+
+it('keeps the title and the names of removed members through undo, restore, clear and a restart', async () => {
+  const options = { storage: { directory: temporaryFolder() }, relays: [] };
+  const store = await open(options, 'club');
+  const backup = await store.export();
+  await store.setTitle('Chess');
+  expect([store.canUndo, await collections(store)]).toEqual([false, []]);
+  await store.restore(await (await open()).export());
+  const ben = await addMember(store, { name: 'Ben', role: 'writer' });
+  await store.members.remove(ben.me);
+  await ben.close();
+  await store.undo();
+  await store.restore(backup);
+  await store.clear({ everywhere: true });
+  await store.close();
+
+  const reopened = await open(options, 'club');
+  await reopened.members.ready;
+  expect([await reopened.title.ready, reopened.members.get(ben.me)]).toMatchObject([
+    'Chess',
+    { name: 'Ben', role: 'removed' },
+  ]);
+  expect([reopened.members.current.length, reopened.size]).toEqual([1, 0]);
+  await failure('InvalidOptions', () => reopened.setTitle('é'.repeat(65)));
+});
+
+it('lists no title that was refused', async () => {
+  const { ada, ben, bens } = await trip();
+  await ada.members.setRole(ben.me, 'reader');
+  await expect.poll(() => ben.status.access).toBe('reader');
+  await failure('NotAllowed', () => ben.setTitle('Refused'));
+  await bens.upload();
+  expect(bens.stores.current).toMatchObject([{ title: 'Lisbon' }]);
+});
+
+it('tells the other devices of a member that has left why they cannot sync', async () => {
+  const { bens, phrase, ben } = await trip();
+  await bens.upload();
+  const phone = await Account.signIn({ ...relay.device(), phrase });
+  onTestFinished(() => phone.close());
+  const onPhone = await GossipStore.open(ben.name, { account: phone });
+  await onPhone.synced();
+  await onPhone.disconnect();
+  await onPhone.set('unsent', 1);
+  await ben.leave();
+  await onPhone.reconnect();
+  for (const store of [onPhone, await GossipStore.open(ben.name, { account: bens })])
+    expect((await failure('Removed', () => store.synced())).message).toContain('has left');
+  expect(await onPhone.get('unsent')).toBe(1);
+});

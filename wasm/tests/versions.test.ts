@@ -1,0 +1,143 @@
+/** No version of an app gets a row that contradicts its type, and each can find those left out. */
+import { add, defineCollection, defineSchema, typed } from '@gossipstore/core';
+import { createNetwork } from '@gossipstore/core/testing';
+import { expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { fieldsOf } from './cards.js';
+import { member, withRows } from './store.js';
+
+const OLD = defineCollection(typed<{ title: string; tag: string }>());
+const NEW = defineCollection(typed<{ title: string; tags: Set<string> }>(), {
+  defaults: { tags: new Set() },
+  upgrade: { tags: { tag: (tag: string) => new Set([tag.toLowerCase()]) } },
+});
+
+async function twoVersions<A extends { $row: unknown }, B extends { $row: unknown }>(first: A, second: B) {
+  const network = createNetwork({ seed: 1 });
+  onTestFinished(() => network.close());
+  const ada = await network.add('Ada', { schema: defineSchema({ collections: { rows: first } }) });
+  const ben = await network.add('Ben', { schema: defineSchema({ collections: { rows: second } }) });
+  await network.settle();
+  return { network, ada, ben, adas: ada.collection('rows'), bens: ben.collection('rows') };
+}
+
+it.each(['insert', 'insert without the field', 'upsert', 'upsert without the field'])(
+  'the old version leaves out and lists a row of the new one: %s',
+  async (call) => {
+    const { network, ben, adas, bens } = await twoVersions(NEW, OLD);
+    const fields = { title: 'Salad', ...(!call.includes('without') && { tags: new Set(['food']) }) };
+    await (call.startsWith('insert') ? adas.insert({ id: 'b', ...fields }) : adas.upsert('b', fields));
+    await network.settle();
+    expect([await bens.get('b'), await bens.find(), await bens.view().ready, await bens.count()]).toEqual([
+      undefined,
+      [],
+      [],
+      0,
+    ]);
+    expect(ben.status.outdated).toBe(true);
+    expect(await bens.conflicts()).toMatchObject([{ id: 'b', deleted: false, invalid: { values: fields } }]);
+    await bens.update('b', { tag: 'repaired' });
+    expect(await bens.get('b')).toMatchObject({ title: 'Salad', tag: 'repaired' });
+  },
+);
+
+it('an old version with a default shows the row', async () => {
+  const withDefault = defineCollection(typed<{ title: string; tag: string }>(), { defaults: { tag: '' } });
+  const { network, adas, bens } = await twoVersions(NEW, withDefault);
+  await adas.insert({ id: 'b', title: 'Salad' });
+  await network.settle();
+  expect(fieldsOf(await bens.get('b'))).toEqual({ title: 'Salad', tag: '' });
+});
+
+it('an old version learns of a row that its view does not select', async () => {
+  const { network, ben, adas, bens } = await twoVersions(NEW, OLD);
+  bens.view({ where: { tag: 'food' } }).subscribe(() => {});
+  await adas.insert({ title: 'Salad', tags: new Set(['food']) });
+  await network.settle();
+  expect(ben.status.outdated).toBe(true);
+});
+
+it('concurrent operators merge in a row that the new version has inserted', async () => {
+  const { network, ada, ben, adas, bens } = await twoVersions(NEW, NEW);
+  await adas.insert({ id: 'b', title: 'Salad' });
+  await network.settle();
+  network.cut(ada, ben);
+  await Promise.all([adas.update('b', { tags: add('a') }), bens.update('b', { tags: add('b') })]);
+  network.heal();
+  await network.settle();
+  expect(await adas.get('b')).toMatchObject({ tags: new Set(['a', 'b']), conflicts: {} });
+  expect(await adas.conflicts()).toEqual([]);
+});
+
+it('a conflict between versions names the author of each value', async () => {
+  const { network, ada, ben, adas, bens } = await twoVersions(NEW, OLD);
+  await bens.insert({ id: 'a', title: 'Soup', tag: 'food' });
+  await network.settle();
+  await adas.update('a', { tags: new Set(['dinner']) });
+  await network.advance(1_000);
+  await bens.update('a', { tag: 'lunch' });
+  await network.advance(1_000);
+  await adas.update('a', { title: 'Leek soup' });
+  const [first, second] = (await adas.get('a'))?.conflicts.tags ?? [];
+  expect([first?.by, second?.by]).toEqual([ada.me, ben.me]);
+  expect(first?.at).toBeLessThan(second?.at ?? 0);
+});
+
+it('a form of the new version keeps a concurrent edit of the old field', async () => {
+  const { network, adas, bens } = await twoVersions(NEW, OLD);
+  await bens.insert({ id: 'a', title: 'Soup', tag: 'food' });
+  await network.settle();
+  const row = (await adas.get('a')) as typeof NEW.$row;
+  await bens.update('a', { tag: 'lunch' });
+  await network.settle();
+  await adas.update('a', { ...row, tags: new Set(['dinner']) });
+  expect((await adas.get('a'))?.conflicts.tags?.map(({ value }) => [...value])).toEqual([['dinner'], ['lunch']]);
+});
+
+it('sorts by a field with an upgrade', async () => {
+  const store = await member();
+  await store.collection('rows').insertMany(['10', '9', '100'].map((text) => ({ text })));
+  const { rows } = await withRows(
+    store,
+    defineCollection(typed<{ n: number }>(), { upgrade: { n: { text: Number } } }),
+  );
+  await rows.insert({ n: 50 });
+  const numbers = (all: readonly { n: number }[]) => all.map(({ n }) => n);
+  expect(numbers(await rows.find({ orderBy: '-n', limit: 3 }))).toEqual([100, 50, 10]);
+  expect(numbers(await rows.view({ orderBy: 'n', limit: 2 }).ready)).toEqual([9, 10]);
+});
+
+it('leaves out a row whose only value an upgrade cannot convert', async () => {
+  const store = await member();
+  await store.collection('rows').insert({ id: 'r', tag: 5 });
+  const upgrade = { tags: { tag: (tag: string) => [tag.trim()] } };
+  const { rows } = await withRows(store, defineCollection(typed<{ tags: string[] }>(), { upgrade }));
+  expect([await rows.find(), await rows.conflicts()]).toMatchObject([
+    [],
+    [{ id: 'r', invalid: { values: { tag: 5 } } }],
+  ]);
+});
+
+it('lists a row that two valid edits have made invalid', async () => {
+  const span = defineCollection(
+    z.object({ start: z.number(), end: z.number() }).refine(({ start, end }) => start <= end),
+  );
+  const { network, ada, ben, adas, bens } = await twoVersions(span, span);
+  await adas.insert({ id: 'r', start: 9, end: 12 });
+  await network.settle();
+  network.cut(ada, ben);
+  await Promise.all([adas.update('r', { start: 11 }), bens.update('r', { end: 10 })]);
+  network.heal();
+  await network.settle();
+  expect(await adas.conflicts()).toMatchObject([{ id: 'r', invalid: { values: { start: 11, end: 10 } } }]);
+  await adas.update('r', { end: 12 });
+  expect([await adas.count(), await adas.conflicts()]).toEqual([1, []]);
+});
+
+it('shows the output of a validator that accepts a stored value of another type', async () => {
+  const store = await member();
+  await store.collection('rows').insert({ id: 'r', title: { a: 1 }, dates: [0] });
+  const lenient = z.object({ title: z.string().catch(''), dates: z.array(z.coerce.date()) });
+  const { rows } = await withRows(store, defineCollection(lenient));
+  expect(fieldsOf(await rows.get('r'))).toEqual({ title: '', dates: [new Date(0)] });
+});
