@@ -6,7 +6,7 @@ export const title = 'The first visit';
 export const description = `A slow phone follows an invitation, and shows 50 of 200 rows from the mailbox. The line has
 1.6 Mbit/s and a round trip of 150 ms, and each new connection takes two more. The processor is throttled four times,
 and the cache is empty. Vite builds the pages, which are sent with Brotli. The rivals fetch their rows as one file from
-a second server. [The size of the download](download.md) explains the bytes.`;
+a second server, and have a title only then. [The size of the download](download.md) explains the bytes.`;
 export const parts = ['package', 'relay'];
 
 export async function measure(harness) {
@@ -24,12 +24,13 @@ export async function measure(harness) {
     await (await context.newCDPSession(page)).send('Emulation.setCPUThrottlingRate', { rate: 4 });
     line.down = 0;
     await page.goto(addressOf(await line.addPort(sites[name]), { source: name === OURS ? invitation : files }));
-    const { shownAt } = await page.evaluate(() => window.loaded.firstRows());
+    const { shownAt, titledAt } = await page.evaluate(() => window.loaded.firstRows());
     const kilobytes = line.down / 1_000;
     await context.close();
-    return { seconds: shownAt / 1_000, kilobytes };
+    return { seconds: shownAt / 1_000, titleSeconds: titledAt / 1_000, kilobytes };
   });
   return [
+    lower('from the link to the title', 's', visits.titleSeconds, { rival: 'Yjs' }),
     lower('from the link to the first rows', 's', visits.seconds, { rival: 'Yjs' }),
     lower('downloaded', 'KB', visits.kilobytes, { limit: 850 }),
   ];

@@ -10,6 +10,7 @@ start({
   async publish(url, steps, options) {
     const rows = await (await fetch(url)).json();
     store = await GossipStore.open('bench', options);
+    await store.setTitle('Places');
     for (const size = rows.length / steps; rows.length > 0; ) {
       await placesOf(store).insertMany(rows.splice(0, size));
       if (options.mailbox !== false) await store.synced();
@@ -18,7 +19,8 @@ start({
     if (options.mailbox !== false) await store.synced().then(() => store.close());
     return invitation;
   },
-  async open({ source, relays, writesFirst }, show) {
+  async open({ source, relays, writesFirst }, show, showTitle) {
+    if (source && GossipStore.previewLink(source)?.title) showTitle();
     store = await (source ? GossipStore.join(source, { name: 'bench', relays }) : GossipStore.open('bench'));
     if (writesFirst) void store.set('last opened', Date.now());
     placesOf(store)

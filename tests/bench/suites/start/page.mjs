@@ -2,15 +2,21 @@
 
 export const LIMIT = 50;
 
-/** Takes a contender with `open(options, show)`, `count()` and `update(id, fields)`. */
+/** Takes a contender with `open(options, show, showTitle)`, `count()` and `update(id, fields)`. */
 export function start(contender) {
   const longTasks = [0];
   const onTasks = (list) => longTasks.push(...list.getEntries().map(({ duration }) => duration));
   new PerformanceObserver(onTasks).observe({ type: 'longtask' });
   const openedAt = performance.now();
   const firstRows = new Promise((resolve, reject) => {
-    const show = (rows) => rows.length === LIMIT && resolve({ openedAt, shownAt: performance.now(), first: rows[0] });
-    if (location.hash) contender.open(JSON.parse(decodeURIComponent(location.hash.slice(1))), show).catch(reject);
+    let titledAt;
+    const showTitle = () => (titledAt = performance.now());
+    const show = (rows) => {
+      const shownAt = performance.now();
+      if (rows.length === LIMIT) resolve({ openedAt, shownAt, titledAt: titledAt ?? shownAt, first: rows[0] });
+    };
+    if (!location.hash) return;
+    contender.open(JSON.parse(decodeURIComponent(location.hash.slice(1))), show, showTitle).catch(reject);
   });
   window.loaded = {
     wasmBytes: () => 0,
