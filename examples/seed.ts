@@ -6,9 +6,13 @@ interface Sample {
   keys?: Record<string, unknown>;
 }
 
-/** Writes sample data once in the life of a store, so that deleted rows stay deleted. */
+/**
+ * Ends the page's sign of loading, and writes sample data once in the life of a store, so that
+ * deleted rows stay deleted.
+ */
 // biome-ignore lint/suspicious/noExplicitAny: each example has another schema
 export async function seed(store: GossipStore<any>, { rows, keys }: Sample): Promise<void> {
+  document.body.inert = false;
   // An invited device only seems empty: it gets the sample from the others.
   if (!store.status.arrived) return;
   // Of two tabs that start together, the transaction lets only one write.

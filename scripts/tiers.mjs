@@ -50,7 +50,7 @@ const consumers = (pattern) => nodeTests(['tests/e2e/consumers'], { pattern });
 
 const e2e = (...args) => playwright('tests/e2e', ...args);
 const chromium = (...args) => inTurn(e2e('--project=chromium', ...args), e2e('--project=chromium-alone', ...args));
-const APPS = String.raw`board/|\b(example-board|examples|hot-reload|inspector|notes|playground|site)\.spec`;
+const APPS = String.raw`board/|\b(example-board|examples|hot-reload|inspector|notebooks|notes|phrase|playground|site)\.spec`;
 const FIREFOX_IN_GATE = String.raw`(?<!-)\b(tabs|indexeddb|storage|mailbox|direct|offline)\.spec|@firefox`;
 const firefox = (...args) => e2e('--project=firefox', '--workers=1', ...args);
 // Members in Node mostly wait, so three runs fit beside each other.

@@ -26,10 +26,18 @@ const editor = new Editor({
   element: element('editor'),
   extensions: [
     // Collaboration has its own history, which leaves the edits of others alone.
-    StarterKit.configure({ undoRedo: false }),
+    // A trailing node would be a write of a person who only places the cursor.
+    StarterKit.configure({ undoRedo: false, trailingNode: false }),
     Collaboration.configure({ document: doc }),
     CollaborationCaret.configure({ provider: { awareness }, user: user() }),
   ],
+  // Tiptap deletes the blocks and marks that it does not know, such as those of a newer version.
+  enableContentCheck: true,
+  onContentError({ editor, disableCollaboration }) {
+    disableCollaboration();
+    editor.setEditable(false, false);
+    element('outdated').hidden = false;
+  },
 });
 name.oninput = () => editor.commands.updateUser(user());
 element('bold').onclick = () => editor.chain().focus().toggleBold().run();

@@ -69,9 +69,9 @@ function shareNotebook(url, ada, ben) {
 }
 
 async function shareList(url, ada, ben) {
-  await ada.goto(url);
-  // The form of the plain template is there before its store.
-  await ada.getByRole('button', { name: /^GossipStore/ }).waitFor(WAIT);
+  const frameShown = ada.getByText('Opening the list…').waitFor(WAIT);
+  await ada.route('**/*.wasm', (route) => frameShown.then(() => route.continue()));
+  await Promise.all([ada.goto(url), frameShown]);
   await ada.getByLabel('New item').fill('milk');
   await ada.keyboard.press('Enter');
   const link = new Promise((resolve) =>
@@ -83,4 +83,8 @@ async function shareList(url, ada, ben) {
   await ben.getByRole('button', { name: '♥ 0' }).click();
   await expect(ada.getByLabel('milk')).toBeChecked(WAIT);
   await expect(ada.getByRole('button', { name: '♥ 1' })).toBeVisible(WAIT);
+  // The plain address opens Ben's own list, which leads back to the shared one.
+  await ben.goto(url);
+  await ben.getByRole('link', { name: /^Shared list/ }).click(WAIT);
+  await expect(ben.getByLabel('milk')).toBeChecked(WAIT);
 }

@@ -101,7 +101,7 @@ function readTexts(selector) {
 /** Runs in the page, because WebDriver cannot find a control by its name. */
 function markControl(name) {
   document.querySelector('[data-target]')?.removeAttribute('data-target');
-  const root = document.querySelector('dialog') ?? document.querySelector('#app');
+  const root = [...document.querySelectorAll('dialog')].at(-1) ?? document.querySelector('#app');
   const controls = [...root.querySelectorAll('a, button, summary, input, select, [contenteditable=true]')];
   const nameOf = (control) =>
     control.ariaLabel ?? (control.labels?.[0] ?? control.querySelector('b') ?? control).textContent.trim();

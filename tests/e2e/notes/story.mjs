@@ -50,6 +50,7 @@ export class Story {
     await ada.press('Close');
 
     await ben.signUp(link);
+    await ben.shows('dialog q', 'Ada’s notes');
     await ben.press('Join', 'Soup');
     await this.#expectNote(ben);
   }
@@ -180,7 +181,7 @@ export class Story {
     await ben.shows(STATUS, 'View only. Ask the owner to let you edit.');
     await ben.shows('.note button, .ql-editor[contenteditable=true]');
     await ada.shows('li:not([aria-busy]) select', 'reader');
-    await ada.press('Remove Ben');
+    await ada.press('Remove Ben', 'Remove');
     await ada.shows('[aria-label=Members] b', 'Ada');
     await ben.shows(STATUS, 'You were removed. Ask for a new link.');
 

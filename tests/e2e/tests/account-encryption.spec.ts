@@ -1,9 +1,8 @@
 // Encryption at rest: the files of a browser's profile reveal nothing that the person has written.
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import type { AccountTab } from '../account-tab.ts';
 import { expect, test } from '../devices.ts';
 import { killBrowser } from '../processes.ts';
+import { filesWith } from '../profile.ts';
 import { chromiumOnly } from '../world.ts';
 
 /**
@@ -37,21 +36,8 @@ test.beforeEach(({ browsers }) => chromiumOnly(browsers));
 
 /** Returns the names of the canaries that any file in a folder contains. */
 function findCanaries(folder: string): string[] {
-  const entries = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-  const files = entries.flatMap(({ parentPath, name }) => {
-    try {
-      return [Buffer.concat([Buffer.from(name), readFileSync(join(parentPath, name))])];
-    } catch (error) {
-      // A running browser deletes temporary files.
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-      throw error;
-    }
-  });
-  const isFound = (canary: string) =>
-    // The end of a block may cut one half. Chromium writes UTF-16 in both byte orders.
-    [canary.slice(0, 8), canary.slice(8)]
-      .flatMap((half) => [half, [...half].join('\0')])
-      .some((needle) => files.some((file) => file.includes(needle)));
+  // The end of a block may cut one half.
+  const isFound = (canary: string) => filesWith(folder, [canary.slice(0, 8), canary.slice(8)]).length > 0;
   return Object.entries(CANARIES).flatMap(([name, canary]) => (isFound(canary) ? [name] : []));
 }
 

@@ -1,6 +1,7 @@
 // The small examples, each used by two people.
 import type { Page } from '@playwright/test';
 import { replace, test } from '../example.ts';
+import { asNodeMember } from '../node-member.ts';
 import { expect } from '../world.ts';
 
 test('chat: messages arrive, and others see who is typing', { tag: '@gate' }, async ({ openExample }) => {
@@ -93,6 +94,38 @@ test('document: two people format one text, online and offline', { tag: '@gate' 
     await expect(page.locator('strong')).toHaveText('world!');
   }
 });
+
+for (const [kind, edit] of Object.entries({
+  block: "const block = new Y.XmlElement('callout'); block.push([new Y.XmlText('Door code')]); page.push([block]);",
+  mark: "page.get(1).get(0).insert(0, 'Door code', { highlight: {} });",
+})) {
+  test(`document: opening a text with an unknown ${kind} changes nothing`, { tag: '@gate' }, async ({
+    openExample,
+  }) => {
+    const { ann, follow } = await openExample('document');
+    await ann.getByRole('heading').waitFor();
+    const ben = await follow();
+    await ben.getByText('Sunday is still open').click();
+    const link = (await ann.evaluate(() => window.copied)) as string;
+    const schema =
+      'core.defineSchema({ collections: { pages: core.defineCollection(core.typed(), { docs: { body: yjs } }) } })';
+    const newerVersion = (script: string) =>
+      asNodeMember(
+        link,
+        `const { doc, close } = await (await store.collection('pages').get('main')).body.open();
+        const page = doc.getXmlFragment('default');
+        ${script}
+        console.log(page.toString());
+        await close();`,
+        schema,
+      );
+    const written = await newerVersion(edit);
+    for (const page of [ann, ben]) await expect(page.getByRole('alert')).toContainText('needs a newer version');
+    await ben.reload();
+    await expect(ben.getByRole('alert')).toContainText('needs a newer version');
+    expect([written, await newerVersion('')]).toEqual([expect.stringContaining('Door code'), written]);
+  });
+}
 
 /** Returns the shapes of a whiteboard, by copying all of them. */
 async function shapesOf(page: Page): Promise<unknown> {

@@ -1,43 +1,10 @@
 // The template `notes`, as the site runs it.
-import type { BrowserContext, BrowserContextOptions, Locator, Page } from '@playwright/test';
+import type { Locator, Page } from '@playwright/test';
 import { expectAccessible, SMALL_PHONE } from '../board.ts';
-import { Deployment } from '../notes/deployment.mjs';
-import { Device } from '../notes/device.mjs';
-import { PlaywrightDriver } from '../notes/playwright-driver.mjs';
+import type { Device } from '../notes/device.mjs';
+import { test } from '../notes/fixtures.ts';
 import { Story } from '../notes/story.mjs';
-import { test as base, chromiumOnly, expect, PEER_LEFT_EARLY, RELAY_NOT_REACHED } from '../world.ts';
-
-interface Fixtures {
-  deployment: Deployment;
-  /** Opens a browser profile. An uncaught error in it fails the test. */
-  open(name: string, options?: BrowserContextOptions): Promise<Device>;
-}
-
-const EXPECTED_ERRORS = [RELAY_NOT_REACHED, PEER_LEFT_EARLY, /this member was removed/];
-
-const test = base.extend<Fixtures>({
-  // biome-ignore lint/correctness/noEmptyPattern: Playwright reads a fixture's needs from its pattern.
-  deployment: async ({}, use) => {
-    const deployment = new Deployment();
-    await deployment.start();
-    await use(deployment);
-    await deployment.destroy();
-  },
-  open: async ({ newContext }, use) => {
-    const contexts: BrowserContext[] = [];
-    const errors: string[] = [];
-    await use(async (name, options) => {
-      const context = await newContext(options);
-      contexts.push(context);
-      // `Device` retries a replaced control only after the action has timed out.
-      context.setDefaultTimeout(30_000);
-      context.on('weberror', (event) => errors.push(`${name}: ${event.error()}`));
-      return new Device(name, new PlaywrightDriver(await context.newPage()));
-    });
-    for (const context of contexts) await context.close();
-    expect(errors.filter((error) => !EXPECTED_ERRORS.some((pattern) => pattern.test(error)))).toEqual([]);
-  },
-});
+import { chromiumOnly, expect } from '../world.ts';
 
 test('two people share a notebook, edit it offline, and restore a deleted note', async ({ deployment, open }) => {
   const story = new Story(deployment, await open('Ada'), await open('Ben'));
@@ -225,12 +192,9 @@ test.describe(() => {
       await page.goto(deployment.url);
       await check('Notes that stay yours');
       await type('Your name', 'Ada\n');
-      const phrase = await ada.read('.phrase');
-      await page.reload();
-      await check(phrase);
+      await check(await ada.read('.phrase'));
       await type('I have written them down', ' \n');
       await check('Things to try');
-      expect(await page.evaluate(() => JSON.stringify(localStorage))).not.toContain(phrase);
 
       await back();
       await press('Share');
@@ -245,7 +209,8 @@ test.describe(() => {
 
       await press('New note');
       await expect(page.getByLabel('Title')).toBeFocused();
-      await keyboard.type('Soup');
+      await keyboard.type('Soup\n');
+      await expect(page.getByLabel('Text', { exact: true })).toBeFocused();
       await press('Bold');
       await expect(page.getByLabel('Text', { exact: true })).toBeFocused();
       await keyboard.type('Leeks');

@@ -10,6 +10,7 @@ import { JoinDialog } from './notebook/join-dialog';
 import { NotebookList } from './notebook/notebook-list';
 import { NotebookPane } from './notebook/notebook-pane';
 import { SearchResults } from './notebook/search-results';
+import { Boundary } from './ui/boundary';
 import { Pending } from './ui/problem';
 import { useRoute } from './ui/route';
 
@@ -18,7 +19,7 @@ export function Workspace({ account }: { account: Account }) {
   const [query, setQuery] = useState('');
 
   // All notebooks stay open, so that they sync and can be searched.
-  const { data: listed = [] } = useView(account.stores);
+  const listed = useView(account.stores).data?.filter(({ left }) => !left) ?? [];
   const names = listed.map(({ name }) => name);
   const opened = useStore(names, (name) => openNotebook(account, name));
   const entries = listed.map((entry, index) => ({ ...entry, ...opened[index] }));
@@ -45,7 +46,7 @@ export function Workspace({ account }: { account: Account }) {
     if (!current)
       return <p className="empty">Choose a notebook, or create one. To open somebody else’s, ask them to share it.</p>;
     if (!notebook) return <Pending error={current.error} />;
-    return <NotebookPane key={current.id} account={account} notebook={notebook} isArchived={current.hidden} />;
+    return <NotebookPane account={account} notebook={notebook} entry={current} />;
   }
 
   return (
@@ -64,20 +65,26 @@ export function Workspace({ account }: { account: Account }) {
             onChange={({ target }) => setQuery(target.value)}
           />
         </label>
-        <NotebookList account={account} entries={entries} current={current?.id} onChoose={() => setQuery('')} />
+        <NotebookList account={account} stores={listed} current={current?.id} onChoose={() => setQuery('')} />
         <AccountMenu account={account} />
       </header>
       <main>
         <h1 className="visually-hidden">Notes</h1>
         <AccountBanner account={account} />
-        <div className="list">{renderList()}</div>
+        <div className="list">
+          <Boundary key={`${current?.id} ${query !== ''}`} subject="notebook">
+            {renderList()}
+          </Boundary>
+        </div>
         {notebook && route.note ? (
-          <NotePane key={notebook.id + route.note} notebook={notebook} id={route.note} />
+          <Boundary key={notebook.id + route.note} subject="note">
+            <NotePane notebook={notebook} id={route.note} />
+          </Boundary>
         ) : (
           <p className="empty no-note">Choose a note from the list.</p>
         )}
       </main>
-      {route.isInvitation && <JoinDialog account={account} />}
+      {route.invitation && <JoinDialog account={account} invitation={route.invitation} />}
     </div>
   );
 }

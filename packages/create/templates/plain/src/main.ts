@@ -1,4 +1,4 @@
-import { addItem, invite, list } from './store';
+import { addItem, invite, list, store } from './store';
 
 function element(tag: string, properties: Partial<HTMLInputElement>, ...children: (Node | string)[]) {
   const element = document.createElement(tag);
@@ -9,6 +9,11 @@ function element(tag: string, properties: Partial<HTMLInputElement>, ...children
 
 document.querySelector('#invite')?.addEventListener('click', invite);
 document.querySelector('form')?.addEventListener('submit', addItem);
+document.querySelector('#app')?.removeAttribute('hidden');
+
+const showArrival = () => document.querySelector('#waiting')?.toggleAttribute('hidden', store.status.arrived);
+store.addEventListener('status', showArrival);
+showArrival();
 
 list.view.subscribe((items) => {
   const lines = items.map(({ id, text, done, likes }) => {

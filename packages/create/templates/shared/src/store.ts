@@ -1,12 +1,16 @@
 import { GossipStore } from '@gossipstore/core';
+import { showOtherLists, whileOpening } from './frame';
 import { listOf, schema } from './list';
 
 // `npm run dev` starts a relay and sets this variable.
 const relay: string | undefined = import.meta.env.VITE_RELAY;
 
 /** The store of the invitation in the page's address, or else the visitor's own. */
-export const store = await GossipStore.openLink(location, { name: 'list', relays: relay ? [relay] : [], schema });
+export const store = await whileOpening(
+  GossipStore.openLink(location, { name: 'list', relays: relay ? [relay] : [], schema }),
+);
 export const list = listOf(store);
+void showOtherLists(store.name, 'list');
 
 export async function invite() {
   if (relay) prompt('Open this link in another browser, or in a private window:', await store.link());

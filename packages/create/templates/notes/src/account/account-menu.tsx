@@ -1,10 +1,9 @@
-import { GossipStoreError } from '@gossipstore/core';
 import type { Account } from '@gossipstore/core/account';
-import { useState } from 'react';
 import { Avatar } from '../ui/avatar';
 import { DialogButton } from '../ui/dialog';
 import { Form } from '../ui/form';
 import { hrefOf } from '../ui/route';
+import { AddDevice } from './add-device';
 import { LockOut } from './lock-out';
 
 export function AccountMenu({ account }: { account: Account }) {
@@ -22,7 +21,9 @@ export function AccountMenu({ account }: { account: Account }) {
     >
       {() => (
         <>
-          <p>To add a device, open this app there and sign in with your recovery phrase.</p>
+          <DialogButton label="Add a device" heading="Add a device">
+            {() => <AddDevice account={account} />}
+          </DialogButton>
           <h3>Lost a device?</h3>
           <LockOut account={account} />
           <h3>Leaving this device?</h3>
@@ -34,26 +35,15 @@ export function AccountMenu({ account }: { account: Account }) {
 }
 
 function SignOut({ account }: { account: Account }) {
-  const [hasUnsaved, setHasUnsaved] = useState(false);
-
-  async function signOut(options?: { discard: true }) {
-    try {
-      await account.signOut(options);
-      location.replace(hrefOf());
-    } catch (error) {
-      setHasUnsaved(error instanceof GossipStoreError && error.code === 'UnsavedWrites');
-      throw error;
-    }
-  }
-
+  const signOut = (discard: boolean) => account.signOut({ discard }).then(() => location.replace(hrefOf()));
   return (
-    <>
-      <Form submit="Sign out" tone="plain" onSubmit={() => signOut()}>
-        <p>Your notes are deleted from this device. Only your recovery phrase brings them back.</p>
-      </Form>
-      {hasUnsaved && (
-        <Form submit="Sign out and lose these changes" tone="danger" onSubmit={() => signOut({ discard: true })} />
-      )}
-    </>
+    <Form
+      submit="Sign out"
+      tone="plain"
+      onSubmit={(_, isForced) => signOut(isForced)}
+      force={{ after: 'UnsavedWrites', label: 'Sign out and lose these changes' }}
+    >
+      <p>Your notes are deleted from this device. Only your recovery phrase brings them back.</p>
+    </Form>
   );
 }

@@ -6,8 +6,8 @@ import { Form, PhraseField } from '../ui/form';
 export function LockOut({ account, resume }: { account: Account; resume?: boolean }) {
   const [isDone, setDone] = useState(false);
 
-  async function lockOut(phrase: string) {
-    const { failed } = await account.signOutOthers({ phrase, resume });
+  async function lockOut(phrase: string, force: boolean) {
+    const { failed } = await account.signOutOthers({ phrase, resume, force });
     if (failed.length > 0) throw failed[0].error;
     setDone(true);
   }
@@ -17,7 +17,12 @@ export function LockOut({ account, resume }: { account: Account; resume?: boolea
       Your other devices are locked out. Now check your notebooks and their members: a thief may have added some.
     </p>
   ) : (
-    <Form submit="Lock out other devices" tone="danger" onSubmit={({ phrase }) => lockOut(phrase)}>
+    <Form
+      submit="Lock out other devices"
+      tone="danger"
+      onSubmit={({ phrase }, isForced) => lockOut(phrase, isForced)}
+      force={{ after: 'MailboxUnreachable', label: 'Go on without the silent relays' }}
+    >
       <p>Your other devices stop syncing until you enter the phrase there. They keep the notes that they have.</p>
       <PhraseField />
     </Form>

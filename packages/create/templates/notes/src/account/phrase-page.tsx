@@ -5,15 +5,22 @@ import { addWelcomeNote, WELCOME_NOTE } from '../note/welcome';
 import { Form } from '../ui/form';
 import { hrefOf, useRoute } from '../ui/route';
 
-const STORAGE_KEY = 'notes: unconfirmed phrase';
+/** Only this mark is stored. The phrase never is, because deleted values stay in a browser's files. */
+const UNCONFIRMED = 'notes: the phrase is unconfirmed';
 
-/** Keeps the only copy of a new phrase, also across a reload, until the person has saved it. */
+/** Keeps the only copy of a new phrase in memory, until the person has written it down. */
 export function useUnconfirmedPhrase() {
-  const [phrase, setPhrase] = useState(() => localStorage.getItem(STORAGE_KEY));
+  // `null`: nothing is to be confirmed. Empty: the page was closed before that.
+  const [phrase, setPhrase] = useState(() => localStorage.getItem(UNCONFIRMED));
   useEffect(
-    () => (phrase ? localStorage.setItem(STORAGE_KEY, phrase) : localStorage.removeItem(STORAGE_KEY)),
+    () => (phrase === null ? localStorage.removeItem(UNCONFIRMED) : localStorage.setItem(UNCONFIRMED, '')),
     [phrase],
   );
+  useEffect(() => {
+    const warn = (event: Event) => phrase && event.preventDefault();
+    addEventListener('beforeunload', warn);
+    return () => removeEventListener('beforeunload', warn);
+  }, [phrase]);
   return [phrase, setPhrase] as const;
 }
 
@@ -26,15 +33,27 @@ export function PhrasePage({
   phrase: string;
   onConfirmed(): void;
 }) {
-  const { isInvitation } = useRoute();
+  const { invitation } = useRoute();
 
   async function start() {
-    if (!isInvitation && account.stores.current.length === 0) {
+    if (!invitation && account.stores.current.length === 0) {
       location.replace(hrefOf(await createNotebook(account, `${account.name}’s notes`, addWelcomeNote), WELCOME_NOTE));
     }
     onConfirmed();
   }
 
+  if (!phrase) {
+    return (
+      <main className="sheet stack">
+        <h1>Do you have your recovery phrase?</h1>
+        <p>
+          This page was closed while it showed the twelve words. They are stored nowhere, so it cannot show them again.
+        </p>
+        <Form submit="No, start again" onSubmit={() => account.signOut({ discard: true }).then(onConfirmed)} />
+        <Form submit="Yes, open my notes" tone="plain" onSubmit={start} />
+      </main>
+    );
+  }
   return (
     <main className="sheet stack">
       <h1>Your recovery phrase</h1>

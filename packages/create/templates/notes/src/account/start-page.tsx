@@ -3,10 +3,11 @@ import { useState } from 'react';
 import { accountOptions } from '../data/account';
 import cover from '../note/welcome.webp';
 import { Field, Form, PhraseField } from '../ui/form';
+import { InvitationText } from '../ui/invitation';
 import { useRoute } from '../ui/route';
 
 export function StartPage({ onPhrase }: { onPhrase(phrase: string | null): void }) {
-  const { isInvitation } = useRoute();
+  const { invitation } = useRoute();
   const [isNew, setNew] = useState(true);
 
   async function signUp(name: string) {
@@ -22,7 +23,7 @@ export function StartPage({ onPhrase }: { onPhrase(phrase: string | null): void 
   return (
     <main className="sheet stack">
       <img className="cover" src={cover} alt="" />
-      <h1>{isInvitation ? 'You are invited to a notebook' : 'Notes that stay yours'}</h1>
+      <h1>{invitation ? <InvitationText {...invitation} /> : 'Notes that stay yours'}</h1>
       <p>Write alone or together, online or not. You need no email address, and no server can read your notes.</p>
       {!accountOptions.relays && (
         <p className="problem">
@@ -31,11 +32,12 @@ export function StartPage({ onPhrase }: { onPhrase(phrase: string | null): void 
       )}
       {isNew ? (
         <Form key="new" submit="Create account" onSubmit={({ name }) => signUp(name)}>
-          <Field label="Your name" name="name" autoComplete="given-name" maxLength={40} />
+          <Field label="Your name" name="name" autoComplete="given-name" maxLength={32} />
         </Form>
       ) : (
         <Form submit="Sign in" onSubmit={({ phrase }) => signIn(phrase)}>
           <PhraseField />
+          <p>Or open your account on your other device, press “Add a device”, and scan its code.</p>
         </Form>
       )}
       <button type="button" className="link" onClick={() => setNew(!isNew)}>

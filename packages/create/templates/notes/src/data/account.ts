@@ -6,23 +6,24 @@ import { relays } from './relays';
 /** The scope keeps this account apart from those of other apps at the same origin. */
 export const accountOptions = { relays, scope: 'notes' };
 
+/** These errors have a place of their own on the screen. */
+const SHOWN_ELSEWHERE = ['SignedOut', 'AwaitingApproval', 'InvitationEnded', 'InvalidRow', 'Forgotten'];
+
 export async function openNotebook(account: Account, name: string): Promise<Notebook> {
   const notebook = await GossipStore.open(name, { account, relays, schema });
-  // A sign-out is no failure. The account's status shows it.
-  notebook.addEventListener('error', ({ error }) => error.code === 'SignedOut' || reportError(error));
+  notebook.addEventListener('error', ({ error }) => SHOWN_ELSEWHERE.includes(error.code) || reportError(error));
   return notebook;
 }
 
 /** Adds a notebook to the account, and returns its id. */
 export async function createNotebook(account: Account, title: string, fill?: (notebook: Notebook) => Promise<void>) {
-  const notebook = await openNotebook(account, `notebook ${Date.now()}`);
-  try {
-    await notebook.set('title', title);
+  const notebook = await openNotebook(account, crypto.randomUUID());
+  const prepare = async () => {
     await fill?.(notebook);
-    return notebook.id;
-  } finally {
-    await notebook.close();
-  }
+    await notebook.setTitle(title);
+  };
+  await prepare().finally(() => notebook.close());
+  return notebook.id;
 }
 
 /** Adds the notebook of an invitation to the account, and returns its id. */

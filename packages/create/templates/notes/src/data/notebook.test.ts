@@ -1,6 +1,6 @@
 import { createNetwork } from '@gossipstore/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
-import { deleteForever, notesOf, photosOf, schema } from './notebook';
+import { deleteForever, findDamaged, notesOf, photosOf, repair, schema } from './notebook';
 
 async function shareNote() {
   const network = createNetwork({ seed: 1 });
@@ -35,4 +35,15 @@ test('deleting a note forever deletes its photos, too', async () => {
 
   expect(await notesOf(ben).ready).toEqual([]);
   expect(await photosOf(ben, id).ready).toEqual([]);
+});
+
+test('a value of a wrong type costs one note, until that is repaired', async () => {
+  const { network, ada } = await shareNote();
+  const modified = await network.add('a modified app');
+  await modified.collection('notes').insert({ id: 'bad', title: { a: 1 } });
+  await network.settle();
+
+  expect(await notesOf(ada).ready).toMatchObject([{ title: 'Soup' }]);
+  await repair(ada, await findDamaged(ada));
+  expect(await ada.collection('notes').count()).toBe(2);
 });

@@ -1,25 +1,20 @@
-import {
-  defineCollection,
-  defineSchema,
-  type GossipStore,
-  type Status,
-  type StoredFile,
-  typed,
-} from '@gossipstore/core';
+import { defineCollection, defineSchema, type GossipStore, type Status } from '@gossipstore/core';
 import { yjs } from '@gossipstore/core/yjs';
 import { Doc } from 'yjs';
+import * as z from 'zod/mini';
 
+// Any writer can store any value, so the fields are validated. A row that does not fit is left out.
 // Deleting a row would win over a concurrent edit. A note in the trash keeps such edits.
-const notes = defineCollection(typed<{ title: string; isTrashed: boolean }>(), {
+const notes = defineCollection(z.object({ title: z.string(), isTrashed: z.boolean() }), {
   docs: { body: yjs },
   defaults: { title: '', isTrashed: false },
 });
 
 // With a row for each photo, two people can add photos at the same time.
-const photos = defineCollection(typed<{ note: string; file: StoredFile }>());
+const photos = defineCollection(z.object({ note: z.string(), file: z.file() }));
 
 /** Each notebook is a store, because a store is the unit of sharing. */
-export const schema = defineSchema({ collections: { notes, photos }, keys: typed<{ title: string }>() });
+export const schema = defineSchema({ collections: { notes, photos } });
 
 export type Notebook = GossipStore<typeof schema>;
 export type Note = typeof notes.$row;
@@ -38,6 +33,17 @@ export function newBody(delta: object[] = [{ insert: '\n' }]): Doc {
   const doc = new Doc();
   doc.getText().applyDelta(delta);
   return doc;
+}
+
+/** Returns the ids of the notes that are left out, because a value of theirs has a wrong type. */
+export async function findDamaged(notebook: Notebook): Promise<string[]> {
+  return (await notebook.collection('notes').conflicts()).filter(({ invalid }) => invalid).map(({ id }) => id);
+}
+
+/** Brings such notes back, with their text and their photos. */
+export function repair(notebook: Notebook, ids: readonly string[]): Promise<void> {
+  const changes = { title: 'Repaired note', isTrashed: false };
+  return notebook.collection('notes').updateMany(ids.map((id) => [id, changes]));
 }
 
 /** Deletes a note with its text and its photos, for all members. */

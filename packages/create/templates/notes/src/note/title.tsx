@@ -1,9 +1,17 @@
 import { useField } from '@gossipstore/core/react';
+import type { KeyboardEvent } from 'react';
 import { type Note, type Notebook, nameOf } from '../data/notebook';
 
 /** A new note begins with its title. */
 function focusIfEmpty(input: HTMLInputElement | null) {
   if (input?.value === '') input.focus();
+}
+
+function moveToText(event: KeyboardEvent<HTMLElement>) {
+  if (event.key !== 'Enter' || event.nativeEvent.isComposing) return;
+  // Otherwise the key would also begin a line there.
+  event.preventDefault();
+  event.currentTarget.closest('article')?.querySelector<HTMLElement>('[role=textbox]')?.focus();
 }
 
 export function Title({ notebook, note, isEditable }: { notebook: Notebook; note: Note; isEditable: boolean }) {
@@ -17,6 +25,7 @@ export function Title({ notebook, note, isEditable }: { notebook: Notebook; note
         placeholder="Untitled"
         readOnly={!isEditable}
         ref={focusIfEmpty}
+        onKeyDown={moveToText}
         {...field}
       />
       {isEditable && note.conflicts.title && (

@@ -1,5 +1,4 @@
 import type { Account, AccountStore } from '@gossipstore/core/account';
-import { type Live, useView } from '@gossipstore/core/react';
 import { Book, Plus } from 'lucide-react';
 import { createNotebook } from '../data/account';
 import type { Notebook } from '../data/notebook';
@@ -7,31 +6,32 @@ import { DialogButton } from '../ui/dialog';
 import { Field, Form } from '../ui/form';
 import { hrefOf } from '../ui/route';
 
-type Entry = AccountStore & Live<Notebook>;
-
 interface Props {
   account: Account;
-  entries: Entry[];
+  stores: readonly AccountStore[];
   current: string | undefined;
   onChoose(): void;
 }
 
-export function NotebookList({ account, entries, current, onChoose }: Props) {
-  const archived = entries.filter(({ hidden }) => hidden);
-  const toLink = ({ id, name, data, error }: Entry) => (
+export function NotebookList({ account, stores, current, onChoose }: Props) {
+  const archived = stores.filter(({ hidden }) => hidden);
+  const toLink = ({ id, name, title }: AccountStore) => (
     <a key={name} className="item" href={hrefOf(id)} aria-current={id === current} onClick={onChoose}>
-      <Book /> {error ? 'Unavailable' : <NotebookTitle notebook={data} />}
+      <Book /> {title || 'Untitled'}
     </a>
   );
 
-  async function create(title: string) {
-    location.assign(hrefOf(await createNotebook(account, title)));
+  async function create(title: string, backup: unknown) {
+    const fill = async (notebook: Notebook) => {
+      if (backup instanceof File && backup.name) await notebook.import(backup);
+    };
+    location.assign(hrefOf(await createNotebook(account, title, fill)));
     onChoose();
   }
 
   return (
     <nav aria-label="Notebooks">
-      {entries.filter(({ hidden }) => !hidden).map(toLink)}
+      {stores.filter(({ hidden }) => !hidden).map(toLink)}
       <DialogButton
         className="item quiet"
         heading="New notebook"
@@ -42,8 +42,9 @@ export function NotebookList({ account, entries, current, onChoose }: Props) {
         }
       >
         {(close) => (
-          <Form submit="Create" onSubmit={({ title }) => create(title).then(close)}>
-            <Field label="Name" name="title" maxLength={60} />
+          <Form submit="Create" onSubmit={({ title, backup }) => create(title, backup).then(close)}>
+            <Field label="Name" name="title" maxLength={40} />
+            <Field label="Start from an export (optional)" name="backup" type="file" required={false} />
           </Form>
         )}
       </DialogButton>
@@ -55,10 +56,4 @@ export function NotebookList({ account, entries, current, onChoose }: Props) {
       )}
     </nav>
   );
-}
-
-export function NotebookTitle({ notebook }: { notebook: Notebook | undefined }) {
-  const { data, loading, error } = useView(notebook?.view('title'));
-  if (error) return 'Unavailable';
-  return loading ? 'Loading…' : data || 'Untitled';
 }

@@ -1,39 +1,43 @@
-import type { Account } from '@gossipstore/core/account';
+import type { Account, AccountStore } from '@gossipstore/core/account';
 import { useStatus, useView } from '@gossipstore/core/react';
-import { Ellipsis, SquarePen } from 'lucide-react';
+import { SquarePen } from 'lucide-react';
 import { canEdit, type Note, type Notebook, newBody, notesOf } from '../data/notebook';
-import { DialogButton } from '../ui/dialog';
-import { Field, Form } from '../ui/form';
+import { Boundary } from '../ui/boundary';
 import { Pending } from '../ui/problem';
 import { hrefOf } from '../ui/route';
+import { DamagedNotes } from './damaged-notes';
 import { NoteCard } from './note-card';
-import { NotebookTitle } from './notebook-list';
+import { SettingsButton } from './settings-button';
 import { ShareButton } from './share-button';
-import { SyncStatus } from './sync-status';
+import { hasNoAccess, SyncStatus } from './sync-status';
 
 interface Props {
   account: Account;
   notebook: Notebook;
-  isArchived: boolean;
+  entry: AccountStore;
 }
 
 export function NotebookPane(props: Props) {
-  const { notebook } = props;
-  const isEditable = canEdit(useStatus(notebook));
+  const { notebook, entry } = props;
+  const status = useStatus(notebook);
+  const isEditable = canEdit(status);
   const { data: notes, error } = useView(notesOf(notebook));
   const { data: trash = [] } = useView(notesOf(notebook, { isTrashed: true }));
-  const toCard = (note: Note) => <NoteCard key={note.id} notebook={notebook} note={note} />;
+  const toCard = (note: Note) => (
+    <Boundary key={note.id} subject="note">
+      <NoteCard notebook={notebook} note={note} />
+    </Boundary>
+  );
   const addNote = () =>
     location.assign(hrefOf(notebook.id, notebook.collection('notes').insert({ body: newBody() }).id));
   return (
     <>
       <div className="row">
-        <h2 className="grow">
-          <NotebookTitle notebook={notebook} />
-        </h2>
-        <SettingsButton {...props} isEditable={isEditable} />
+        <h2 className="grow">{entry.title || 'Untitled'}</h2>
+        <SettingsButton {...props} />
       </div>
       <SyncStatus notebook={notebook} />
+      <DamagedNotes notebook={notebook} isEditable={isEditable} />
       <div className="row actions">
         {isEditable && (
           <button type="button" className="button primary" onClick={addNote}>
@@ -42,7 +46,7 @@ export function NotebookPane(props: Props) {
         )}
         <ShareButton notebook={notebook} />
       </div>
-      {notes ? <ul aria-label="Notes">{notes.map(toCard)}</ul> : <Pending error={error} />}
+      {notes ? <ul aria-label="Notes">{notes.map(toCard)}</ul> : !hasNoAccess(status) && <Pending error={error} />}
       {notes?.length === 0 && <p className="empty">No notes yet. {isEditable && 'Press “New note” to write one.'}</p>}
       {trash.length > 0 && (
         <details>
@@ -51,29 +55,5 @@ export function NotebookPane(props: Props) {
         </details>
       )}
     </>
-  );
-}
-
-function SettingsButton({ account, notebook, isArchived, isEditable }: Props & { isEditable: boolean }) {
-  const { data: title } = useView(notebook.view('title'));
-  return (
-    <DialogButton className="icon" aria-label="Notebook settings" label={<Ellipsis />} heading="Notebook settings">
-      {(close) => (
-        <>
-          {isEditable && (
-            <Form submit="Rename" onSubmit={({ title }) => notebook.set('title', title).then(close)}>
-              <Field label="Name" name="title" defaultValue={title} maxLength={60} />
-            </Form>
-          )}
-          <Form
-            submit={isArchived ? 'Unarchive' : 'Archive'}
-            tone="plain"
-            onSubmit={() => account.hide(notebook.name, !isArchived).then(close)}
-          >
-            <p>The archive tidies up your own list. It changes nothing for other members.</p>
-          </Form>
-        </>
-      )}
-    </DialogButton>
   );
 }

@@ -8,7 +8,7 @@ import { DialogButton } from '../ui/dialog';
 import { Field, Form, useAction } from '../ui/form';
 import { Problem } from '../ui/problem';
 
-const ROLES = { reader: 'Can view', writer: 'Can edit', admin: 'Admin', left: 'Has left' };
+const ROLES = { reader: 'Can view', writer: 'Can edit', admin: 'Admin', left: 'Has left', removed: 'Removed' };
 const AVATARS_MAX = 3;
 
 export function ShareButton({ notebook }: { notebook: Notebook }) {
@@ -27,9 +27,10 @@ export function ShareButton({ notebook }: { notebook: Notebook }) {
         {() => (
           <>
             {isAdmin ? <Invite notebook={notebook} /> : <p>To invite somebody, ask the owner or an admin.</p>}
+            {isAdmin && <Waiting notebook={notebook} />}
             <h3>Members</h3>
             <ul aria-label="Members">
-              {members.map((member) => (
+              {[...members, ...(isAdmin ? notebook.members.left : [])].map((member) => (
                 <MemberRow key={member.id} notebook={notebook} member={member} />
               ))}
             </ul>
@@ -73,6 +74,32 @@ function Invite({ notebook }: { notebook: Notebook }) {
   );
 }
 
+/** Anybody who once had a link can appear here, so the admin compares the person's code. */
+function Waiting({ notebook: { members } }: { notebook: Notebook }) {
+  const { error, run } = useAction();
+  if (members.waiting.length === 0) return null;
+  return (
+    <>
+      <h3>Waiting</h3>
+      <p>Their link had ended. Ask each person for the code that their device shows.</p>
+      <ul aria-label="Waiting">
+        {members.waiting.map(({ id }) => (
+          <li key={id} className="row">
+            <code className="grow">{id}</code>
+            <button type="button" className="button" onClick={() => run(() => members.remove(id))}>
+              Decline
+            </button>
+            <button type="button" className="button" onClick={() => run(() => members.setRole(id, 'reader'))}>
+              Let them view
+            </button>
+          </li>
+        ))}
+      </ul>
+      <Problem error={error} />
+    </>
+  );
+}
+
 function MemberRow({ notebook, member }: { notebook: Notebook; member: Member }) {
   const { members, me } = notebook;
   const { isBusy, error, run } = useAction();
@@ -82,29 +109,38 @@ function MemberRow({ notebook, member }: { notebook: Notebook; member: Member })
       <div className="row">
         <Avatar name={name} />
         <b className="grow">{name}</b>
-        {member.canChange ? (
-          <>
-            <select
-              aria-label={`Role of ${name}`}
-              value={member.role}
-              onChange={({ target }) => run(() => members.setRole(member.id, target.value as MemberRole))}
-            >
-              <option value="reader">{ROLES.reader}</option>
-              <option value="writer">{ROLES.writer}</option>
-              {members.get(me)?.isOwner && <option value="admin">{ROLES.admin}</option>}
-            </select>
-            <button
-              type="button"
-              className="icon"
-              aria-label={`Remove ${name}`}
-              title="Remove"
-              onClick={() => run(() => members.remove(member.id))}
-            >
-              <UserMinus />
-            </button>
-          </>
+        {member.canChange && member.role !== 'left' ? (
+          <select
+            aria-label={`Role of ${name}`}
+            value={member.role}
+            onChange={({ target }) => run(() => members.setRole(member.id, target.value as MemberRole))}
+          >
+            <option value="reader">{ROLES.reader}</option>
+            <option value="writer">{ROLES.writer}</option>
+            {members.get(me)?.isOwner && <option value="admin">{ROLES.admin}</option>}
+          </select>
         ) : (
           <small>{member.isOwner ? 'Owner' : ROLES[member.role]}</small>
+        )}
+        {member.canChange && (
+          <DialogButton
+            className="icon"
+            aria-label={`Remove ${name}`}
+            title="Remove"
+            label={<UserMinus />}
+            heading={`Remove ${name}?`}
+          >
+            {() => (
+              <Form
+                submit="Remove"
+                tone="danger"
+                onSubmit={(_, force) => members.remove(member.id, { force })}
+                force={{ after: 'MailboxUnreachable', label: 'Remove now, and risk their last changes' }}
+              >
+                <p>They keep the notes that they have, and get nothing new. What they have written stays.</p>
+              </Form>
+            )}
+          </DialogButton>
         )}
       </div>
       <Problem error={error} />

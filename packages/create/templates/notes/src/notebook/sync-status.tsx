@@ -4,17 +4,25 @@ import { Check, CloudOff, Eye, type LucideIcon, RefreshCw, TriangleAlert } from 
 import type { Notebook } from '../data/notebook';
 
 const NO_ACCESS: Partial<Record<Access, string>> = {
-  waiting: 'Your link has ended. Ask for a new one.',
+  waiting: 'Your link has ended. Ask for a new one, or ask the owner to accept you.',
   refused: 'Your link was revoked. Ask for a new one.',
   removed: 'You were removed. Ask for a new link.',
+  left: 'You have left. Ask for a new link to come back.',
   'signed-out': 'Not syncing. Sign in again.',
 };
 
+export const hasNoAccess = ({ access }: Status) => access in NO_ACCESS;
+
 export function SyncStatus({ notebook }: { notebook: Notebook }) {
-  const [Icon, text, tone = ''] = describe(useStatus(notebook));
+  const status = useStatus(notebook);
+  const [Icon, text, tone = ''] = describe(status);
   return (
     <p className={`status ${tone}`}>
-      <Icon /> <span aria-live={tone ? 'polite' : 'off'}>{text}</span>
+      <Icon />{' '}
+      <span aria-live={tone ? 'polite' : 'off'}>
+        {text}
+        {status.access === 'waiting' && ` Your code is ${notebook.me}.`}
+      </span>
     </p>
   );
 }

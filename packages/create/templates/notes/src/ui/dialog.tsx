@@ -1,5 +1,5 @@
 import { X } from 'lucide-react';
-import { type ComponentProps, type ReactNode, useEffect, useRef, useState } from 'react';
+import { type ComponentProps, type ReactNode, type SyntheticEvent, useEffect, useRef, useState } from 'react';
 
 interface DialogProps {
   heading: string;
@@ -10,9 +10,11 @@ interface DialogProps {
 export function Dialog({ heading, onClose, children }: DialogProps & { onClose(): void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const close = () => dialog.current?.close();
+  // React also reports the closing of a dialog inside this one.
+  const onOwnClose = ({ target }: SyntheticEvent) => target === dialog.current && onClose();
   useEffect(() => dialog.current?.showModal(), []);
   return (
-    <dialog ref={dialog} className="sheet" aria-label={heading} onClose={onClose}>
+    <dialog ref={dialog} className="sheet" aria-label={heading} onClose={onOwnClose}>
       <div className="stack">
         <h2>{heading}</h2>
         {children(close)}

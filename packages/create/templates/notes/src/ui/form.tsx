@@ -1,3 +1,4 @@
+import { type ErrorCode, GossipStoreError } from '@gossipstore/core';
 import { type ComponentProps, type ReactNode, useState } from 'react';
 import { Problem } from './problem';
 
@@ -20,19 +21,22 @@ export function useAction() {
 interface FormProps {
   /** The label of the button. */
   submit: string;
-  onSubmit(fields: Record<string, string>): unknown;
+  onSubmit(fields: Record<string, string>, isForced: boolean): unknown;
+  /** A second button, which is offered after an error with this code. */
+  force?: { after: ErrorCode; label: string };
   tone?: 'primary' | 'danger' | 'plain';
   children?: ReactNode;
 }
 
-export function Form({ submit, onSubmit, tone = 'primary', children }: FormProps) {
+export function Form({ submit, onSubmit, tone = 'primary', force, children }: FormProps) {
   const { isBusy, error, run } = useAction();
   return (
     <form
       className="stack"
       onSubmit={(event) => {
         event.preventDefault();
-        run(() => onSubmit(Object.fromEntries(new FormData(event.currentTarget)) as Record<string, string>));
+        const data = new FormData(event.currentTarget, event.nativeEvent.submitter);
+        run(() => onSubmit(Object.fromEntries(data) as Record<string, string>, data.has('force')));
       }}
     >
       {children}
@@ -40,6 +44,11 @@ export function Form({ submit, onSubmit, tone = 'primary', children }: FormProps
       <button type="submit" className={`button ${tone}`} aria-disabled={isBusy}>
         {isBusy ? 'One moment…' : submit}
       </button>
+      {error instanceof GossipStoreError && error.code === force?.after && (
+        <button type="submit" name="force" className="button danger">
+          {force.label}
+        </button>
+      )}
     </form>
   );
 }
@@ -53,7 +62,7 @@ export function Field({ label, ...input }: { label: string } & ComponentProps<'i
   );
 }
 
-/** A spell checker could send the words to a server. */
+/** Without `autoComplete="off"` the browser stores the words, and a spell checker may upload them. */
 export const PhraseField = () => (
   <Field label="Recovery phrase" name="phrase" placeholder="Twelve words" autoCapitalize="none" spellCheck={false} />
 );

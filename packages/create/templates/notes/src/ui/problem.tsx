@@ -14,13 +14,14 @@ const MESSAGES: Partial<Record<ErrorCode, string>> = {
   QuotaExceeded: 'This device is full. Free some space, and check your last change.',
   Removed: 'You were removed from a notebook. Ask its owner for a new link.',
   SignedOut: 'This device is being signed out. Reload to continue.',
+  StorePartial: 'This notebook has not arrived in full. Try again when it is synced.',
   UnsavedWrites: 'Some changes may exist only on this device. Try again when you are online and signed in.',
   WritesRejected: 'Your last changes stay on this device. Ask the owner to let you edit again.',
 };
 
 export function Problem({ error }: { error: unknown }) {
   if (!error) return null;
-  const message = error instanceof GossipStoreError && MESSAGES[error.code];
+  const message = error instanceof GossipStoreError ? MESSAGES[error.code] : typeof error === 'string' && error;
   return (
     <p className="problem" role="alert">
       {message || `That did not work. Try again, or reload. (${error})`}

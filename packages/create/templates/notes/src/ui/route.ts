@@ -1,12 +1,13 @@
 // The address is `#/notebook/note`, so reloading and the back button work.
+import { GossipStore } from '@gossipstore/core';
 import { useSyncExternalStore } from 'react';
 
 export const hrefOf = (notebook = '', note = '') => `#/${notebook}/${note}`;
 
-export function useRoute(): { notebook?: string; note?: string; isInvitation: boolean } {
+export function useRoute() {
   const hash = useSyncExternalStore(subscribe, () => location.hash);
-  const [, notebook, note] = hash.split('/');
-  return { notebook, note, isInvitation: hash.startsWith('#join=') };
+  const [, notebook, note]: (string | undefined)[] = hash.split('/');
+  return { notebook, note, invitation: GossipStore.previewLink(hash), isDeviceLink: hash.startsWith('#device=') };
 }
 
 function subscribe(listener: () => void) {
