@@ -39,6 +39,7 @@ export const test = base.extend<{ openExample: (name: string) => Promise<OpenedE
         if (/^https?:\/\/(?!127\.0\.0\.1)/.test(request.url())) errors.push(new Error(`a request to ${request.url()}`));
       });
       await page.goto(url);
+      await page.locator('body:not([inert])').waitFor({ state: 'attached' });
       return page;
     };
     await use(async (name) => {

@@ -552,7 +552,10 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   close(): Promise<void> {
     this.internals.pending.flush();
     this.#closing ??= this.#close();
-    this.internals.ended.abort(toError(this.internals.scheduler.closedFailure));
+    const reason = toError(this.internals.scheduler.closedFailure);
+    // Until its stack is read, V8 lets an error hold the callers, such as a component that is gone.
+    void reason.stack;
+    this.internals.ended.abort(reason);
     return this.#closing;
   }
 

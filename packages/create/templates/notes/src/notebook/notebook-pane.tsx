@@ -44,7 +44,7 @@ export function NotebookPane(props: Props) {
             <SquarePen /> New note
           </button>
         )}
-        <ShareButton notebook={notebook} />
+        {!hasNoAccess(status) && <ShareButton notebook={notebook} />}
       </div>
       {notes ? <ul aria-label="Notes">{notes.map(toCard)}</ul> : !hasNoAccess(status) && <Pending error={error} />}
       {notes?.length === 0 && <p className="empty">No notes yet. {isEditable && 'Press “New note” to write one.'}</p>}

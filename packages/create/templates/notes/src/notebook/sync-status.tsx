@@ -21,7 +21,12 @@ export function SyncStatus({ notebook }: { notebook: Notebook }) {
       <Icon />{' '}
       <span aria-live={tone ? 'polite' : 'off'}>
         {text}
-        {status.access === 'waiting' && ` Your code is ${notebook.me}.`}
+        {status.access === 'waiting' && (
+          <>
+            {' '}
+            Your code: <code>{notebook.me}</code>
+          </>
+        )}
       </span>
     </p>
   );
