@@ -21,7 +21,7 @@ class Relay {
   static async start(t) {
     const relay = new Relay();
     const binary = process.env.GOSSIPSTORE_RELAY ?? relayBinary('dev');
-    relay.#options = { binary, port: await freePort(), identity: join(newFolder(t), 'relay.key') };
+    relay.#options = { binary, port: await freePort(), identity: join(newFolder(), 'relay.key') };
     t.after(() => relay.stop());
     await relay.restart();
     return relay;
@@ -49,7 +49,7 @@ class Person {
   }
 
   static async join(t, url, name) {
-    const browser = await WebKit.start(newProfile(t));
+    const browser = await WebKit.start(newProfile());
     t.after(() => browser.close());
     const person = new Person(browser);
     await browser.goto(url);

@@ -13,7 +13,7 @@ test('notes: three browsers share, work offline, lock a phone out, and update th
   t.after(() => deployment.destroy());
   await deployment.start();
   const open = async (name) => {
-    const browser = await WebKit.start(newProfile(t));
+    const browser = await WebKit.start(newProfile());
     t.after(() => browser.close());
     return new Device(name, browser);
   };

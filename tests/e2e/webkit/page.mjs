@@ -105,14 +105,14 @@ export function stopPage(url) {
   }, 50);
 }
 
-/** Creates a folder that is removed when the test ends. */
-export function newFolder(test) {
+/** Creates a folder that is removed at the exit. A hook would run before the browser is closed. */
+export function newFolder() {
   const folder = mkdtempSync(join(tmpdir(), 'gossipstore-webkit-'));
-  test.after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 }));
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 }));
   return folder;
 }
 
 /** Creates a browser profile. Returns the browser's option for it. */
-export function newProfile(test) {
-  return `--profile=${newFolder(test)}`;
+export function newProfile() {
+  return `--profile=${newFolder()}`;
 }

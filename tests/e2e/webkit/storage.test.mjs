@@ -23,7 +23,7 @@ async function inBrowser(t, origin, options, action) {
 
 test('entries and files survive a restart of the browser', TIMEOUT, async (t) => {
   const origin = await servePage(t);
-  const options = [newProfile(t)];
+  const options = [newProfile()];
   await inBrowser(t, origin, options, async () => {
     const store = await window.opened();
     await store.setMany(Array.from({ length: 20_000 }, (_, n) => [`entry/${n}`, { n }]));
@@ -45,7 +45,7 @@ test('entries and files survive a restart of the browser', TIMEOUT, async (t) =>
 test('acknowledged writes survive a crash of the process that manages IndexedDB', TIMEOUT, async (t) => {
   const origin = await servePage(t);
   const reports = await Reports.start(t);
-  const profile = newProfile(t);
+  const profile = newProfile();
   const count = async (action) => {
     const browser = new StandaloneWebKit(`${origin}/counting.html?reports=${encodeURIComponent(reports.url)}`, profile);
     t.after(() => browser.close());
@@ -71,7 +71,7 @@ test('acknowledged writes survive a crash of the process that manages IndexedDB'
 test('a write to a full disk fails with QuotaExceeded', TIMEOUT, async (t) => {
   const { blocks, bsize } = statfsSync(tmpdir());
   const quota = `--quota=${(8 * 1024 * 1024) / (blocks * bsize)}`;
-  const code = await inBrowser(t, await servePage(t), [newProfile(t), quota], async () => {
+  const code = await inBrowser(t, await servePage(t), [newProfile(), quota], async () => {
     const store = await window.opened();
     for (let n = 0; n < 200; n += 1) {
       try {

@@ -11,7 +11,7 @@ const WRITE_TIMEOUT_MS = 15_000;
 /** Runs `action` with a browser whose first tab has opened the store. */
 async function withBrowser(t, action) {
   const origin = await servePage(t);
-  const browser = await WebKit.start(newProfile(t));
+  const browser = await WebKit.start(newProfile());
   // A test that times out does not reach the end of this function.
   t.after(() => browser.close());
   try {
