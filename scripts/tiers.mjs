@@ -43,7 +43,8 @@ const rust = (...args) =>
   );
 const simulations = (...args) => cargo(['--test=simulation', '--test=product', ...args], skip('model::'));
 
-const BELOW_GATE = '^(?!.*@(gate|soak))';
+// Node's runner would select all tests if the name of their common parent, `<root>`, matched.
+const BELOW_GATE = '^(?!<root>|.*@(gate|soak))';
 const api = (pattern, ...projects) => vitest('wasm', '-t', pattern, ...projects.map((name) => `--project=${name}`));
 const models = api('GOSSIPSTORE_SEED', 'models');
 const consumers = (pattern) => nodeTests(['tests/e2e/consumers'], { pattern });
