@@ -63,7 +63,7 @@ const BUGS: Bug[] = [
   ['a copy keeps deleted text', 'text', STORE, 'format?.compact(updates) ?? ', ''],
   ['the cleanup of Yjs is written', 'text', YJS, 'this.#isApplying = true', ''],
   ['only the winning record counts', 'upgrades', STORE, 'siblings.every(', 'siblings.slice(0, 1).every('],
-  ['an operator resolves conflicts', 'upgrades', STORE, 'isSet && isSeen', 'true'],
+  ['an operator resolves conflicts', 'upgrades', STORE, 'isSet && (isSeen', 'true || (isSeen'],
   ['the old field always wins', 'upgrades', STORE, 'values.push({ ...sibling', 'values.unshift({ ...sibling'],
   ['conflicts of the old field are dropped', 'upgrades', STORE, 'of siblingsOf(cell, old)', '$&.slice(0, 1)'],
   [
@@ -73,6 +73,7 @@ const BUGS: Bug[] = [
     'if (siblings[0])',
     'if (siblings[0] && !this.definition.defaults.has(name))',
   ],
+  ['an old version shows a row without its field', 'upgrades', STORE, 'this.#missingField(cell, row) ??', ''],
   ['a converted value is written back', 'upgrades', STORE, '!changed.includes(name)', 'false'],
 ];
 

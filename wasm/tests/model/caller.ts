@@ -193,7 +193,10 @@ export class Caller {
     if (!opened || !field || ['tags', 'style'].includes(field)) return;
     this.#write('update', id, changes);
     await this.#pause();
-    model.upsert(id, [[field, 'set', value]]);
+    // The increments since the form has opened are kept.
+    const [, kind, amount] = changes.find(([name]) => name === field) ?? [];
+    const missed = kind === 'increment' && Number.isSafeInteger(opened[field]) ? (amount as number) : 0;
+    model.upsert(id, [[field, 'set', missed === 0 ? value : (value as number) + missed]]);
     const save = () => this.#client.rows.update(id, { ...opened, [field]: value });
     this.#shown(id, () => this.#expect(`save a form of ${id} with ${field} ${value}`, save()));
   }

@@ -34,7 +34,7 @@ export async function runUpgrades(world: World, id: string, dice: Dice, log: str
   /** The rows of open forms, and the version that has inserted each further row. */
   const forms = new Map<Device, Row<Tagged>>();
   const inserted = new Map<string, number>();
-  for (let step = 2 + dice.below(14); step > 0; step -= 1) {
+  for (let step = 2 + dice.below(20); step > 0; step -= 1) {
     const device = dice.pick(devices);
     const kind = dice.pick(['sync', 'sync', 'toggle', 'set', 'set', 'add', 'add', 'write back', 'form', 'insert']);
     const word = `w${step}`;
@@ -42,9 +42,11 @@ export async function runUpgrades(world: World, id: string, dice: Dice, log: str
     log.push(`${devices.indexOf(device)} (${field}): ${kind} ${word}, seeing ${all}`);
     if (kind === 'sync') await network.settle();
     else if (kind === 'toggle') setOnline(world, device, !device.isOnline);
-    else if (kind === 'write back')
-      await expectNoEvent(world, 'writing back makes no event', () => rowsOf(device).update(id, row));
-    else if (kind === 'insert') {
+    else if (kind === 'write back') {
+      // Outside a copy of the row, the shown value would resolve a conflict.
+      const changes = step % 2 === 0 || row.conflicts[field] ? row : { [field]: row[field] };
+      await expectNoEvent(world, 'writing back makes no event', () => rowsOf(device).update(id, changes));
+    } else if (kind === 'insert') {
       await rowsOf(device).insertMany([{ id: `${id} ${word}`, [field]: tagOf(device, word) }]);
       inserted.set(`${id} ${word}`, device.version);
     } else if (kind === 'form') {
