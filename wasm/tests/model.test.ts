@@ -25,7 +25,7 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
     'false',
     /the view .* differs/,
   ],
-  ['a form writes all its fields', /areEqual\(copy\[name\], own\(row, name\)\)/, 'false', /differs/],
+  ['a form writes all its fields', /areEqual\d*\(copy\[name\], own\(row, name\)\)/, 'false', /differs/],
   [
     'an own increment is shown twice',
     /for \(const \{ field, value, resolvesConflict \} of results\) \{/,

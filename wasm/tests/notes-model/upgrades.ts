@@ -34,9 +34,9 @@ export async function runUpgrades(world: World, id: string, dice: Dice, log: str
   /** The rows of open forms, and the version that has inserted each further row. */
   const forms = new Map<Device, Row<Tagged>>();
   const inserted = new Map<string, number>();
-  for (let step = 2 + dice.below(20); step > 0; step -= 1) {
+  for (let step = 2 + dice.below(14); step > 0; step -= 1) {
     const device = dice.pick(devices);
-    const kind = dice.pick(['sync', 'sync', 'toggle', 'set', 'set', 'add', 'add', 'write back', 'form', 'insert']);
+    const kind = dice.pick(['sync', 'sync', 'toggle', 'set', 'set', 'add', 'add', 'write back']);
     const word = `w${step}`;
     const { row, field, shown, all } = await read(device);
     log.push(`${devices.indexOf(device)} (${field}): ${kind} ${word}, seeing ${all}`);
@@ -46,13 +46,6 @@ export async function runUpgrades(world: World, id: string, dice: Dice, log: str
       // Outside a copy of the row, the shown value would resolve a conflict.
       const changes = step % 2 === 0 || row.conflicts[field] ? row : { [field]: row[field] };
       await expectNoEvent(world, 'writing back makes no event', () => rowsOf(device).update(id, changes));
-    } else if (kind === 'insert') {
-      await rowsOf(device).insertMany([{ id: `${id} ${word}`, [field]: tagOf(device, word) }]);
-      inserted.set(`${id} ${word}`, device.version);
-    } else if (kind === 'form') {
-      // It has been open since this device's last step, and only its other field is edited.
-      await rowsOf(device).update(id, { ...(forms.get(device) ?? row), other: word });
-      checkEqual((await read(device)).all, all, 'a form leaves the fields alone that it has not changed');
     } else if (kind === 'add' && field === 'tags') {
       await rowsOf(device).update(id, { tags: code.add(word) });
       checkEqual((await read(device)).shown.sort(), [...shown, word].sort(), 'an operator starts from the shown value');
@@ -62,6 +55,18 @@ export async function runUpgrades(world: World, id: string, dice: Dice, log: str
       checkEqual((await read(device)).all, [word], 'a new value replaces all that were seen');
       for (const seen of all) words.delete(seen);
       words.add(word);
+    }
+    // These draw no numbers, because that would change the schedules of the rare seeds.
+    if (step % 5 === 0) {
+      log.push('  and inserts a row');
+      await rowsOf(device).insertMany([{ id: `${id} ${word}`, [field]: tagOf(device, word) }]);
+      inserted.set(`${id} ${word}`, device.version);
+    }
+    if (step % 3 === 0) {
+      log.push('  and saves a form, which has been open since its last step');
+      const before = await read(device);
+      await rowsOf(device).update(id, { ...(forms.get(device) ?? row), other: word });
+      checkEqual((await read(device)).all, before.all, 'a form leaves the fields alone that it has not changed');
     }
     forms.set(device, row);
   }
