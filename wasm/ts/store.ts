@@ -521,8 +521,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * of this device. Those that another device of the member has not sent yet stay there.
    *
    * It needs the network. It rejects with `UnsavedWrites` if nobody takes the last writes or the
-   * news; calling it again completes it. The owner gets `NotAllowed`, and has to hand the store over
-   * first, unless it has an account and is the only member.
+   * news; calling it again completes it. The owner gets `NotAllowed`, and has to hand the store
+   * over first, unless it has an account and is the only member.
    */
   leave(options?: LeaveOptions): Promise<void> {
     return leave(this, options);

@@ -1,9 +1,10 @@
 /**
  * Finds the fields that a person has changed in a copy of a row, such as `{ ...row, title }`.
  *
- * A form opens with `{ title: 'Lunch', cents: 6000 }`. Another member sets `cents` to 7500, and then
- * the person saves `{ title: 'Dinner', cents: 6000 }`. Compared with the present row, both fields
- * differ. Compared with the *base*, which is the row that the form has copied, only `title` does.
+ * A form opens with `{ title: 'Lunch', cents: 6000 }`. Another member sets `cents` to 7500, and
+ * then the person saves `{ title: 'Dinner', cents: 6000 }`. Compared with the present row, both
+ * fields differ. Compared with the *base*, which is the row that the form has copied, only `title`
+ * does.
  *
  * The form may stay open, and the person may return to 'Lunch'. That equals the base, but is a
  * change. So a field that the form has saved is compared with the saved value instead.

@@ -22,7 +22,9 @@ type Conflicts = Fields<readonly Sibling[]>;
 export interface FormatStore {
   readonly documents: Documents;
   reportError(error: unknown): void;
-  /** Learns of a row with an upgrade that the definition lacks. Absent for stored rows as they are. */
+  /**
+   * Learns of a row with an upgrade that the definition lacks. Absent for stored rows as they are.
+   */
   readonly status?: StatusTracker | undefined;
 }
 

@@ -134,7 +134,8 @@ export class RowReads {
     const read = (select: 'conflicts' | 'rows') =>
       this.#read((size, after) => all.request(select, size, after), all.limit, toConflict);
     if (this.#format.isRaw) return read('conflicts');
-    // The engine knows neither the validator, nor that an old field may conflict with its successor.
+    // The engine knows neither the validator, nor that an old field may conflict with its
+    // successor.
     const [listed, existing] = await Promise.all([read('conflicts'), read('rows')]);
     return [...existing, ...listed.filter(({ deleted }) => deleted)];
   }

@@ -247,7 +247,8 @@ export class RowWrites {
 
   /**
    * Returns an insert of the values that the schema fills in when these edits create a row, and of
-   * the records of its upgrades. As initial values, they lose against the concurrent edits of others.
+   * the records of its upgrades. As initial values, they lose against the concurrent edits of
+   * others.
    */
   fillingInsert(id: string, edits: readonly Edit[]): RowWrite | undefined {
     const { input, output } = checkEdits('upsert', this.#format, undefined, edits);
@@ -368,7 +369,9 @@ export class RowWrites {
     return Object.fromEntries([...stored, ...this.#initialRecords()]);
   }
 
-  /** A new row has the records of all upgrades, so that older versions know which fields it lacks. */
+  /**
+   * A new row has the records of all upgrades, so that older versions know which fields it lacks.
+   */
   #initialRecords(): [record: string, encodings: Uint8Array[]][] {
     return [...this.#definition.upgrades.values()].flatMap((upgrade) => upgrade.recordsFor(undefined, false));
   }

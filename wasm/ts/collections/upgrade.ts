@@ -46,7 +46,9 @@ export class Upgrade {
     return [...this.#records.values()].some((records) => records.includes(record));
   }
 
-  /** Returns whether a version with the new field has inserted the row, or has written that field. */
+  /**
+   * Returns whether a version with the new field has inserted the row, or has written that field.
+   */
   hasRecord({ values }: RowCell): boolean {
     return [...this.#conversions.keys()].some((old) => Object.hasOwn(values, recordName(this.field, old)));
   }

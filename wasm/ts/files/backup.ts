@@ -82,7 +82,10 @@ export function checkRestore(options: RestoreOptions | undefined): RestoreOption
   };
 }
 
-/** Refuses a store that is still arriving. Its backup would lack rows, and a restore would miss some. */
+/**
+ * Refuses a store that is still arriving. Its backup would lack rows, and a restore would miss
+ * some.
+ */
 export function checkComplete(method: string, { arrived, partial }: Status): void {
   if (arrived && !partial) return;
   throw notArrived(

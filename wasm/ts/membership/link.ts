@@ -14,8 +14,8 @@ export interface LinkOptions extends InviteOptions {
   /** The address of the page that opens the store. Default: that of this page. */
   page?: string | URL | undefined;
   /**
-   * Whether the link has the store's title and your name, for `GossipStore.previewLink`. Anybody who
-   * sees the link can read them, also after it has ended. Default: `true`.
+   * Whether the link has the store's title and your name, for `GossipStore.previewLink`. Anybody
+   * who sees the link can read them, also after it has ended. Default: `true`.
    */
   preview?: boolean | undefined;
 }

@@ -121,8 +121,8 @@ export class Members implements View<readonly Member[]> {
   };
 
   /**
-   * Returns the member behind a `by` or an `updatedBy`. One that was removed keeps its name, and has
-   * the role `'removed'`.
+   * Returns the member behind a `by` or an `updatedBy`. One that was removed keeps its name, and
+   * has the role `'removed'`.
    */
   get(id: string | undefined): Member | undefined {
     const member = this.#byId.get(id as string) ?? this.#formerById.get(id as string);
@@ -222,7 +222,9 @@ export class Members implements View<readonly Member[]> {
     this.#listeners.notify();
   }
 
-  /** Makes a change that may remove members. The log drops their names, so the store keeps those. */
+  /**
+   * Makes a change that may remove members. The log drops their names, so the store keeps those.
+   */
   async #remove(change: MemberChange): Promise<void> {
     // The change first reads the mailboxes, which may bring further members and names.
     const known = new Map(this.#byId);

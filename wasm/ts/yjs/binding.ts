@@ -36,8 +36,8 @@ export class Binding implements DocumentSubscriber {
     });
     this.#unsubscribe = source.subscribe(this);
     this.doc.on('update', this.#onUpdate);
-    // Editors call `destroy` in their cleanup, and StrictMode runs that at the first mount. It would
-    // remove the listener above, so that later typing is shown but never stored.
+    // Editors call `destroy` in their cleanup, and StrictMode runs that at the first mount. It
+    // would remove the listener above, so that later typing is shown but never stored.
     const destroy = this.doc.destroy.bind(this.doc);
     this.doc.destroy = () => void (this.signal.aborted && destroy());
   }

@@ -1,7 +1,7 @@
 /**
- * Yjs tells edits apart by the random client id of their `Y.Doc`. So two devices that build the same
- * first text make two edits, and the merged document has that text twice. With a client id that
- * follows from the content, they make the same edit.
+ * Yjs tells edits apart by the random client id of their `Y.Doc`. So two devices that build the
+ * same first text make two edits, and the merged document has that text twice. With a client id
+ * that follows from the content, they make the same edit.
  */
 import { createID, encodeStateAsUpdate, Item } from 'yjs';
 import { load } from './updates.js';
