@@ -348,17 +348,6 @@ impl<'a, K, V> Iterator for Iter<'a, K, V> {
         let before_last: usize = self.chunks[first..last].iter().map(Vec::len).sum();
         (before_last + to).saturating_sub(from)
     }
-
-    fn size_hint(&self) -> (usize, Option<usize>) {
-        let ((first, from), (last, to)) = (self.front, self.back);
-        if first == last {
-            let len = to.saturating_sub(from);
-            return (len, Some(len));
-        }
-        // At least the first and the last chunk, where the size is known without a loop.
-        let min = self.chunks[first].len().saturating_sub(from) + to;
-        (min, Some(min + (last - first - 1) * CHUNK_MAX))
-    }
 }
 
 impl<K, V> DoubleEndedIterator for Iter<'_, K, V> {

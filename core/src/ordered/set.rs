@@ -128,10 +128,6 @@ impl<'a, T> Iterator for Iter<'a, T> {
     fn next(&mut self) -> Option<&'a T> {
         self.0.next().map(|(item, ())| item)
     }
-
-    fn size_hint(&self) -> (usize, Option<usize>) {
-        self.0.size_hint()
-    }
 }
 
 impl<T> DoubleEndedIterator for Iter<'_, T> {

@@ -15,9 +15,7 @@ fn check(map: &OrderedMap<u32, u32>, model: &BTreeMap<u32, u32>, from: u32) {
     assert!(map.range(inner).eq(model.range(inner)));
     let (mut ends, mut expected) = (map.range(low..high), model.range(low..high));
     loop {
-        let (min, max) = ends.size_hint();
-        let left = ends.clone().count();
-        assert!(min <= left && max.is_none_or(|max| left <= max));
+        assert_eq!(ends.clone().count(), expected.clone().count());
         let both = (ends.next(), ends.next_back());
         assert_eq!(both, (expected.next(), expected.next_back()));
         if both.1.is_none() {
