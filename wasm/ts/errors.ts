@@ -73,10 +73,3 @@ export class GossipStoreError extends Error {
 export function isStorePartial(error: unknown): boolean {
   return (error as { code?: ErrorCode } | undefined)?.code === 'StorePartial';
 }
-
-/**
- * Returns the error of a call that would take a store that is still arriving for a complete one.
- */
-export function notArrived(method: string, remedy: string): GossipStoreError {
-  return new GossipStoreError('StorePartial', `${method}: the store has not arrived in full; ${remedy}`);
-}

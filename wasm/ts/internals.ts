@@ -20,6 +20,7 @@ import { ChangeStreams } from './operations/changes.js';
 import { PendingWrites } from './operations/pending-writes.js';
 import { presenceOf } from './operations/presence.js';
 import { RangeReader } from './operations/range.js';
+import type { StatusSource } from './operations/synced.js';
 import { Transactions } from './operations/transactions.js';
 import { Updates } from './operations/updates.js';
 import { WatchedPrefixes } from './operations/watched-prefixes.js';
@@ -110,6 +111,11 @@ export function assemble(
   const errors: { readonly at: number; readonly error: GossipStoreError }[] = [];
   /** The account that has opened the store. It enters itself, for `/inspect`. */
   const openedBy: { account?: AccountOption } = {};
+  /** Reads the status after all earlier calls of the application, and reports its changes. */
+  const statusSource: StatusSource = {
+    call: (request) => scheduler.call(request),
+    subscribe: (listener) => host.subscribe(listener),
+  };
   const ended = new AbortController();
   ended.signal.addEventListener('abort', () => arrival.end(ended.signal.reason));
   const opening = { name, schema, presence, host, shared, state, place, simulation };
@@ -126,6 +132,7 @@ export function assemble(
     arrival,
     streams,
     errors,
+    statusSource,
     ended,
     openedBy,
   };

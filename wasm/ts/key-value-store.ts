@@ -13,9 +13,9 @@ import {
 import { fromBytes, toBytes, toSink } from './codec/payload.js';
 import { increment } from './collections/operators.js';
 import { put } from './engine/operation.js';
-import { notArrived } from './errors.js';
 import { StoreEventTarget } from './events.js';
 import { asFile } from './files/attachments.js';
+import { checkComplete } from './files/backup.js';
 import type { ValueBytes } from './gossipstore.js';
 import type { Internals } from './internals.js';
 import {
@@ -143,8 +143,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
         'this deletes the data of all members; pass `{ everywhere: true }`, or call `forget`',
       );
     }
-    const { arrived, partial } = this.internals.status.current;
-    if (!arrived || partial) throw notArrived('clear', 'await `synced()` first');
+    checkComplete('clear', this.internals.status.current, 'await `synced()` first');
     this.internals.pending.flush();
     this.internals.ranges.skip(undefined);
     await this.internals.writer.clear();

@@ -468,16 +468,13 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * with the error of an edit to a document that cannot be stored.
    */
   async synced(options?: SyncedOptions): Promise<void> {
-    const { pending, simulation, scheduler, host, views, writer, documents } = this.internals;
+    const { pending, simulation, scheduler, statusSource, views, writer, documents } = this.internals;
     const checked = checkSynced(options);
     await pending.allSettled(checked.signal);
     await documents.save();
     // Adding a file is real work, for which a simulated network does not wait.
     if (simulation) await scheduler.call({ call: 'status' });
-    const synced = untilSynced(checked, {
-      call: (request) => scheduler.call(request),
-      subscribe: (listener) => host.subscribe(listener),
-    });
+    const synced = untilSynced(checked, statusSource);
     await (simulation?.run(synced) ?? synced);
     await documents.refresh();
     if (views.isEmpty) return;

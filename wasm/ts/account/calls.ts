@@ -1,5 +1,3 @@
-/** The calls of an account to the engine, and small helpers for working on many stores. */
-import type { StoreHost } from '../engine/host.js';
 import type { AccountCall, AccountList } from '../gossipstore.js';
 import { GossipStore } from '../replicated-store.js';
 
@@ -21,12 +19,6 @@ type ReplyTo<C> = C extends 'list'
 
 export function call<C extends AccountCall>(store: GossipStore, account: C): Promise<ReplyTo<C>> {
   return store.internals.scheduler.call({ call: 'account', account }) as Promise<ReplyTo<C>>;
-}
-
-/** Returns the source of a store's status. Its calls follow those of the application. */
-export function hostOf(store: GossipStore): Pick<StoreHost, 'call' | 'subscribe'> {
-  const { scheduler, host } = store.internals;
-  return { call: (request) => scheduler.call(request), subscribe: (listener) => host.subscribe(listener) };
 }
 
 /** Returns the values that follow from a root, for a device with this salt. */

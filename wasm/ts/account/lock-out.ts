@@ -3,7 +3,7 @@ import { GossipStoreError } from '../errors.js';
 import type { Status } from '../gossipstore.js';
 import { untilStatus } from '../operations/synced.js';
 import type { GossipStore } from '../replicated-store.js';
-import { call, core, forEach, hostOf, type ProgressOptions, withStore } from './calls.js';
+import { call, core, forEach, type ProgressOptions, withStore } from './calls.js';
 import type { Credentials } from './credentials.js';
 import type { Session } from './session.js';
 import { whyNotInMailbox } from './sign-out.js';
@@ -104,7 +104,11 @@ function stopperOf(stop: AbortController, ended: Promise<void>): () => Promise<v
 async function resume(session: Session, root: Uint8Array, earlier: Promise<void>, signal: AbortSignal): Promise<void> {
   const untilRead = async () => {
     const isRead = ({ mailboxes }: Status) => mailboxes.every(({ state }) => state !== 'reading');
-    await untilStatus(hostOf(session.store), (status) => signal.throwIfAborted() ?? isRead(status), signal);
+    await untilStatus(
+      session.store.internals.statusSource,
+      (status) => signal.throwIfAborted() ?? isRead(status),
+      signal,
+    );
     await session.refresh();
   };
   try {

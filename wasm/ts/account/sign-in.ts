@@ -2,7 +2,7 @@
 import { invalidOptions } from '../check.js';
 import { GossipStoreError } from '../errors.js';
 import type { CheckedOptions } from '../options.js';
-import { call, core, hostOf, randomHex, readRoot, withStore } from './calls.js';
+import { call, core, randomHex, readRoot, withStore } from './calls.js';
 import { type AccountLocation, Device, LIST } from './device.js';
 import { Replicas } from './replicas.js';
 import { Session } from './session.js';
@@ -87,7 +87,7 @@ async function find(options: CheckedOptions, root: Uint8Array, creates: boolean)
   return withStore(opening, (store) =>
     call(store, { find: [root, creates] }).catch(async (error) => {
       if (error.code !== 'MailboxUnreachable') throw error;
-      const { relays, mailboxes } = await hostOf(store).call({ call: 'status' });
+      const { relays, mailboxes } = await store.internals.statusSource.call({ call: 'status' });
       throw unreachable([...relays, ...mailboxes].find(({ error }) => error)?.error ?? 'it keeps no mailboxes');
     }),
   );

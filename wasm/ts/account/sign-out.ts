@@ -4,7 +4,7 @@ import type { Status } from '../gossipstore.js';
 import { isShutOut } from '../membership/access.js';
 import type { GossipStore } from '../replicated-store.js';
 import { whyUnsaved } from '../storage/saving.js';
-import { core, forEach, hostOf, type ProgressOptions, withStore } from './calls.js';
+import { core, forEach, type ProgressOptions, withStore } from './calls.js';
 import { LIST } from './device.js';
 import type { Session } from './session.js';
 
@@ -26,7 +26,7 @@ export async function whyNotInMailbox(
   const { pending, documents } = store.internals;
   await pending.allSettled(signal);
   await documents.save();
-  return whyUnsaved(hostOf(store), (status) => isInMailbox(status) && accepts(status), signal);
+  return whyUnsaved(store.internals.statusSource, (status) => isInMailbox(status) && accepts(status), signal);
 }
 
 /** Uploads all stores of this device. Rejects with `UnsavedWrites` if one has no complete copy. */

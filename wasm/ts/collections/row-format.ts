@@ -173,8 +173,8 @@ export class RowFormat {
   }
 
   #unknownRecords({ values }: RowCell): string[] {
-    const upgrades = [...this.definition.upgrades.values()];
-    return Object.keys(values).filter((field) => isRecord(field) && !upgrades.some((upgrade) => upgrade.knows(field)));
+    const isKnown = (record: string) => [...this.definition.upgrades.values()].some((upgrade) => upgrade.knows(record));
+    return Object.keys(values).filter((field) => isRecord(field) && !isKnown(field));
   }
 
   #hiddenFields(cell: RowCell): Fields {

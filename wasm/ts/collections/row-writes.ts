@@ -204,8 +204,8 @@ export class RowWrites {
     });
     const copy = changes as Fields;
     const base = this.#baseOf(id, copy);
+    if (base === undefined) return entries.map(([name, change]) => toEdit(name, change));
     const given = entries.map(([name, change]): Edit => ({ ...toEdit(name, change), base }));
-    if (base === undefined) return given;
     const edits =
       typeof base === 'object'
         ? markUnchanged(given, copy, base, this.#format.looseRowOf(base))

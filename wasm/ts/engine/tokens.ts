@@ -1,4 +1,5 @@
 /** Gets tokens from the application, and renews them before they expire or after a refusal. */
+import { fromBase64Url } from '../codec/base64url.js';
 import type { WasmStore } from '../gossipstore.js';
 import type { TokenProvider } from '../options.js';
 import { setTimeout } from './background.js';
@@ -152,7 +153,7 @@ function remainingTime({ text, expiresAt, lifetime }: Token, previous: Token | u
 function parse(text: unknown): Token {
   try {
     const payload = /^[\w-]+\.([\w-]+)\.[\w-]*$/.exec(text as string)?.[1] ?? '';
-    const { iss, aud, sub, exp, iat } = JSON.parse(atob(payload.replaceAll('-', '+').replaceAll('_', '/')));
+    const { iss, aud, sub, exp, iat } = JSON.parse(fromBase64Url(payload));
     const lifetime = (exp - iat) * 1_000 || Number.POSITIVE_INFINITY;
     return { text: String(text), user: JSON.stringify([iss, aud, sub]), expiresAt: exp * 1_000 || 0, lifetime };
   } catch {

@@ -1,7 +1,7 @@
 /** Backups: a snapshot, and the bytes of its files (PROTOCOL.md, "Backups"). */
 import { checkFlag, checkFunction, checkOptions } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
-import { GossipStoreError, notArrived } from '../errors.js';
+import { GossipStoreError } from '../errors.js';
 import type { Exported, Status } from '../gossipstore.js';
 import { contentOf } from './attachments.js';
 import type { Files } from './files.js';
@@ -82,16 +82,14 @@ export function checkRestore(options: RestoreOptions | undefined): RestoreOption
   };
 }
 
-/**
- * Refuses a store that is still arriving. Its backup would lack rows, and a restore would miss
- * some.
- */
-export function checkComplete(method: string, { arrived, partial }: Status): void {
+/** Refuses a store that is still arriving: a backup, a restore or a clear would miss rows. */
+export function checkComplete(
+  method: string,
+  { arrived, partial }: Status,
+  remedy = 'wait until `status.arrived` is set and `status.partial` ends, or pass `allowPartial: true`',
+): void {
   if (arrived && !partial) return;
-  throw notArrived(
-    method,
-    'wait until `status.arrived` is set and `status.partial` ends, or pass `allowPartial: true`',
-  );
+  throw new GossipStoreError('StorePartial', `${method}: the store has not arrived in full; ${remedy}`);
 }
 
 /** Fetches the files of a snapshot, and returns the backup. */

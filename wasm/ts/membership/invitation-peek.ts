@@ -2,6 +2,7 @@
  * Finds the relays of an invitation while the engine is still being downloaded. The result is only
  * a hint: the engine checks the invitation (core/src/membership/invitation.rs).
  */
+import { fromBase64Url } from '../codec/base64url.js';
 
 const VERSION = 3;
 const SECRET_AND_STORE_BYTES = 48;
@@ -13,12 +14,7 @@ const RELAYS_MAX = 4;
 export function peekInvitation(text: string): { relays: string[]; isPublic: boolean } | undefined {
   if (!/^[\w-]{100,}$/.test(text)) return undefined;
   // The last characters belong to the checksum.
-  let rest = atob(
-    text
-      .slice(0, text.length & ~3)
-      .replaceAll('-', '+')
-      .replaceAll('_', '/'),
-  );
+  let rest = fromBase64Url(text.slice(0, text.length & ~3));
   const take = (length: number) => {
     const taken = rest.slice(0, length);
     rest = rest.slice(length);

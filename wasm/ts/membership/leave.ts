@@ -31,11 +31,10 @@ export async function leave(store: Store, options: LeaveOptions | undefined): Pr
   const checked = checkOptions('leave', options, ['discard', 'signal']);
   const discard = checkFlag('leave', 'discard', checked.discard);
   const signal = checkSignal('leave', checked.signal);
-  const { scheduler, host, pending, documents, openedBy } = store.internals;
+  const { statusSource, pending, documents, openedBy } = store.internals;
   const account = (openedBy.account as { opener: StoreOpener } | undefined)?.opener;
   const untilSent = async (subject: string) => {
-    const source = { call: scheduler.call.bind(scheduler), subscribe: host.subscribe.bind(host) };
-    const reason = await whyUnsaved(source, hasCopy, signal);
+    const reason = await whyUnsaved(statusSource, hasCopy, signal);
     if (reason === undefined || discard) return;
     const remedy = 'call `leave` again when it is online, or pass `{ discard: true }`';
     throw new GossipStoreError('UnsavedWrites', `only this device has ${subject}: ${reason}; ${remedy}`);
@@ -43,7 +42,7 @@ export async function leave(store: Store, options: LeaveOptions | undefined): Pr
 
   await pending.allSettled(signal);
   if (!discard) await documents.save();
-  const { access, arrived } = await scheduler.call({ call: 'status' });
+  const { access, arrived } = await statusSource.call({ call: 'status' });
   // An owner has to hand over first. Without anybody to hand over to, the store just stays in its
   // mailbox. That needs an account, because otherwise this device has its only key.
   const isAlone = account && arrived && store.members.current.length === 1 && access === 'admin';
@@ -51,7 +50,7 @@ export async function leave(store: Store, options: LeaveOptions | undefined): Pr
     await untilSent('some writes');
     await store.members.leave({ force: discard });
   }
-  // Nobody takes the writes of a member that was removed, so waiting for that would be in vain.
+  // Members and relays reject the writes of a removed member, so those can never be sent.
   if (access !== 'removed') await untilSent('some writes, or the news of the leaving');
   await account?.markLeft(store.name);
   await store.forget({ discard: discard || access === 'removed' });

@@ -51,7 +51,7 @@ export class Metadata {
     ]);
   }
 
-  /** Stores the names of members whom the log has dropped. */
+  /** Stores the names of removed members. */
   async keepNames(rows: readonly { id: string; text: string | undefined }[]): Promise<void> {
     const names = this.#collections.raw(FORMER_NAMES);
     // A member may have come back under another name.

@@ -18,7 +18,7 @@ export function checkSynced(options: SyncedOptions | undefined): SyncedOptions {
   return { peers, signal: checkSignal('synced', signal) };
 }
 
-type StatusSource = Pick<StoreHost, 'call' | 'subscribe'>;
+export type StatusSource = Pick<StoreHost, 'call' | 'subscribe'>;
 
 /**
  * Resolves when others hold the same data. Rejects if the store is closed, the signal aborts, or

@@ -20,7 +20,7 @@ interface Entry {
   call?: { readonly open: Open };
 }
 
-/** What differs between stores and documents. */
+/** The rules for opening again, which differ between stores and documents. */
 interface Policy {
   /** Returns whether a resource that has ended is opened again at once. */
   reopensAfter(reason: GossipStoreError): boolean;

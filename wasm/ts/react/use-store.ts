@@ -11,7 +11,7 @@ const stores = /* @__PURE__ */ new Resources({
   // A sign-out that fails has closed the stores for nothing. After `forget`, opening a store again
   // would create an empty one.
   reopensAfter: ({ code }) => code === 'SignedOut',
-  // An `open` without an account is what an app does while nobody is signed in.
+  // While nobody is signed in, an app may open a store without an account.
   prefers: (next, present) => hasAccount(next) && !hasAccount(present),
 });
 
