@@ -246,11 +246,6 @@ pub(crate) enum MembersCommand {
         #[command(flatten)]
         force: Force,
     },
-    /// Moves the store to other relays, for all members.
-    SetRelays {
-        #[arg(required = true)]
-        urls: Vec<String>,
-    },
     /// Makes room in this admin's part of the membership log. That revokes its invitations.
     Compact {
         #[command(flatten)]

@@ -264,29 +264,6 @@ impl Member {
 
     /// Waits until a relay or a writer knows that this member has left.
     pub(crate) async fn sync_leave(&self) -> Result<()> {
-        self.wait_in_time(|status| status.pending == 0).await
-    }
-
-    /// Waits until these relays have the store, and the old ones point to them.
-    pub(crate) async fn sync_move(&self, relays: &[String]) -> Result<()> {
-        let Some(mailboxes) = self.mailboxes.as_ref().filter(|_| self.timeout.is_some()) else {
-            return self.sync().await;
-        };
-        let is_new = |relay: &str| relays.iter().any(|new| new.trim() == relay);
-        self.wait_in_time(|status| status.mailboxes.iter().any(|mailbox| is_new(&mailbox.relay)))
-            .await?;
-        // Uploads have timeouts of their own.
-        mailboxes.flush().await;
-        self.wait_in_time(|status| {
-            status
-                .mailboxes
-                .iter()
-                .all(|mailbox| mailbox.state == MailboxState::Saved)
-        })
-        .await
-    }
-
-    async fn wait_in_time(&self, condition: impl Fn(&Status) -> bool) -> Result<()> {
         let Some(timeout) = self.timeout else { return Ok(()) };
         let late = |_| {
             format!(
@@ -295,7 +272,7 @@ impl Member {
             )
             .into()
         };
-        tokio::time::timeout(timeout, self.wait_until(condition))
+        tokio::time::timeout(timeout, self.wait_until(|status| status.pending == 0))
             .await
             .map_err(late)
     }

@@ -64,10 +64,6 @@ pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<
             return member.sync_leave().await;
         }
         MembersCommand::HandOver { member, force } => members.hand_over(id_of(&member)?, force.force).await?,
-        MembersCommand::SetRelays { urls } => {
-            members.set_relays(&urls).await?;
-            return member.sync_move(&urls).await;
-        }
         MembersCommand::Compact { force } => members.compact(force.force).await?,
         MembersCommand::KeepReturned => members.keep_returned().await?,
         MembersCommand::AcceptStrandedWrites => members.accept_stranded_writes().await?,

@@ -40,11 +40,7 @@ impl ValidatedOptions {
     pub(crate) fn new(options: Options, stored: StoredMembership, now: Timestamp) -> Result<Self, OpenError> {
         let roster = Roster::open(stored.membership, &stored.roster, options.member_name, now);
         let mut roster = roster.map_err(|error| unreadable(&error))?;
-        let may_move = options.relays.is_none() && !options.needs_token;
-        let relays = match address::parse(roster.moved_to()) {
-            Ok(moved) if may_move && !moved.is_empty() => moved,
-            _ => address::parse(&roster.membership().relays)?,
-        };
+        let relays = address::parse(&roster.membership().relays)?;
         roster.mutate(options.mutated);
         if let Some(delegation) = options.membership.as_ref().and_then(|given| given.delegation()) {
             roster.use_delegation(delegation, now);

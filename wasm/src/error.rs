@@ -194,7 +194,7 @@ impl From<MembersError> for Failure {
             MembersError::Refused(MemberError::SignedOut | MemberError::LaterKeys) => "SignedOut",
             MembersError::Refused(MemberError::KeysFromFuture) => "WrongClock",
             MembersError::NotAccepted => "AwaitingApproval",
-            MembersError::Refused(_) | MembersError::RelaysFixed => "InvalidOptions",
+            MembersError::Refused(_) => "InvalidOptions",
             MembersError::MailboxUnreachable | MembersError::NoWriterLinked => "MailboxUnreachable",
             MembersError::UnsavedWrites => "UnsavedWrites",
             MembersError::Setup(error) => return error.into(),

@@ -157,7 +157,7 @@ it.for(examples.filter(({ needsPage }) => needsPage))('runs $name in a page', as
   expect(logged.flatMap((values) => format(...values).split('\n'))).toEqual(output);
 });
 
-it.for(['moveStore', 'untilCopied'])('moves a file that only the old relay has, by %s of the guide', async (step) => {
+it('moves a file that only the old relay has, by the guide', async () => {
   const guide = await import(await bundleForNode(finalFile('docs/guides/move-relay.md', 'src/move.ts')));
   const old = await new Relay().start();
   onTestFinished(() => old.destroy());
@@ -173,9 +173,9 @@ it.for(['moveStore', 'untilCopied'])('moves a file that only the old relay has, 
   await ben.synced();
   await ben.close();
 
-  const relays = step === 'moveStore' ? [old.url] : [old.url, relay.url];
+  const relays = [old.url, relay.url];
   await using ada = await GossipStore.open('trip', { ...adasDevice, relays });
-  await guide[step](ada, relay.url);
+  await guide.untilCopied(ada, relay.url);
   await ada.close();
   await old.stop();
 

@@ -43,7 +43,7 @@ import { hasStore, join } from './membership/join.js';
 import { type LeaveOptions, leave } from './membership/leave.js';
 import { checkLink, type LinkOptions, type OpenLinkOptions, openLink, previewLink, toLink } from './membership/link.js';
 import { type LinkPreview, withPreview } from './membership/link-preview.js';
-import { checkMove, Members } from './membership/members.js';
+import { Members } from './membership/members.js';
 import { textOf } from './membership/metadata.js';
 import { type AcquiredStore, acquire, acquireSimulated } from './openings/open-stores.js';
 import { type Change, type ChangesOptions, checkChanges } from './operations/changes.js';
@@ -301,16 +301,6 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     // The names of members are for members, and a public link is for anybody.
     const inviter = invite.public ? undefined : this.members.get(this.me)?.name;
     return toLink(page, hasPreview ? withPreview(invitation, textOf(title), inviter) : invitation);
-  }
-
-  /**
-   * Moves the store to other relays, for all members. Only an admin can. Keep the store open until
-   * all of `status.mailboxes` are `saved`: then the new relays have the data, and the old ones
-   * point to them. A store with `token` uses only the option `relays`, and rejects with
-   * `InvalidOptions`.
-   */
-  async setRelays(relays: readonly string[]): Promise<void> {
-    await this.#changeMembers(checkMove(relays));
   }
 
   /**

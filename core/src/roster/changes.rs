@@ -1,6 +1,6 @@
 //! The changes that people ask for: who may make them, and the operations that they sign.
 
-use alloc::{string::String, sync::Arc, vec, vec::Vec};
+use alloc::{sync::Arc, vec, vec::Vec};
 
 use super::{MemberError, Roster, naming::CHOSEN_COUNTER_MIN};
 use crate::{
@@ -36,8 +36,6 @@ pub enum Change {
     /// Gives a member of an account the keys of a later generation, which signs out each device
     /// that lacks it.
     LockOut(Authority),
-    /// Moves the store to these relays.
-    SetRelays(Vec<String>),
     /// Adds a note of the owner, of up to 12 KiB. Relays and former members can read it.
     AddNote(Vec<u8>),
     /// Ends the present reports of undone removals.
@@ -72,7 +70,6 @@ impl Roster {
                 return Err(MemberError::RemovalPending);
             }
             Change::SetRole(id, role) => after.find_member(&id.0).is_none_or(|member| member.granted != *role),
-            Change::SetRelays(relays) => !after.relays().eq(relays),
             _ => false,
         };
         let mut impact = Impact {
@@ -188,7 +185,6 @@ impl Roster {
             }
             Change::Revoke(id) => edit.close(*id),
             Change::Ban(id) => edit.ban(*id),
-            Change::SetRelays(relays) => edit.set_relays(&relays.join("\n")),
             Change::AddNote(note) => self.check_owner().map(|()| edit.add_note(note))?,
             Change::KeepReturned => edit.mute_undone(),
             Change::Vouch => {}

@@ -86,18 +86,13 @@ impl Roster {
 
     /// Returns the invitation that carries a ticket. `name` is the store's.
     pub fn invitation_for(&self, name: &str, ticket: Ticket) -> Invitation {
-        let moved_to = self.relays();
         Invitation {
             name: name.into(),
             discovery: self.membership.discovery.clone(),
             store: self.membership.store,
             handover: self.membership.handover,
             ticket,
-            relays: if moved_to.is_empty() {
-                self.membership.relays.clone()
-            } else {
-                moved_to
-            },
+            relays: self.membership.relays.clone(),
         }
     }
 

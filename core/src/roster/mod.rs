@@ -36,8 +36,7 @@ use self::{access::Claim, links::Link, record::Record, throttle::Throttle};
 use crate::{
     id::{MemberId, Peer},
     membership::{
-        Body, KeySource, Keys, Log, LogError, Member, Membership, Names, Operation, PublicKey, RELAY_BYTES_MAX,
-        RELAYS_MAX, Refusal, Role,
+        Body, KeySource, Keys, Log, LogError, Member, Membership, Names, Operation, PublicKey, Refusal, Role,
     },
     mutation::Mutated,
     ordered::OrderedMap,
@@ -229,26 +228,6 @@ impl Roster {
     /// Returns whether a relay or a peer has shown another owner since this roster was opened.
     pub fn has_owner_conflict(&self) -> bool {
         self.has_owner_conflict
-    }
-
-    /// Returns the relays to which an admin has moved the store. They may be invalid.
-    pub fn relays(&self) -> Vec<String> {
-        let fitting = self
-            .log
-            .relays()
-            .filter(|relay| (1..=RELAY_BYTES_MAX).contains(&relay.len()));
-        fitting.take(RELAYS_MAX).map(Into::into).collect()
-    }
-
-    /// Returns the relays at the last call of [`Self::on_moved`].
-    pub fn moved_to(&self) -> &[String] {
-        &self.record.moved_to
-    }
-
-    /// Notes that [`Self::relays`] have all data, so that the earlier ones are needless.
-    pub fn on_moved(&mut self) {
-        let relays = self.relays();
-        self.update_record(&|record| record.moved_to.clone_from(&relays));
     }
 
     /// Returns the later of the own and the relay's time. Invitations expire by it, so that a relay

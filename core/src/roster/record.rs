@@ -1,15 +1,14 @@
 //! The facts that a device stores with its log.
 //!
 //! ```text
-//! record = flags (1), removed writers, tickets, 0, count, count x (length, relay), length,
-//!          the own rekey, [64: delegation], [128: count, count x (length, lost note)],
-//!          operations to the end
+//! record = flags (1), removed writers, tickets, 0, length, the own rekey, [64: delegation],
+//!          [128: count, count x (length, lost note)], operations to the end
 //! ```
 
-use alloc::{string::String, sync::Arc, vec::Vec};
+use alloc::{sync::Arc, vec::Vec};
 
 use crate::{
-    membership::{Delegation, Operation, RELAY_BYTES_MAX, RELAYS_MAX, Ticket, read_operations},
+    membership::{Delegation, Operation, Ticket, read_operations},
     wire::{
         WireError,
         bytes::{Reader, Writer as _},
@@ -35,8 +34,6 @@ pub(super) struct Record {
     pub(super) writer_removals: u64,
     /// The tickets of the own seats, and then the last one that was given.
     pub(super) tickets: Vec<Ticket>,
-    /// The relays of the last move that this device has seen complete.
-    pub(super) moved_to: Vec<String>,
     /// The member's last rekey. A log drops it with the member, who may be invited again.
     pub(super) rekey: Option<Arc<Operation>>,
     /// The keys of a member of an account, once they are more than the membership record has. Here
@@ -65,8 +62,6 @@ impl Record {
             .map(Some)
             .chain([None])
             .for_each(|ticket| Ticket::write(ticket, &mut out));
-        out.varint(self.moved_to.len() as u64);
-        self.moved_to.iter().for_each(|relay| out.text(relay));
         let rekey = self.rekey.as_ref().map_or(&[][..], |rekey| rekey.bytes());
         out.varint(rekey.len() as u64);
         out.put(rekey);
@@ -95,9 +90,6 @@ impl Record {
         };
         while let Some(ticket) = Ticket::read(reader)? {
             record.tickets.push(ticket);
-        }
-        for _ in 0..reader.length("relays", RELAYS_MAX)? {
-            record.moved_to.push(reader.text(RELAY_BYTES_MAX)?.into());
         }
         let length = reader.length("rekey", usize::MAX)?;
         record.rekey = read_operations(reader.take(length)?)?.pop();

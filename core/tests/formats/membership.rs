@@ -44,10 +44,6 @@ fn derived_values() -> Vectors {
     record("ben joins", ann.log());
     for (step, change) in [
         ("ann adds a note", Change::AddNote(b"note".into())),
-        (
-            "ann moves the store",
-            Change::SetRelays(vec!["wss://new.example.org".into()]),
-        ),
         ("ben becomes a reader", Change::SetRole(ben.me(), Role::Reader)),
         ("ann rekeys", Change::Rekey(6)),
         ("ann hands over", Change::HandOver(ben.me())),

@@ -45,8 +45,6 @@ pub(super) struct Profile {
 pub(super) struct Arrival {
     pub(super) replica: Arc<SharedReplica>,
     pub(super) relays: Vec<RelayAddress>,
-    /// The value of `Settings::moved` that these include.
-    pub(super) moved: Vec<RelayAddress>,
     pub(super) permit: Permit,
     /// Dropped when the store has left.
     pub(super) left: oneshot::Sender<()>,
@@ -70,13 +68,6 @@ impl Endpoints {
         profile: Profile,
         start: impl FnOnce(Profile, mpsc::UnboundedReceiver<Arrival>) -> io::Result<()>,
     ) -> io::Result<oneshot::Receiver<()>> {
-        let moved = replica.settings().moved;
-        let relays = &Vec::from_iter(
-            relays
-                .iter()
-                .chain(moved.iter().filter(|relay| !relays.contains(relay)))
-                .cloned(),
-        )[..];
         let store = replica.read(|replica| replica.id());
         let is_within = |some: &[RelayAddress], all: &[RelayAddress]| {
             some.iter().all(|one| all.iter().any(|other| one.is_equivalent(other)))
@@ -115,7 +106,6 @@ impl Endpoints {
         let arrival = Arrival {
             replica: Arc::clone(replica),
             relays: relays.into(),
-            moved,
             permit,
             left,
         };

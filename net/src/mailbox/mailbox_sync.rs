@@ -29,7 +29,7 @@ use crate::{
         events::{Events, WatchedPrefixes},
     },
     runtime::{pace::Pace, timer::Timer},
-    status::{MailboxState, RelayState, RelayStatus},
+    status::{RelayState, RelayStatus},
     storage::Pending,
     transport::address::{self, RelayAddress},
 };
@@ -49,8 +49,6 @@ pub(super) struct MailboxSync {
     relays: Vec<RelayStatus>,
     /// The number of relays in the options.
     configured_count: usize,
-    /// The relays to which the store has moved. All of them keep a copy.
-    moved: Vec<RelayAddress>,
     /// The relays that clusters have named. All of them keep a copy.
     referred: Vec<RelayAddress>,
     copies: Vec<RelayCopy>,
@@ -110,7 +108,6 @@ impl MailboxSync {
             http,
             referrals,
             configured_count: store.configured_relay_count(),
-            moved: store.settings().moved,
             relays,
             referred: Vec::new(),
             copies: Vec::new(),
@@ -151,10 +148,8 @@ impl MailboxSync {
             }
             let now = self.store.now();
             let relays = self.store.relays();
-            let moved = self.store.settings().moved;
-            if relays != self.relays || moved != self.moved {
+            if relays != self.relays {
                 self.relays = relays;
-                self.moved = moved;
                 self.choose_relays(now);
             }
             self.poll_head_starts(cx, now);
@@ -173,7 +168,6 @@ impl MailboxSync {
                 continue;
             }
             self.await_logs(now);
-            self.finish_move();
             self.timer
                 .set(self.copies.iter().filter_map(RelayCopy::poll_timeout).min(), now);
             if self.timer.poll(cx).is_pending() {
@@ -256,7 +250,7 @@ impl MailboxSync {
                 chosen += usize::from(relay.services.is_some() || relay.error.is_none());
                 needs_more
             });
-        let referred = self.moved.iter().chain(&self.referred).map(|relay| &relay.text);
+        let referred = self.referred.iter().map(|relay| &relay.text);
         let mut before = std::mem::take(&mut self.copies);
         let mut has_lost_relay = false;
         for address in configured.map(|relay| &relay.address).chain(referred) {
@@ -325,26 +319,6 @@ impl MailboxSync {
         self.store
             .update_settings(|settings| settings.referred.clone_from(&self.referred));
         self.choose_relays(now);
-    }
-
-    /// Lets the next opening leave out the old relays, once they point to new ones with all data.
-    fn finish_move(&self) {
-        let is_moving =
-            !self.moved.is_empty() && self.store.read_roster(|roster, _| roster.relays() != roster.moved_to());
-        let has_copy = |relay: &RelayAddress| self.copies.iter().any(|copy| copy.relay == relay.text);
-        if is_moving
-            && self.moved == self.store.settings().moved
-            && self.moved.iter().any(has_copy)
-            && self
-                .store
-                .status()
-                .mailboxes
-                .iter()
-                .all(|mailbox| mailbox.state == MailboxState::Saved)
-        {
-            // This fails only if the store is closed.
-            let _ = self.store.update_roster(|roster, _| roster.on_moved());
-        }
     }
 
     /// Lets new links wait while a relay may be about to report a removal.

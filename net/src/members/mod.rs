@@ -19,7 +19,6 @@ use crate::{
     error::{OpenError, StoreError, system_error},
     member_list::{MemberList, MemberRole},
     replica::SharedReplica,
-    transport::address,
 };
 
 /// The members of an open store. Cheap to clone.
@@ -62,8 +61,6 @@ pub enum MembersError {
     NotAccepted,
     /// Writes or files exist only on this device. Nothing was changed.
     UnsavedWrites,
-    /// The list of relays is empty, or the application alone chooses them. Nothing was changed.
-    RelaysFixed,
     /// A relay's address is invalid, or the system provides no random bytes. Nothing was changed.
     Setup(OpenError),
     /// The member has stranded writes, which its removal would give up. Nothing was changed.
@@ -201,24 +198,6 @@ impl Members {
     /// Fails if this member is no admin.
     pub async fn keep_returned(&self) -> Result<(), MembersError> {
         self.commit(&Change::KeepReturned, &[]).await
-    }
-
-    /// Moves the store to other relays, for all members. The old mailboxes point to the new ones.
-    ///
-    /// # Errors
-    /// Fails if this member is no admin, if an address is invalid, and if the store was opened
-    /// without relays or with a token.
-    pub async fn set_relays(&self, relays: &[String]) -> Result<(), MembersError> {
-        let parsed = address::parse(relays).map_err(MembersError::Setup)?;
-        let relays: Vec<String> = parsed.iter().map(|relay| relay.text.trim().into()).collect();
-        if relays.is_empty() || !self.store.follows_moves() {
-            return Err(MembersError::RelaysFixed);
-        }
-        // New invitations have to carry them.
-        Invitation::validate("store", &relays)?;
-        let change = Change::SetRelays(relays);
-        self.store.read_roster(|roster, now| roster.preview(&change, now))?;
-        self.commit(&change, &[]).await
     }
 
     /// Accepts the uploads of removed writers that are the only copy of other members' writes; see
@@ -360,9 +339,6 @@ impl fmt::Display for MembersError {
                 "no mailbox lists this member yet, so its keys cannot be replaced; try again when an admin has been online or has accepted it",
             ),
             Self::UnsavedWrites => f.write_str("some writes or files exist only on this device; sync first, or pass `force`"),
-            Self::RelaysFixed => f.write_str(
-                "a move needs at least one new relay, and a store that was opened with relays and without a token; otherwise pass the new `relays` when opening it",
-            ),
             Self::Setup(error) => error.fmt(f),
             Self::StrandedWrites => f.write_str(
                 "this member has stranded writes, which its removal would give up; accept them first, make it a reader for now, or pass `force`",

@@ -62,10 +62,6 @@ pub(crate) fn start(
     });
     replica.find_stored_stage();
     replica.update_settings(|settings| settings.needs_token = options.needs_token);
-    // An admin may be a stranger, so a token goes only to the relays of the application.
-    if !options.needs_token && !replica.relays().is_empty() {
-        replica.begin_following_moves();
-    }
     replica.set_disconnected(options.is_disconnected);
     let handle = Handle::new(Arc::clone(&replica), options.name);
     let node = Node {

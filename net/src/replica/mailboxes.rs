@@ -7,7 +7,7 @@ use gossipstore_core::{
     files::Reference,
     id::AuthorId,
     mailbox::Packs,
-    membership::{LogDigest, Names, OperationId, RELAYS_MAX},
+    membership::{LogDigest, Names, OperationId},
     roster::Change,
 };
 
@@ -15,7 +15,6 @@ use super::{Phase, SharedReplica, State, events::NodeEvent};
 use crate::{
     status::{MailboxState, MailboxStatus, RelayState, RelayStatus},
     storage::{MaybeSend, MaybeSync, Pending},
-    transport::address,
 };
 
 const DISCONNECTED: &str = "the application has disconnected the store; call `reconnect`";
@@ -58,7 +57,6 @@ pub(crate) struct MailboxReport {
 #[derive(Default)]
 pub(super) struct RelayView {
     status: Vec<RelayStatus>,
-    follows_moves: bool,
     /// The number of relays that the store was opened with. They come first.
     configured_count: usize,
     mailboxes: Vec<MailboxReport>,
@@ -157,20 +155,6 @@ impl SharedReplica {
             && state.phase == Phase::Open
     }
 
-    /// Returns whether the store uses the relays that its log names.
-    pub(crate) fn follows_moves(&self) -> bool {
-        self.lock().relays.follows_moves
-    }
-
-    /// Begins to use the relays that the log names.
-    pub(crate) fn begin_following_moves(&self) {
-        let mut state = self.lock();
-        // A thief must not lead an account to a relay that blocks its lock-out.
-        let keys = state.roster.membership().delegation();
-        state.relays.follows_moves = !keys.is_some_and(|keys| keys.is_of_account());
-        state.follow_move();
-    }
-
     pub(crate) fn configured_relay_count(&self) -> usize {
         self.lock().relays.configured_count
     }
@@ -205,23 +189,6 @@ impl SharedReplica {
 }
 
 impl State {
-    pub(super) fn follow_move(&mut self) {
-        let texts = self.roster.relays();
-        let moved: Vec<_> = texts.iter().filter_map(|text| address::parse_one(text).ok()).collect();
-        if !self.relays.follows_moves || moved == self.network.settings.moved {
-            return;
-        }
-        // A driver reports on them, too, but a visitor has none.
-        for relay in &moved {
-            let status = &mut self.relays.status;
-            if status.len() < 2 * RELAYS_MAX && status.iter().all(|known| known.address != relay.text) {
-                status.push(RelayStatus::connecting(&relay.text, relay.peer));
-            }
-        }
-        self.network.settings.moved = moved;
-        self.network.has_news_for_driver = true;
-    }
-
     pub(super) fn mailbox_status(&self) -> Vec<MailboxStatus> {
         // A long write is pending before the vector covers it.
         let is_complete = |stored: &VersionVector| {

@@ -26,8 +26,6 @@ pub(crate) struct Settings {
     pub(crate) is_disconnected: bool,
     pub(crate) needs_token: bool,
     pub(crate) token: Option<Token>,
-    /// The relays to which an admin has moved the store.
-    pub(crate) moved: Vec<RelayAddress>,
     /// The relays that a cluster has named.
     pub(crate) referred: Vec<RelayAddress>,
     /// How often a caller has reported a change of the network.
@@ -45,7 +43,7 @@ impl Settings {
 pub(super) struct NetworkState {
     pub(super) settings: Settings,
     pub(super) peer_numbers: PeerNumbers,
-    /// Whether the log has changed the relays or the own keys since the driver last ran.
+    /// Whether the log has changed the own keys since the driver last ran.
     pub(super) has_news_for_driver: bool,
     pace: Pace,
     /// The peer whose frame or message left the replica with unfinished work.
@@ -178,7 +176,7 @@ impl SharedReplica {
         }
     }
 
-    /// Returns whether the log has changed the relays or the own keys since the last call.
+    /// Returns whether the log has changed the own keys since the last call.
     pub(crate) fn take_news(&self) -> bool {
         std::mem::take(&mut self.lock().network.has_news_for_driver)
     }

@@ -195,7 +195,6 @@ impl State {
                 }
                 RosterOutput::Identify(_) => self.network.has_news_for_driver = true,
                 RosterOutput::Changed => {
-                    self.follow_move();
                     self.has_rejected_writes &= !self.roster.is_writer();
                     self.waiters.members.notify();
                     self.files.notify();

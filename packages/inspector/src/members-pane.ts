@@ -1,7 +1,7 @@
-// The members, the newcomers that wait, the open invitations, and the move to other relays.
+// The members, the newcomers that wait, and the open invitations.
 import type { Member, MemberRole, Members } from '@gossipstore/core';
 import { html, nothing } from 'lit';
-import { type Pane, type Shell, table, textOf } from './pane.js';
+import { type Pane, type Shell, table } from './pane.js';
 import type { Session } from './session.js';
 
 const ROLES = ['reader', 'writer', 'admin'];
@@ -9,7 +9,6 @@ const ROLES = ['reader', 'writer', 'admin'];
 export class MembersPane implements Pane {
   readonly #session: Session;
   readonly #shell: Shell;
-  #relays = '';
 
   constructor(session: Session, shell: Shell) {
     this.#session = session;
@@ -23,9 +22,6 @@ export class MembersPane implements Pane {
     const isAdmin = status.access === 'admin';
     const { confirm } = this.#shell;
     const returned = members.returned.filter(({ canChange }) => canChange).map(({ id }) => id);
-    const type = (event: Event) => {
-      this.#relays = textOf(event);
-    };
     const undone = html`<p class="bar">A former admin has removed or demoted ${returned.length} of these too late.
       ${confirm('Remove again', 'Remove all returned members?', () => members.remove(returned))}
       ${confirm('Keep', 'Keep all returned members?', () => members.keepReturned())}</p>`;
@@ -35,8 +31,6 @@ export class MembersPane implements Pane {
         members.waiting.map((one) => this.#waiting(one, isAdmin)),
         '',
       )}`;
-    const move = html`<p class="bar"><input aria-label="New relays" placeholder="wss://… wss://…" @input=${type}>
-      ${confirm('Move the store', 'Move it for everybody?', () => store.setRelays(this.#relays.trim().split(/[\s,]+/)))}</p>`;
     return html`<p class="bar">Access of this device: <b>${status.access}</b></p>
       ${returned.length > 0 ? undone : nothing}
       ${table(
@@ -50,8 +44,7 @@ export class MembersPane implements Pane {
         ['invitation', 'role', 'uses', 'expires', 'action'],
         members.invitations.map((one) => this.#invitation(one, isAdmin)),
         'No invitation lets anybody in.',
-      )}
-      ${isAdmin && status.relays.length > 0 ? move : nothing}`;
+      )}`;
   }
 
   #member({ id, name, role, isOwner, invitation, invitedBy, canChange, returned }: Member) {

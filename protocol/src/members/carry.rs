@@ -167,7 +167,7 @@ impl Edit<'_> {
                     notes_bytes += note_bytes(&row.data);
                     notes_bytes <= NOTES_BYTES_MAX
                 }
-                Column::Relays | Column::Door | Column::Revision => true,
+                Column::Door | Column::Revision => true,
             };
             if !is_needed && row.value == Value::Removed && invitations.contains(&row.seat.invitation) {
                 // Otherwise its stamp would seat the forgotten member again.

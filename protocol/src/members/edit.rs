@@ -181,15 +181,14 @@ impl Edit<'_> {
         self.name_keys(heir);
     }
 
-    /// Moves the store to relays, of which each has one line.
-    pub fn set_relays(&mut self, lines: &str) {
-        self.add_data(self.dated(Seat::default(), Value::Relays), lines.as_bytes());
-    }
-
     /// Adds a note.
     pub fn add_note(&mut self, note: &[u8]) {
-        self.add_data(Row::new(Seat::uninvited(note_id(note)), Value::Note), note);
-        if self.log.notes().chain([note]).map(note_bytes).sum::<usize>() > NOTES_BYTES_MAX {
+        self.grant(Row {
+            data: note.into(),
+            ..Row::new(Seat::uninvited(note_id(note)), Value::Note)
+        });
+        let all_bytes: usize = self.log.notes().chain([note]).map(note_bytes).sum();
+        if note.len() > DATA_BYTES_MAX || all_bytes > NOTES_BYTES_MAX {
             self.bytes_max = 0;
         }
     }
@@ -298,16 +297,6 @@ impl Edit<'_> {
     fn grant(&mut self, row: Row) {
         self.bytes_max = self.bytes_max.min(GRANT_BYTES_MAX);
         self.added.insert(row);
-    }
-
-    fn add_data(&mut self, row: Row, data: &[u8]) {
-        self.grant(Row {
-            data: data.into(),
-            ..row
-        });
-        if data.len() > DATA_BYTES_MAX {
-            self.bytes_max = 0;
-        }
     }
 
     pub(super) fn set_dated(&mut self, seat: Seat, value: Value) {

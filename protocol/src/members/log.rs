@@ -317,14 +317,6 @@ impl Log {
         self.invitations.get(self.invitation_position(id)?)
     }
 
-    /// Iterates over the relays to which an admin has moved the store.
-    pub fn relays(&self) -> impl Iterator<Item = &str> {
-        let row = self.table.get(Seat::default(), Column::Relays);
-        row.and_then(|row| str::from_utf8(&row.data).ok())
-            .unwrap_or_default()
-            .lines()
-    }
-
     /// Iterates over the owner's notes.
     pub fn notes(&self) -> impl Iterator<Item = &[u8]> {
         let rows = self.table.under(OperationId::default()).iter();

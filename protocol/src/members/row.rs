@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use super::{Identity, Invitation, OperationId, Role, Seat};
 use crate::bytes::{DecodeError, Reader, Writer as _};
 
-/// The most bytes of a note, or of a list of relays.
+/// The most bytes of a note.
 pub(super) const DATA_BYTES_MAX: usize = 12 * 1024;
 
 /// The kind of fact that a row states. A table has one row for each address and column.
@@ -28,8 +28,6 @@ pub enum Column {
     Admin,
     /// A key that an admin has or had.
     Key,
-    /// The relays of the store.
-    Relays,
     /// Bytes for an account. They count only from the owner.
     Note,
     /// Orders the lists of packs of one signer.
@@ -65,8 +63,6 @@ pub enum Value {
     Key,
     /// They are not reported any more.
     MutedKey,
-    /// The data are addresses, one in each line.
-    Relays,
     /// The data are a note, and the subject is their hash.
     Note,
     /// The time is that of the last list of packs.
@@ -77,7 +73,7 @@ pub enum Value {
 }
 
 /// Each value at the position of its number, with its column.
-const VALUES: [(Value, Column); 16] = [
+const VALUES: [(Value, Column); 15] = [
     (Value::Open, Column::Invitation),
     (Value::Closed, Column::Invitation),
     (Value::Banned, Column::Invitation),
@@ -90,7 +86,6 @@ const VALUES: [(Value, Column); 16] = [
     (Value::NeverAdmin, Column::Admin),
     (Value::Key, Column::Key),
     (Value::MutedKey, Column::Key),
-    (Value::Relays, Column::Relays),
     (Value::Note, Column::Note),
     (Value::Revision, Column::Revision),
     (Value::Term, Column::Term),
@@ -129,8 +124,14 @@ impl Value {
         matches!(self.column(), Column::Admin | Column::Note | Column::Term)
     }
 
+    /// Returns whether a later row can take the value back.
     fn has_time(self) -> bool {
-        self.role().is_some() || self == Self::NoAdmin || self >= Self::Key && self != Self::Note
+        match self {
+            Self::Writer | Self::Reader | Self::Admin | Self::NoAdmin => true,
+            Self::Key | Self::MutedKey | Self::Revision | Self::Term => true,
+            Self::Open | Self::Closed | Self::Banned | Self::Door => false,
+            Self::Removed | Self::NeverAdmin | Self::Note => false,
+        }
     }
 }
 
@@ -233,7 +234,7 @@ impl Row {
         let address = match self.value.column() {
             Column::Invitation => Seat::of_invitation(self.seat.invitation),
             Column::Key | Column::Note | Column::Term => Seat::uninvited(self.seat.member),
-            Column::Relays | Column::Revision => Seat::default(),
+            Column::Revision => Seat::default(),
             Column::Door | Column::Role | Column::Admin => self.seat,
         };
         let has_valid_data = match self.value {
@@ -241,7 +242,6 @@ impl Row {
                 .invitation()
                 .is_some_and(|invitation| invitation.inviter == signer && invitation.id == self.seat.invitation),
             Value::Note => self.seat.member == note_id(&self.data),
-            Value::Relays => str::from_utf8(&self.data).is_ok(),
             _ => self.data.is_empty(),
         };
         self.seat == address && has_valid_data && (self.time == 0 || self.value.has_time())

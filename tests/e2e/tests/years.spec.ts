@@ -184,27 +184,6 @@ test('a newcomer waits with its writes, is accepted, becomes the owner, and the 
   expect(await visit('cat', stateOf, { by: await visit('ben', (ben) => ben.link()) })).toEqual(['writer', 3]);
 });
 
-test('a store moves to another relay with its files, and members and visitors follow', async ({
-  visit,
-  relay,
-  other,
-}) => {
-  const [by, publicly] = await visit('ada', (ada) => Promise.all([ada.link(), ada.link({ public: true })]), {
-    relays: [urlOf(relay)],
-  });
-  await visit('ben', (ben) => ben.set('file', new Blob(['x'.repeat(100_000)])), { by });
-  const isMoved = (store: GossipStore) =>
-    expect.poll(() => store.status.mailboxes.map(({ state }) => state)).toEqual(['saved', 'saved']);
-  await visit('ada', (ada) => ada.setRelays([urlOf(other)]).then(() => isMoved(ada)));
-  await visit('visitor', isMoved, { by: publicly });
-  const read = async (store: GossipStore) => (await ((await store.get('file')) as Blob).text()).length;
-  expect(await visit('cat', read, { by: await visit('ada', (ada) => ada.link()) })).toBe(100_000);
-  await visit('ben', isMoved);
-  for (const name of ['ada', 'ben', 'cat', 'visitor']) {
-    expect(await visit(name, ({ status }) => status.relays.map(({ address }) => address))).toEqual([urlOf(other)]);
-  }
-});
-
 test('a newcomer gets its role with the answer to its first request to the mailbox', async ({ visit, relay }) => {
   const by = await visit('ada', (ada) => ada.link(), { relays: [urlOf(relay)] });
   let requests = 0;

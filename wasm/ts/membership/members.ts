@@ -262,10 +262,3 @@ function checkId(method: string, id: unknown): string {
 function checkForce(method: string, options: ChangeMemberOptions | undefined): boolean {
   return checkFlag(method, 'force', checkOptions(method, options, ['force']).force);
 }
-
-/** Checks the argument of `setRelays`. The engine checks the addresses. */
-export function checkMove(relays: readonly string[]): MemberChange {
-  const list = Array.isArray(relays) ? Array.from(relays) : [];
-  if (list.length > 0 && list.every((relay) => typeof relay === 'string')) return { setRelays: list };
-  throw invalidOptions('setRelays', 'pass an array with the address of at least one relay');
-}

@@ -1,6 +1,6 @@
 // What an admin can do with the other people of a board, and with its links.
 import type { Member, MemberRole } from '@gossipstore/core';
-import { useStatus, useView } from '@gossipstore/core/react';
+import { useView } from '@gossipstore/core/react';
 import { useState } from 'react';
 import { Face, nameOf, useBoard } from '../board/context.js';
 import { type Asked, type Change, Question } from './question.js';
@@ -28,7 +28,6 @@ export function MemberList({ present }: { present: readonly string[] }) {
         <>
           <Requests run={run} />
           <Links run={run} />
-          <Move run={run} />
         </>
       )}
       {me && !me.isOwner && <Leave run={run} />}
@@ -120,28 +119,6 @@ function Leave({ run }: { run: Change }) {
         </button>
       )}
     </div>
-  );
-}
-
-function Move({ run }: { run: Change }) {
-  const { store } = useBoard();
-  const { relays, mailboxes } = useStatus(store);
-  if (relays.length === 0) return null;
-  return (
-    <details className="move">
-      <summary>Move to another relay</summary>
-      {mailboxes.map(({ relay, state }) => (
-        <p key={relay} className="hint">
-          {relay} {state === 'saved' ? 'has the board.' : 'is not up to date yet.'}
-        </p>
-      ))}
-      <form className="row" action={(form) => run(store.setRelays([String(form.get('relay'))]))}>
-        <input className="field grow" name="relay" aria-label="Address of the relay" placeholder="wss://…" required />
-        <button type="submit" className="button">
-          Move
-        </button>
-      </form>
-    </details>
   );
 }
 

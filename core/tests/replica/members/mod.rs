@@ -300,7 +300,7 @@ fn removed_admins_leave_no_hidden_seat_behind() {
 }
 
 #[test]
-fn a_removed_owner_neither_returns_nor_pins_the_relays() {
+fn a_removed_owner_does_not_return_by_a_hidden_seat() {
     let mut former = owner();
     let ticket = invite(&mut former, Role::Writer, 1);
     let mut heir = add(&mut former, &ticket, 1);
@@ -308,30 +308,17 @@ fn a_removed_owner_neither_returns_nor_pins_the_relays() {
     let hidden = former
         .keys()
         .join(Some(&Ticket::new(Role::Writer, false, store, [1; 16])), store);
-    let relays = Row {
-        time: u64::MAX,
-        data: b"hostile".into(),
-        ..Row::new(Seat::default(), Value::Relays)
-    };
     former
-        .merge(
-            &[sheet(former.keys(), [Row::new(hidden.seat(), Value::Admin), relays])],
-            NOW,
-        )
+        .merge(&[sheet(former.keys(), [Row::new(hidden.seat(), Value::Admin)])], NOW)
         .unwrap();
     former.apply(&Change::HandOver(id(1)), &[], NOW).unwrap();
     heir.merge(former.log().operations(), NOW).unwrap();
-    for change in [
-        Change::Remove(vec![former.me()]),
-        Change::SetRelays(vec!["a".into()]),
-        Change::Rekey(0),
-    ] {
+    for change in [Change::Remove(vec![former.me()]), Change::Rekey(0)] {
         heir.apply(&change, &[], NOW).unwrap();
         heir.merge(&[former.log().operations(), &[Arc::clone(&hidden)]].concat(), NOW)
             .unwrap();
         assert_eq!(heir.log().members().len(), 1);
     }
-    assert_eq!(heir.relays(), ["a"]);
 }
 
 #[test]

@@ -34,8 +34,7 @@ pub(super) struct Driver {
     left: oneshot::Sender<()>,
     /// The settings as they were last applied.
     settings: Settings,
-    /// The relays of the options and of [`Settings::moved`], and then those of
-    /// [`Settings::referred`].
+    /// The relays of the options, and then those of [`Settings::referred`].
     relays: Vec<RelayAddress>,
     configured_count: usize,
     /// The relays that discovery knows to be connected.
@@ -60,7 +59,6 @@ impl Driver {
         let Arrival {
             replica,
             relays,
-            moved,
             permit,
             left,
         } = arrival;
@@ -73,7 +71,6 @@ impl Driver {
             left,
             settings: Settings {
                 network_changes: replica.settings().network_changes,
-                moved,
                 ..Settings::default()
             },
             replica,
@@ -146,9 +143,7 @@ impl Driver {
         }
         let (settings, phase) = (self.replica.settings(), self.replica.phase());
         let is_same_user = settings.token.as_ref().map(|token| &*token.subject) == subject;
-        // With other relays, the store needs another endpoint.
-        let has_moved = settings.moved != self.settings.moved;
-        if !settings.is_online() || !is_same_user || has_moved || matches!(phase, Phase::Superseded | Phase::Closed) {
+        if !settings.is_online() || !is_same_user || matches!(phase, Phase::Superseded | Phase::Closed) {
             self.ends_at = Some(now);
         } else if phase == Phase::Closing && self.ends_at.is_none() {
             let has_members = self.peers.iter().len() > 0;
