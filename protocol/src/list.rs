@@ -3,11 +3,9 @@
 //!
 //! ```text
 //! offer = count, count x id, length, operations
-//! head  = flags (1), time, digest of the log (16), [length, the relay's peer id], [offer],
-//!         [count, count x writer (16)]
-//! flags   1 the relay has a cluster  2 the mailbox has files   4 the request is denied, and the
-//!         peer id follows   8 an offer follows   16 writers under notice follow
-//!         32 the relay has no room for the offered operations
+//! head  = flags (1), time, digest of the log (16), [offer], [count, count x writer (16)]
+//! flags   1 the mailbox has files   2 the request is denied   4 an offer follows
+//!         8 writers under notice follow   16 the relay has no room for the offered operations
 //! ```
 
 use alloc::vec::Vec;
@@ -22,14 +20,9 @@ use crate::{
 /// By how many seconds the time of a request may differ from the relay's. That limits replays.
 pub const CLOCK_TOLERANCE: u64 = 10 * 60;
 
-/// The longest peer id, in bytes.
-const PEER_BYTES_MAX: usize = 64;
-
 /// The beginning of the answer to [`Action::List`](crate::mailbox::Action::List).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ListHead<'a> {
-    /// Whether the relay is part of a cluster.
-    pub is_in_cluster: bool,
     /// Whether the mailbox has files.
     pub has_files: bool,
     /// Whether a quota has kept offered operations out of the relay's log.
@@ -38,9 +31,8 @@ pub struct ListHead<'a> {
     pub time: u64,
     /// The digest of the relay's log, with names unless the request is denied.
     pub log: LogDigest,
-    /// Set if the signer may not read, or its time is wrong: the relay's peer id, from which the
-    /// access key is derived. No packs follow then.
-    pub denied_by: Option<&'a [u8]>,
+    /// Whether the signer may not read, or its time is wrong. No packs follow then.
+    pub is_denied: bool,
     /// The answer to an offer.
     pub offer: Option<LogOffer<'a>>,
     /// The writers whose removal an admin has announced; up to [`MEMBERS_MAX`].
@@ -51,9 +43,8 @@ impl<'a> ListHead<'a> {
     /// Encodes the head.
     pub fn encode(&self) -> Vec<u8> {
         let flags = [
-            self.is_in_cluster,
             self.has_files,
-            self.denied_by.is_some(),
+            self.is_denied,
             self.offer.is_some(),
             !self.under_notice.is_empty(),
             self.lacks_room,
@@ -61,10 +52,6 @@ impl<'a> ListHead<'a> {
         let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
         out.varint(self.time);
         out.put(&self.log.0);
-        if let Some(peer) = self.denied_by {
-            out.varint(peer.len() as u64);
-            out.put(peer);
-        }
         self.offer.iter().for_each(|offer| offer.write(&mut out));
         if !self.under_notice.is_empty() {
             out.varint(self.under_notice.len() as u64);
@@ -82,21 +69,13 @@ impl<'a> ListHead<'a> {
         let mut reader = Reader::new(answer);
         let flags = reader.byte()?;
         let head = Self {
-            is_in_cluster: flags & 1 != 0,
-            has_files: flags & 2 != 0,
-            lacks_room: flags & 32 != 0,
+            has_files: flags & 1 != 0,
+            is_denied: flags & 2 != 0,
+            lacks_room: flags & 16 != 0,
             time: reader.varint()?,
             log: LogDigest(reader.array()?),
-            denied_by: match flags & 4 {
-                0 => None,
-                _ => Some(
-                    reader
-                        .length("peer id", PEER_BYTES_MAX)
-                        .and_then(|length| reader.take(length))?,
-                ),
-            },
-            offer: (flags & 8 != 0).then(|| LogOffer::read(&mut reader)).transpose()?,
-            under_notice: match flags & 16 {
+            offer: (flags & 4 != 0).then(|| LogOffer::read(&mut reader)).transpose()?,
+            under_notice: match flags & 8 {
                 0 => Vec::new(),
                 _ => (0..reader.length("notices", MEMBERS_MAX)?)
                     .map(|_| reader.array().map(OperationId))

@@ -140,8 +140,8 @@ impl Identity {
         }
     }
 
-    /// Returns the same key, to stamp joins with. Members know it from the peer id.
-    pub(crate) fn door_key(&self) -> SigningKey {
+    /// Returns the same key, to stamp joins and to sign answers. Members know it from the peer id.
+    pub(crate) fn signing_key(&self) -> SigningKey {
         let keypair = self
             .keypair
             .clone()

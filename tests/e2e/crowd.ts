@@ -30,7 +30,7 @@ export async function joinCrowd(invitation: string, count: number, port: number)
   });
   const list = async (access: Uint8Array, offer: Uint8Array) => {
     const request = concat(
-      [7],
+      [8],
       access,
       store,
       randomBytes(16),
@@ -42,10 +42,9 @@ export async function joinCrowd(invitation: string, count: number, port: number)
     const body = concat(request, signature, blake3(signature, { key: blake3(request) }).subarray(0, 16));
     const response = await fetch(`http://127.0.0.1:${port}/mailbox`, { method: 'POST', body });
     if (!response.ok) throw new Error(await response.text());
-    return Buffer.from(await response.arrayBuffer());
   };
-  // A denial ends with the relay's peer id and the checksum.
-  const peer = (await list(randomBytes(32), concat())).subarray(-54, -16);
+  const descriptor = await (await fetch(`http://127.0.0.1:${port}/mailbox`)).arrayBuffer();
+  const peer = concat([0, 36, 8, 1, 18, 32], new Uint8Array(descriptor, 2));
   const operations = concat(...joins);
   const access = derive(content.subarray(0, 32), concat('gossipstore 1 mailbox at ', peer));
   await list(access, concat([0], varint(operations.length), operations));

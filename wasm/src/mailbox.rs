@@ -19,20 +19,20 @@ use crate::{
 
 #[wasm_bindgen]
 impl WasmStore {
-    /// Reads and updates the encrypted copies at the relays until the store is closed. `post` sends
-    /// bytes to a URL, and resolves to the answer. It rejects with an error that has the HTTP
-    /// `status`, if there was an answer. A cluster may name further relays on the hosts of
-    /// `referrals`.
+    /// Reads and updates the encrypted copies at the relays until the store is closed. `send` posts
+    /// bytes to a URL, or makes a GET without any, and resolves to the answer. It rejects with an
+    /// error that has the HTTP `status`, if there was an answer. A cluster may name further relays
+    /// on the hosts of `referrals`.
     #[wasm_bindgen(js_name = syncMailboxes)]
     pub fn sync_mailboxes(
         &self,
         #[wasm_bindgen(
-            unchecked_param_type = "(url: string, body: Bytes, bytesMax: number, timeoutMs: number) => Promise<Uint8Array>"
+            unchecked_param_type = "(url: string, body: Bytes | undefined, bytesMax: number, timeoutMs: number) => Promise<Uint8Array>"
         )]
-        post: Function,
+        send: Function,
         referrals: Vec<String>,
     ) -> Result<(), Failure> {
-        let mailboxes = self.handle()?.mailboxes(JsHttpClient(post), Referrals::new(referrals));
+        let mailboxes = self.handle()?.mailboxes(JsHttpClient(send), Referrals::new(referrals));
         if self.mailboxes.set(mailboxes.clone()).is_ok() {
             spawn_local(mailboxes.run());
         }
@@ -75,14 +75,14 @@ impl WasmStore {
 struct JsHttpClient(Function);
 
 impl HttpClient for JsHttpClient {
-    fn post(
+    fn send(
         &self,
         url: &str,
-        body: Vec<u8>,
+        body: Option<Vec<u8>>,
         bytes_max: usize,
         timeout: Duration,
     ) -> Pending<Result<Vec<u8>, HttpError>> {
-        let body = Uint8Array::from(&body[..]);
+        let body = body.map_or(JsValue::UNDEFINED, |body| Uint8Array::from(&body[..]).into());
         let timeout_ms = (timeout.as_millis() as f64).into();
         let arguments = Array::of4(&url.into(), &body, &bytes_max.into(), &timeout_ms);
         let response = self.0.apply(&JsValue::UNDEFINED, &arguments);

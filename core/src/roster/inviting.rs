@@ -96,7 +96,12 @@ impl Roster {
         }
     }
 
-    /// Takes the keys of the connected relays and their mailboxes, or `None` if the store has no
+    /// Returns the argument of the last [`Self::set_relay_doors`].
+    pub fn relay_doors(&self) -> &Option<Vec<PublicKey>> {
+        &self.relay_doors
+    }
+
+    /// Takes the keys of the identified relays and their mailboxes, or `None` if the store has no
     /// mailboxes. They become doors of this admin's usable invitations.
     pub fn set_relay_doors(&mut self, keys: Option<Vec<PublicKey>>, now: Timestamp) {
         if core::mem::replace(&mut self.relay_doors, keys) != self.relay_doors {

@@ -119,7 +119,7 @@ impl RelayLog {
         if self.digest.replace(head.log) != Some(head.log) {
             self.tried.clear();
         }
-        if core::mem::replace(&mut self.is_denied, head.denied_by.is_some()) && !self.is_denied {
+        if core::mem::replace(&mut self.is_denied, head.is_denied) && !self.is_denied {
             // The relay now also shows the names.
             self.settled = None;
         }

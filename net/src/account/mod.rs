@@ -169,7 +169,7 @@ impl Account {
     pub async fn lock_out(&self, root: &Root, resumes: bool, force: bool) -> Result<(), AccountError> {
         self.check_root(root)?;
         let members = self.handle.members();
-        members.reach_mailboxes(force).await?;
+        members.ask_for(None).await.check(force)?;
         self.sign_in(root).await?;
         let random = u32::from_le_bytes(members.random_bytes()?);
         let generation = match resumes {

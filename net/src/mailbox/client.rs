@@ -5,29 +5,28 @@ use std::{
     time::Duration,
 };
 
-use futures::future::{Either, select};
 use gossipstore_core::{
     files::FileId,
-    mailbox::{Action, AnswerChecksum, CLOCK_TOLERANCE, Keyring, KnownList, PackId, PackName, Packs, Request},
-    membership::{DiscoverySecret, Identity, LogDigest, PublicKey, relay_url},
+    mailbox::{
+        AccessKey, Action, AnswerHash, CLOCK_TOLERANCE, Descriptor, Keyring, KnownList, ListHead, ListQuery, PackId,
+        PackName, Packs, Request,
+    },
+    membership::{Identity, LogDigest, PublicKey, relay_url},
     ordered::OrderedSet,
     roster::{RelayLog, Roster},
     time::Timestamp,
+    wire::WireError,
 };
 use gossipstore_relay_protocol::admission;
 use libp2p::PeerId;
 
-use super::{HttpClient, HttpError, line::Line, sync_error::SyncError};
+use super::{HttpError, route::Route, sync_error::SyncError};
 use crate::{
     error::StoreError,
     options::Token,
     replica::SharedReplica,
-    status::{RelayState, RelayStatus},
     transport::address::{self, RelayAddress},
 };
-
-/// The longest answer in bytes: a list with 32 summaries of the greatest length.
-const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The HTTP status "Content Too Large".
 const STATUS_TOO_LONG: u16 = 413;
@@ -38,21 +37,23 @@ const LOCATE_TIME: Duration = Duration::from_secs(15);
 /// The most relays that are taken from one answer of a cluster.
 const LOCATED_MAX: usize = 4;
 
+/// How often an erasure is tried while other members add packs.
+const ERASE_ATTEMPTS_MAX: usize = 5;
+
 /// A relay reports whole seconds, and its answer takes time. A smaller difference is none.
 const CLOCK_NOISE_SECONDS: u64 = 5;
 
-/// The access to the mailbox at a connected relay.
+/// The access to the mailbox of a relay whose key is known. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) store: Arc<SharedReplica>,
-    secret: DiscoverySecret,
-    http: Arc<dyn HttpClient>,
-    pub(super) relay: Relay,
-    line: Arc<Line>,
+    pub(super) route: Arc<Route>,
+    pub(super) relay: Descriptor,
+    pub(super) peer: PeerId,
     visits: Arc<Mutex<Visits>>,
 }
 
-/// What the visits over one connection have found.
+/// What the visits of one client have found.
 #[derive(Default)]
 pub(super) struct Visits {
     pub(super) log: RelayLog,
@@ -84,51 +85,13 @@ pub(super) struct StoredList {
     pub(super) saved_log: LogDigest,
 }
 
-/// A connected relay that keeps mailboxes.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Relay {
-    /// The URL of its mailboxes.
-    pub(super) url: String,
-    pub(super) peer: PeerId,
-    pub(super) is_in_cluster: bool,
-}
-
-impl Relay {
-    /// Returns `None` if the relay is not connected, or keeps no mailboxes.
-    ///
-    /// Addresses with one identity share a connection, but each is asked for its mailbox: a hostile
-    /// relay can pass the connection on to an honest one, and answer for the mailbox itself.
-    pub(super) fn new(status: &RelayStatus, all: &[RelayStatus]) -> Option<Self> {
-        let peer = status.peer?;
-        let connected = all
-            .iter()
-            .find(|relay| relay.peer == Some(peer) && relay.state == RelayState::Connected)?;
-        let services = connected.services.filter(|services| services.has_mailboxes)?;
-        Self::at(&status.address, peer, services.is_in_cluster)
-    }
-
-    pub(super) fn at(address: &str, peer: PeerId, is_in_cluster: bool) -> Option<Self> {
-        let address = address.trim();
-        let url = relay_url::from_multiaddress(address).unwrap_or_else(|| address.into());
-        // `ws` becomes `http`, and `wss` becomes `https`.
-        let url = format!("http{}/mailbox", url.get(2..)?.trim_end_matches('/'));
-        Some(Self {
-            url,
-            peer,
-            is_in_cluster,
-        })
-    }
-}
-
 impl Client {
-    pub(super) fn new(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>, relay: Relay) -> Self {
-        let secret = store.read_roster(|roster, _| roster.membership().discovery.clone());
+    pub(super) fn new(route: Arc<Route>, relay: Descriptor, peer: PeerId) -> Self {
         Self {
-            store,
-            secret,
-            http,
+            store: Arc::clone(&route.store),
+            route,
             relay,
-            line: Arc::default(),
+            peer,
             visits: Arc::default(),
         }
     }
@@ -142,11 +105,14 @@ impl Client {
         self.store.update_roster(|roster, now| change(log, roster, now))
     }
 
-    /// Returns the keys that let the relay stamp joins in this mailbox. The peer id of an Ed25519
-    /// key ends with that key.
-    pub(super) fn door_keys(&self) -> Option<[PublicKey; 2]> {
-        let peer = self.relay.peer.to_bytes();
-        Some([*peer.last_chunk()?, self.secret.mailbox_access(&peer).0].map(PublicKey))
+    /// Returns the keys that let the relay stamp joins in this mailbox.
+    pub(super) fn door_keys(&self) -> [PublicKey; 2] {
+        [self.relay.key, PublicKey(self.access_key().0)]
+    }
+
+    /// Returns the list after the last step.
+    pub(super) fn last_packs(&self) -> Option<Packs> {
+        self.visits().packs.as_deref().cloned()
     }
 
     /// Returns the member or public link that signs the requests.
@@ -166,6 +132,8 @@ impl Client {
     /// Takes the relay's time, in seconds since 1970. Returns whether the last request may have had
     /// a wrong one.
     pub(super) fn set_time(&self, time: u64) -> bool {
+        self.store
+            .set_relay_time(&self.route.url, Timestamp(time.saturating_mul(1_000)));
         let ahead = time
             .cast_signed()
             .saturating_sub((self.store.now().0 / 1_000).cast_signed());
@@ -193,7 +161,7 @@ impl Client {
     ) -> Result<(), SyncError> {
         let mut rest = bytes;
         loop {
-            let room = self.line.part_bytes();
+            let room = self.route.line.part_bytes();
             let (share, is_last) = (
                 &rest[..rest.len().min(room)],
                 rest.is_empty() || rest.len() + tail <= room,
@@ -203,7 +171,12 @@ impl Client {
                 .await
             {
                 Err(error) if error.status == Some(STATUS_TOO_LONG) => {
-                    if share.is_empty() || !self.line.shrink_below(share.len() + if is_last { tail } else { 0 }) {
+                    if share.is_empty()
+                        || !self
+                            .route
+                            .line
+                            .shrink_below(share.len() + if is_last { tail } else { 0 })
+                    {
                         return Err(SyncError::TooLong);
                     }
                 }
@@ -214,8 +187,7 @@ impl Client {
         }
     }
 
-    /// Returns the other relays of the cluster that serve this store, each with its identity,
-    /// which the handshake verifies.
+    /// Returns the other relays of the cluster that serve this store, each with its peer id.
     pub(super) async fn locate(&self) -> Result<Vec<RelayAddress>, SyncError> {
         // The relay serves the store in its cluster only if it knows this member as a writer.
         let has_merged_logs = self.visits().has_merged_logs;
@@ -225,7 +197,10 @@ impl Client {
         {
             return Err(error);
         }
-        let response = self.request(Action::Locate(self.secret.locator()), 0).await?;
+        let locator = self
+            .store
+            .read_roster(|roster, _| roster.membership().discovery.locator());
+        let response = self.request(Action::Locate(locator), 0).await?;
         let relay = |line| {
             Some(RelayAddress {
                 peer: Some(address::parse_one(line).ok()?.peer?),
@@ -236,32 +211,41 @@ impl Client {
         Ok(lines.take(LOCATED_MAX).filter_map(relay).collect())
     }
 
-    pub(super) async fn erase(&self) -> Result<(), HttpError> {
-        self.request(Action::Erase, 0).await.map(drop)
+    /// Deletes the packs and the files. It reads none of them, because they may be junk.
+    pub(super) async fn erase(&self) -> Result<(), SyncError> {
+        let query = ListQuery {
+            abridges: true,
+            ..ListQuery::default()
+        };
+        for _ in 0..ERASE_ATTEMPTS_MAX {
+            let answer = self.request(Action::List(query.clone(), None), 0).await?;
+            let (head, items) = ListHead::split(&answer).map_err(WireError::from)?;
+            self.set_time(head.time);
+            let list = KnownList::default().decode_next(items)?;
+            let erase = Action::Erase(list.listed().iter().map(|listed| listed.id).collect());
+            match self.request(erase, 0).await.map_err(SyncError::from) {
+                Err(error) if error.is_conflict() => {}
+                erased => return erased.map(drop),
+            }
+        }
+        Err(SyncError::PacksKeepChanging)
     }
 
-    /// Sends a request. Returns the answer, if it is intact and the relay's own.
+    /// Sends a request. Returns the answer, if the relay has signed it.
     /// `answer_bytes` is its expected length, if that is more than a few bytes.
     pub(super) async fn request(&self, action: Action<'_>, answer_bytes: usize) -> Result<Vec<u8>, HttpError> {
-        let search_time = if matches!(action, Action::Locate(_)) {
-            LOCATE_TIME
-        } else {
-            Duration::ZERO
+        let work_time = match action {
+            Action::Locate(_) => LOCATE_TIME,
+            _ => Duration::ZERO,
         };
         let request = self.encode(action);
-        let checksum = AnswerChecksum::new(&request);
-        let timeout = self.line.timeout(request.len() + answer_bytes) + search_time;
-        let started_at = self.store.environment().uptime();
-        let response = self.http.post(&self.relay.url, request, RESPONSE_BYTES_MAX, timeout);
-        let response = select(response, self.store.sleep(timeout)).await;
-        self.line
-            .on_ended(self.store.environment().uptime().saturating_sub(started_at), timeout);
-        let Either::Left((response, _)) = response else {
-            return Err(HttpError::no_response("the relay did not answer in time"));
-        };
+        let hash = AnswerHash::new(&request);
+        let answer = self.route.send(Some(request), answer_bytes, work_time).await?;
         let foreign = "the answer is damaged or not the relay's own; a proxy or a sign-in page may be in the way";
-        let answer = response.map_err(HttpError::sanitized)?;
-        checksum.verify(answer).ok_or_else(|| HttpError::no_response(foreign))
+        let answer = hash.verify(answer, &self.relay.key);
+        answer
+            .inspect(|_| self.route.line.on_answered())
+            .ok_or_else(|| HttpError::no_response(foreign))
     }
 
     /// Encodes and signs a request, and adds the token.
@@ -271,10 +255,9 @@ impl Client {
             let (signer, keys) = roster.requester();
             (signer, keys.signing.clone(), roster.log().store(), now)
         });
-        let access = self.secret.mailbox_access(&self.relay.peer.to_bytes());
         let time = (now.0 / 1_000).saturating_add_signed(ahead);
         let request = Request {
-            access,
+            access: self.access_key(),
             store,
             signer,
             time,
@@ -284,5 +267,11 @@ impl Client {
             self.store.settings().token.as_ref().map(Token::text),
             request.encode(&key),
         )
+    }
+
+    fn access_key(&self) -> AccessKey {
+        let peer = self.relay.peer_id();
+        self.store
+            .read_roster(|roster, _| roster.membership().discovery.mailbox_access(&peer))
     }
 }

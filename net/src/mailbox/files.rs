@@ -36,7 +36,7 @@ const HELP_DELAY: Duration = Duration::from_secs(60);
 /// How often each file is named again. Another member may have taken it for garbage.
 const NAMING_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 
-/// The task that keeps the files of one connected mailbox up to date.
+/// The task that keeps the files of one mailbox up to date.
 pub(super) struct FileSync {
     client: Client,
     /// The files whose references are all in the mailbox's packs.
@@ -93,7 +93,7 @@ impl FileSync {
                 continue;
             };
             let visited = self.visit(&packs).await;
-            store.set_file_problem(&self.client.relay.url, visited.as_ref().err().map(ToString::to_string));
+            store.set_file_problem(&self.client.route.url, visited.as_ref().err().map(ToString::to_string));
             if let Ok(pause) = visited {
                 delay = RETRY_DELAY;
                 store.sleep(SCAN_PAUSE).await;
@@ -137,7 +137,7 @@ impl FileSync {
             None => self.name(&asked, None).await?,
         }
         // No version with files is 0.
-        store.set_files_checked(&self.client.relay.url, if are_all_listed { self.version } else { 0 });
+        store.set_files_checked(&self.client.route.url, if are_all_listed { self.version } else { 0 });
         match is_writer {
             true => self.upload_missing().await,
             false => Ok(HELP_DELAY),
@@ -166,7 +166,7 @@ impl FileSync {
         self.version = store.files_version();
         self.is_complete &= before.keys().all(|id| self.listed.contains_key(id));
         let is_answered = |id: &FileId| self.listed.get(id).is_some_and(|listed| listed.answer.is_some());
-        files.copies.retain(&self.client.relay.url, &is_answered);
+        files.copies.retain(&self.client.route.url, &is_answered);
         self.references.len() == entries.len()
     }
 
@@ -195,7 +195,7 @@ impl FileSync {
     async fn confirm_by_digest(&mut self) -> Result<bool, SyncError> {
         let files = Vec::from_iter(self.listed.iter().map(|(id, listed)| (*id, listed.file.sealed_len())));
         let digest = inventory_digest(files.iter().map(|(id, length)| (&id.0[..], *length)));
-        let is_equal = self.client.request(Action::Inventory, digest.len()).await? == digest;
+        let is_equal = self.client.request(Action::Inventory(digest), 0).await? == [1];
         if is_equal {
             files.iter().for_each(|(id, length)| self.set_stored(id, *length));
         }
@@ -221,7 +221,7 @@ impl FileSync {
 
     fn set_stored(&mut self, id: &FileId, stored: u64) {
         let Some(listed) = self.listed.get_mut(id) else { return };
-        let Client { store, relay, .. } = &self.client;
+        let Client { store, route, .. } = &self.client;
         let at = store.now();
         let since = listed
             .answer
@@ -235,7 +235,7 @@ impl FileSync {
                 .references_to(id)
                 .all(|entry| self.references.contains(&entry.dot))
         }) {
-            store.set_file_copy(&relay.url, &listed.file, listed.next_part().is_none(), listed.is_own);
+            store.set_file_copy(&route.url, &listed.file, listed.next_part().is_none(), listed.is_own);
         }
     }
 
@@ -319,14 +319,14 @@ impl FileSync {
     /// Reads a part from the disk, or else from another mailbox. It is not cached: the copy of a
     /// whole store would evict the files that are in use.
     async fn read_part(&self, file: Reference, part: u32) -> Result<Option<Vec<u8>>, SyncError> {
-        let Client { store, relay, .. } = &self.client;
+        let Client { store, route, .. } = &self.client;
         let stored = self.client.files().read_stored(&file, part).await?;
         let is_elsewhere = part < file.parts() && store.with_files(|files, _, _| files.copies.has(&file.id()));
         if stored.is_some() || !is_elsewhere || store.mutated().is(Mutation::FilesNotCopied) {
             return Ok(stored);
         }
-        for mailbox in store.connected_mailboxes().1 {
-            if mailbox.url() != relay.url
+        for mailbox in store.reachable_mailboxes() {
+            if mailbox.url() != route.url
                 && let Some(bytes) = mailbox.read(file, part).await
             {
                 return Ok(Some(bytes));
@@ -340,7 +340,7 @@ impl Drop for FileSync {
     fn drop(&mut self) {
         self.client
             .store
-            .with_files(|files, _, _| files.copies.remove(&self.client.relay.url));
+            .with_files(|files, _, _| files.copies.remove(&self.client.route.url));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Adapts requests to the line to a relay: proxies limit their length, and lines differ in speed.
 
 use std::{
-    sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed},
+    sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering::Relaxed},
     time::Duration,
 };
 
@@ -21,12 +21,14 @@ const ANSWER_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 /// The slowest line on which the first attempt succeeds: 70 kbit/s.
 const BYTES_PER_MILLISECOND_MIN: usize = 9;
 
-/// What the requests over one connection to a relay have shown.
+/// What the requests to one address have shown.
 #[derive(Debug)]
 pub(super) struct Line {
     part_bytes: AtomicUsize,
     /// The number of timeouts, less the answers that came in the shortest time allowed.
     timeouts: AtomicU32,
+    /// Whether an answer has arrived since the last [`Self::take_has_answered`].
+    has_answered: AtomicBool,
 }
 
 impl Default for Line {
@@ -34,11 +36,31 @@ impl Default for Line {
         Self {
             part_bytes: PART_BYTES_FIRST.into(),
             timeouts: 0.into(),
+            has_answered: false.into(),
         }
     }
 }
 
 impl Line {
+    /// Forgets the limits of the line, because the device may have another one now.
+    pub(super) fn reset(&self) {
+        self.part_bytes.store(PART_BYTES_FIRST, Relaxed);
+        self.timeouts.store(0, Relaxed);
+    }
+
+    pub(super) fn on_answered(&self) {
+        self.has_answered.store(true, Relaxed);
+    }
+
+    pub(super) fn has_answered(&self) -> bool {
+        self.has_answered.load(Relaxed)
+    }
+
+    /// Returns [`Self::has_answered`], which is false from now on until the next answer.
+    pub(super) fn take_has_answered(&self) -> bool {
+        self.has_answered.swap(false, Relaxed)
+    }
+
     /// Returns how many bytes of a pack and its summary one request may carry.
     pub(super) fn part_bytes(&self) -> usize {
         self.part_bytes.load(Relaxed)

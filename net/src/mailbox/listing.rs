@@ -49,7 +49,7 @@ impl Client {
                 Ok::<_, LogError>(log.needs_exchange(roster))
             })??;
             self.visits().has_files = head.has_files;
-            let is_denied = head.denied_by.is_some();
+            let is_denied = head.is_denied;
             let mut list = known.decode_next(list)?;
             // The answer may have brought the rekey of another device of this member.
             if needs_exchange || is_denied && (has_time_changed || key != self.signer_key()) {
@@ -85,7 +85,7 @@ impl Client {
         Err(SyncError::LogUnsettled)
     }
 
-    /// Lets the relay check the items that may have rotted, once for each connection.
+    /// Lets the relay check the items that may have rotted, once for each client.
     async fn report_suspects(&self, packs: &Packs, list: &KnownList) -> Result<(), SyncError> {
         let mut suspects = list.listed();
         suspects.retain(|listed| packs.is_suspect(listed.id));

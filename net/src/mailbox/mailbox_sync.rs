@@ -1,41 +1,38 @@
-//! The task that keeps all copies up to date, and chooses the relays for them.
+//! The task that keeps the copies at all relays up to date.
 
 use std::{
     sync::Arc,
     task::{Context, Poll, Waker},
 };
 
-use futures::{StreamExt as _, stream::FuturesUnordered};
+use futures::StreamExt as _;
 use gossipstore_core::{
     id::Dot,
     membership::{LogDigest, Names, Role, Ticket},
     replica::Input,
-    roster::Access,
+    roster::{Access, Roster},
     time::Timestamp,
 };
 use rand::{SeedableRng as _, rngs::SmallRng};
 
 use super::{
-    HttpClient, HttpError, Referrals,
-    client::{Client, Relay},
-    relay_copy::{Located, RelayCopy},
+    HttpClient, Referrals,
+    relay_copy::{Located, RelayCopy, Socket},
+    remote::RemoteMailbox,
+    route::Route,
     schedule::Step,
-    visitor,
 };
 use crate::{
-    options::Token,
     replica::{
         SharedReplica,
         events::{Events, WatchedPrefixes},
+        mailboxes::Mailbox,
+        network::Settings,
     },
     runtime::{pace::Pace, timer::Timer},
-    status::{RelayState, RelayStatus},
-    storage::Pending,
+    status::RelayStatus,
     transport::address::{self, RelayAddress},
 };
-
-/// How many relays of the options keep a copy. With two, one of them may lose it.
-const COPIES: usize = 2;
 
 /// The most further relays that clusters may name: twice as many as one answer has.
 const REFERRED_MAX: usize = 8;
@@ -45,28 +42,20 @@ pub(super) struct MailboxSync {
     http: Arc<dyn HttpClient>,
     referrals: Referrals,
     events: Events,
-    /// The status of the relays when it was last read.
-    relays: Vec<RelayStatus>,
-    /// The number of relays in the options.
-    configured_count: usize,
-    /// The relays that clusters have named. All of them keep a copy.
-    referred: Vec<RelayAddress>,
+    /// One for each address: those of the options, and then those of [`Settings::referred`].
+    ///
+    /// Two addresses that name one key stay two copies. One of them may be a hostile relay that
+    /// passes requests on, and it must not become the only way to the honest one.
     copies: Vec<RelayCopy>,
-    /// For a visitor, the tasks that reach the relays.
-    visitor: Option<FuturesUnordered<Pending<Option<()>>>>,
-    /// The values of `Roster::revocations` and `Roster::is_writer` that the copies know of.
-    revocations: u64,
-    is_writer: bool,
-    /// The invitation with which the copies were connected.
-    ticket: Option<Ticket>,
-    /// The value of `Roster::is_signed_out` with which they were connected.
-    is_signed_out: bool,
-    /// The token that the schedules know of.
-    token: Option<Token>,
+    /// The relays of the options.
+    configured: Vec<RelayAddress>,
+    /// The state of the store that the copies know of.
+    sockets: Vec<RelayStatus>,
+    settings: Settings,
+    rights: Rights,
+    last_event: Option<Dot>,
     /// The last value of `Roster::set_awaiting_relay`.
     is_awaiting_relay: bool,
-    /// The last own event that the schedules know of.
-    last_event: Option<Dot>,
     /// The last value of [`Input::Mailbox`].
     is_reachable: bool,
     is_flush_requested: bool,
@@ -74,6 +63,25 @@ pub(super) struct MailboxSync {
     rng: SmallRng,
     timer: Timer,
     waker: Waker,
+}
+
+/// The facts of the roster whose change concerns the work in progress.
+struct Rights {
+    ticket: Option<Ticket>,
+    revocations: u64,
+    is_writer: bool,
+    is_signed_out: bool,
+}
+
+impl Rights {
+    fn of(roster: &Roster) -> Self {
+        Self {
+            ticket: roster.membership().ticket.clone(),
+            revocations: roster.revocations(),
+            is_writer: roster.is_writer(),
+            is_signed_out: roster.is_signed_out(),
+        }
+    }
 }
 
 /// A deletion of the mailboxes. Nothing is uploaded from its start until there is something new.
@@ -94,24 +102,18 @@ impl Progress {
 
 impl MailboxSync {
     pub(super) fn new(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>, referrals: Referrals) -> Self {
-        let relays = store.relays();
-        let is_visitor = store.read_roster(|roster, _| roster.is_visitor());
         let mut sync = Self {
-            visitor: is_visitor.then(FuturesUnordered::new),
-            ticket: store.read_roster(|roster, _| roster.membership().ticket.clone()),
-            is_signed_out: store.read_roster(|roster, _| roster.is_signed_out()),
-            token: None,
-            revocations: 0,
-            is_writer: store.read_roster(|roster, _| roster.is_writer()),
-            is_awaiting_relay: false,
-            events: store.subscribe(Some(WatchedPrefixes::default())),
             http,
             referrals,
-            configured_count: store.configured_relay_count(),
-            relays,
-            referred: Vec::new(),
+            events: store.subscribe(Some(WatchedPrefixes::default())),
             copies: Vec::new(),
+            // The opening has checked them.
+            configured: address::parse(&store.configured_relays()).unwrap_or_default(),
+            sockets: Vec::new(),
+            settings: store.settings(),
+            rights: store.read_roster(|roster, _| Rights::of(roster)),
             last_event: None,
+            is_awaiting_relay: false,
             is_reachable: false,
             is_flush_requested: false,
             erasure: None,
@@ -121,7 +123,7 @@ impl MailboxSync {
             store,
             waker: Waker::noop().clone(),
         };
-        sync.choose_relays(sync.store.now());
+        sync.update_copies(&[], sync.store.now());
         sync
     }
 
@@ -136,30 +138,15 @@ impl MailboxSync {
                 self.copies.clear();
                 return Poll::Ready(());
             }
-            if let Some(tasks) = &mut self.visitor {
-                for position in tasks.len()..self.store.relays().len() {
-                    tasks.push(Box::pin(visitor::connect(
-                        Arc::clone(&self.store),
-                        Arc::clone(&self.http),
-                        position,
-                    )));
-                }
-                while let Poll::Ready(Some(_)) = tasks.poll_next_unpin(cx) {}
-            }
             let now = self.store.now();
-            let relays = self.store.relays();
-            if relays != self.relays {
-                self.relays = relays;
-                self.choose_relays(now);
-            }
-            self.poll_head_starts(cx, now);
+            self.follow_network(now);
             let progress = || Progress::of(&self.store);
             let is_over = |erasure: &mut Erasure| erasure.has_ended && erasure.began_at != progress();
             if self.erasure.take_if(is_over).is_some() {
                 self.report();
             }
             self.await_logs(now);
-            if self.erasure.is_some() {
+            if self.is_paused() {
                 return Poll::Pending;
             }
             self.follow_roster(now);
@@ -195,20 +182,13 @@ impl MailboxSync {
             .collect()
     }
 
-    /// Ends all uploads. Returns the access to each mailbox.
-    pub(super) fn begin_erasure(&mut self) -> Vec<Result<Client, HttpError>> {
+    /// Ends all uploads.
+    pub(super) fn begin_erasure(&mut self) {
         self.erasure = Some(Erasure {
             began_at: Progress::of(&self.store),
             has_ended: false,
         });
-        let stop = |copy: &mut RelayCopy| {
-            copy.reconnect(copy.client.clone(), self.store.now());
-            let unreachable = || HttpError::no_response(format!("the relay {} is not connected", copy.relay));
-            copy.client.clone().ok_or_else(unreachable)
-        };
-        let clients = self.copies.iter_mut().map(stop).collect();
-        self.report();
-        clients
+        self.restart(self.store.now());
     }
 
     /// Lets the next own write or change of the log be uploaded again.
@@ -217,108 +197,92 @@ impl MailboxSync {
         self.waker.wake_by_ref();
     }
 
-    fn poll_head_starts(&mut self, cx: &mut Context<'_>, now: Timestamp) {
-        let mut has_answer = false;
-        // Only the handshake of libp2p shows that an address from a cluster is that of a relay.
-        for status in self
-            .relays
-            .iter()
-            .take(self.configured_count)
-            .filter(|_| self.visitor.is_none())
-        {
-            if let Some(copy) = self.copies.iter_mut().find(|copy| copy.relay == status.address) {
-                has_answer |= copy.head_start.poll(cx, status, &self.store, &self.http);
-            }
-        }
-        if has_answer {
-            self.choose_relays(now);
-        }
+    /// Returns the mailboxes, except those that are known not to exist.
+    pub(super) fn mailboxes(&self) -> Vec<RemoteMailbox> {
+        let all = self.copies.iter().map(|copy| copy.mailbox.clone());
+        all.filter(Mailbox::exists).collect()
     }
 
-    /// Updates the list of copies after the relays have changed.
-    fn choose_relays(&mut self, now: Timestamp) {
-        let may_have_mailbox = |relay: &&RelayStatus| relay.services.is_none_or(|services| services.has_mailboxes);
-        let mut chosen = 0;
-        let configured = self
-            .relays
-            .iter()
-            .take(self.configured_count)
-            .filter(may_have_mailbox)
-            .take_while(|relay| {
-                let needs_more = chosen < COPIES;
-                // The next relay stands in for one that has never answered.
-                chosen += usize::from(relay.services.is_some() || relay.error.is_none());
-                needs_more
-            });
-        let referred = self.referred.iter().map(|relay| &relay.text);
+    fn is_paused(&self) -> bool {
+        self.erasure.is_some() || !self.settings.is_online()
+    }
+
+    fn restart(&mut self, now: Timestamp) {
+        self.copies.iter_mut().for_each(|copy| copy.restart(now));
+        self.report();
+    }
+
+    /// Gives each relay of the options and each referred one a copy, and drops all others.
+    fn update_copies(&mut self, referred: &[RelayAddress], now: Timestamp) {
         let mut before = std::mem::take(&mut self.copies);
-        let mut has_lost_relay = false;
-        for address in configured.map(|relay| &relay.address).chain(referred) {
-            let status = find(&self.relays, address);
-            if !status.as_ref().is_none_or(may_have_mailbox) || self.copies.iter().any(|copy| copy.relay == *address) {
-                continue;
-            }
-            let known = before.iter().position(|copy| copy.relay == *address);
-            let mut copy = known.map_or_else(
-                || RelayCopy::new(address.clone(), self.visitor.is_some()),
-                |index| before.swap_remove(index),
-            );
-            let relay = status.and_then(|status| Relay::new(status, &self.relays).or(copy.head_start.relay(status)));
-            if relay.as_ref() != copy.client.as_ref().map(|client| &client.relay) {
-                has_lost_relay |= relay.is_none();
-                let client = relay.map(|relay| Client::new(Arc::clone(&self.store), Arc::clone(&self.http), relay));
-                copy.reconnect(client, now);
-            }
+        for relay in self.configured.iter().chain(referred) {
+            let copy = match before.iter().position(|copy| copy.relay == relay.text) {
+                Some(index) => before.swap_remove(index),
+                None => {
+                    let route = Route::new(Arc::clone(&self.store), Arc::clone(&self.http), &relay.text);
+                    RelayCopy::new(relay.text.clone(), RemoteMailbox::new(route, relay.peer), now)
+                }
+            };
             self.copies.push(copy);
         }
-        if has_lost_relay {
-            // A cluster names a replacement.
-            self.copies
-                .iter_mut()
-                .for_each(|copy| copy.schedule.request(Step::Locate, now));
-        }
-        let clients = self.copies.iter().filter_map(|copy| copy.client.clone());
-        let doors = (!self.copies.is_empty()).then(|| {
-            clients
-                .clone()
-                .filter_map(|client| client.door_keys())
-                .flatten()
-                .collect()
-        });
-        // This fails only if the store is closed.
-        let _ = self
-            .store
-            .update_roster(|roster, now| roster.set_relay_doors(doors, now));
-        self.store
-            .set_connected_mailboxes(clients.map(Client::into_connected).collect());
+        let mailboxes = self.copies.iter().map(|copy| copy.mailbox.share());
+        self.store.set_mailboxes(mailboxes.collect());
         self.report();
     }
 
     /// Adds the relays that a cluster has named, and drops failed ones that it no longer names.
     fn add_referred(&mut self, from_url: &str, located: Located, now: Timestamp) {
-        let has_failed = |relay: &RelayStatus| relay.state != RelayState::Connected && relay.error.is_some();
-        self.referred
-            .retain(|relay| located.contains(relay) || !find(&self.relays, &relay.text).is_some_and(has_failed));
-        for mut relay in located {
+        let (configured, others) = self.copies.split_at(self.configured.len());
+        let has_failed = |relay: &RelayAddress| {
+            let mut copies = others.iter();
+            copies.any(|copy| copy.relay == relay.text && copy.reach.error().is_some())
+        };
+        let mut referred = self.store.settings().referred;
+        referred.retain(|relay| located.contains(relay) || !has_failed(relay));
+        for relay in located {
             // The options may name the same relay, also by another address.
-            let mut configured = self.relays.iter().take(self.configured_count);
-            if let Some(same) = configured.find(|known| known.peer == relay.peer || known.address == relay.text) {
-                relay = address::parse_one(&same.address).unwrap_or(relay);
-            } else if !self.referrals.allows(from_url, &relay) {
+            let is_same = |(copy, known): (&RelayCopy, &RelayAddress)| {
+                known.text == relay.text || copy.mailbox.client().map(|client| client.peer).or(known.peer) == relay.peer
+            };
+            if configured.iter().zip(&self.configured).any(is_same) {
+                continue;
+            }
+            if !self.referrals.allows(from_url, &relay) {
                 tracing::warn!(
                     relay = relay.text,
                     "a cluster has named a relay that is not among the referrals"
                 );
                 self.store.count_refusals(|refused| refused.referrals += 1);
-                continue;
-            }
-            if self.referred.len() < REFERRED_MAX && self.referred.iter().all(|other| other.text != relay.text) {
-                self.referred.push(relay);
+            } else if referred.len() < REFERRED_MAX && referred.iter().all(|other| other.text != relay.text) {
+                referred.push(relay);
             }
         }
-        self.store
-            .update_settings(|settings| settings.referred.clone_from(&self.referred));
-        self.choose_relays(now);
+        self.update_copies(&referred, now);
+        self.store.update_settings(|settings| settings.referred = referred);
+    }
+
+    /// Tells each copy about changes of the settings and of libp2p's connections.
+    fn follow_network(&mut self, now: Timestamp) {
+        let settings = self.store.settings();
+        let sockets = self.store.relays();
+        if settings == self.settings && sockets == self.sockets {
+            return;
+        }
+        for copy in &mut self.copies {
+            match (self.settings.is_online(), settings.is_online()) {
+                (true, false) => copy.disconnect(),
+                (false, true) => copy.restart(now),
+                _ if settings.network_changes != self.settings.network_changes => copy.retry(),
+                _ if settings.token != self.settings.token => copy.schedule.end_pause(),
+                _ => {}
+            }
+            if let Some(socket) = sockets.iter().find(|socket| socket.address == copy.relay) {
+                copy.follow_socket(socket, now);
+            }
+        }
+        self.settings = settings;
+        self.sockets = sockets;
+        self.report();
     }
 
     /// Lets new links wait while a relay may be about to report a removal.
@@ -329,7 +293,7 @@ impl MailboxSync {
             .map(|copy| copy.is_awaited(now))
             .filter(|is_awaited| *is_awaited)
             .count();
-        let is_awaiting = awaited > 0 && self.erasure.is_none();
+        let is_awaiting = awaited > 0 && !self.is_paused();
         if std::mem::replace(&mut self.is_awaiting_relay, is_awaiting) != is_awaiting {
             // This fails only if the store is closed.
             let _ = self
@@ -338,39 +302,23 @@ impl MailboxSync {
         }
     }
 
-    /// Tells each copy about changes of the log, of the own role and of the token.
+    /// Tells each copy about changes of the log and of the own role.
     fn follow_roster(&mut self, now: Timestamp) {
-        let (log, revocations, access) = self.store.read_roster(|roster, _| {
-            (
-                roster.log().digest(Names::Included),
-                roster.revocations(),
-                roster.access(),
-            )
+        let (rights, log, access, is_visitor) = self.store.read_roster(|roster, _| {
+            let log = roster.log().digest(Names::Included);
+            (Rights::of(roster), log, roster.access(), roster.is_visitor())
         });
-        let is_writer = matches!(access, Access::Granted(role) if role >= Role::Writer);
-        let has_revocation = std::mem::replace(&mut self.revocations, revocations) != revocations;
-        let is_new_writer = !std::mem::replace(&mut self.is_writer, is_writer) && is_writer;
-        let polls_often = (self.visitor.is_some()
-            || matches!(
-                access,
-                Access::Joining | Access::Waiting | Access::Granted(Role::Reader)
-            ))
-            && !self.store.has_writers();
-        if self.store.read_roster(|roster, _| {
-            std::mem::replace(&mut self.ticket, roster.membership().ticket.clone()) != self.ticket
-        }) {
-            // Key packs and refusals of earlier visits were for another invitation.
-            self.copies.clear();
-            self.choose_relays(now);
+        let before = std::mem::replace(&mut self.rights, rights);
+        if self.rights.ticket != before.ticket || before.is_signed_out && !self.rights.is_signed_out {
+            // The key packs and the refusals of earlier visits were for other keys.
+            self.restart(now);
         }
-        let is_signed_out = self.store.read_roster(|roster, _| roster.is_signed_out());
-        if std::mem::replace(&mut self.is_signed_out, is_signed_out) && !is_signed_out {
-            // The same holds for the former keys.
-            self.copies.clear();
-            self.choose_relays(now);
-        }
-        let token = self.store.settings().token;
-        let has_new_token = std::mem::replace(&mut self.token, token) != self.token;
+        let has_no_links = is_visitor || self.copies.iter().all(|copy| copy.socket == Socket::Lost);
+        let awaits_writer = matches!(
+            access,
+            Access::Joining | Access::Waiting | Access::Granted(Role::Reader)
+        );
+        let polls_often = (has_no_links || awaits_writer) && !self.store.has_writers();
         // A newcomer waits to be let in, however many stores are open.
         let pace = if access == Access::Joining {
             Pace::default()
@@ -379,13 +327,10 @@ impl MailboxSync {
         };
         for copy in &mut self.copies {
             copy.schedule.pace = pace;
-            if has_new_token {
-                copy.schedule.end_pause();
-            }
-            if has_revocation {
+            if self.rights.revocations != before.revocations {
                 copy.on_revocation(now);
             }
-            if is_new_writer {
+            if self.rights.is_writer && !before.is_writer {
                 copy.schedule.request(Step::Locate, now);
             }
             if polls_often {
@@ -398,7 +343,7 @@ impl MailboxSync {
     /// Tells each schedule about the events that its mailbox lacks.
     fn schedule_uploads(&mut self, now: Timestamp) {
         let is_flush_requested = std::mem::take(&mut self.is_flush_requested);
-        if !self.is_writer {
+        if !self.rights.is_writer {
             return;
         }
         let is_alone = !self.store.has_writers();
@@ -421,38 +366,50 @@ impl MailboxSync {
         });
     }
 
-    /// Begins and continues the steps of all copies. Ready when one has ended.
+    /// Begins and continues the steps of all copies. Ready when one has news.
     fn poll_steps(&mut self, cx: &mut Context<'_>, now: Timestamp) -> Poll<()> {
         for copy in &mut self.copies {
+            let was_reachable = copy.reach.error().is_none();
             copy.start_step(now);
-            if let Poll::Ready(located) = copy.poll(cx, now, &mut self.rng) {
-                match copy.client.as_ref().filter(|_| !located.is_empty()) {
-                    Some(client) => {
-                        let from_url = client.relay.url.clone();
-                        self.add_referred(&from_url, located, now);
-                    }
-                    None => self.report(),
-                }
-                return Poll::Ready(());
+            let Poll::Ready(located) = copy.poll(cx, now, &mut self.rng) else {
+                continue;
+            };
+            let from = Arc::clone(&copy.mailbox.route);
+            if was_reachable && copy.reach.error().is_some() {
+                // A cluster names a replacement.
+                self.copies
+                    .iter_mut()
+                    .for_each(|copy| copy.schedule.request(Step::Locate, now));
             }
+            match located.is_empty() {
+                true => self.report(),
+                false => self.add_referred(&from.url, located, now),
+            }
+            return Poll::Ready(());
         }
         Poll::Pending
     }
 
-    /// Tells the replica and the status about the copies.
+    /// Tells the replica, the roster and the status about the copies.
     fn report(&mut self) {
         let is_reachable = self.copies.iter().any(RelayCopy::accepts_uploads);
         if std::mem::replace(&mut self.is_reachable, is_reachable) != is_reachable {
             // This fails only if the store is closed.
             let _ = self.store.try_feed(Input::Mailbox { is_reachable });
         }
-        let copies = self.copies.iter().filter(|_| self.erasure.is_none());
-        let error = |copy: &RelayCopy| find(&self.relays, &copy.relay)?.error.as_ref();
-        self.store
-            .set_mailbox_status(copies.map(|copy| copy.report(error(copy))).collect());
+        let mailboxes = self.mailboxes();
+        let clients = mailboxes.iter().filter_map(RemoteMailbox::client);
+        let doors = (!mailboxes.is_empty()).then(|| clients.flat_map(|client| client.door_keys()).collect());
+        if self.store.read_roster(|roster, _| *roster.relay_doors() != doors) {
+            // This fails only if the store is closed.
+            let _ = self
+                .store
+                .update_roster(|roster, now| roster.set_relay_doors(doors, now));
+        }
+        let shown = self
+            .copies
+            .iter()
+            .filter(|copy| self.erasure.is_none() && copy.mailbox.exists());
+        self.store.set_mailbox_status(shown.map(RelayCopy::report).collect());
     }
-}
-
-fn find<'a>(relays: &'a [RelayStatus], address: &str) -> Option<&'a RelayStatus> {
-    relays.iter().find(|relay| relay.address == address)
 }

@@ -2,15 +2,13 @@
 //! exchange their data (PROTOCOL.md, section 7).
 //!
 //! The relays store the copies as *packs* and cannot read them. `gossipstore_core::mailbox` decides
-//! which packs to read and to upload. Here, `mailbox_sync` chooses the relays, and has a
-//! `relay_copy` for each. Its `schedule` chooses the times, and its `client` does the `listing`,
-//! `reading` and `uploading`. Merges and `files` run beside these steps, so that no small write
-//! waits for them.
+//! which packs to read and to upload. Here, `mailbox_sync` has a `relay_copy` for each relay. That
+//! identifies its `remote` mailbox, by the HTTP of a `route`. Its `schedule` chooses the times, and
+//! its `client` does the `listing`, `reading` and `uploading`. Merges and `files` run beside these
+//! steps, so that no small write waits for them.
 
 mod client;
-mod connected;
 mod files;
-mod head_start;
 mod http_client;
 mod line;
 mod listing;
@@ -20,12 +18,13 @@ mod native_http_client;
 mod reading;
 mod referrals;
 mod relay_copy;
+mod remote;
+mod route;
 mod schedule;
 mod spool;
 mod stored_list;
 mod sync_error;
 mod uploading;
-mod visitor;
 
 use std::{
     fmt,
@@ -36,15 +35,15 @@ use std::{
 use futures::StreamExt as _;
 use gossipstore_core::{membership::Role, ordered::OrderedSet, replica::Input, rows::unexpired_files};
 
-use self::mailbox_sync::MailboxSync;
 #[cfg(not(target_arch = "wasm32"))]
 pub use self::native_http_client::NativeHttpClient;
 pub use self::{
     http_client::{HttpClient, HttpError},
     referrals::Referrals,
 };
+use self::{mailbox_sync::MailboxSync, sync_error::SyncError};
 use crate::{
-    replica::{SharedReplica, events::WatchedPrefixes},
+    replica::{SharedReplica, events::WatchedPrefixes, mailboxes::Mailbox as _},
     status::{MailboxState, Status},
 };
 
@@ -69,6 +68,12 @@ pub enum EraseError {
         /// The number of files that this device lacks.
         files: usize,
     },
+}
+
+impl From<SyncError> for EraseError {
+    fn from(error: SyncError) -> Self {
+        Self::Unreachable(HttpError::no_response(error))
+    }
 }
 
 impl fmt::Debug for Mailboxes {
@@ -136,12 +141,14 @@ impl Mailboxes {
         if self.store.read_roster(|roster, _| roster.role()) != Some(Role::Admin) {
             return Err(EraseError::NotAnAdmin);
         }
+        let mailboxes = self.lock().mailboxes();
         // Another device may have left a file since the last poll.
-        for mailbox in self.store.connected_mailboxes().1.iter().filter(|_| !discards) {
-            mailbox
-                .read_packs()
-                .await
-                .map_err(|reason| EraseError::Unreachable(HttpError::no_response(reason)))?;
+        for mailbox in mailboxes.iter().filter(|_| !discards) {
+            match mailbox.connect().await {
+                Ok(client) => drop(client.read_missing(client.last_packs()).await?),
+                Err(error) if mailbox.exists() => return Err(EraseError::Unreachable(error)),
+                Err(_) => {}
+            }
         }
         // An upload in progress would bring a copy back.
         self.flush().await;
@@ -155,19 +162,21 @@ impl Mailboxes {
         if !discards && self.store.read(|replica| replica.store().deferred_count() > 0) {
             return Err(EraseError::ValuesMissing);
         }
-        let clients = self.lock().begin_erasure();
+        self.lock().begin_erasure();
         let mut outcome = Ok(());
-        for client in clients {
-            let erased = match client {
+        for mailbox in &mailboxes {
+            let erased = match mailbox.connect().await {
                 Ok(client) => client.erase().await,
-                Err(error) => Err(error),
+                Err(error) => Err(error.into()),
             };
-            outcome = outcome.and(erased);
+            if mailbox.exists() {
+                outcome = outcome.and(erased);
+            }
         }
         // This fails only if the store is closed.
         let _ = self.store.try_feed(Input::CopiesLost);
         self.lock().end_erasure();
-        outcome.map_err(EraseError::Unreachable)
+        Ok(outcome?)
     }
 
     fn lock(&self) -> MutexGuard<'_, MailboxSync> {

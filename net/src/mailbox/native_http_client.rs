@@ -29,16 +29,22 @@ impl Default for NativeHttpClient {
 }
 
 impl HttpClient for NativeHttpClient {
-    fn post(
+    fn send(
         &self,
         url: &str,
-        body: Vec<u8>,
+        body: Option<Vec<u8>>,
         bytes_max: usize,
         timeout: Duration,
     ) -> Pending<Result<Vec<u8>, HttpError>> {
-        let request = self.0.post(url).config().timeout_global(Some(timeout)).build();
+        let agent = self.0.clone();
+        let url = url.to_owned();
         let send = move || {
-            let mut response = request.send(&body[..]).map_err(HttpError::no_response)?;
+            let timeout = Some(timeout);
+            let response = match body {
+                Some(body) => agent.post(url).config().timeout_global(timeout).build().send(&body[..]),
+                None => agent.get(url).config().timeout_global(timeout).build().call(),
+            };
+            let mut response = response.map_err(HttpError::no_response)?;
             let body = response.body_mut().with_config().limit(bytes_max as u64).read_to_vec();
             let body = body.map_err(HttpError::no_response)?;
             match response.status().as_u16() {

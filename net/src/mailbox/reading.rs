@@ -39,7 +39,7 @@ impl Client {
         self.store.stored_stage_settled().await;
         while let Some(pack) = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned()) {
             match reading.read(&packs, &pack).await {
-                // The checksum of the answers has shown that the relay stores these very bytes.
+                // The signature of the answers has shown that the relay stores these very bytes.
                 Err(SyncError::Invalid(_) | SyncError::Refused(_)) => packs.mark_damaged(pack.id),
                 Ok(()) if !self.store.read(|replica| replica.vector().dominates(&pack.vector)) => {
                     packs.mark_void(pack.id)
@@ -156,7 +156,7 @@ impl<'a> Reading<'a> {
     }
 
     async fn replay(&self, reader: &PackReader, span: &Span, bytes: &[u8]) -> Result<(), SyncError> {
-        let Client { store, relay, .. } = self.client;
+        let Client { store, peer, .. } = self.client;
         let mut yield_now = YieldNow::default();
         let mut written = None;
         for at in span.chunks.clone() {
@@ -181,7 +181,7 @@ impl<'a> Reading<'a> {
                 }
             };
             store
-                .replay(replay, Some(relay.peer.to_string()))
+                .replay(replay, Some(peer.to_string()))
                 .await?
                 .map_err(SyncError::Refused)?;
             yield_now.wait().await;

@@ -1,8 +1,11 @@
-//! The copy at one relay: its list of packs, and the step in progress.
+//! The copy at one relay: whether the relay answers, its list of packs, and the step in progress.
+//!
+//! Only HTTP decides whether the relay can be reached. Its WebSocket is a hint, because that shows
+//! an outage at once, while the next poll may be a minute away.
 
 use std::{
     sync::Arc,
-    task::{Context, Poll, ready},
+    task::{Context, Poll},
     time::Duration,
 };
 
@@ -22,12 +25,17 @@ use super::{
     HttpError,
     client::Client,
     files::FileSync,
-    head_start::HeadStart,
+    remote::RemoteMailbox,
     schedule::{Schedule, Step},
     sync_error::{NO_ROOM_FOR_LOG, SyncError},
     uploading::Uploaded,
 };
-use crate::{replica::mailboxes::MailboxReport, storage::Pending, transport::address::RelayAddress};
+use crate::{
+    replica::mailboxes::{Mailbox as _, MailboxReport, Reach},
+    status::{RelayState, RelayStatus},
+    storage::Pending,
+    transport::address::RelayAddress,
+};
 
 /// The pause before a cluster that did not answer is asked again.
 const LOCATE_RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -35,8 +43,8 @@ const LOCATE_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// The time in which a request without an awaited answer usually arrives.
 const LAST_REQUEST_DELAY: Duration = Duration::from_millis(500);
 
-/// How long after the end of a connection a last request is still tried. Firefox closes the
-/// WebSockets of a page that is being left before it tells the page.
+/// How long after the relay has stopped answering a last request is still tried. Firefox ends the
+/// connections of a page that is being left before it tells the page.
 const DISCONNECT_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The pause between a merge that ends during a step and the next read. Without it, a relay that
@@ -52,15 +60,37 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(3);
 /// The relays that a cluster has named.
 pub(super) type Located = Vec<RelayAddress>;
 
-#[derive(Default)]
 pub(super) struct RelayCopy {
     /// The relay's address, as the status shows it.
     pub(super) relay: String,
-    is_visitor: bool,
-    pub(super) head_start: HeadStart,
-    /// `None` while the relay is not connected.
-    pub(super) client: Option<Client>,
+    pub(super) mailbox: RemoteMailbox,
+    pub(super) reach: Reach,
+    pub(super) socket: Socket,
     pub(super) schedule: Schedule,
+    work: Work,
+    /// The client and the list with which the relay has last answered, and until when to use them.
+    last_contact: Option<((Client, Packs), Timestamp)>,
+    /// The events in the last list. Kept while the relay cannot be reached.
+    pub(super) stored: Option<Arc<VersionVector>>,
+    /// Until when links wait for the relay's log.
+    awaited_until: Option<Timestamp>,
+    /// The state of the replica at the last [`Self::last_request`].
+    last_sent: Option<Digest>,
+}
+
+/// The state of libp2p's connection to the same address.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Socket {
+    /// The first attempt is under way. A visitor makes none.
+    Connecting,
+    Connected,
+    /// It has ended, or an attempt has failed.
+    Lost,
+}
+
+/// The tasks and their results that belong to one [`Client`].
+#[derive(Default)]
+struct Work {
     step: Option<(Step, Pending<Result<Outcome, SyncError>>)>,
     /// The upload of a merged pack, which runs beside the steps.
     merge: Option<Pending<Result<Option<Uploaded>, SyncError>>>,
@@ -70,20 +100,12 @@ pub(super) struct RelayCopy {
     is_list_outdated: bool,
     /// Until when short merges wait, after this member and others have added packs.
     busy_until: Option<Timestamp>,
-    /// Keeps the files up to date, from the first step on.
+    /// Keeps the files up to date, from the first list on.
     files: Option<Pending<()>>,
-    /// The list, once all its packs have been read over the present connection.
+    /// The list, once all its packs have been read.
     packs: Option<Packs>,
-    /// The client and the list of a connection that has just ended, and when to drop them.
-    last_connection: Option<((Client, Packs), Timestamp)>,
-    /// The events in the last list. Kept while the relay is not connected.
-    pub(super) stored: Option<Arc<VersionVector>>,
     /// The last own log that a visit has dealt with completely.
     log: Option<LogDigest>,
-    /// Until when links wait for the relay's log.
-    awaited_until: Option<Timestamp>,
-    /// The state of the replica at the last [`Self::last_request`].
-    last_sent: Option<Digest>,
     error: Option<String>,
 }
 
@@ -93,48 +115,104 @@ enum Outcome {
 }
 
 impl RelayCopy {
-    pub(super) fn new(relay: String, is_visitor: bool) -> Self {
+    pub(super) fn new(relay: String, mailbox: RemoteMailbox, now: Timestamp) -> Self {
         Self {
             relay,
-            is_visitor,
-            ..Self::default()
+            mailbox,
+            reach: Reach::Connecting,
+            socket: Socket::Connecting,
+            schedule: Schedule::default(),
+            work: Work::default(),
+            last_contact: None,
+            stored: None,
+            awaited_until: Some(now + LOG_TIMEOUT),
+            last_sent: None,
         }
     }
 
-    /// Handles a new or lost connection. The relay may have lost data or received new packs since.
-    pub(super) fn reconnect(&mut self, client: Option<Client>, now: Timestamp) {
-        let lost = self.client.take().zip(self.packs.take()).filter(|_| client.is_none());
+    /// Ends all work, because the application has switched the network off.
+    pub(super) fn disconnect(&mut self) {
+        self.stop();
+        self.reach = Reach::Connecting;
+    }
+
+    /// Ends all work, and begins like a new copy.
+    pub(super) fn restart(&mut self, now: Timestamp) {
+        self.stop();
+        self.mailbox.route.line.reset();
         *self = Self {
-            last_connection: lost.map(|lost| (lost, now + DISCONNECT_GRACE_PERIOD)),
-            last_sent: self.last_sent.filter(|_| client.is_none()),
-            stored: self.stored.take().filter(|_| client.is_none()),
-            log: self.log.filter(|_| client.is_none()),
-            awaited_until: client.as_ref().map(|_| now + LOG_TIMEOUT),
-            client,
-            head_start: std::mem::take(&mut self.head_start),
-            ..Self::new(std::mem::take(&mut self.relay), self.is_visitor)
+            socket: self.socket,
+            ..Self::new(std::mem::take(&mut self.relay), self.mailbox.clone(), now)
         };
+    }
+
+    /// Tries an unreachable relay again at once, because the device may have another network.
+    pub(super) fn retry(&mut self) {
+        if self.reach.error().is_some() {
+            self.stop();
+            self.mailbox.route.line.reset();
+            self.schedule.end_pause();
+        }
+    }
+
+    /// Takes the status of libp2p's connection.
+    pub(super) fn follow_socket(&mut self, status: &RelayStatus, now: Timestamp) {
+        let socket = match status.state {
+            RelayState::Connected => Socket::Connected,
+            _ if self.socket == Socket::Connecting && status.error.is_none() => Socket::Connecting,
+            _ => Socket::Lost,
+        };
+        match (std::mem::replace(&mut self.socket, socket), socket) {
+            // Such a relay may be another vendor's, whose HTTP errors a browser does not show.
+            (_, Socket::Connected) if status.services.is_some_and(|services| !services.has_mailboxes) => {
+                self.stop();
+                self.mailbox.set_missing();
+            }
+            // The relay may be gone, or only the socket. The next request tells which.
+            (Socket::Connected, Socket::Lost) => {
+                self.mailbox.route.line.take_has_answered();
+                if self.reach == Reach::Answering {
+                    self.reach = Reach::Doubted;
+                }
+                self.schedule.end_pause();
+                self.schedule.request(Step::Read, now);
+            }
+            // HTTP has worked all the time. New links still wait for the relay's present log.
+            (Socket::Lost, Socket::Connected) if self.reach == Reach::Answering => {
+                self.mailbox
+                    .client()
+                    .inspect(|client| client.visits().has_merged_logs = false);
+                self.awaited_until = Some(now + LOG_TIMEOUT);
+                self.schedule.request(Step::Read, now);
+            }
+            // The relay is back. A request in progress may hang on the former network.
+            (Socket::Lost, Socket::Connected) => self.restart(now),
+            (Socket::Connecting, Socket::Connected) if self.reach.error().is_some() => self.restart(now),
+            (Socket::Connecting, Socket::Connected) => self.awaited_until = Some(now + LOG_TIMEOUT),
+            _ => {}
+        }
     }
 
     /// Returns whether the mailbox works.
     pub(super) fn accepts_uploads(&self) -> bool {
-        self.packs.is_some() && self.client.as_ref().is_some_and(Client::is_writer)
+        self.work.packs.is_some() && self.mailbox.client().is_some_and(|client| client.is_writer())
     }
 
     /// Returns whether new links still wait for the log of this relay.
     pub(super) fn is_awaited(&mut self, now: Timestamp) -> bool {
-        let has_answered = self.error.is_some()
+        let has_failed = self.work.error.is_some() || self.reach.error().is_some() || !self.mailbox.exists();
+        let has_answered = has_failed
             || self
-                .client
-                .as_ref()
-                .is_none_or(|client| client.visits().has_merged_logs);
+                .mailbox
+                .client()
+                .is_some_and(|client| client.visits().has_merged_logs);
         self.awaited_until.take_if(|until| has_answered || *until <= now);
         self.awaited_until.is_some()
     }
 
     /// Brings the relay this log at once, unless it has got it.
     pub(super) fn offer_log(&mut self, log: LogDigest, now: Timestamp) {
-        if self.log != Some(log) && self.step.is_none() {
+        if self.work.log != Some(log) && self.work.step.is_none() {
             self.schedule.request(Step::Upload, now);
         }
     }
@@ -142,34 +220,29 @@ impl RelayCopy {
     /// Ends all work, because somebody has lost a right: a pack that is being read may be invalid
     /// now.
     pub(super) fn on_revocation(&mut self, now: Timestamp) {
-        if let Some((step, _)) = self.step.take() {
+        if let Some((step, _)) = self.work.step.take() {
             self.schedule.request(step, now);
         }
-        self.is_merged &= self.merge.take().is_none();
+        self.work.is_merged &= self.work.merge.take().is_none();
         self.schedule.request(Step::Read, now);
     }
 
     /// Returns when [`Self::start_step`] has to be called next.
     pub(super) fn poll_timeout(&self) -> Option<Timestamp> {
-        let next = (self.client.is_some() && self.step.is_none()).then(|| self.schedule.poll_timeout());
-        let next = next.or(self.last_connection.as_ref().map(|(_, until)| *until));
+        let next = self.is_idle().then(|| self.schedule.poll_timeout());
         next.into_iter().chain(self.awaited_until).min()
     }
 
     /// Begins the next step, if one is due.
     pub(super) fn start_step(&mut self, now: Timestamp) {
-        let (Some(client), None) = (&self.client, &self.step) else {
+        let Some(step) = self.is_idle().then(|| self.schedule.take_due(now)).flatten() else {
             return;
         };
-        let Some(step) = self.schedule.take_due(now) else {
-            return;
-        };
-        self.files
-            .get_or_insert_with(|| Box::pin(FileSync::new(client.clone()).run()));
-        self.is_list_outdated &= step != Step::Read;
-        let client = client.clone();
-        let packs = self.packs.clone();
+        self.work.is_list_outdated &= step != Step::Read;
+        let mailbox = self.mailbox.clone();
+        let packs = self.work.packs.clone();
         let outcome = async move {
+            let client = mailbox.connect().await?;
             match (step, packs) {
                 (Step::Locate, _) if client.relay.is_in_cluster => client.locate().await.map(Outcome::Located),
                 (Step::Locate, _) => Ok(Outcome::Located(Vec::new())),
@@ -179,164 +252,56 @@ impl RelayCopy {
                 }
             }
         };
-        self.step = Some((step, Box::pin(outcome)));
+        self.work.step = Some((step, Box::pin(outcome)));
     }
 
-    /// Continues the step in progress. At its end, returns the relays that it has found.
+    /// Continues the work. Ready when the report may have changed, with the relays that a step has
+    /// found.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: Timestamp, rng: &mut SmallRng) -> Poll<Located> {
-        if self.last_connection.take_if(|(_, until)| *until <= now).is_some() {
-            return Poll::Ready(Vec::new());
-        }
-        if let Some(files) = &mut self.files {
+        if let Some(files) = &mut self.work.files {
             // It never ends.
             let _ = files.poll_unpin(cx);
         }
-        if let Some(Poll::Ready(merged)) = self.merge.as_mut().map(|merge| merge.poll_unpin(cx)) {
+        if let Some(Poll::Ready(merged)) = self.work.merge.as_mut().map(|merge| merge.poll_unpin(cx)) {
             self.on_merged(merged, now);
             return Poll::Ready(Vec::new());
         }
-        let Some((step, outcome)) = &mut self.step else {
-            return Poll::Pending;
+        let polled = self
+            .work
+            .step
+            .as_mut()
+            .map(|(step, outcome)| (*step, outcome.poll_unpin(cx)));
+        let has_returned = self.notice_answer();
+        let Some((step, Poll::Ready(outcome))) = polled else {
+            return if has_returned {
+                Poll::Ready(Vec::new())
+            } else {
+                Poll::Pending
+            };
         };
-        let step = *step;
-        let outcome = ready!(outcome.poll_unpin(cx));
-        self.step = None;
-        match outcome {
-            Ok(Outcome::Located(relays)) => return Poll::Ready(relays),
-            Ok(Outcome::Listed(packs)) => {
-                tracing::debug!(relay = self.relay, ?step, "a mailbox has answered");
-                let stored = Arc::new(packs.vector().clone());
-                self.stored = Some(Arc::clone(&stored));
-                let defect = self.client.as_ref().and_then(|client| {
-                    // This fails only if the store is closed.
-                    let _ = client.store.try_feed(Input::Uploaded { vector: stored });
-                    client.store.read(|replica| packs.defect(replica.vector()))
-                });
-                if step == Step::Upload || defect.is_some() {
-                    let lacks_room = self
-                        .client
-                        .as_ref()
-                        .is_some_and(|client| client.visits().log.lacks_room());
-                    self.error = defect
-                        .map(explain)
-                        .or(lacks_room.then_some(NO_ROOM_FOR_LOG))
-                        .map(Into::into);
-                }
-                let is_changed = self
-                    .packs
-                    .as_ref()
-                    .is_none_or(|before| before.digest() != packs.digest());
-                if is_changed && (step == Step::Upload && self.log.is_some() || self.busy_until.is_some()) {
-                    self.busy_until = Some(now + BUSY_TIME);
-                }
-                self.is_merged &= self.busy_until.take_if(|until| *until <= now).is_none();
-                if step == Step::Upload {
-                    self.log = self
-                        .own_log()
-                        .filter(|_| self.client.as_ref().is_some_and(|client| client.has_log_of(&packs)));
-                }
-                self.set_packs(*packs);
-                if step == Step::Upload {
-                    self.schedule.on_succeeded();
-                    // The packs of other members are left to them.
-                    self.is_merged &= !is_changed;
-                    self.start_merge();
-                }
-            }
+        self.work.step = None;
+        match (outcome, self.mailbox.client()) {
+            (Ok(Outcome::Located(relays)), _) => return Poll::Ready(relays),
+            (Ok(Outcome::Listed(packs)), Some(client)) => self.on_listed(&client, step, *packs, now),
+            // Whatever the status of the GET, nothing at this address has named a key.
+            (Err(SyncError::HttpClient(error)), None) => self.on_unreachable(error, now, rng),
+            // A step ends with its client, so it has no other result without one.
+            (_, None) => {}
             // The relay's own mailbox works without its cluster.
-            Err(_) if step == Step::Locate => self.schedule.request(step, now + LOCATE_RETRY_DELAY),
-            Err(SyncError::Postponed) => self.schedule.on_postponed(now),
-            Err(error @ SyncError::Denied(_)) => {
-                self.error = Some(error.to_string());
-                self.log = self.own_log();
-                self.packs = None;
-                self.stored = None;
-                self.schedule.on_denied();
-            }
-            Err(error) if (error.is_conflict() || error.is_forbidden()) && self.schedule.on_conflict(now) => {}
-            Err(error) => {
-                tracing::info!(relay = self.relay, %error, "the copy at a relay was not updated");
-                self.error = Some(error.to_string());
-                self.packs = None;
-                self.schedule.on_failed(now, rng);
-                // A visitor has no connection whose end would show that the relay is gone.
-                if let (
-                    Some(client),
-                    SyncError::HttpClient(HttpError {
-                        status: None | Some(STATUS_REFUSED),
-                        reason,
-                    }),
-                ) = (&self.client, &error)
-                    && self.is_visitor
-                {
-                    client.store.update_relay(&self.relay, |relay| relay.fail(reason));
-                }
-            }
+            (Err(_), _) if step == Step::Locate => self.schedule.request(step, now + LOCATE_RETRY_DELAY),
+            (Err(SyncError::HttpClient(error)), _) if error.is_unreachable() => self.on_unreachable(error, now, rng),
+            (Err(error), _) => self.on_failed(&error, now, rng),
         }
         Poll::Ready(Vec::new())
-    }
-
-    fn own_log(&self) -> Option<LogDigest> {
-        Some(
-            self.client
-                .as_ref()?
-                .store
-                .read_roster(|roster, _| roster.log().digest(Names::Included)),
-        )
-    }
-
-    fn set_packs(&mut self, packs: Packs) {
-        if let Some(client) = &self.client {
-            client.visits().packs = Some(Arc::new(packs.clone()));
-            client.store.with_files(|files, _, _| files.notify());
-        }
-        self.packs = Some(packs);
-    }
-
-    fn start_merge(&mut self) {
-        if let (Some(client), Some(packs), None, false) = (&self.client, &self.packs, &self.merge, self.is_merged)
-            && !self.is_list_outdated
-            && client.is_writer()
-        {
-            let (client, packs) = (client.clone(), packs.clone());
-            let is_busy = self.busy_until.is_some();
-            self.is_merged = true;
-            self.merge = Some(Box::pin(async move { client.merge(&packs, is_busy).await }));
-        }
-    }
-
-    fn on_merged(&mut self, merged: Result<Option<Uploaded>, SyncError>, now: Timestamp) {
-        self.merge = None;
-        match (merged, self.packs.clone()) {
-            (Ok(None), _) => {}
-            (Ok(Some(uploaded)), Some(mut packs)) if self.step.is_none() => {
-                uploaded.add_to(&mut packs);
-                self.set_packs(packs);
-                // It may have left packs behind that were added meanwhile.
-                self.is_merged = false;
-                self.start_merge();
-            }
-            (Ok(Some(_)), _) => {
-                self.is_merged = false;
-                self.is_list_outdated = true;
-                self.schedule.request(Step::Read, now + MERGE_READ_DELAY);
-            }
-            // The next visit tries again. Nothing waits for it.
-            (Err(error), _) => {
-                tracing::info!(relay = self.relay, %error, "packs were not merged");
-                self.is_merged = false;
-            }
-        }
     }
 
     /// Returns the URL and the body of a request that uploads all missing events. Returns it only
     /// once, because browsers report the end of a page with several events.
     pub(super) fn last_request(&mut self, now: Timestamp) -> Option<(String, Vec<u8>)> {
-        let last_connection = self
-            .last_connection
-            .as_ref()
-            .map(|((client, packs), _)| (client, packs));
-        let (client, packs) = self.client.as_ref().zip(self.packs.as_ref()).or(last_connection)?;
+        let client = self.mailbox.client();
+        let recent = self.last_contact.as_ref().filter(|(_, until)| now < *until);
+        let recent = recent.map(|((client, packs), _)| (client, packs));
+        let (client, packs) = client.as_ref().zip(self.work.packs.as_ref()).or(recent)?;
         let unsent = client
             .store
             .read(|replica| (!packs.vector().dominates(replica.vector())).then(|| replica.digest()));
@@ -345,26 +310,174 @@ impl RelayCopy {
         self.last_sent = Some(digest);
         // The page may only be hidden, and go on.
         self.schedule.request(Step::Read, now + LAST_REQUEST_DELAY);
-        Some((client.relay.url.clone(), request))
+        Some((client.route.url.clone(), request))
     }
 
-    /// Returns the facts for the status. `unreachable` is why the relay is not connected.
-    pub(super) fn report(&self, unreachable: Option<&String>) -> MailboxReport {
+    /// Returns the facts for the status.
+    pub(super) fn report(&self) -> MailboxReport {
+        let route = &self.mailbox.route;
+        let has_stranded = |packs: &Packs| route.store.read(|replica| packs.has_stranded(replica.vector()));
         MailboxReport {
             relay: self.relay.clone(),
-            url: self.client.as_ref().map(|client| client.relay.url.clone()),
+            url: route.url.clone(),
+            reach: self.reach.clone(),
             stored: self.stored.clone(),
-            log: self.log,
-            has_stranded_writes: self
-                .client
-                .as_ref()
-                .zip(self.packs.as_ref())
-                .is_some_and(|(client, packs)| client.store.read(|replica| packs.has_stranded(replica.vector()))),
-            error: if self.client.is_some() {
-                self.error.clone()
-            } else {
-                unreachable.cloned()
-            },
+            log: self.work.log,
+            has_stranded_writes: self.work.packs.as_ref().is_some_and(has_stranded),
+            error: self.work.error.clone(),
+        }
+    }
+
+    /// Ends all work. The next step identifies the relay again, which may have lost data or got
+    /// another key meanwhile.
+    fn stop(&mut self) {
+        self.work = Work::default();
+        self.mailbox.forget();
+        self.schedule.request(Step::Locate, Timestamp::default());
+    }
+
+    fn is_idle(&self) -> bool {
+        self.work.step.is_none() && self.mailbox.exists()
+    }
+
+    /// Returns whether the relay has just become reachable. Any task may have got its answer.
+    fn notice_answer(&mut self) -> bool {
+        if self.reach == Reach::Answering || !self.mailbox.route.line.has_answered() {
+            return false;
+        }
+        let before = std::mem::replace(&mut self.reach, Reach::Answering);
+        if before.error().is_some() && self.work.error.is_none() {
+            // The outage has ended the work. The mailbox counts as unread until the next list.
+            self.stored = None;
+            self.schedule.end_pause();
+        }
+        true
+    }
+
+    /// Handles a request that has not reached the mailbox.
+    fn on_unreachable(&mut self, error: HttpError, now: Timestamp, rng: &mut SmallRng) {
+        if !self.mailbox.exists() {
+            return;
+        }
+        tracing::info!(relay = self.relay, %error, "a mailbox cannot be reached");
+        if let Some(contact) = self.mailbox.client().zip(self.work.packs.take()) {
+            self.last_contact = Some((contact, now + DISCONNECT_GRACE_PERIOD));
+        }
+        // One timeout may be due to a long upload on a slow line, which must go on. So the work
+        // ends only at the second sign of an outage without an answer in between.
+        match self.mailbox.route.line.take_has_answered() {
+            true => self.work.error = Some(error.to_string()),
+            false => self.stop(),
+        }
+        self.schedule.on_unreachable(now, rng);
+        self.reach = Reach::Unreachable {
+            is_refused: error.status == Some(STATUS_REFUSED),
+            reason: error.reason,
+        };
+    }
+
+    /// Handles a step that has failed although the relay answers.
+    fn on_failed(&mut self, error: &SyncError, now: Timestamp, rng: &mut SmallRng) {
+        // A refusal has no signature, but it shows that something answers at this address.
+        self.mailbox.route.line.on_answered();
+        self.notice_answer();
+        match error {
+            SyncError::Postponed => return self.schedule.on_postponed(now),
+            SyncError::Denied(_) => {
+                self.work.log = Some(self.own_log());
+                self.stored = None;
+                self.schedule.on_denied();
+            }
+            _ if (error.is_conflict() || error.is_forbidden()) && self.schedule.on_conflict(now) => return,
+            _ => {
+                tracing::info!(relay = self.relay, %error, "the copy at a relay was not updated");
+                self.schedule.on_failed(now, rng);
+            }
+        }
+        self.work.error = Some(error.to_string());
+        self.work.packs = None;
+    }
+
+    fn on_listed(&mut self, client: &Client, step: Step, packs: Packs, now: Timestamp) {
+        tracing::debug!(relay = self.relay, ?step, "a mailbox has answered");
+        let stored = Arc::new(packs.vector().clone());
+        self.stored = Some(Arc::clone(&stored));
+        // This fails only if the store is closed.
+        let _ = client.store.try_feed(Input::Uploaded { vector: stored });
+        let defect = client.store.read(|replica| packs.defect(replica.vector()));
+        let own_log = self.own_log();
+        let work = &mut self.work;
+        if step == Step::Upload || defect.is_some() {
+            let lack_of_room = client.visits().log.lacks_room().then_some(NO_ROOM_FOR_LOG);
+            work.error = defect.map(explain).or(lack_of_room).map(Into::into);
+        }
+        let is_changed = work
+            .packs
+            .as_ref()
+            .is_none_or(|before| before.digest() != packs.digest());
+        if is_changed && (step == Step::Upload && work.log.is_some() || work.busy_until.is_some()) {
+            work.busy_until = Some(now + BUSY_TIME);
+        }
+        work.is_merged &= work.busy_until.take_if(|until| *until <= now).is_none();
+        if step == Step::Upload {
+            work.log = client.has_log_of(&packs).then_some(own_log);
+        }
+        work.files
+            .get_or_insert_with(|| Box::pin(FileSync::new(client.clone()).run()));
+        work.set_packs(client, packs);
+        if step == Step::Upload {
+            self.schedule.on_succeeded();
+            // The packs of other members are left to them.
+            work.is_merged &= !is_changed;
+            work.start_merge(client);
+        }
+    }
+
+    fn on_merged(&mut self, merged: Result<Option<Uploaded>, SyncError>, now: Timestamp) {
+        let work = &mut self.work;
+        work.merge = None;
+        match (merged, self.mailbox.client().zip(work.packs.clone())) {
+            (Ok(None), _) => {}
+            (Ok(Some(uploaded)), Some((client, mut packs))) if work.step.is_none() => {
+                uploaded.add_to(&mut packs);
+                work.set_packs(&client, packs);
+                // It may have left packs behind that were added meanwhile.
+                work.is_merged = false;
+                work.start_merge(&client);
+            }
+            (Ok(Some(_)), _) => {
+                work.is_merged = false;
+                work.is_list_outdated = true;
+                self.schedule.request(Step::Read, now + MERGE_READ_DELAY);
+            }
+            // The next visit tries again. Nothing waits for it.
+            (Err(error), _) => {
+                tracing::info!(relay = self.relay, %error, "packs were not merged");
+                work.is_merged = false;
+            }
+        }
+    }
+
+    fn own_log(&self) -> LogDigest {
+        let store = &self.mailbox.route.store;
+        store.read_roster(|roster, _| roster.log().digest(Names::Included))
+    }
+}
+
+impl Work {
+    fn set_packs(&mut self, client: &Client, packs: Packs) {
+        client.visits().packs = Some(Arc::new(packs.clone()));
+        client.store.with_files(|files, _, _| files.notify());
+        self.packs = Some(packs);
+    }
+
+    fn start_merge(&mut self, client: &Client) {
+        let is_due = self.merge.is_none() && !self.is_merged && !self.is_list_outdated && client.is_writer();
+        if let Some(packs) = self.packs.as_ref().filter(|_| is_due).cloned() {
+            let client = client.clone();
+            let is_busy = self.busy_until.is_some();
+            self.is_merged = true;
+            self.merge = Some(Box::pin(async move { client.merge(&packs, is_busy).await }));
         }
     }
 }

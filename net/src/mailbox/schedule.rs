@@ -24,14 +24,21 @@ const REMOTE_UPLOAD_DELAY: Duration = Duration::from_secs(15);
 const READ_INTERVAL: Duration = Duration::from_secs(60);
 const LOCATE_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
-/// How often a reader asks for new packs while no writer is linked, and a newcomer whether it is
-/// let in.
+/// How often to ask for new packs while no writer is linked: as a reader, as a newcomer that waits
+/// to be let in, and on a device that can make no links.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The pause after a failed step.
 const BACKOFF: Backoff = Backoff {
     base: Duration::from_secs(2),
     cap: Duration::from_secs(5 * 60),
+};
+
+/// The pause while the relay cannot be reached. It is shorter, because a device without a WebSocket
+/// has no other way to notice that the relay is back.
+const UNREACHABLE_BACKOFF: Backoff = Backoff {
+    cap: Duration::from_secs(20),
+    ..BACKOFF
 };
 
 /// How often in a row a step is repeated at once because another member was faster.
@@ -159,6 +166,13 @@ impl Schedule {
         self.request(Step::Read, now);
         self.failures = self.failures.saturating_add(1);
         self.not_before = now + BACKOFF.delay(self.failures, rng);
+    }
+
+    /// Like [`Self::on_failed`], for a relay that has not answered.
+    pub(super) fn on_unreachable(&mut self, now: Timestamp, rng: &mut SmallRng) {
+        self.request(Step::Read, now);
+        self.failures = self.failures.saturating_add(1);
+        self.not_before = now + UNREACHABLE_BACKOFF.delay(self.failures, rng);
     }
 
     fn next_read(&self) -> Timestamp {

@@ -19,7 +19,7 @@ impl Client {
 
     /// Returns the pack that waits for its upload to this mailbox.
     pub(super) fn spooled(&self, is_merge: bool) -> Option<Spooled> {
-        let relay = self.relay.peer.to_bytes();
+        let relay = self.relay.peer_id();
         self.store.with_files(|files, _, _| {
             let mut all = files.catalog.notes().filter_map(Spooled::decode);
             all.find(|spooled| spooled.relay == relay && spooled.is_merge == is_merge)

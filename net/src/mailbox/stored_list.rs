@@ -3,9 +3,12 @@
 //! Long items change seldom, so they have a record of their own.
 //!
 //! ```text
-//! long  = items
-//! short = digest of the relay's log (16), items
+//! long  = the relay's key (32), items
+//! short = the relay's key (32), digest of the relay's log (16), items
 //! ```
+//!
+//! A record counts only under its key. Otherwise a hostile relay could store false items under its
+//! own key, and then pose as an honest one, whose answers would refer to them.
 
 use futures::future::join;
 use gossipstore_core::{
@@ -25,8 +28,10 @@ impl Client {
         if self.visits().list.is_none() {
             let [long, short] = [0, 1].map(|record| self.store.load_list(self.list_name(record)));
             let (long, short) = join(long, short).await;
+            let key = &self.relay.key.0;
+            let [long, short] = [&long, &short].map(|record| record.strip_prefix(key).unwrap_or_default());
             let (log, short) = short.split_first_chunk().unzip();
-            let known = KnownList::default().decode_next(&[&long, short.unwrap_or_default()].concat());
+            let known = KnownList::default().decode_next(&[long, short.unwrap_or_default()].concat());
             let known = known.unwrap_or_default();
             let visits = &mut *self.visits();
             log.iter().for_each(|log| visits.log.assume(LogDigest(**log)));
@@ -53,19 +58,20 @@ impl Client {
         let log = visits.log.digest().unwrap_or_default();
         let [long, short] = split(&list.known);
         let names = [long.names(), short.names()];
+        let key = &self.relay.key.0[..];
         if names[0] != list.saved[0] {
-            self.store.save_list(&self.list_name(0), long.encode());
+            self.store.save_list(&self.list_name(0), [key, &long.encode()].concat());
         }
         if names[1] != list.saved[1] || log != list.saved_log {
             self.store
-                .save_list(&self.list_name(1), [&log.0[..], &short.encode()].concat());
+                .save_list(&self.list_name(1), [key, &log.0, &short.encode()].concat());
         }
         list.saved = names;
         list.saved_log = log;
     }
 
     fn list_name(&self, record: usize) -> String {
-        format!("{record} {}", self.relay.url)
+        format!("{record} {}", self.route.url)
     }
 }
 

@@ -31,6 +31,8 @@ pub(super) enum SyncError {
     LogUnsettled,
     /// The log has changed since the list was read.
     LogChanged,
+    /// Other members have added a pack before each attempt.
+    PacksKeepChanging,
     /// The answer cannot be the requested part of a pack.
     WrongLength,
     /// No linked member has some values that the next pack needs.
@@ -90,8 +92,8 @@ impl SyncError {
 impl fmt::Display for SyncError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::HttpClient(_) if self.is_conflict() => f.write_str("the list of packs keeps changing"),
-            Self::HttpClient(error) => error.fmt(f),
+            Self::HttpClient(error) if !self.is_conflict() => error.fmt(f),
+            Self::HttpClient(_) | Self::PacksKeepChanging => f.write_str("the list of packs keeps changing"),
             Self::Invalid(error) => write!(f, "the relay has sent invalid data: {error}"),
             Self::Denied(Access::Joining) => {
                 f.write_str("the relay does not know the invitation yet; the admin who made it has to be online once")

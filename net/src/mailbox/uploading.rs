@@ -215,7 +215,7 @@ impl Client {
         });
         let spooled = Spooled::new(
             file,
-            self.relay.peer.to_bytes(),
+            self.relay.peer_id(),
             mode.is_merge,
             &upload,
             recorded,

@@ -37,7 +37,7 @@ impl Members {
         let change = Change::LockOut(authority.clone());
         let is_blind = self.store.mutated().is(Mutation::LockOutWithoutReading);
         if !is_blind {
-            self.reach_mailboxes(force).await?;
+            self.ask_for(None).await.check(force)?;
         }
         let access = self.store.update_roster(|roster, now| {
             roster.use_authority(authority, now);

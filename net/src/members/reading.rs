@@ -15,7 +15,7 @@ use gossipstore_core::{
 
 use super::{Members, MembersError};
 use crate::{
-    replica::{events::WatchedPrefixes, mailboxes::ConnectedMailbox},
+    replica::{events::WatchedPrefixes, mailboxes::Mailbox},
     storage::Pending,
 };
 
@@ -23,9 +23,6 @@ use crate::{
 /// hold up a removal.
 const READING_TIMEOUT: Duration = Duration::from_secs(30);
 const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long a lock-out waits for a relay whose last connection has failed.
-const RECONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The result of asking all mailboxes, by default for their lists.
 pub(crate) struct Reading<T = Packs> {
@@ -76,22 +73,6 @@ impl Members {
         reading
     }
 
-    /// Merges the logs of all mailboxes, or with `force` of one. A relay that has failed earlier is
-    /// tried again at once.
-    pub(crate) async fn reach_mailboxes(&self, force: bool) -> Result<(), MembersError> {
-        let are_connected = || {
-            let (count, connected) = self.store.connected_mailboxes();
-            connected.len() == count
-        };
-        self.wait_until(|| !self.store.is_connecting_to_mailbox(), READING_TIMEOUT)
-            .await;
-        if !are_connected() {
-            self.store.update_settings(|settings| settings.network_changes += 1);
-            self.wait_until(are_connected, RECONNECT_TIMEOUT).await;
-        }
-        self.ask_for(None).await.check(force)
-    }
-
     /// Returns the packs that have to stay valid after a lock-out.
     pub(super) async fn read_before_rekey(&self, change: &Change, force: bool) -> Result<Vec<PackHash>, MembersError> {
         let reading = self.read_mailboxes(change).await;
@@ -101,23 +82,24 @@ impl Members {
         Ok(reading.valid_packs())
     }
 
-    async fn ask<T>(&self, question: &(dyn Fn(&dyn ConnectedMailbox) -> Pending<Option<T>> + Sync)) -> Reading<T> {
+    async fn ask<T>(&self, question: &(dyn Fn(&dyn Mailbox) -> Pending<Option<T>> + Sync)) -> Reading<T> {
         let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
-        while self.store.is_connecting_to_mailbox() && events.next().await.is_some() {}
-        let (count, connected) = self.store.connected_mailboxes();
-        let mut lists: FuturesUnordered<_> = connected.iter().map(|mailbox| question(&**mailbox)).collect();
-        let mut reading = Reading {
-            count,
-            lists: Vec::new(),
-        };
+        while self.store.is_awaiting_token() && events.next().await.is_some() {}
+        let mailboxes = self.store.mailboxes();
+        // A relay that has failed earlier is tried again.
+        let existing = || mailboxes.iter().filter(|mailbox| mailbox.exists());
+        let mut questions: FuturesUnordered<_> = existing().map(|mailbox| question(&**mailbox)).collect();
+        let mut lists = Vec::new();
         let mut deadline = self.store.sleep(READING_TIMEOUT);
-        while let Either::Left((Some(list), _)) = select(lists.next(), &mut deadline).await {
-            if list.is_some() && reading.lists.is_empty() {
+        while let Either::Left((Some(list), _)) = select(questions.next(), &mut deadline).await {
+            if list.is_some() && lists.is_empty() {
                 deadline = self.store.sleep(STRAGGLER_TIMEOUT);
             }
-            reading.lists.extend(list);
+            lists.extend(list);
         }
-        reading
+        // The question may have shown that a relay keeps no mailboxes.
+        let count = existing().count();
+        Reading { count, lists }
     }
 
     /// Waits until all own writes and files have a copy elsewhere.

@@ -18,16 +18,17 @@ use crate::{
 };
 
 const DISCONNECTED: &str = "the application has disconnected the store; call `reconnect`";
+const NO_MAILBOXES: &str = "the relay keeps no mailboxes, which a public link needs";
 
-/// The mailbox at a connected relay, for other tasks than the one that keeps it up to date.
-pub(crate) trait ConnectedMailbox: MaybeSend + MaybeSync {
+/// The mailbox at one address, for other tasks than the one that keeps it up to date.
+pub(crate) trait Mailbox: MaybeSend + MaybeSync {
     fn url(&self) -> &str;
+
+    /// Returns false once the relay is known to keep no mailboxes.
+    fn exists(&self) -> bool;
 
     /// Returns the bytes that the mailbox has for a part, decrypted but not verified.
     fn read(&self, file: Reference, part: u32) -> Pending<Option<Vec<u8>>>;
-
-    /// Reads the packs that are missing here. Fails with the reason if the relay does not answer.
-    fn read_packs(&self) -> Pending<Result<(), String>>;
 
     /// Merges the logs, and returns the present list of packs. `None` if it does not answer.
     /// It first announces the writers that a change will demote.
@@ -38,18 +39,48 @@ pub(crate) trait ConnectedMailbox: MaybeSend + MaybeSync {
     fn merge_logs(&self, operation: Option<OperationId>) -> Pending<Option<()>>;
 }
 
+/// Whether the requests to a mailbox are answered.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Reach {
+    /// The first one is under way.
+    Connecting,
+    Answering,
+    /// They were, until the relay's WebSocket ended. The next one is under way.
+    Doubted,
+    /// The last one has failed. Another follows after a pause.
+    Unreachable {
+        reason: String,
+        /// Whether the relay does not admit this device.
+        is_refused: bool,
+    },
+}
+
+impl Reach {
+    pub(crate) fn error(&self) -> Option<&String> {
+        match self {
+            Self::Unreachable { reason, .. } => Some(reason),
+            Self::Connecting | Self::Answering | Self::Doubted => None,
+        }
+    }
+
+    pub(crate) fn is_reachable(&self) -> bool {
+        matches!(self, Self::Answering | Self::Doubted)
+    }
+}
+
 /// The facts about a mailbox. The status compares them with the replica each time it is read, so it
 /// is right immediately after a write.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct MailboxReport {
     pub(crate) relay: String,
-    /// The URL of the mailbox, while its relay is connected.
-    pub(crate) url: Option<String>,
+    pub(crate) url: String,
+    pub(crate) reach: Reach,
     /// The events in the mailbox. `None` until it has been read.
     pub(crate) stored: Option<Arc<VersionVector>>,
     /// The last log that the mailbox has got, with a key for it.
     pub(crate) log: Option<LogDigest>,
     pub(crate) has_stranded_writes: bool,
+    /// Why the last step has failed.
     pub(crate) error: Option<String>,
 }
 
@@ -57,16 +88,13 @@ pub(crate) struct MailboxReport {
 #[derive(Default)]
 pub(super) struct RelayView {
     status: Vec<RelayStatus>,
-    /// The number of relays that the store was opened with. They come first.
-    configured_count: usize,
     mailboxes: Vec<MailboxReport>,
-    connected: Vec<Arc<dyn ConnectedMailbox>>,
+    handles: Vec<Arc<dyn Mailbox>>,
 }
 
 impl RelayView {
     pub(super) fn new(status: Vec<RelayStatus>) -> Self {
         Self {
-            configured_count: status.len(),
             status,
             ..Self::default()
         }
@@ -80,16 +108,23 @@ impl RelayView {
         !self.mailboxes.is_empty()
     }
 
-    pub(super) fn connected(&self) -> &[Arc<dyn ConnectedMailbox>] {
-        &self.connected
+    /// Iterates over the mailboxes that answer.
+    pub(super) fn reachable(&self) -> impl Iterator<Item = Arc<dyn Mailbox>> {
+        let is_reachable = |url: &str| self.reports_of_reachable().any(|mailbox| mailbox.url == url);
+        self.handles
+            .iter()
+            .filter(move |handle| is_reachable(handle.url()))
+            .cloned()
     }
 
-    /// Iterates over the URLs of the connected mailboxes whose packs have no problem.
+    /// Iterates over the URLs of the reachable mailboxes whose packs have no problem.
     pub(super) fn working_urls(&self) -> impl Iterator<Item = &str> {
-        self.mailboxes
-            .iter()
-            .filter(|mailbox| mailbox.error.is_none())
-            .filter_map(|mailbox| mailbox.url.as_deref())
+        let working = self.reports_of_reachable().filter(|mailbox| mailbox.error.is_none());
+        working.map(|mailbox| mailbox.url.as_str())
+    }
+
+    fn reports_of_reachable(&self) -> impl Iterator<Item = &MailboxReport> {
+        self.mailboxes.iter().filter(|mailbox| mailbox.reach.is_reachable())
     }
 
     pub(super) fn set_disconnected(&mut self, is_disconnected: bool) {
@@ -99,6 +134,9 @@ impl RelayView {
                 relay.state = RelayState::Connecting;
                 relay.error = None;
             }
+        }
+        for mailbox in &mut self.mailboxes {
+            mailbox.reach = Reach::Connecting;
         }
     }
 }
@@ -113,53 +151,53 @@ impl SharedReplica {
     pub(crate) fn set_mailbox_status(&self, mailboxes: Vec<MailboxReport>) {
         let mut state = self.lock();
         if state.phase == Phase::Open && state.relays.mailboxes != mailboxes {
+            let before = Vec::from_iter(state.relays.reports_of_reachable().map(|mailbox| mailbox.url.clone()));
             state.relays.mailboxes = mailboxes;
+            if !state
+                .relays
+                .reports_of_reachable()
+                .map(|mailbox| &mailbox.url)
+                .eq(&before)
+            {
+                // Files have other sources now.
+                state.files.last_source = None;
+                state.files.notify();
+            }
             state.drain_roster();
             self.node.wake();
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
     }
 
-    pub(crate) fn set_connected_mailboxes(&self, mailboxes: Vec<Arc<dyn ConnectedMailbox>>) {
+    pub(crate) fn set_mailboxes(&self, mailboxes: Vec<Arc<dyn Mailbox>>) {
         let mut state = self.lock();
         if state.phase == Phase::Open {
-            state.relays.connected = mailboxes;
-            state.files.last_source = None;
-            state.files.notify();
-            state.waiters.members.notify();
-            state.subscribers.notify(&NodeEvent::StatusChanged);
+            state.relays.handles = mailboxes;
         }
     }
 
-    /// Returns the number of mailboxes, and those that are connected.
-    pub(crate) fn connected_mailboxes(&self) -> (usize, Vec<Arc<dyn ConnectedMailbox>>) {
+    /// Returns the mailboxes at all addresses, also those that do not answer or exist.
+    pub(crate) fn mailboxes(&self) -> Vec<Arc<dyn Mailbox>> {
+        self.lock().relays.handles.clone()
+    }
+
+    pub(crate) fn reachable_mailboxes(&self) -> Vec<Arc<dyn Mailbox>> {
+        self.lock().relays.reachable().collect()
+    }
+
+    /// Returns whether requests have to wait for the application's first token.
+    pub(crate) fn is_awaiting_token(&self) -> bool {
         let state = self.lock();
-        (state.relays.mailboxes.len(), state.relays.connected.clone())
+        let has_failed = state.relays.status.iter().all(|relay| relay.error.is_some());
+        !state.network.settings.is_online() && !has_failed && state.phase == Phase::Open
     }
 
-    /// Returns whether the first attempt to reach the relay of a mailbox is under way.
-    pub(crate) fn is_connecting_to_mailbox(&self) -> bool {
-        let state = self.lock();
-        let is_failed = |mailbox: &&MailboxReport| {
-            mailbox.error.is_some()
-                && mailbox.url.is_none()
-                && !state
-                    .relays
-                    .status
-                    .iter()
-                    .any(|relay| relay.address == mailbox.relay && relay.state == RelayState::Connected)
-        };
-        state.relays.mailboxes.len()
-            > state.relays.connected.len() + state.relays.mailboxes.iter().filter(is_failed).count()
-            && !state.network.settings.is_disconnected
-            && state.phase == Phase::Open
+    /// Returns the addresses of the relays that the store was opened with.
+    pub(crate) fn configured_relays(&self) -> Vec<String> {
+        self.lock().roster.membership().relays.clone()
     }
 
-    pub(crate) fn configured_relay_count(&self) -> usize {
-        self.lock().relays.configured_count
-    }
-
-    /// Returns the status of the relays.
+    /// Returns the status of libp2p's connections to the relays.
     pub(crate) fn relays(&self) -> Vec<RelayStatus> {
         self.lock().relays.status.clone()
     }
@@ -170,15 +208,6 @@ impl SharedReplica {
             state.relays.status = relays;
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
-    }
-
-    /// Changes the status of a relay, for a visitor.
-    pub(crate) fn update_relay(&self, address: &str, update: impl FnOnce(&mut RelayStatus)) {
-        let mut relays = self.relays();
-        if let Some(relay) = relays.iter_mut().find(|relay| relay.address == address) {
-            update(relay);
-        }
-        self.set_relay_status(relays);
     }
 
     /// Returns whether a writer is linked.
@@ -196,31 +225,72 @@ impl State {
         };
         let log = Some(self.roster.log().digest(Names::Included));
         let status = |mailbox: &MailboxReport| {
+            let socket = self.relays.status.iter().find(|relay| relay.address == mailbox.relay);
+            let of_socket = socket.and_then(|socket| socket.error.as_ref());
+            let error = match &mailbox.reach {
+                _ if !self.network.settings.is_online() => of_socket,
+                // A browser tells more about a failed WebSocket than about a failed request.
+                Reach::Unreachable { reason, is_refused } => of_socket.filter(|_| !is_refused).or(Some(reason)),
+                Reach::Connecting => None,
+                Reach::Answering | Reach::Doubted => mailbox.error.as_ref(),
+            };
             let mut status = MailboxStatus {
                 relay: mailbox.relay.clone(),
                 state: match &mailbox.stored {
-                    _ if mailbox.error.is_some() => MailboxState::Waiting,
+                    _ if error.is_some() => MailboxState::Waiting,
                     None => MailboxState::Reading,
+                    Some(_) if mailbox.reach == Reach::Connecting => MailboxState::Reading,
                     Some(stored) if is_complete(stored) && mailbox.log == log => MailboxState::Saved,
                     Some(_) => MailboxState::Saving,
                 },
-                error: mailbox.error.clone(),
+                error: error.cloned(),
+                reach: mailbox.reach.clone(),
                 missing_files: 0,
                 has_stranded_writes: mailbox.has_stranded_writes,
             };
             if status.state == MailboxState::Saved {
-                self.add_files_to(&mut status, mailbox.url.as_deref().unwrap_or_default());
+                self.add_files_to(&mut status, &mailbox.url);
             }
             status
         };
         self.relays.mailboxes.iter().map(status).collect()
     }
 
+    /// Returns the status of the relays. Where libp2p has no connection, the mailbox may know more.
+    pub(super) fn relay_status(&self) -> Vec<RelayStatus> {
+        let is_visitor = self.roster.is_visitor();
+        let mut relays = self.relays.status.clone();
+        for relay in relays.iter_mut().filter(|_| self.network.settings.is_online()) {
+            let mailbox = self
+                .relays
+                .mailboxes
+                .iter()
+                .find(|mailbox| mailbox.relay == relay.address);
+            match mailbox.map(|mailbox| &mailbox.reach) {
+                // A refusal makes the application renew its token.
+                Some(Reach::Unreachable { reason, is_refused })
+                    if is_visitor || *is_refused && relay.state != RelayState::Connected =>
+                {
+                    relay.fail(reason);
+                    relay.refused = *is_refused;
+                }
+                Some(Reach::Answering) if is_visitor => {
+                    relay.state = RelayState::Connected;
+                    relay.error = None;
+                }
+                None if is_visitor && !self.relays.handles.is_empty() => relay.fail(NO_MAILBOXES),
+                _ => {}
+            }
+        }
+        relays
+    }
+
     /// Returns whether a mailbox was read, and none that works is still unread.
     pub(super) fn has_read_mailboxes(&self) -> bool {
         let mut mailboxes = self.relays.mailboxes.iter();
+        let has_failed = |mailbox: &MailboxReport| mailbox.error.is_some() || mailbox.reach.error().is_some();
         mailboxes.clone().any(|mailbox| mailbox.stored.is_some())
-            && mailboxes.all(|mailbox| mailbox.stored.is_some() || mailbox.error.is_some())
+            && mailboxes.all(|mailbox| mailbox.stored.is_some() || has_failed(mailbox))
     }
 
     /// Returns whether a mailbox has never been read, also because it has failed.
@@ -228,11 +298,11 @@ impl State {
         self.relays.mailboxes.iter().any(|mailbox| mailbox.stored.is_none())
     }
 
-    /// Returns whether a connected mailbox holds all events of this device.
+    /// Returns whether a reachable mailbox holds all events of this device.
     pub(super) fn has_mailbox_with_own_writes(&self) -> bool {
         let own = self.replica.store().own_authors();
-        let connected = self.relays.mailboxes.iter().filter(|mailbox| mailbox.url.is_some());
-        connected.filter_map(|mailbox| mailbox.stored.as_ref()).any(|stored| {
+        let reachable = self.relays.reports_of_reachable();
+        reachable.filter_map(|mailbox| mailbox.stored.as_ref()).any(|stored| {
             !self
                 .replica
                 .vector()

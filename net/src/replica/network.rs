@@ -19,6 +19,10 @@ use crate::{
 /// A relay reports whole seconds, and its answer takes time. A smaller difference is no difference.
 const CLOCK_TOLERANCE_MS: u64 = 5_000;
 
+/// How many readings are kept: one by the WebSocket and one by HTTP, for each relay of the options
+/// and of clusters.
+const RELAY_CLOCKS_MAX: usize = 48;
+
 /// How a store wants to use the network.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Settings {
@@ -51,11 +55,20 @@ pub(super) struct NetworkState {
     /// The time of that work, until the driver has charged it to the peer's rate limit.
     uncharged: Option<(Peer, Duration)>,
     pub(super) refused: Refusals,
-    /// The times of the relays, and the own uptime at that moment.
-    relay_times: Vec<Timestamp>,
-    relay_times_at: Duration,
+    /// The clocks of the relays, the most recently read last.
+    relay_clocks: Vec<RelayClock>,
     /// The last value of [`Input::RelayClock`].
     relay_ahead_ms: Option<i64>,
+}
+
+/// The last reading of a relay's clock.
+#[derive(Debug)]
+struct RelayClock {
+    /// The address or the URL at which it was read.
+    source: String,
+    time: Timestamp,
+    /// The own uptime at that moment.
+    read_at: Duration,
 }
 
 // Called by the handle and the task for mailboxes.
@@ -72,6 +85,11 @@ impl SharedReplica {
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
         self.wake_all();
+    }
+
+    /// See [`Settings::is_online`].
+    pub(crate) fn is_online(&self) -> bool {
+        self.lock().network.settings.is_online()
     }
 
     pub(crate) fn is_disconnected(&self) -> bool {
@@ -210,12 +228,23 @@ impl SharedReplica {
         self.lock().network.pace = pace;
     }
 
-    pub(crate) fn set_relay_times(&self, times: Vec<Timestamp>) {
+    /// Takes the present time of the relay at an address or a URL.
+    pub(crate) fn set_relay_time(&self, source: &str, time: Timestamp) {
         let mut state = self.lock();
-        state.network.relay_times = times;
-        state.network.relay_times_at = self.environment.uptime();
+        let clocks = &mut state.network.relay_clocks;
+        clocks.retain(|clock| clock.source != source);
+        if clocks.len() == RELAY_CLOCKS_MAX {
+            clocks.remove(0);
+        }
+        clocks.push(RelayClock {
+            source: source.into(),
+            time,
+            read_at: self.environment.uptime(),
+        });
         state.follow_wall_clock();
-        state.report_relay_clock();
+        if state.report_relay_clock() {
+            self.node.wake();
+        }
     }
 }
 
@@ -240,23 +269,23 @@ impl State {
         has_jumped
     }
 
-    /// Tells the replica the time of the relay whose clock is nearest to its own.
-    fn report_relay_clock(&mut self) {
+    /// Tells the replica the time of the relay whose clock is nearest to its own. Returns whether
+    /// that is news.
+    fn report_relay_clock(&mut self) -> bool {
         let now = self.clock.environment().wall_time();
-        let elapsed = self
-            .clock
-            .environment()
-            .uptime()
-            .saturating_sub(self.network.relay_times_at);
-        let ahead = |time: &Timestamp| (*time + elapsed).0.cast_signed().saturating_sub(now.0.cast_signed());
+        let uptime = self.clock.environment().uptime();
+        let ahead = |clock: &RelayClock| {
+            let time = clock.time + uptime.saturating_sub(clock.read_at);
+            time.0.cast_signed().saturating_sub(now.0.cast_signed())
+        };
         let Some(ahead_ms) = self
             .network
-            .relay_times
+            .relay_clocks
             .iter()
             .map(ahead)
             .min_by_key(|ms| ms.unsigned_abs())
         else {
-            return;
+            return false;
         };
         let ahead_ms = if ahead_ms.unsigned_abs() <= CLOCK_TOLERANCE_MS {
             0
@@ -264,9 +293,11 @@ impl State {
             ahead_ms
         };
         let has_changed = |last: i64| last.abs_diff(ahead_ms) > CLOCK_TOLERANCE_MS;
-        if self.phase == Phase::Open && self.network.relay_ahead_ms.is_none_or(has_changed) {
+        let is_news = self.phase == Phase::Open && self.network.relay_ahead_ms.is_none_or(has_changed);
+        if is_news {
             self.network.relay_ahead_ms = Some(ahead_ms);
             self.feed(Input::RelayClock { ahead_ms });
         }
+        is_news
     }
 }

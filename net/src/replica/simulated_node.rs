@@ -10,7 +10,6 @@ use gossipstore_core::{
     roster::{Envelope, Roster},
     time::Timestamp,
 };
-use libp2p::PeerId;
 
 use super::{
     Phase, SharedReplica,
@@ -19,7 +18,7 @@ use super::{
 use crate::{
     error::StoreError,
     runtime::simulated_system::SimulatedSystem,
-    status::{RelayState, Services},
+    status::{RelayState, RelayStatus},
 };
 
 /// The links and the clock of a store that [`open_simulated`](crate::open_simulated) has opened,
@@ -72,25 +71,18 @@ impl SimulatedNode {
         state.replica.poll_timeout().into_iter().chain(timer).min()
     }
 
-    /// Reports a connection to a relay with mailboxes, whose clock shows `time`.
-    pub fn connect_relay(&self, address: &str, peer: PeerId, time: Timestamp) {
-        self.store.set_relay_times(vec![time]);
-        self.store.update_relay(address, |relay| {
+    /// Reports that the WebSocket to a relay is connected, and that its clock shows `time`.
+    pub fn connect_relay(&self, address: &str, time: Timestamp) {
+        self.store.set_relay_time(address, time);
+        self.update_relay(address, |relay| {
             relay.state = RelayState::Connected;
             relay.error = None;
-            relay.peer = Some(peer);
-            relay.services = Some(Services {
-                has_mailboxes: true,
-                ..Services::default()
-            });
         });
-        self.store.wake_node();
     }
 
-    /// Reports that a relay cannot be reached.
+    /// Reports that the WebSocket to a relay has failed.
     pub fn disconnect_relay(&self, address: &str) {
-        self.store
-            .update_relay(address, |relay| relay.fail("the connection has failed"));
+        self.update_relay(address, |relay| relay.fail("the connection has failed"));
     }
 
     /// Returns what another node needs for a link to this one.
@@ -155,5 +147,14 @@ impl SimulatedNode {
             true => self.store.receive_gossip(peer, &bytes),
             false => self.store.receive_frame(peer, &bytes),
         }
+    }
+
+    fn update_relay(&self, address: &str, update: impl FnMut(&mut RelayStatus)) {
+        let mut relays = self.store.relays();
+        relays
+            .iter_mut()
+            .filter(|relay| relay.address == address)
+            .for_each(update);
+        self.store.set_relay_status(relays);
     }
 }

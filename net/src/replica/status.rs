@@ -128,7 +128,9 @@ impl State {
             .filter(|linked| !linked.report.is_unresponsive);
         let is_disconnected = self.network.settings.is_disconnected;
         let paths = responsive.map(|linked| linked.report.path);
-        let network = status::network(is_disconnected, paths, self.relays.status());
+        let relays = self.relay_status();
+        let mailboxes = self.mailbox_status();
+        let network = status::network(is_disconnected, paths, &relays, &mailboxes);
         let files = self.files_status();
         // After a removal, all files on the device count as unsent, also those of others.
         let has_rejected_files = files.pending > 0 && self.roster.rights() == Rights::Read;
@@ -176,8 +178,8 @@ impl State {
                 problem: self.disk.problem().map(|failure| failure.reason.to_string()),
                 lost: None,
             },
-            relays: self.relays.status().to_vec(),
-            mailboxes: self.mailbox_status(),
+            relays,
+            mailboxes,
             files,
             pending: self
                 .replica

@@ -14,7 +14,7 @@ pub use self::{
     access::{Access, InvitationRefusal},
     refusals::Refusals,
 };
-use crate::member_list::MemberRole;
+use crate::{member_list::MemberRole, replica::mailboxes::Reach};
 
 /// Where the data is stored, which members are connected, and why something does not work. All
 /// fields describe the same moment.
@@ -54,8 +54,9 @@ pub struct Status {
     #[cfg_attr(target_arch = "wasm32", tsify(optional, type = "true"))]
     pub writes_rejected: bool,
     /// The best path to any member. `offline`: none can be reached. `connecting`: a relay is being
-    /// tried. `relayed`: connected through a relay, or reachable at one. `direct`: connected to at
-    /// least one member without a relay.
+    /// tried. `mailbox`: no relay takes a WebSocket, but a mailbox answers, so changes take some
+    /// seconds and nobody is seen as present. `relayed`: connected through a relay, or reachable at
+    /// one. `direct`: connected to at least one member without a relay.
     pub network: Network,
     /// Whether the application has called `disconnect`, and not `reconnect` since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -135,6 +136,8 @@ pub enum Network {
     Offline,
     /// A relay is being tried for the first time since the start, or since it was last connected.
     Connecting,
+    /// No relay is connected, but a mailbox answers, as behind a proxy that refuses WebSockets.
+    Mailbox,
     /// Linked through a relay, or registered at a relay through which members can connect.
     Relayed,
     /// Linked with at least one member without a relay in between.
@@ -248,8 +251,8 @@ pub enum StorageKind {
 pub struct RelayStatus {
     /// The relay's address as it was given.
     pub address: String,
-    /// The state of the connection. `waiting`: an attempt failed, and another follows after a
-    /// pause.
+    /// The state of the WebSocket, which links need and mailboxes do not. `waiting`: an attempt
+    /// failed, and another follows after a pause.
     pub state: RelayState,
     /// Whether the answer to a ping is overdue. A new connection is being tried, and the present
     /// one is closed after some ten seconds.
@@ -307,8 +310,6 @@ pub(crate) struct Services {
     pub(crate) stun_port: u32,
     #[prost(bool, tag = "2")]
     pub(crate) has_mailboxes: bool,
-    #[prost(bool, tag = "3")]
-    pub(crate) is_in_cluster: bool,
 }
 
 /// The files on this device.
@@ -348,12 +349,12 @@ pub struct MailboxStatus {
     /// The relay's address as it was given.
     pub relay: String,
     /// `reading`: the copy has not been read yet. `saved`: it contains everything that is here, and
-    /// the files of the other connected mailboxes. `saving`: some writes or files are on the way.
+    /// the files of the other reachable mailboxes. `saving`: some writes or files are on the way.
     /// `waiting`: the relay cannot be reached or has refused a request; another attempt follows
     /// after a pause.
     pub state: MailboxState,
     /// The number of files that it lacks although it has all writes. If it is `saved`, then neither
-    /// this device nor a connected mailbox has them. Absent if there are none, and for readers.
+    /// this device nor a reachable mailbox has them. Absent if there are none, and for readers.
     #[serde(skip_serializing_if = "is_zero")]
     #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub missing_files: usize,
@@ -366,6 +367,8 @@ pub struct MailboxStatus {
     /// Why the relay does not accept data at present.
     #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub error: Option<String>,
+    #[serde(skip)]
+    pub(crate) reach: Reach,
 }
 
 /// Whether a copy at a relay is complete.
@@ -401,11 +404,16 @@ impl Status {
     /// files added to [`Self::pending`]. `is_storage_failing`: whether the disk refuses writes.
     pub(crate) fn with_sync(self, is_storage_failing: bool) -> Self {
         let has_mailbox = |state| self.mailboxes.iter().any(|mailbox| mailbox.state == state);
-        let is_connected = |address: &String| {
-            let mut relays = self.relays.iter();
-            relays.any(|relay| relay.address == *address && relay.state == RelayState::Connected && !relay.unresponsive)
+        let is_reachable = |mailbox: &&MailboxStatus| {
+            match self.relays.iter().find(|relay| relay.address == mailbox.relay) {
+                // A late ping shows a dead line sooner than the timeout of a request does.
+                Some(relay) if relay.unresponsive => false,
+                // If only HTTP fails, the mailbox is blocked, and the device is not offline.
+                Some(relay) if relay.state == RelayState::Connected => true,
+                _ => mailbox.reach.is_reachable(),
+            }
         };
-        let mut reachable = self.mailboxes.iter().filter(|mailbox| is_connected(&mailbox.relay));
+        let mut reachable = self.mailboxes.iter().filter(is_reachable);
         // Nobody takes the writes of a reader, and nobody gets writes from one.
         let mut writers = self
             .peers
@@ -439,11 +447,13 @@ impl Status {
     }
 }
 
-/// Returns the best path among those to the linked peers, or else the state of the relays.
+/// Returns the best path among those to the linked peers, or else the state of the relays and
+/// their mailboxes.
 pub(crate) fn network<'a>(
     is_disconnected: bool,
     paths: impl Iterator<Item = PeerPath>,
     relays: &'a [RelayStatus],
+    mailboxes: &[MailboxStatus],
 ) -> Network {
     // The links of a disconnected store carry no data while they close.
     if is_disconnected {
@@ -457,6 +467,7 @@ pub(crate) fn network<'a>(
     // not make the status flicker.
     let is_connecting =
         |relay: &&'a RelayStatus| relay.state == RelayState::Connecting && relay.error.is_none() || relay.unresponsive;
+    let is_being_tried = |mailbox: &MailboxStatus| mailbox.reach == Reach::Connecting && mailbox.error.is_none();
     if linked != Network::Offline {
         linked
     } else if relays
@@ -465,6 +476,10 @@ pub(crate) fn network<'a>(
     {
         Network::Relayed
     } else if relays.iter().find(is_connecting).is_some() {
+        Network::Connecting
+    } else if mailboxes.iter().any(|mailbox| mailbox.reach == Reach::Answering) {
+        Network::Mailbox
+    } else if mailboxes.iter().any(is_being_tried) {
         Network::Connecting
     } else {
         Network::Offline

@@ -36,11 +36,36 @@ fn reports_the_best_path_and_does_not_flicker_between_retries() {
         (vec![Relayed, Direct], vec![], Network::Direct),
     ] {
         assert_eq!(
-            network(false, paths.iter().copied(), &relays),
+            network(false, paths.iter().copied(), &relays, &[]),
             expected,
             "{paths:?} {relays:?}"
         );
-        assert_eq!(network(true, paths.into_iter(), &relays), Network::Offline);
+        assert_eq!(network(true, paths.into_iter(), &relays, &[]), Network::Offline);
+    }
+}
+
+#[test]
+fn reports_a_mailbox_that_answers_while_no_socket_does() {
+    let relays = [relay(RelayState::Waiting, Some("refused"))];
+    let down = Reach::Unreachable {
+        reason: "down".into(),
+        is_refused: false,
+    };
+    for (reach, expected) in [
+        (Reach::Connecting, Network::Connecting),
+        (Reach::Answering, Network::Mailbox),
+        (Reach::Doubted, Network::Offline),
+        (down, Network::Offline),
+    ] {
+        let mailbox = MailboxStatus {
+            relay: "a".into(),
+            state: MailboxState::Reading,
+            missing_files: 0,
+            has_stranded_writes: false,
+            error: None,
+            reach,
+        };
+        assert_eq!(network(false, [].into_iter(), &relays, &[mailbox]), expected);
     }
 }
 

@@ -104,7 +104,7 @@ impl PartialStore {
             access: self.access,
             invitation_refused: None,
             writes_rejected: false,
-            network: status::network(self.is_disconnected, [].into_iter(), &self.relays),
+            network: status::network(self.is_disconnected, [].into_iter(), &self.relays, &[]),
             disconnected: self.is_disconnected,
             peers: Vec::new(),
             storage: StorageStatus {

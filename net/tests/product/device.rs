@@ -12,7 +12,10 @@ use futures::{
     executor::{LocalPool, block_on},
     task::LocalSpawnExt as _,
 };
-use gossipstore_core::time::Timestamp;
+use gossipstore_core::{
+    mailbox::{self, Action},
+    time::Timestamp,
+};
 use gossipstore_net::{
     Handle, Options, SimulatedNode, SimulatedSystem,
     mailbox::{HttpClient, HttpError, Mailboxes, Referrals},
@@ -45,6 +48,8 @@ pub struct Line {
     pub bytes_per_ms: Option<usize>,
     /// Whether only members can be reached, and no mailbox.
     pub blocks_requests: bool,
+    /// Whether only mailboxes can be reached, and no member.
+    pub blocks_sockets: bool,
 }
 
 pub struct App {
@@ -59,8 +64,15 @@ pub struct App {
 
 pub struct Request {
     pub relay: usize,
-    pub body: Vec<u8>,
+    /// `None` for a GET.
+    pub body: Option<Vec<u8>>,
     pub reply: oneshot::Sender<Result<Vec<u8>, HttpError>>,
+}
+
+impl Request {
+    pub fn action(&self) -> Option<Action<'_>> {
+        Some(mailbox::Request::decode(self.body.as_ref()?).unwrap().0.action)
+    }
 }
 
 impl Device {
@@ -104,7 +116,7 @@ pub fn address_of(relay: usize) -> String {
 struct Http(mpsc::Sender<Request>);
 
 impl HttpClient for Http {
-    fn post(&self, url: &str, body: Vec<u8>, _: usize, _: Duration) -> Pending<Result<Vec<u8>, HttpError>> {
+    fn send(&self, url: &str, body: Option<Vec<u8>>, _: usize, _: Duration) -> Pending<Result<Vec<u8>, HttpError>> {
         let relay = url.split(['/', '.']).find_map(|part| part.parse().ok()).unwrap();
         let (reply, answer) = oneshot::channel();
         self.0.send(Request { relay, body, reply }).unwrap();

@@ -14,6 +14,7 @@ mod history;
 mod members;
 mod network;
 mod oracle;
+mod relays;
 mod transfers;
 mod world;
 mod writes;

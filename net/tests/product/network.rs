@@ -32,6 +32,8 @@ pub struct Network {
     pub has_links: bool,
     /// The hash of all bytes that have arrived.
     pub traffic: blake3::Hasher,
+    /// Answers the requests to a hostile relay in place of its mailboxes.
+    pub adversary: Option<Box<Adversary>>,
     random: Random,
     /// The delay from one device to another, while they are linked.
     links: BTreeMap<(usize, usize), u64>,
@@ -39,11 +41,16 @@ pub struct Network {
     messages: Vec<(u64, Message)>,
 }
 
+/// Gets a request, all relays and the time in seconds. Returns `None` to let the request pass.
+pub type Adversary = dyn FnMut(&Request, &[Relay], u64) -> Option<Result<Vec<u8>, HttpError>>;
+
 #[derive(Clone)]
 pub struct Relay {
     pub mailboxes: SimulatedMailboxes,
     pub is_up: bool,
     pub peer: PeerId,
+    /// By how many milliseconds its answers are later than usual.
+    pub lag: u64,
 }
 
 enum Message {
@@ -60,8 +67,20 @@ impl Relay {
         Self {
             mailboxes,
             is_up: true,
+            lag: 0,
             peer,
         }
+    }
+
+    /// Answers a request at a time in seconds.
+    pub fn respond(&self, request: &Request, now: u64) -> Result<Vec<u8>, HttpError> {
+        let Some(body) = &request.body else {
+            return Ok(self.mailboxes.descriptor().encode());
+        };
+        self.mailboxes.respond(body, now).map_err(|(status, reason)| HttpError {
+            status: Some(status),
+            reason,
+        })
     }
 }
 
@@ -73,6 +92,7 @@ impl Network {
             relays,
             has_links: true,
             traffic: blake3::Hasher::new(),
+            adversary: None,
             random: Random::new(seed),
             links: BTreeMap::new(),
             messages: Vec::new(),
@@ -133,13 +153,13 @@ impl Network {
         for device in self.open_devices() {
             for (relay, since) in self.app(device).relays.clone() {
                 let is_reached = self.reaches(device, relay);
+                let has_socket = is_reached && !self.devices[device].line.blocks_sockets;
                 let app = self.devices[device].app.as_mut().unwrap();
                 app.relays.insert(relay, is_reached.then(|| since.unwrap_or(self.now)));
-                if !is_reached {
+                if !has_socket {
                     app.node.disconnect_relay(&address_of(relay));
                 } else if since.is_none() {
-                    app.node
-                        .connect_relay(&address_of(relay), self.relays[relay].peer, Timestamp(self.now));
+                    app.node.connect_relay(&address_of(relay), Timestamp(self.now));
                 }
             }
         }
@@ -206,6 +226,9 @@ impl Network {
         let is_shared = |relay| self.reaches(from, relay) && self.reaches(to, relay);
         let is_linked = self.has_links
             && from != to
+            && [from, to]
+                .iter()
+                .all(|device| !self.devices[*device].line.blocks_sockets)
             && (0..self.relays.len()).any(is_shared)
             && self.app(from).store.store() == self.app(to).store.store();
         if is_linked && !self.links.contains_key(&(from, to)) {
@@ -255,7 +278,9 @@ impl Network {
     /// Counts the bytes of a message. Returns `false` if the line fails before its last byte.
     fn count(&mut self, message: &Message) -> bool {
         let (device, length, counter): (_, _, fn(&mut Line) -> &mut usize) = match message {
-            Message::Request(device, request) => (device, request.body.len(), |line| &mut line.uploaded),
+            Message::Request(device, request) => (device, request.body.as_ref().map_or(0, Vec::len), |line| {
+                &mut line.uploaded
+            }),
             Message::Answer(device, _, answer) => {
                 (device, answer.as_ref().map_or(0, Vec::len), |line| &mut line.downloaded)
             }
@@ -272,18 +297,17 @@ impl Network {
     fn deliver(&mut self, message: Message) {
         match message {
             Message::Request(device, request) => {
-                self.traffic.update(&request.body);
+                self.traffic.update(request.body.as_deref().unwrap_or_default());
                 self.devices[device].line.requests += 1;
-                let answer = self.relays[request.relay]
-                    .mailboxes
-                    .respond(&request.body, self.now / SECOND);
-                let answer = answer.map_err(|(status, reason)| HttpError {
-                    status: Some(status),
-                    reason,
-                });
+                let (relay, seconds) = (&self.relays[request.relay], self.now / SECOND);
+                let lie = self
+                    .adversary
+                    .as_mut()
+                    .and_then(|lie| lie(&request, &self.relays, seconds));
+                let answer = lie.unwrap_or_else(|| relay.respond(&request, seconds));
                 let speed = self.devices[device].line.bytes_per_ms.unwrap_or(usize::MAX);
                 let delay = delay(&mut self.random) + (answer.as_ref().map_or(0, Vec::len) / speed) as u64;
-                self.send(delay, Message::Answer(device, request, answer));
+                self.send(delay + relay.lag, Message::Answer(device, request, answer));
             }
             Message::Answer(_, request, answer) => {
                 self.traffic.update(answer.as_deref().unwrap_or_default());

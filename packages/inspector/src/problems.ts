@@ -69,6 +69,14 @@ function* lastingProblems({ access, relays, mailboxes, storage, files, disconnec
     const host = hostOf(address);
     if (error && (refused || error.includes('`token`'))) {
       yield { title: `The relay ${host} does not admit this device`, text: error, page: 'go-live.md' };
+    } else if (
+      error &&
+      status.network === 'mailbox' &&
+      mailboxes.some(({ relay, error }) => relay === address && !error)
+    ) {
+      const text =
+        'its mailbox answers, so changes take some seconds, and nobody is seen as present. Let the proxy pass WebSockets';
+      yield { title: `The relay ${host} takes no WebSocket`, text, page: 'networks.md' };
     } else if (error && state !== 'connected') {
       const text = `${error.replace('it cannot be reached: ', '')}. Start it with \`npx @gossipstore/relay\`, or correct \`relays\`. Writes are sent when it is back`;
       yield { title: `The relay ${host} cannot be reached`, text: text.replaceAll(address, host), page: 'deploy.md' };

@@ -1,9 +1,12 @@
-//! The answers of a mailbox: the list of its packs, and the checksum at the end of each answer.
+//! The answers of a mailbox: the list of its packs, and the signature at the end of each answer.
 
 use alloc::vec::Vec;
 
-use super::{CHECKSUM_BYTES, PACKS_MAX, PackId, SUMMARY_BYTES_MAX, truncated};
-use crate::bytes::{DecodeError, Reader, Writer as _};
+use super::{CHECKSUM_BYTES, PACKS_MAX, PackId, SUMMARY_BYTES_MAX};
+use crate::{
+    bytes::{DecodeError, Reader, Writer as _},
+    members::{Identity, PublicKey, Purpose, Signature, SigningKey},
+};
 
 /// The number with which the reference to the first known pack begins.
 const FIRST_KNOWN: usize = 2;
@@ -75,12 +78,15 @@ impl Listed<'_> {
     }
 }
 
-/// Computes the checksum at the end of an answer. It covers the request, too.
+/// Hashes an answer, for the relay's signature at its end.
+///
+/// The hash begins with the checksum of the request, which covers its mailbox, its signer and its
+/// time. So a signed answer fits no other request.
 #[derive(Clone, Debug)]
-pub struct AnswerChecksum(blake3::Hasher);
+pub struct AnswerHash(blake3::Hasher);
 
-impl AnswerChecksum {
-    /// Begins the checksum of the answer to an encoded request.
+impl AnswerHash {
+    /// Begins the hash of the answer to an encoded request.
     pub fn new(request: &[u8]) -> Self {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&request[request.len().saturating_sub(CHECKSUM_BYTES)..]);
@@ -92,17 +98,26 @@ impl AnswerChecksum {
         self.0.update(bytes);
     }
 
-    /// Returns the checksum.
-    pub fn finish(&self) -> [u8; CHECKSUM_BYTES] {
-        truncated(self.0.finalize())
+    /// Returns the signature that ends the answer.
+    pub fn sign(&self, relay: &SigningKey) -> Signature {
+        relay.sign(Purpose::Answer, Identity::default(), self.0.finalize().as_bytes())
     }
 
-    /// Returns an answer without its checksum. `None` if it is not the relay's answer to the
+    /// Returns an answer without its signature. `None` if it is not this relay's answer to the
     /// request.
-    pub fn verify(mut self, mut answer: Vec<u8>) -> Option<Vec<u8>> {
-        let checksum = answer.split_off(answer.len().checked_sub(CHECKSUM_BYTES)?);
-        self.update(&answer);
-        (checksum == self.finish()).then_some(answer)
+    pub fn verify(mut self, mut answer: Vec<u8>, relay: &PublicKey) -> Option<Vec<u8>> {
+        let (content, signature) = answer.split_last_chunk()?;
+        let signature = Signature(*signature);
+        self.update(content);
+        answer.truncate(content.len());
+        relay
+            .verify(
+                Purpose::Answer,
+                Identity::default(),
+                self.0.finalize().as_bytes(),
+                &signature,
+            )
+            .then_some(answer)
     }
 }
 

@@ -2,10 +2,11 @@
 //!
 //! A member sends each request as the body of an HTTP POST, without headers of its own. So browsers
 //! send no preflight request, and can send one more request while a tab closes.
-//! Requests and answers end with a checksum, so neither a flipped bit nor the page of a proxy
-//! passes for one. `core/PROTOCOL.md`, section 7, defines the bytes.
+//! The member signs each request, and the relay each answer. So neither a flipped bit, nor the page
+//! of a proxy, nor the answer of another relay passes for one. `core/PROTOCOL.md`, section 7, defines the bytes.
 
 mod answer;
+mod descriptor;
 mod list_query;
 mod listing;
 
@@ -14,7 +15,8 @@ use core::fmt;
 
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-pub use self::answer::{AnswerChecksum, ListItem, Listed, read_list};
+pub use self::answer::{AnswerHash, ListItem, Listed, read_list};
+pub use self::descriptor::{Descriptor, STATUS_NO_MAILBOXES};
 pub use self::list_query::{ABRIDGED_BYTES, ListQuery, PackName};
 pub use self::listing::Listing;
 use crate::{
@@ -23,7 +25,7 @@ use crate::{
     members::{Identity, OperationId, PublicKey, Purpose, Role, Signature, SigningKey, read_ids},
 };
 
-const VERSION: u8 = 7;
+const VERSION: u8 = 8;
 
 const LIST: u8 = 1;
 const GET: u8 = 2;
@@ -41,8 +43,8 @@ const INVENTORY: u8 = 11;
 /// when several members write, and browsers would log each "409 Conflict" as an error.
 pub const STATUS_OUTDATED: u16 = 205;
 
-/// The length of the checksum at the end of a request or an answer, in bytes.
-pub const CHECKSUM_BYTES: usize = 16;
+/// The length of the checksum at the end of a request, in bytes.
+const CHECKSUM_BYTES: usize = 16;
 
 /// The most packs that a mailbox lists. Members merge packs as they add new ones, so an honest
 /// mailbox has about as many as its size has digits in base 2.
@@ -171,8 +173,9 @@ pub enum Action<'a> {
     },
     /// Stores a part of a new pack.
     Put(Part<'a>),
-    /// Deletes the packs and the files. The membership log stays.
-    Erase,
+    /// Deletes the packs and the files, if the mailbox has this list. So a replay of the request
+    /// deletes no later pack. The membership log stays.
+    Erase(ListDigest),
     /// Announces to the relay's cluster that this relay serves the store. Returns the
     /// multiaddresses of the other relays that the member shall use, one in each line.
     Locate(Locator),
@@ -183,8 +186,8 @@ pub enum Action<'a> {
         /// Set if the packs of this list refer to no other files. Those are deleted later.
         all_of: Option<ListDigest>,
     },
-    /// Returns the [`inventory_digest`] of the files that the mailbox keeps.
-    Inventory,
+    /// Returns one byte: 1 if this is the [`inventory_digest`] of the files that the mailbox keeps.
+    Inventory([u8; 16]),
     /// Returns bytes of a file: as many as asked for, or none.
     Read {
         /// The file.
@@ -276,10 +279,10 @@ impl Action<'_> {
             Self::Get { .. }
             | Self::Read { .. }
             | Self::Verify { .. }
-            | Self::Inventory
+            | Self::Inventory(_)
             | Self::Files { all_of: None, .. } => Some(Role::Reader),
             Self::Put(_) | Self::Write { .. } | Self::Files { .. } => Some(Role::Writer),
-            Self::Erase | Self::Notice(_) => Some(Role::Admin),
+            Self::Erase(_) | Self::Notice(_) => Some(Role::Admin),
         }
     }
 }
@@ -359,8 +362,14 @@ impl<'a> Request<'a> {
                 out.byte(NOTICE);
                 OperationId::write_all(writers, &mut out);
             }
-            Action::Inventory => out.byte(INVENTORY),
-            Action::Erase => out.byte(ERASE),
+            Action::Inventory(digest) => {
+                out.byte(INVENTORY);
+                out.put(digest);
+            }
+            Action::Erase(digest) => {
+                out.byte(ERASE);
+                out.put(&digest.0);
+            }
             Action::Locate(locator) => {
                 out.byte(LOCATE);
                 out.put(&locator.0);
@@ -464,8 +473,8 @@ impl<'a> Action<'a> {
                 }));
             }
             NOTICE => Action::Notice(read_ids(&mut reader)?),
-            INVENTORY => Action::Inventory,
-            ERASE => Action::Erase,
+            INVENTORY => Action::Inventory(reader.array()?),
+            ERASE => Action::Erase(ListDigest(reader.array()?)),
             LOCATE => Action::Locate(Locator(reader.array()?)),
             other => return Err(RequestError::UnknownAction(other)),
         };

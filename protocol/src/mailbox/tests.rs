@@ -84,9 +84,9 @@ fn requests_round_trip() {
         part(None),
         part(Some(listing)),
         part(Some(snapshot)),
-        Action::Inventory,
-        Action::Erase,
-        Action::Notice([request(Action::Erase).signer].into()),
+        Action::Inventory([3; 16]),
+        Action::Erase(ListDigest([4; 16])),
+        Action::Notice([request(Action::Inventory([3; 16])).signer].into()),
     ] {
         let encoded = request(action.clone()).encode(&key());
         let (decoded, signature) = Request::decode(&encoded).unwrap();
@@ -102,20 +102,38 @@ fn requests_round_trip() {
 }
 
 #[test]
-fn only_the_intact_answer_to_the_same_request_is_accepted() {
-    let [list, erase] =
-        [Action::List(ListQuery::default(), None), Action::Erase].map(|action| request(action).encode(&key()));
-    let mut checksum = AnswerChecksum::new(&list);
-    checksum.update(b"packs");
-    let answer = [&b"packs"[..], &checksum.finish()].concat();
-    let verify = |request: &[u8], answer: &[u8]| AnswerChecksum::new(request).verify(answer.to_vec());
+fn only_the_intact_answer_of_the_same_relay_to_the_same_request_is_accepted() {
+    let [list, other] = [Action::List(ListQuery::default(), None), Action::Inventory([3; 16])]
+        .map(|action| request(action).encode(&key()));
+    let [answer, forged] = [2, 3].map(|relay| {
+        let mut hash = AnswerHash::new(&list);
+        hash.update(b"packs");
+        [&b"packs"[..], &hash.sign(&SigningKey::new(&[relay; 32])).0].concat()
+    });
+    let relay = SigningKey::new(&[2; 32]).public();
+    let verify = |request: &[u8], answer: &[u8]| AnswerHash::new(request).verify(answer.to_vec(), &relay);
     assert_eq!(verify(&list, &answer).unwrap(), b"packs");
-    assert_eq!(verify(&erase, &answer), None);
+    assert_eq!(verify(&other, &answer), None);
+    assert_eq!(verify(&list, &forged), None);
     assert_eq!(verify(&list, &list), None, "an echo");
     for at in 0..answer.len() {
         let mut flipped = answer.clone();
         flipped[at] ^= 1;
         assert_eq!((verify(&list, &flipped), verify(&list, &answer[..at])), (None, None));
+    }
+}
+
+#[test]
+fn a_descriptor_has_the_bytes_of_the_specification() {
+    let descriptor = Descriptor {
+        key: PublicKey([5; 32]),
+        is_in_cluster: true,
+    };
+    let bytes = [&[8, 1][..], &[5; 32]].concat();
+    assert_eq!(descriptor.encode(), bytes);
+    assert_eq!(Descriptor::decode(&bytes), Some(descriptor));
+    for other in [&bytes[..33], &bytes[1..], &bytes.repeat(2), b"<h1>Sign in</h1>"] {
+        assert_eq!(Descriptor::decode(other), None);
     }
 }
 

@@ -64,6 +64,8 @@ pub enum Purpose {
     Ticket = 6,
     /// A join, by a door.
     Stamp = 7,
+    /// The answer of a mailbox, by its relay.
+    Answer = 8,
 }
 
 /// A private key. Its memory is overwritten when it is dropped.

@@ -59,8 +59,6 @@ pub(crate) struct Services {
     pub(crate) stun_port: u32,
     #[prost(bool, tag = "2")]
     pub(crate) has_mailboxes: bool,
-    #[prost(bool, tag = "3")]
-    pub(crate) is_in_cluster: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -132,7 +132,7 @@ impl Http {
         let is_get = matches!(*request.method(), Method::GET | Method::HEAD);
         match path.rsplit('/').next().unwrap_or_default() {
             _ if request.method() == Method::OPTIONS => response::preflight(),
-            "mailbox" if request.method() == Method::POST => self.mailbox(request, client).await,
+            "mailbox" if is_get || request.method() == Method::POST => self.mailbox(request, client).await,
             "mailbox" => response::text(StatusCode::METHOD_NOT_ALLOWED, "send requests to mailboxes with POST"),
             "healthz" if is_get => response::text(StatusCode::OK, "ok"),
             "readyz" if is_get => self.readiness(),
@@ -170,9 +170,14 @@ impl Http {
 
     async fn mailbox(&self, request: Request<Incoming>, client: Client<'_>) -> Response<Body> {
         let Some(mailboxes) = &self.mailboxes else {
-            // Each opening asks once, and a browser would log a status of 4xx as an error.
+            // See `STATUS_NO_MAILBOXES`.
             return response::text(StatusCode::ACCEPTED, "this relay keeps no mailboxes");
         };
+        if request.method() != Method::POST {
+            // It needs no admission: a WebSocket's handshake shows the key to anybody, too.
+            self.metrics.count_request("identify", StatusCode::OK.as_u16());
+            return response::bytes(mailboxes.descriptor().encode());
+        }
         let mut kind = "unknown";
         let result = self.handle_mailbox(mailboxes, request, client, &mut kind).await;
         let response = result.unwrap_or_else(|refusal| response::refusal(&refusal));
@@ -225,14 +230,14 @@ impl Http {
         bytes.drain(..prefix);
         *kind = match MailboxRequest::decode(&bytes)?.0.action {
             Action::List(..) => "list",
-            Action::Files { .. } | Action::Inventory => "files",
+            Action::Files { .. } | Action::Inventory(_) => "files",
             Action::Read { .. } => "read",
             Action::Verify { .. } => "verify",
             Action::Write { .. } => "write",
             Action::Get { .. } => "get",
             Action::Put(_) => "put",
             Action::Notice(_) => "notice",
-            Action::Erase => "erase",
+            Action::Erase(_) => "erase",
             Action::Locate(_) => "locate",
         };
         let subject = account

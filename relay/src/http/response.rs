@@ -27,10 +27,16 @@ pub(crate) type Body = UnsyncBoxBody<Bytes, io::Error>;
 const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 
 const TEXT: &str = "text/plain; charset=utf-8";
+const BINARY: &str = "application/octet-stream";
 
 /// Returns a short text.
 pub(super) fn text(status: StatusCode, text: &str) -> Response<Body> {
     respond(status, TEXT, full_body(format!("{}\n", text.trim_end()).into()))
+}
+
+/// Returns a few bytes.
+pub(super) fn bytes(bytes: Vec<u8>) -> Response<Body> {
+    respond(StatusCode::OK, BINARY, full_body(bytes.into()))
 }
 
 pub(super) fn refusal(refusal: &Refusal) -> Response<Body> {
@@ -106,7 +112,7 @@ pub(super) fn stream(reply: Reply, throttle: impl Fn(usize) -> Duration + Send +
         }
     });
     let body = StreamBody::new(frames).boxed_unsync();
-    let mut response = respond(StatusCode::OK, "application/octet-stream", body);
+    let mut response = respond(StatusCode::OK, BINARY, body);
     if let Some(length) = reply.length {
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }

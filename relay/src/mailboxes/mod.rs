@@ -30,7 +30,7 @@ mod write_buffers;
 use std::{collections::HashMap, io, sync::Arc, time::SystemTime};
 
 use gossipstore_relay_protocol::{
-    mailbox::{Action, Request},
+    mailbox::{Action, Descriptor, Request},
     members::SigningKey,
 };
 use tokio::sync::Semaphore;
@@ -75,9 +75,8 @@ pub(crate) struct Mailboxes(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     storage: Arc<dyn Objects>,
-    /// The relay's peer id.
-    peer: Vec<u8>,
-    door_key: SigningKey,
+    /// The key of the relay's peer id.
+    key: Arc<SigningKey>,
     options: MailboxOptions,
     cluster: Option<Cluster>,
     locks: Locks,
@@ -108,6 +107,11 @@ impl Mailboxes {
         Ok(Self(shared))
     }
 
+    /// Returns the answer to a plain GET.
+    pub(crate) fn descriptor(&self) -> Descriptor {
+        self.0.descriptor()
+    }
+
     /// Answers a request. Requests to one mailbox run one after the other.
     pub(crate) async fn respond(&self, request: Vec<u8>, payer: Payer) -> Result<Reply, Refusal> {
         let (
@@ -130,7 +134,7 @@ impl Mailboxes {
         let relays = cluster.locate(locator, is_provider, source).await;
         let relays = relays.ok_or(Refusal::ClusterBusy)?;
         let lines = relays.iter().flat_map(|relay| format!("{relay}\n").into_bytes());
-        Ok(Reply::new(&request, Content::short(lines.collect()))?)
+        Ok(Reply::new(&request, Content::short(lines.collect()), &self.0.key)?)
     }
 
     async fn respond_from_storage(&self, name: Name, request: Vec<u8>, payer: Payer) -> Result<Reply, Refusal> {
@@ -190,8 +194,7 @@ impl Shared {
         Self {
             quota: Quota::new(options.clone(), Arc::clone(&storage), metrics),
             storage,
-            peer: identity.peer_id().to_bytes(),
-            door_key: identity.door_key(),
+            key: identity.signing_key().into(),
             cluster,
             options,
             locks: Locks::default(),
@@ -199,6 +202,13 @@ impl Shared {
             write_buffers: WriteBuffers::default(),
             merge_time: SiteBuckets::new(MERGE_TIME),
             tasks: Arc::new(Semaphore::new(STORAGE_TASKS_MAX as usize)),
+        }
+    }
+
+    fn descriptor(&self) -> Descriptor {
+        Descriptor {
+            key: self.key.public(),
+            is_in_cluster: self.cluster.is_some(),
         }
     }
 
@@ -224,7 +234,7 @@ impl Shared {
                 .execute(mailbox)
             },
         )?;
-        Ok(Reply::new(bytes, content)?)
+        Ok(Reply::new(bytes, content, &self.key)?)
     }
 
     /// Runs work that blocks, with the lock of a mailbox.

@@ -3,12 +3,14 @@
 use std::{
     io::{self, Read as _},
     ops::Range,
+    sync::Arc,
     vec,
 };
 
 use bytes::Bytes;
-use gossipstore_relay_protocol::mailbox::{
-    ABRIDGED_BYTES, AnswerChecksum, CHECKSUM_BYTES, ListItem, ListQuery, Listed, PackName,
+use gossipstore_relay_protocol::{
+    mailbox::{ABRIDGED_BYTES, AnswerHash, ListItem, ListQuery, Listed, PackName},
+    members::{Signature, SigningKey},
 };
 
 use super::{
@@ -33,7 +35,7 @@ pub(crate) struct Reply {
     pub(crate) length: Option<u64>,
 }
 
-/// What a reply consists of, without its checksum.
+/// What a reply consists of, without its signature.
 #[derive(Debug, Default)]
 pub(super) struct Content {
     /// Stored bytes that come next.
@@ -48,7 +50,8 @@ pub(super) struct Content {
 #[derive(Debug)]
 pub(crate) struct Remainder {
     content: Content,
-    checksum: AnswerChecksum,
+    hash: AnswerHash,
+    key: Arc<SigningKey>,
 }
 
 /// The packs that have not been added to the list yet.
@@ -62,14 +65,18 @@ struct List {
 }
 
 impl Reply {
-    /// Reads the first chunk of the reply to an encoded request.
-    pub(super) fn new(request: &[u8], content: Content) -> io::Result<Self> {
+    /// Reads the first chunk of the reply to an encoded request. `key` signs its last chunk.
+    pub(super) fn new(request: &[u8], content: Content, key: &Arc<SigningKey>) -> io::Result<Self> {
         let length = content.stored.as_ref().map(io::Take::limit);
-        let checksum = AnswerChecksum::new(request);
-        let (first, rest) = Box::new(Remainder { content, checksum }).next()?;
+        let whole = Remainder {
+            content,
+            hash: AnswerHash::new(request),
+            key: Arc::clone(key),
+        };
+        let (first, rest) = Box::new(whole).next()?;
         let length = match rest {
             None => Some(first.len() as u64),
-            Some(_) => length.map(|length| length + CHECKSUM_BYTES as u64),
+            Some(_) => length.map(|length| length + size_of::<Signature>() as u64),
         };
         Ok(Self { first, rest, length })
     }
@@ -80,9 +87,9 @@ impl Remainder {
     pub(crate) fn next(mut self: Box<Self>) -> io::Result<(Bytes, Option<Box<Self>>)> {
         let mut chunk = Vec::new();
         let is_complete = self.content.fill(&mut chunk)?;
-        self.checksum.update(&chunk);
+        self.hash.update(&chunk);
         if is_complete {
-            chunk.extend(self.checksum.finish());
+            chunk.extend(self.hash.sign(&self.key).0);
         }
         Ok((chunk.into(), (!is_complete).then_some(self)))
     }

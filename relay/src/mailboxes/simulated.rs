@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use gossipstore_relay_protocol::{
-    mailbox::{AccessKey, FileId, PackId},
+    mailbox::{AccessKey, Descriptor, FileId, PackId},
     members::{Identity, Log},
 };
 
@@ -32,6 +32,11 @@ impl SimulatedMailboxes {
             storage,
             identity,
         }
+    }
+
+    /// Returns the answer to a plain GET.
+    pub fn descriptor(&self) -> Descriptor {
+        self.shared.descriptor()
     }
 
     /// Answers the body of a request.

@@ -52,7 +52,12 @@ impl Visit<'_> {
             Action::List(query, offer) => self.list(mailbox, log, query, offer.as_ref()),
             Action::Files {
                 all_of: Some(digest), ..
-            } if *digest != mailbox.digest() => Err(Refusal::Conflict("the packs have changed")),
+            }
+            | Action::Erase(digest)
+                if *digest != mailbox.digest() =>
+            {
+                Err(Refusal::Conflict("the packs have changed"))
+            }
             Action::Files { ids, all_of } => {
                 let stored = match role >= Some(Role::Writer) {
                     true => mailbox.name_files(ids, all_of.is_some())?,
@@ -65,7 +70,7 @@ impl Visit<'_> {
                 };
                 Ok(Content::numbers(ids.iter().copied().zip(stored).map(received)))
             }
-            Action::Inventory => Ok(Content::short(mailbox.inventory()?.into())),
+            Action::Inventory(digest) => Ok(Content::numbers([(mailbox.inventory()? == *digest).into()])),
             Action::Read { id, offset, length } => {
                 let (file, end) = (mailbox.file(*id)?, offset.saturating_add(*length as u64));
                 let range = if end <= blob::length(&file) { *offset..end } else { 0..0 };
@@ -135,7 +140,7 @@ impl Visit<'_> {
                 mailbox.give_notice(writers, &log);
                 Ok(Content::default())
             }
-            Action::Erase => {
+            Action::Erase(_) => {
                 mailbox.erase()?;
                 self.shared.write_buffers.erase(mailbox.blobs.name);
                 Ok(Content::default())
@@ -243,7 +248,6 @@ impl Visit<'_> {
         }
         let operations = offer.map(|offer| log.encode(&offer.ids, Names::visible_to(is_member)));
         let head = ListHead {
-            is_in_cluster: self.shared.cluster.is_some(),
             has_files: is_member && mailbox.files_size() > 0,
             under_notice: if is_member {
                 mailbox.writers_under_notice()
@@ -253,7 +257,7 @@ impl Visit<'_> {
             lacks_room,
             time: self.now,
             log: log.digest(Names::visible_to(is_member)),
-            denied_by: (!is_member).then_some(&self.shared.peer),
+            is_denied: !is_member,
             offer: operations.as_deref().map(|operations| LogOffer {
                 ids: log.ids(Names::visible_to(is_member)),
                 operations,
@@ -306,7 +310,7 @@ impl Visit<'_> {
         }
         let merged = log.merge_at_door(
             offered,
-            &self.shared.door_key,
+            &self.shared.key,
             Some(PublicKey(self.request.access.0)),
             self.now,
         );

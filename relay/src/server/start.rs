@@ -53,7 +53,6 @@ impl Relay {
         let services = Services {
             stun_port: start_stun(options.stun, &metrics, &mut tasks).await?.into(),
             has_mailboxes: mailboxes.is_some(),
-            is_in_cluster: options.cluster.is_some(),
         };
         let http = Arc::new(Http::new(
             mailboxes,

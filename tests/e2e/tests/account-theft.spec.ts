@@ -14,7 +14,7 @@ const STORE = 'diary';
 
 /** The actions of requests, and the flag of a denied list; see section 7 of `core/PROTOCOL.md`. */
 const ACTIONS = { list: 1, put: 3, read: 7 };
-const DENIED = 4;
+const DENIED = 2;
 
 /** A request of the modified client, with the answer of the real relay. */
 interface Attempt {

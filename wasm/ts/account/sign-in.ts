@@ -88,7 +88,7 @@ async function find(options: CheckedOptions, root: Uint8Array, creates: boolean)
     call(store, { find: [root, creates] }).catch(async (error) => {
       if (error.code !== 'MailboxUnreachable') throw error;
       const { relays, mailboxes } = await store.internals.statusSource.call({ call: 'status' });
-      throw unreachable([...relays, ...mailboxes].find(({ error }) => error)?.error ?? 'it keeps no mailboxes');
+      throw unreachable([...mailboxes, ...relays].find(({ error }) => error)?.error ?? 'it keeps no mailboxes');
     }),
   );
 }

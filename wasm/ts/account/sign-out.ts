@@ -44,7 +44,10 @@ export async function uploadAll(session: Session, options: ProgressOptions): Pro
     if (reason !== undefined) throw new GossipStoreError('UnsavedWrites', reason);
   };
   // Each store would wait for the same relays in turn.
-  const isOffline = () => session.store.status.relays.every(({ state, error }) => state !== 'connected' && error);
+  const isOffline = () => {
+    const { network, relays } = session.store.status;
+    return network !== 'mailbox' && relays.every(({ state, error }) => state !== 'connected' && error);
+  };
   const errors = await forEach(parts, options, async (part) => {
     const entry = entryOf(part);
     if (hasStalled && isOffline() && entry?.relays.every((relay) => session.relays.includes(relay))) {

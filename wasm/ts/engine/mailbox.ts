@@ -12,17 +12,55 @@ const REASON_BYTES_MAX = 1_024;
 /** Without headers of its own, so that the browser need not ask the relay for permission first. */
 const REQUEST_INIT = { method: 'POST', credentials: 'omit', referrerPolicy: 'no-referrer', redirect: 'error' } as const;
 
+/** How long a page uses the descriptor of a relay for further stores, in milliseconds. */
+const DESCRIPTOR_LIFETIME_MS = 60_000;
+
+/** The limits of the request for a descriptor, which shares the line with the engine's download. */
+const DESCRIPTOR_BYTES_MAX = 1_024;
+const DESCRIPTOR_TIMEOUT_MS = 30_000;
+
+/** The recent answers to a GET, which name the key of a relay, by the URL of its mailboxes. */
+const descriptors = new Map<string, Promise<Uint8Array>>();
+
+/** Asks a relay for its descriptor before the engine does. That also opens the connection. */
+export function prefetchDescriptor(relay: string): void {
+  void fetchDescriptor(`http${relay.slice(2).replace(/\/+$/, '')}/mailbox`);
+}
+
+/** Returns the function by which the engine sends the requests of one store. */
+export function createSender(): typeof send {
+  const asked = new Set<string>();
+  return (url, body, bytesMax, timeoutMs) => {
+    // A process has no download to wait for.
+    if (body || isServer()) return send(url, body, bytesMax, timeoutMs);
+    // A store asks again after a failure, whose cause may be a new key.
+    const recent = asked.has(url) ? undefined : descriptors.get(url);
+    asked.add(url);
+    return recent ?? fetchDescriptor(url);
+  };
+}
+
+function fetchDescriptor(url: string): Promise<Uint8Array> {
+  const descriptor = send(url, undefined, DESCRIPTOR_BYTES_MAX, DESCRIPTOR_TIMEOUT_MS);
+  const forget = () => descriptors.get(url) === descriptor && descriptors.delete(url);
+  descriptors.set(url, descriptor);
+  descriptor.then(() => setTimeout(forget, DESCRIPTOR_LIFETIME_MS), forget);
+  return descriptor;
+}
+
 /**
- * Sends bytes to a URL, and resolves to the answer. Rejects with an error that has the HTTP
- * `status`, if there was an answer.
+ * Posts bytes to a URL, or makes a GET without any, and resolves to the answer. Rejects with an
+ * error that has the HTTP `status`, if there was an answer.
  */
-export async function post(
+async function send(
   url: string,
-  body: Uint8Array<ArrayBuffer>,
+  body: Uint8Array<ArrayBuffer> | undefined,
   bytesMax: number,
   timeoutMs: number,
 ): Promise<Uint8Array> {
-  const response = await fetch(url, { ...REQUEST_INIT, body, signal: AbortSignal.timeout(timeoutMs) }).catch(
+  // Without `no-store`, Chromium lets a GET wait for an earlier one to the same URL.
+  const init = body ? { body } : ({ method: 'GET', cache: 'no-store' } as const);
+  const response = await fetch(url, { ...REQUEST_INIT, ...init, signal: AbortSignal.timeout(timeoutMs) }).catch(
     (error) => {
       const mayBeBlocked = !isServer() && error?.name !== 'TimeoutError';
       const remedy = mayBeBlocked ? '; a Content Security Policy must allow it in connect-src' : '';
@@ -57,14 +95,6 @@ async function readBody({ body }: Response, bytesMax: number): Promise<Uint8Arra
   const bytes = new Uint8Array(length);
   for (const [chunk, offset] of chunks) bytes.set(chunk, offset);
   return bytes;
-}
-
-/**
- * Leaves an open connection to a relay in the browser's pool. A `<link rel="preconnect">` would not
- * last, because a relay soon closes a connection that has brought no request.
- */
-export function warmUp(url: string): void {
-  fetch(url, { ...REQUEST_INIT, method: 'HEAD', cache: 'no-store' }).catch(() => {});
 }
 
 /** Deferred fetching, of the Fetch Standard. Not all browsers have it. */

@@ -2,7 +2,7 @@
  * Connections to relays that are opened while the wasm and the database are still loading. That
  * saves up to three round trips: those of TCP, TLS and HTTP.
  */
-import { warmUp } from './mailbox.js';
+import { prefetchDescriptor } from './mailbox.js';
 import { isServer } from './server.js';
 
 /** How long a socket waits for the engine, in milliseconds. A relay waits 12 s for a handshake. */
@@ -28,7 +28,7 @@ export function preconnect({ relays = [], disconnected, simulation, mailbox, isP
   if (isServer() || disconnected || simulation) return;
   for (const url of relays.filter((relay) => /^wss?:\/\//.test(relay) && !known.has(relay))) {
     known.add(url);
-    if (mailbox !== false) warmUp(url.replace('ws', 'http'));
+    if (mailbox !== false) prefetchDescriptor(url);
     try {
       if (!isPublic) addSocket(new WebSocket(url));
     } catch {

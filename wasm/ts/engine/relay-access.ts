@@ -1,7 +1,7 @@
 /** The page's part in reaching relays: tokens, HTTP for mailboxes, and changes of the network. */
 import type { WasmStore } from '../gossipstore.js';
 import type { Admission, RequestOf } from './host.js';
-import { post, UnloadUploader } from './mailbox.js';
+import { createSender, UnloadUploader } from './mailbox.js';
 import { onNetworkChange } from './network-changes.js';
 import type { StoreState } from './store-state.js';
 import { subscribeToTokens, type TokenSubscription } from './tokens.js';
@@ -27,7 +27,7 @@ export class RelayAccess {
     const { mailbox, isInspection, referrals = [] } = this.#request;
     this.setAdmission(this.#request);
     if (mailbox === false || isInspection) return;
-    this.#store.syncMailboxes(post, [...referrals]);
+    this.#store.syncMailboxes(createSender(), [...referrals]);
     this.uploader = new UnloadUploader(this.#store);
   }
 

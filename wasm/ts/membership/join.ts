@@ -41,21 +41,23 @@ export async function join<S>(
   const given = checkOpen(requested ?? 'unnamed', rest);
   const hint = peekInvitation(text);
   if (hint && !engineChoice().hasStarted) preconnect({ ...given, ...hint, relays: given.relays ?? hint.relays });
+  const isNameFixed = isNameExact && requested !== undefined;
+  // A link can give any name to a store that is here. A second replica would trust its relays.
+  // The list of those is read while the engine loads.
+  const others = isNameFixed || given.account || given.storage === 'memory' ? [] : storedNames(given.storage);
   const decoded = await decode(text);
   const checked = checkOpen(requested ?? decoded.name, rest);
   const base = requested ?? [...decoded.name].slice(0, NAME_CHARS_MAX).join('');
   // The device that has made the store has it under the plain name. A stranger can choose a store
   // with the same first digits as another one, but not with the same id.
   const joinedNames = [base + nameSuffix(decoded.store), `${base} (${decoded.store})`];
-  const freeNames = isNameExact && requested !== undefined ? [requested] : joinedNames;
+  const freeNames = isNameFixed ? [requested] : joinedNames;
   if (checked.account) {
     const isTaken = await checked.account.has(freeNames[0] as string);
     const name = freeNames.at(isTaken ? -1 : 0) as string;
     return open({ ...checked, name, invitation: text, store: decoded.store, title });
   }
-  // A link can give any name to a store that is here. A second replica would trust its relays.
-  const others = freeNames === joinedNames && checked.storage !== 'memory' ? await storedNames(checked.storage) : [];
-  for (const name of new Set([checked.name, ...others, ...freeNames])) {
+  for (const name of new Set([checked.name, ...(await others), ...freeNames])) {
     const resident = await residentOf(name, checked.storage).catch((error) => {
       // Another process may have an unrelated store open.
       if (name === checked.name || freeNames.includes(name)) throw error;

@@ -55,10 +55,14 @@ function* problemsOf(status: Status): Generator<[place: string, text: string]> {
   if (files.problem) yield ['files', `${files.pending} files exist only on this device: ${files.problem}`];
   for (const { address, error, refused: isRefused, clockAheadMs } of relays) {
     const mailbox = mailboxes.find(({ relay }) => relay === address);
-    if (error) {
+    if (error && status.network === 'mailbox' && mailbox && !mailbox.error) {
+      const remedy = 'Changes take some seconds meanwhile, and nobody is seen as present. A proxy may be in the way.';
+      yield [`relay ${address}`, `the relay ${address} takes no WebSocket: ${error}. ${remedy}`];
+    } else if (error) {
       // A refusal names its own remedy, and so does a missing token.
       const advice = isRefused || error.includes('`token`') ? '' : ' Check the address, and that the relay runs.';
-      const hasOther = relays.some((other) => other.state === 'connected' && !other.error);
+      const hasOther =
+        status.network === 'mailbox' || relays.some((other) => other.state === 'connected' && !other.error);
       const remedy = `${hasOther ? 'Another relay is used' : 'Writes stay on this device'} meanwhile.${advice}`;
       yield [`relay ${address}`, `the relay ${address} cannot be used: ${error}. ${remedy}`];
     } else if (mailbox?.error) {

@@ -42,7 +42,7 @@ function isBusy(status: Status): boolean {
 
 function reasonOf(status: Status): string {
   const { storage, files, mailboxes, relays } = status;
-  const errors = [...relays, ...mailboxes].map(({ error }) => error);
+  const errors = [...mailboxes, ...relays].map(({ error }) => error);
   const reasons = [accessErrors(status)[0]?.message, storage.problem, ...errors, files.problem];
   return reasons.find((reason) => reason !== undefined) ?? NO_MAILBOX;
 }

@@ -135,7 +135,8 @@ export function describeProblem(status: Status, isOnline: boolean, me = ''): Pro
     const text = status.network === 'offline' ? 'The rest comes when you are online.' : 'You can use it already.';
     return { kind: 'waiting', title: `This board is still arriving: ${percent} %.`, text };
   }
-  const isRelayDown = relays.length > 0 && relays.every(({ state, error }) => state !== 'connected' && error);
+  const hasNoSocket = relays.length > 0 && relays.every(({ state, error }) => state !== 'connected' && error);
+  const isRelayDown = hasNoSocket && status.network !== 'mailbox' && status.network !== 'connecting';
   if (storage.kind === 'memory' && !disconnected) {
     const copy = relays.length > 0 && !isRelayDown ? 'The mailbox keeps a copy.' : 'Keep this tab open.';
     const text = `${copy} Saving needs https, and the permission to store site data.`;
@@ -155,6 +156,9 @@ export function describeProblem(status: Status, isOnline: boolean, me = ''): Pro
   if (status.sync === 'blocked' && mailboxes.length > 0) {
     const text = 'It may be full. People get your changes while they are online with you.';
     return { kind: 'waiting', title: 'The mailbox takes no changes at the moment.', text };
+  }
+  if (status.network === 'mailbox') {
+    return { kind: 'waiting', title: 'This network blocks live connections.', text: 'Changes take some seconds.' };
   }
   if (relays.some(({ clockAheadMs }) => clockAheadMs !== undefined)) {
     return { kind: 'waiting', title: 'The clock of this device may be wrong.', text: 'Times may be shown wrongly.' };

@@ -96,12 +96,11 @@ fn exchange(device: &mut Roster, known: &mut RelayLog, relay: &mut Log) -> usize
     let operations = &relay.encode(&ids, Names::Included);
     let head = ListHead {
         under_notice: Vec::new(),
-        is_in_cluster: false,
         has_files: false,
         lacks_room: false,
         time: 0,
         log: relay.digest(Names::Included),
-        denied_by: None,
+        is_denied: false,
         offer: Some(LogOffer {
             ids: relay.ids(Names::Included),
             operations,

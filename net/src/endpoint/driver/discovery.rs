@@ -164,9 +164,14 @@ impl Driver {
     /// Updates the status of the relays and of the paths to members, and the time of the relays.
     fn update_status(&self, connections: &Connections) {
         let (relays, instant) = (connections.relay_status(&self.relays), Instant::now());
-        let time = |peer| connections.relays.known().time(&peer, instant);
-        self.replica
-            .set_relay_times(relays.iter().filter_map(|relay| relay.peer.and_then(time)).collect());
+        for relay in &relays {
+            if let Some(time) = relay
+                .peer
+                .and_then(|peer| connections.relays.known().time(&peer, instant))
+            {
+                self.replica.set_relay_time(&relay.address, time);
+            }
+        }
         self.replica.set_relay_status(relays);
         self.replica
             .count_refusals(|refused| refused.members = self.members.unreachable_count());

@@ -1,4 +1,4 @@
-//! The files that each connected mailbox has and lacks, and the status that follows from that.
+//! The files that each reachable mailbox has and lacks, and the status that follows from that.
 
 use gossipstore_core::{
     files::{FileId, Reference},

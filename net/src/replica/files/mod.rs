@@ -19,8 +19,7 @@ use gossipstore_core::{
 
 use self::{copies::Copies, exchange::Exchange};
 use super::{
-    Phase, SharedReplica, State, events::NodeEvent, mailboxes::ConnectedMailbox, stored_stage::StoredStage,
-    waiters::Signal,
+    Phase, SharedReplica, State, events::NodeEvent, mailboxes::Mailbox, stored_stage::StoredStage, waiters::Signal,
 };
 use crate::{
     error::StoreError,
@@ -49,7 +48,7 @@ enum Purge {
 #[derive(Clone)]
 pub(crate) enum Source {
     Member(Peer),
-    Mailbox(Arc<dyn ConnectedMailbox>),
+    Mailbox(Arc<dyn Mailbox>),
 }
 
 #[derive(Default)]
@@ -225,7 +224,7 @@ impl SharedReplica {
             .iter()
             .filter(|(last, _)| *last == id)
             .map(|(_, source)| source.clone());
-        let mailboxes = state.relays.connected().iter().cloned().map(Source::Mailbox);
+        let mailboxes = state.relays.reachable().map(Source::Mailbox);
         let sources: Vec<_> = last
             .chain(members(true))
             .chain(mailboxes)

@@ -105,7 +105,7 @@ async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_
     let [(url, request)] = mailboxes.last_requests().try_into().unwrap();
     assert!(mailboxes.last_requests().is_empty(), "only once");
     NativeHttpClient::default()
-        .post(&url, request, 100, TIMEOUT)
+        .send(&url, Some(request), 100, TIMEOUT)
         .await
         .unwrap();
     first.kill().await;
@@ -184,19 +184,19 @@ async fn a_full_mailbox_is_a_state_and_its_writes_stay_pending() {
 }
 
 #[tokio::test]
-async fn the_first_two_relays_with_mailboxes_keep_a_copy() {
+async fn each_relay_with_mailboxes_keeps_a_copy() {
     use MailboxState::{Saved, Waiting};
     let [without, first, second, third] = [RunningRelay::start().await, start().await, start().await, start().await];
     let member = Member::open("mailbox", &[&without, &first, &second, &third]);
     spawn_sync(&member);
-    until_states(&member, &[Saved, Saved]).await;
+    until_states(&member, &[Saved, Saved, Saved]).await;
     first.stop().await;
     member.put("key", "value").await;
-    until_states(&member, &[Waiting, Saved]).await;
+    until_states(&member, &[Waiting, Saved, Saved]).await;
     assert_eq!(member.handle.status().pending, 0);
     member.close().await;
     assert_eq!(visit(&second).await.len(), 1);
-    assert_eq!(visit(&third).await.len(), 0);
+    assert_eq!(visit(&third).await.len(), 1);
 }
 
 #[tokio::test]
@@ -228,15 +228,16 @@ struct Withholding {
 }
 
 impl HttpClient for Withholding {
-    fn post(
+    fn send(
         &self,
         url: &str,
-        body: Vec<u8>,
+        body: Option<Vec<u8>>,
         bytes_max: usize,
         timeout: Duration,
     ) -> Pending<Result<Vec<u8>, HttpError>> {
-        if !matches!(Request::decode(&body).unwrap().0.action, Action::Get { .. }) {
-            return NativeHttpClient::default().post(url, body, bytes_max, timeout);
+        let action = body.as_ref().map(|body| Request::decode(body).unwrap().0.action);
+        if !matches!(action, Some(Action::Get { .. })) {
+            return NativeHttpClient::default().send(url, body, bytes_max, timeout);
         }
         self.attempts.fetch_add(1, Ordering::Relaxed);
         Box::pin(std::future::ready(self.response.clone()))
@@ -275,18 +276,6 @@ async fn withheld_data_costs_few_requests_and_arrives_when_members_meet() {
         let _other = open(&relay);
         victim.until("the withheld entry", |victim| victim.len() == 1).await;
     }
-}
-
-#[tokio::test]
-async fn a_later_relay_stands_in_for_those_that_never_answer() {
-    use MailboxState::{Saved, Waiting};
-    let relay = start().await;
-    let member = Member::open_at(
-        "mailbox",
-        ["ws://127.0.0.1:1", "ws://127.0.0.1:2", &relay.address].map(Into::into),
-    );
-    spawn_sync(&member);
-    until_states(&member, &[Waiting, Waiting, Saved]).await;
 }
 
 #[tokio::test]

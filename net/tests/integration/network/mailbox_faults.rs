@@ -15,10 +15,9 @@ use gossipstore_core::{
     causality::VersionVector,
     id::AuthorId,
     mailbox::{
-        Action, AnswerChecksum, Keyring, ListHead, ListQuery, Listing, LogOffer, PackId, Packs, Part, Request,
-        read_list,
+        Action, AnswerHash, Keyring, ListHead, ListQuery, Listing, LogOffer, PackId, Packs, Part, Request, read_list,
     },
-    membership::{Membership, Names},
+    membership::{Membership, Names, PublicKey},
     mutation::Mutated,
     pack::Export,
     roster::Roster,
@@ -66,12 +65,16 @@ impl Proxy {
 }
 
 impl HttpClient for Proxy {
-    fn post(&self, url: &str, mut body: Vec<u8>, bytes_max: usize, timeout: Duration) -> Pending<Answer> {
+    fn send(&self, url: &str, mut body: Option<Vec<u8>>, bytes_max: usize, timeout: Duration) -> Pending<Answer> {
         let is_faulty = self.is_faulty.load(Relaxed);
-        if let Some(answer) = is_faulty.then(|| (self.on_request)(&mut body)).flatten() {
+        if let Some(answer) = body
+            .as_mut()
+            .filter(|_| is_faulty)
+            .and_then(|body| (self.on_request)(body))
+        {
             return Box::pin(std::future::ready(answer));
         }
-        let answer = NativeHttpClient::default().post(url, body, bytes_max, timeout);
+        let answer = NativeHttpClient::default().send(url, body, bytes_max, timeout);
         let on_answer = self.on_answer;
         Box::pin(async move {
             let mut answer = answer.await?;
@@ -366,9 +369,14 @@ pub(super) async fn request(relay: &RunningRelay, member: &Membership, action: A
         action,
     };
     let request = request.encode(&keys.pair.signing);
-    let checksum = AnswerChecksum::new(&request);
-    let answer = NativeHttpClient::default().post(&url, request, 1 << 24, TIMEOUT).await;
-    Ok(checksum.verify(answer.map_err(|error| error.status.unwrap())?).unwrap())
+    let hash = AnswerHash::new(&request);
+    let answer = NativeHttpClient::default()
+        .send(&url, Some(request), 1 << 24, TIMEOUT)
+        .await;
+    let key = PublicKey(*peer.to_bytes().last_chunk().unwrap());
+    Ok(hash
+        .verify(answer.map_err(|error| error.status.unwrap())?, &key)
+        .unwrap())
 }
 
 #[tokio::test]
@@ -392,10 +400,10 @@ async fn a_false_pack_does_not_block_the_writes_of_others() {
 async fn an_address_that_passes_the_connection_on_does_not_switch_the_other_off() {
     struct Withholding(&'static str);
     impl HttpClient for Withholding {
-        fn post(&self, url: &str, body: Vec<u8>, bytes_max: usize, timeout: Duration) -> Pending<Answer> {
+        fn send(&self, url: &str, body: Option<Vec<u8>>, bytes_max: usize, timeout: Duration) -> Pending<Answer> {
             match url.contains(self.0) {
                 true => Box::pin(std::future::pending()),
-                false => NativeHttpClient::default().post(url, body, bytes_max, timeout),
+                false => NativeHttpClient::default().send(url, body, bytes_max, timeout),
             }
         }
     }

@@ -132,7 +132,7 @@ async fn assert_cannot_change(relay: &RunningRelay, member: &Membership) {
             ids: Vec::new(),
             all_of: Some(Default::default()),
         },
-        Action::Erase,
+        Action::Erase(Default::default()),
     ] {
         assert_eq!(request(relay, member, action).await, Err(403));
     }
@@ -164,7 +164,10 @@ async fn a_reader_cannot_write_erase_or_fill_a_mailbox() {
 async fn only_an_admin_erases_a_mailbox() {
     let relay = start().await;
     let writer = Person::invited(&Person::owner(&relay).invite(once(MemberRole::Writer)).await, "Wim");
-    assert_eq!(request(&relay, &writer.join().await, Action::Erase).await, Err(403));
+    assert_eq!(
+        request(&relay, &writer.join().await, Action::Erase(Default::default())).await,
+        Err(403)
+    );
 }
 
 #[tokio::test]

@@ -4,11 +4,10 @@ use std::{collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
 
 use gossipstore_core::{
     causality::VersionVector,
-    mailbox::{AccessKey, Action, AnswerChecksum, ListHead, LogOffer, PackId, Request},
-    membership::{Identity, Log, LogDigest, OperationId},
+    mailbox::{AccessKey, Action, AnswerHash, ListHead, LogOffer, PackId},
+    membership::{Identity, Log, LogDigest, OperationId, SigningKey},
     mutation::Mutation,
 };
-use gossipstore_net::mailbox::HttpError;
 
 use super::{
     Checked, World, check,
@@ -107,8 +106,7 @@ impl World {
     pub(super) fn reach_relay(&mut self, at: usize, relay: usize) -> Checked {
         let app = self.devices[at].app();
         app.relays.insert(relay, Some(self.now.0));
-        app.node
-            .connect_relay(&address_of(relay), self.relays[relay].server.peer, self.now);
+        app.node.connect_relay(&address_of(relay), self.now);
         self.pump(at)
     }
 
@@ -128,7 +126,7 @@ impl World {
     /// Puts the requests of a device on their way.
     pub(super) fn take_requests(&mut self, at: usize) -> Checked {
         while let Ok(request) = self.devices[at].app().requests.try_recv() {
-            if let Action::Put(part) = Request::decode(&request.body).unwrap().0.action {
+            if let Some(Action::Put(part)) = request.action() {
                 self.on_part_sent(at, &part)?;
             }
             if self.devices[at].app().relays[&request.relay].is_some() {
@@ -140,7 +138,7 @@ impl World {
 
     pub(super) fn is_listing(&self, at: usize) -> bool {
         let mut requests = self.devices[at].requests.iter();
-        requests.any(|request| matches!(Request::decode(&request.body).unwrap().0.action, Action::List(..)))
+        requests.any(|request| matches!(request.action(), None | Some(Action::List(..))))
     }
 
     pub(super) fn answer_all(&mut self, at: usize) -> Checked {
@@ -158,15 +156,17 @@ impl World {
             return Ok(false);
         };
         let relay = request.relay;
-        let action = Request::decode(&request.body).unwrap().0.action;
+        let Some((action, body)) = request.action().zip(request.body.as_ref()) else {
+            let descriptor = self.relays[relay].server.respond(&request, self.seconds());
+            // The node may have given up.
+            let _ = request.reply.send(descriptor);
+            return self.pump(at).map(|()| true);
+        };
         let before = self.held_events(relay);
         let log_before = self.relays[relay].log();
         let answer = match self.relays[relay].is_hostile {
-            true => Ok(self.lie(at, relay, &action, AnswerChecksum::new(&request.body))),
-            false => self.relays[relay]
-                .server
-                .mailboxes
-                .respond(&request.body, self.seconds()),
+            true => Ok(self.lie(at, relay, &action, AnswerHash::new(body))),
+            false => self.relays[relay].server.respond(&request, self.seconds()),
         };
         self.trace(|| {
             format!(
@@ -190,10 +190,7 @@ impl World {
             self.oracle.saved.merge(&after);
         }
         // The node may have given up.
-        let _ = request.reply.send(answer.map_err(|(status, reason)| HttpError {
-            status: Some(status),
-            reason,
-        }));
+        let _ = request.reply.send(answer);
         self.pump(at)?;
         if self.adversary.is_present() {
             let listed = match self.relays[relay].lies.get(&at) {
@@ -225,7 +222,7 @@ impl World {
     }
 
     /// Returns the answer of a hostile relay. It hides operations, and confirms every upload.
-    fn lie(&mut self, at: usize, relay: usize, action: &Action<'_>, mut checksum: AnswerChecksum) -> Vec<u8> {
+    fn lie(&mut self, at: usize, relay: usize, action: &Action<'_>, mut hash: AnswerHash) -> Vec<u8> {
         let mut answer = vec![0];
         if let Action::List(_, offer) = action {
             let lies = self.relays[relay]
@@ -238,12 +235,11 @@ impl World {
             let operations = Vec::from_iter(shown.iter().map(|operation| operation.bytes())).concat();
             answer = ListHead {
                 under_notice: Vec::new(),
-                is_in_cluster: false,
                 has_files: false,
                 lacks_room: false,
                 time: self.seconds(),
                 log: LogDigest::default(),
-                denied_by: None,
+                is_denied: false,
                 offer: offer.as_ref().map(|_| LogOffer {
                     ids: known.into(),
                     operations: &operations,
@@ -253,8 +249,8 @@ impl World {
             lies.packs.iter().for_each(|pack| pack.listed().write(&mut answer));
             self.relays[relay].lies.insert(at, lies);
         }
-        checksum.update(&answer);
-        answer.extend(checksum.finish());
+        hash.update(&answer);
+        answer.extend(hash.sign(&SigningKey::new(&[relay as u8; 32])).0);
         answer
     }
 

@@ -77,6 +77,12 @@ fn start(more: &[&str]) -> (RelayProcess, tempfile::TempDir) {
 }
 
 fn member(relay: &RelayProcess, store: &str, token: Option<&str>, device: &Endpoints) -> Handle {
+    let store = member_without_mailbox(relay, store, token, device);
+    tokio::spawn(store.mailboxes(NativeHttpClient::default(), Referrals::default()).run());
+    store
+}
+
+fn member_without_mailbox(relay: &RelayProcess, store: &str, token: Option<&str>, device: &Endpoints) -> Handle {
     let options = Options {
         needs_token: token.is_some(),
         ..Options::new(store)
@@ -85,7 +91,6 @@ fn member(relay: &RelayProcess, store: &str, token: Option<&str>, device: &Endpo
     let (node, store) = gossipstore_net::open(options).unwrap();
     token.into_iter().for_each(|token| set_token(&store, token));
     tokio::spawn(node.sharing(device).run());
-    tokio::spawn(store.mailboxes(NativeHttpClient::default(), Referrals::default()).run());
     store
 }
 
@@ -192,7 +197,7 @@ async fn bad_tokens_are_refused_on_each_way_in_with_their_remedy_and_appear_in_n
             Some(Some(401)),
             "{reason}"
         );
-        let store = member(&relay, "list", token, &Endpoints::default());
+        let store = member_without_mailbox(&relay, "list", token, &Endpoints::default());
         let error = refusal(&store).await;
         assert!(error.contains(reason), "{error}");
         put(&store, "local").await;

@@ -144,7 +144,7 @@ async fn two_relays_on_one_prefix_keep_all_that_either_acknowledges() {
         let listed = mailbox.list().await;
         assert!(one.iter().chain(&other).all(|pack| listed.contains(pack)), "{listed:?}");
     }
-    mailboxes[0].send(Action::Erase).await.unwrap();
+    mailboxes[0].erase().await;
     assert_eq!(mailboxes[1].list().await.len(), 0);
 }
 

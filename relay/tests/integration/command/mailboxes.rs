@@ -9,8 +9,8 @@ use std::{
 
 use gossipstore_core::{
     mailbox::{
-        AccessKey, Action, AnswerChecksum, CLOCK_TOLERANCE, FileId, ListHead, ListQuery, Listed, Listing, LogOffer,
-        PART_BYTES_MAX, PackId, Part, Request, STATUS_OUTDATED, read_list,
+        AccessKey, Action, AnswerHash, CLOCK_TOLERANCE, Descriptor, FileId, ListHead, ListQuery, Listed, Listing,
+        LogOffer, PART_BYTES_MAX, PackId, Part, Request, STATUS_OUTDATED, read_list,
     },
     membership::{Body, Draft, Keys, LoggedInvitation, OperationId, Role, Row, Seat, Secret, Table, Terms, Value},
 };
@@ -28,6 +28,7 @@ type Refused = Option<u16>;
 pub(super) struct Mailbox {
     http: NativeHttpClient,
     url: String,
+    relay: Descriptor,
     access: u8,
     /// The keys of the store's owner.
     keys: Keys,
@@ -50,10 +51,14 @@ impl Mailbox {
 
     pub(super) async fn with_token(relay: &RelayProcess, access: u8, token: Option<&str>) -> Result<Self, Refused> {
         let token = token.map(str::to_owned);
+        let http = NativeHttpClient::default();
+        let url = format!("http://127.0.0.1:{}/mailbox", relay.port());
+        let descriptor = http.send(&url, None, 100, Duration::from_secs(60)).await;
         let mailbox = Self {
             keys: owner(),
-            http: NativeHttpClient::default(),
-            url: format!("http://127.0.0.1:{}/mailbox", relay.port()),
+            relay: Descriptor::decode(&descriptor.map_err(|error| error.status)?).unwrap(),
+            http,
+            url,
             access,
             token,
         };
@@ -81,17 +86,20 @@ impl Mailbox {
     }
 
     async fn post(&self, request: Vec<u8>) -> Result<Vec<u8>, Refused> {
-        let checksum = AnswerChecksum::new(&request);
+        let hash = AnswerHash::new(&request);
+        let body = with_token(self.token.as_deref(), request);
         let answer = self
             .http
-            .post(
-                &self.url,
-                with_token(self.token.as_deref(), request),
-                1 << 24,
-                Duration::from_secs(60),
-            )
+            .send(&self.url, Some(body), 1 << 24, Duration::from_secs(60))
             .await;
-        Ok(checksum.verify(answer.map_err(|error| error.status)?).unwrap())
+        Ok(hash
+            .verify(answer.map_err(|error| error.status)?, &self.relay.key)
+            .unwrap())
+    }
+
+    pub(super) async fn erase(&self) {
+        let digest = self.list().await.into_iter().map(id).collect();
+        self.send(Action::Erase(digest)).await.unwrap();
     }
 
     /// Stores a pack of one part that builds on nothing.
@@ -224,7 +232,7 @@ async fn a_request_needs_the_signature_of_its_signer_and_the_present_time() {
     let mailbox = Mailbox::at(&relay, 1).await;
     mailbox.put(1, None, &[]).await.unwrap();
     let (erase, stranger) = (
-        mailbox.request(Action::Erase),
+        mailbox.request(Action::Erase([id(1)].into_iter().collect())),
         gossipstore_net::Membership::of_owner(Secret::new([2; 32]), "list").keys(),
     );
     let at = |time| Request { time, ..erase.clone() }.encode(&mailbox.keys.pair.signing);
@@ -315,7 +323,7 @@ async fn files_grow_resume_and_survive_a_restart_until_the_mailbox_is_erased() {
     let relay = RelayProcess::with_data(data.path(), &[]);
     let mailbox = Mailbox::at(&relay, 1).await;
     assert!(mailbox.send(read(99_999, 150_000)).await.unwrap() == bytes[99_999..249_999]);
-    mailbox.send(Action::Erase).await.unwrap();
+    mailbox.erase().await;
     assert_eq!(mailbox.send(read(0, 1)).await.unwrap(), b"");
     // The log and the index.
     relay.until("/metrics", &format!("mailbox_bytes {}\n", 2 * 4_096));

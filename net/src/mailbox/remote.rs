@@ -1,0 +1,175 @@
+//! The mailbox at one address. Whichever task first needs it identifies its relay.
+
+use std::{
+    pin::pin,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use futures::future::{Either, select};
+use gossipstore_core::{
+    files::Reference,
+    mailbox::{Action, Descriptor, Packs, STATUS_NO_MAILBOXES},
+    membership::OperationId,
+    mutation::Mutation,
+    roster::Change,
+};
+use libp2p::PeerId;
+
+use super::{HttpError, client::Client, route::Route, sync_error::SyncError};
+use crate::{replica::mailboxes::Mailbox, storage::Pending};
+
+/// How long a change of a role waits for the events of packs.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub(super) struct RemoteMailbox {
+    pub(super) route: Arc<Route>,
+    /// The peer id in the address, if it has one.
+    pinned: Option<PeerId>,
+    relay: Arc<Mutex<Relay>>,
+}
+
+/// What is known about the relay at the address.
+enum Relay {
+    Unknown,
+    /// It has named its key. A client belongs to one key, so that nothing which it has learned from
+    /// one relay can decide on a request to another.
+    Identified(Client),
+    WithoutMailboxes,
+}
+
+impl RemoteMailbox {
+    #[cfg_attr(
+        target_arch = "wasm32",
+        allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
+    )]
+    pub(super) fn new(route: Route, pinned: Option<PeerId>) -> Self {
+        Self {
+            route: route.into(),
+            pinned,
+            relay: Arc::new(Mutex::new(Relay::Unknown)),
+        }
+    }
+
+    /// Returns the mailbox for other tasks than the one that keeps it up to date.
+    #[cfg_attr(
+        target_arch = "wasm32",
+        allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
+    )]
+    pub(super) fn share(&self) -> Arc<dyn Mailbox> {
+        Arc::new(self.clone())
+    }
+
+    /// Returns the client, if the relay is identified.
+    pub(super) fn client(&self) -> Option<Client> {
+        match &*self.relay() {
+            Relay::Identified(client) => Some(client.clone()),
+            Relay::Unknown | Relay::WithoutMailboxes => None,
+        }
+    }
+
+    /// Returns the client. The first call asks the relay for its key.
+    pub(super) async fn connect(&self) -> Result<Client, HttpError> {
+        if let Some(client) = self.client() {
+            return Ok(client);
+        }
+        let answer = self.route.send(None, 0, Duration::ZERO).await;
+        let mut relay = self.relay();
+        // Another task may have been faster. All of them must use one key.
+        if let Relay::Identified(client) = &*relay {
+            return Ok(client.clone());
+        }
+        let answer = answer.inspect_err(|error| {
+            if error.status == Some(STATUS_NO_MAILBOXES) {
+                *relay = Relay::WithoutMailboxes;
+            }
+        })?;
+        let foreign = "the answer is not that of a relay of this version; a sign-in page may be in the way";
+        let descriptor = Descriptor::decode(&answer).ok_or_else(|| HttpError::no_response(foreign))?;
+        let peer = PeerId::from_bytes(&descriptor.peer_id()).ok();
+        let peer = peer
+            .filter(|peer| self.pinned.is_none_or(|pinned| pinned == *peer))
+            .ok_or_else(|| HttpError::no_response("the relay has another peer id than its address names"))?;
+        let client = Client::new(Arc::clone(&self.route), descriptor, peer);
+        *relay = Relay::Identified(client.clone());
+        Ok(client)
+    }
+
+    /// Drops the client, and with it all that its visits have found.
+    pub(super) fn forget(&self) {
+        self.route.line.take_has_answered();
+        *self.relay() = Relay::Unknown;
+    }
+
+    /// Notes that the relay keeps no mailboxes.
+    pub(super) fn set_missing(&self) {
+        *self.relay() = Relay::WithoutMailboxes;
+    }
+
+    fn relay(&self) -> MutexGuard<'_, Relay> {
+        self.relay.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Mailbox for RemoteMailbox {
+    fn url(&self) -> &str {
+        &self.route.url
+    }
+
+    fn exists(&self) -> bool {
+        !matches!(*self.relay(), Relay::WithoutMailboxes)
+    }
+
+    fn read(&self, file: Reference, part: u32) -> Pending<Option<Vec<u8>>> {
+        let mailbox = self.clone();
+        Box::pin(async move {
+            let client = mailbox.connect().await.ok()?;
+            let range = file.sealed_range(part);
+            let (id, offset, length) = (file.id(), range.start, (range.end - range.start) as usize);
+            let sealed = client.request(Action::Read { id, offset, length }, length).await;
+            let bytes = file.key.open(part, sealed.ok().filter(|sealed| !sealed.is_empty())?);
+            if bytes.is_none() && !client.store.mutated().is(Mutation::DamagedFileUnreported) {
+                client.request(Action::Verify { id, offset, length }, 0).await.ok()?;
+                client.visits().damaged_files.insert(id);
+                client.store.with_files(|files, _, _| files.notify());
+            }
+            bytes
+        })
+    }
+
+    fn list_packs(&self, change: Change) -> Pending<Option<Packs>> {
+        let mailbox = self.clone();
+        Box::pin(async move {
+            let client = mailbox.connect().await.ok()?;
+            let mut listed = client.list(client.last_packs()).await.ok()?;
+            let impact = client
+                .store
+                .read_roster(|roster, now| roster.preview(&change, now))
+                .unwrap_or_default();
+            if !impact.demoted.is_empty() && !client.store.mutated().is(Mutation::RemovalWithoutNotice) {
+                client.request(Action::Notice(impact.demoted), 0).await.ok()?;
+                listed = client.list(Some(listed)).await.ok()?;
+            }
+            // Unknown newcomers and the own former key get no notice, and may replace these packs.
+            // Then this device uploads their events again.
+            let reading = pin!(client.read_missing(Some(listed.clone())));
+            Some(match select(reading, client.store.sleep(READ_TIMEOUT)).await {
+                Either::Left((Ok(read), _)) => read,
+                _ => listed,
+            })
+        })
+    }
+
+    fn merge_logs(&self, operation: Option<OperationId>) -> Pending<Option<()>> {
+        let mailbox = self.clone();
+        Box::pin(async move {
+            let client = mailbox.connect().await.ok()?;
+            let listed = client.list(client.last_packs()).await;
+            let has_answered = matches!(listed, Ok(_) | Err(SyncError::Denied(_)));
+            let has_it = client.with_relay_log(|log, roster, _| operation.is_none_or(|id| log.has(&id, roster)));
+            (has_answered && has_it.ok()?).then_some(())
+        })
+    }
+}

@@ -1,0 +1,60 @@
+//! The way to one address of a relay, by HTTP.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::{Either, select};
+use gossipstore_core::membership::relay_url;
+
+use super::{HttpClient, HttpError, line::Line};
+use crate::replica::SharedReplica;
+
+/// The longest answer in bytes: a list with 32 summaries of the greatest length.
+const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// Sends the bytes of requests, and gives up on those that take too long.
+pub(super) struct Route {
+    pub(super) store: Arc<SharedReplica>,
+    /// The URL of the relay's mailboxes.
+    pub(super) url: String,
+    pub(super) line: Line,
+    http: Arc<dyn HttpClient>,
+}
+
+impl Route {
+    /// `address` is a valid URL or multiaddress of a relay.
+    pub(super) fn new(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>, address: &str) -> Self {
+        let address = address.trim();
+        let url = relay_url::from_multiaddress(address).unwrap_or_else(|| address.into());
+        // `ws` becomes `http`, and `wss` becomes `https`.
+        let rest = url.get(2..).unwrap_or_default().trim_end_matches('/');
+        Self {
+            store,
+            url: format!("http{rest}/mailbox"),
+            line: Line::default(),
+            http,
+        }
+    }
+
+    /// Sends a POST, or without `body` a GET. `answer_bytes` is the expected length of the answer,
+    /// and `work_time` how long the relay may need beyond the usual.
+    pub(super) async fn send(
+        &self,
+        body: Option<Vec<u8>>,
+        answer_bytes: usize,
+        work_time: Duration,
+    ) -> Result<Vec<u8>, HttpError> {
+        if !self.store.is_online() {
+            return Err(HttpError::no_response("the store is disconnected, or has no token"));
+        }
+        let timeout = self.line.timeout(body.as_ref().map_or(0, Vec::len) + answer_bytes) + work_time;
+        let started_at = self.store.environment().uptime();
+        let response = self.http.send(&self.url, body, RESPONSE_BYTES_MAX, timeout);
+        let response = select(response, self.store.sleep(timeout)).await;
+        let elapsed = self.store.environment().uptime().saturating_sub(started_at);
+        self.line.on_ended(elapsed, timeout);
+        match response {
+            Either::Left((response, _)) => response.map_err(HttpError::sanitized),
+            Either::Right(_) => Err(HttpError::no_response("the relay did not answer in time")),
+        }
+    }
+}
