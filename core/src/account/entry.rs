@@ -2,10 +2,10 @@
 //!
 //! ```text
 //! entry = generation, seconds since 1970, length, name, length, membership,
-//!         ephemeral X25519 key (32), the member's seed, sealed to the recovery key (48)
+//!         the member's seed, sealed to the recovery key by HPKE (80)
 //! ```
 //!
-//! The key of the last field depends on all bytes before the ephemeral key. So a thief cannot give
+//! All bytes before the last field are its associated data. So a thief cannot give
 //! the member of a real store another name or other relays, because it lacks the member's seed.
 
 use alloc::{string::String, sync::Arc, vec::Vec};
@@ -15,15 +15,17 @@ use zeroize::Zeroizing;
 use super::{Note, note};
 use crate::{
     membership::{
-        Delegation, EncryptionKey, KeyPair, KeySource, Keys, Membership, Operation, OperationId, Secret,
-        authority::store_seed, keys::identity_key, secret::derive,
+        Delegation, KeyPair, KeySource, Keys, Membership, Operation, OperationId, Secret,
+        authority::store_seed,
+        hpke::{self, Binding},
+        keys::identity_key,
+        secret::derive,
     },
     mutation::{Mutated, Mutation},
-    pack::PackCipher,
     wire::bytes::{Reader, Writer as _},
 };
 
-const SEALED_SEED_BYTES: usize = 32 + 32 + 16;
+const SEALED_SEED_BYTES: usize = 32 + hpke::OVERHEAD_BYTES;
 
 /// Names an entry: the hash of its bytes. It reveals nothing about the store.
 pub type Slot = OperationId;
@@ -67,10 +69,8 @@ impl Entry {
         out.text(name);
         out.varint(delegated.len() as u64);
         out.put(&delegated);
-        let ephemeral = KeyPair::new(ephemeral);
-        let shared = ephemeral.agree(account.delegation().recovery.as_ref()?)?;
-        let sealed = cipher(&shared, &out).seal(0, member.seed()?.bytes().into());
-        out.put(&ephemeral.public.encryption.0);
+        let recovery = account.delegation().recovery.as_ref()?;
+        let sealed = hpke::seal(recovery, ephemeral, binding(&out), member.seed()?.bytes())?;
         out.put(&sealed);
         Some(note::seal(&out, account))
     }
@@ -140,14 +140,15 @@ impl Entry {
     /// Decrypts the member's seed. `None` if the entry is forged.
     pub(super) fn member_seed(&self, recovery: &KeyPair) -> Option<Secret> {
         let (head, sealed) = self.note.contents.split_last_chunk::<SEALED_SEED_BYTES>()?;
-        let (ephemeral, sealed) = sealed.split_first_chunk()?;
-        let shared = recovery.agree(&EncryptionKey(*ephemeral))?;
-        let seed = Secret::new(cipher(&shared, head).open(0, sealed)?.try_into().ok()?);
+        let seed = Secret::new(recovery.open(binding(head), sealed)?[..].try_into().ok()?);
         let is_of = |keys: &Delegation| keys.identity_key == identity_key(&seed).public();
         self.membership.delegation().is_some_and(is_of).then_some(seed)
     }
 }
 
-fn cipher(shared: &[u8; 32], head: &[u8]) -> PackCipher {
-    PackCipher::new(&Zeroizing::new(derive(shared, b"gossipstore 1 member seed")), head)
+fn binding(head: &[u8]) -> Binding<'_> {
+    Binding {
+        info: b"gossipstore 1 member seed",
+        aad: head,
+    }
 }

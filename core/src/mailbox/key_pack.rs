@@ -1,13 +1,13 @@
 //! Key packs: the keys of a mailbox, encrypted to each member and each open invitation.
 //!
 //! ```text
-//! key pack  = ephemeral X25519 key (32), count, count x recipient, sealed contents
-//! recipient = the first bytes of its id (8), generation (8), the new key, sealed (48)
+//! key pack  = count, count x recipient, sealed contents
+//! recipient = the first bytes of its id (8), generation (8), the new key, sealed by HPKE (80)
 //! contents  = count, count x older key (32), the membership log without names
 //! ```
 //!
-//! The key for a recipient is HKDF of the X25519 result. The contents are sealed with the new key,
-//! so nobody learns a key without the removals that its maker knew.
+//! The contents are sealed with the new key, so nobody learns a key without the removals that its
+//! maker knew.
 
 use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
@@ -17,7 +17,10 @@ use zeroize::Zeroizing;
 use super::{PACKS_MAX, PackId};
 use crate::{
     membership::{
-        DecryptionKeys, EncryptionKey, KeyPair, Log, Names, Operation, OperationId, read_operations, secret::derive,
+        DecryptionKeys, EncryptionKey, KeyPair, Log, Names, Operation, OperationId, Secret,
+        hpke::{self, Binding},
+        read_operations,
+        secret::derive,
     },
     pack::PackCipher,
     wire::bytes::{DecodeError, Reader, Writer as _},
@@ -33,7 +36,7 @@ const KEYS_MAX: usize = PACKS_MAX + RECENT_KEYS;
 const ATTEMPTS_MAX: usize = 8;
 
 const HINT_BYTES: usize = 16;
-const RECIPIENT_BYTES: usize = HINT_BYTES + 32 + 16;
+const RECIPIENT_BYTES: usize = HINT_BYTES + 32 + hpke::OVERHEAD_BYTES;
 
 /// Names a [`PackKey`]: the beginning of its hash.
 pub type KeyId = [u8; 8];
@@ -62,7 +65,8 @@ pub(super) struct KeyPack {
 #[derive(Debug)]
 pub(super) struct KeyPackWriter {
     id: PackId,
-    ephemeral: KeyPair,
+    /// Yields the new key, and an ephemeral key for each recipient.
+    seed: Secret,
     key: PackKey,
     recipients: Vec<Recipient>,
     bytes: Vec<u8>,
@@ -85,11 +89,8 @@ impl fmt::Debug for PackKey {
 impl KeyPackWriter {
     /// `seed` must be random.
     pub(super) fn new(id: PackId, seed: &[u8; 32], older: &[PackKey], recipients: Vec<Recipient>, log: &Log) -> Self {
-        let (ephemeral, key) = (
-            KeyPair::new(seed),
-            PackKey(Zeroizing::new(derive(seed, b"gossipstore 1 pack key"))),
-        );
-        let mut bytes = Vec::from(ephemeral.public.encryption.0);
+        let key = PackKey(Zeroizing::new(derive(seed, b"gossipstore 1 pack key")));
+        let mut bytes = Vec::new();
         bytes.varint(recipients.len() as u64);
         let mut contents = Zeroizing::new(Vec::new());
         contents.varint(older.len() as u64);
@@ -98,7 +99,7 @@ impl KeyPackWriter {
         Self {
             contents: PackCipher::new(&key.0, &id.0).seal(0, contents.to_vec()),
             id,
-            ephemeral,
+            seed: Secret::new(*seed),
             key,
             recipients,
             bytes,
@@ -114,10 +115,12 @@ impl KeyPackWriter {
         for recipient in self.recipients.split_off(self.recipients.len().saturating_sub(count)) {
             self.bytes.put(&recipient.id.0[..8]);
             self.bytes.put(&recipient.generation.to_be_bytes());
-            match self.ephemeral.agree(&recipient.key) {
-                Some(shared) => self
-                    .bytes
-                    .put(&cipher(&shared, &recipient.key, self.id).seal(0, self.key.0.to_vec())),
+            // The position in the key pack differs for each recipient.
+            let position = (self.bytes.len() as u64).to_be_bytes();
+            let info = [b"gossipstore 1 ephemeral key", &position[..]].concat();
+            let random = Zeroizing::new(derive(self.seed.bytes(), &info));
+            match hpke::seal(&recipient.key, &random, binding(&self.id), &*self.key.0) {
+                Some(sealed) => self.bytes.put(&sealed),
                 // With a weak key, everybody could read it.
                 None => self.bytes.put(&[0; RECIPIENT_BYTES - HINT_BYTES]),
             }
@@ -132,19 +135,13 @@ impl KeyPack {
     /// Opens a key pack with one of these keys. Returns `None` if it is for none of them.
     pub(super) fn open(id: PackId, bytes: &[u8], own: &DecryptionKeys) -> Result<Option<Self>, DecodeError> {
         let mut reader = Reader::new(bytes);
-        let ephemeral = EncryptionKey(reader.array()?);
         let count = reader.length("recipients", bytes.len() / RECIPIENT_BYTES)?;
         let recipients = reader.take(count * RECIPIENT_BYTES)?.as_chunks::<RECIPIENT_BYTES>().0;
         let addressed = recipients.iter().filter_map(|entry| {
             let generation = u64::from_be_bytes(*entry[8..].first_chunk()?);
             Some((own.find(&entry[..8], generation)?, &entry[HINT_BYTES..]))
         });
-        let unseal = |(pair, sealed): (KeyPair, &[u8])| {
-            cipher(&*pair.agree(&ephemeral)?, &pair.public.encryption, id)
-                .open(0, sealed)?
-                .try_into()
-                .ok()
-        };
+        let unseal = |(pair, sealed): (KeyPair, &[u8])| pair.open(binding(&id), sealed)?[..].try_into().ok();
         let Some(key) = addressed
             .take(ATTEMPTS_MAX)
             .find_map(unseal)
@@ -163,7 +160,9 @@ impl KeyPack {
     }
 }
 
-fn cipher(shared: &[u8; 32], recipient: &EncryptionKey, id: PackId) -> PackCipher {
-    let key = Zeroizing::new(derive(shared, &[b"gossipstore 1 recipient", &recipient.0[..]].concat()));
-    PackCipher::new(&key, &id.0)
+fn binding(key_pack: &PackId) -> Binding<'_> {
+    Binding {
+        info: b"gossipstore 1 recipient",
+        aad: &key_pack.0,
+    }
 }

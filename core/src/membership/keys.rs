@@ -9,7 +9,9 @@ use zeroize::Zeroizing;
 use super::{
     Authority, Body, Credential, Delegation, DiscoverySecret, Draft, EncryptionKey, Handover, Identity, Join, Log,
     Operation, OperationId, PackHash, PublicKeys, REKEY_PACKS_MAX, Rekey, RootKeys, Seat, Secret, SigningKey, Terms,
-    Ticket, secret::derive,
+    Ticket,
+    hpke::{self, Binding},
+    secret::derive,
 };
 use crate::id::StoreId;
 
@@ -61,11 +63,9 @@ impl KeyPair {
         }
     }
 
-    /// Returns the secret that this key shares with another. `None` if the other is a weak key,
-    /// with which everybody could compute it.
-    pub fn agree(&self, other: &EncryptionKey) -> Option<Zeroizing<[u8; 32]>> {
-        let shared = self.encryption.diffie_hellman(&other.0.into());
-        shared.was_contributory().then(|| Zeroizing::new(shared.to_bytes()))
+    /// Opens bytes that [`hpke::seal`] has sealed to this pair.
+    pub(crate) fn open(&self, binding: Binding<'_>, sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+        hpke::open(&self.encryption, &self.public.encryption, binding, sealed)
     }
 }
 

@@ -11,6 +11,7 @@
 pub(crate) mod authority;
 mod delegation;
 mod discovery;
+pub(crate) mod hpke;
 mod invitation;
 pub(crate) mod keys;
 mod proof;
