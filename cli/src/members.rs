@@ -6,7 +6,9 @@ use std::{
 };
 
 use gossipstore_core::id::MemberId;
-use gossipstore_net::{InviteOptions, MemberError, MemberRole};
+use gossipstore_net::{
+    ChangeOptions, InviteOptions, LeaveOptions, MemberError, MemberRole, RemoveOptions, RevokeOptions,
+};
 
 use crate::{
     Result,
@@ -44,7 +46,9 @@ pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<
             output = Some(members.invite(options).await?);
         }
         MembersCommand::SetRole { member, role, force } => {
-            members.set_role(id_of(&member)?, role.into(), force.force).await?
+            members
+                .set_role(id_of(&member)?, role.into(), ChangeOptions { force: force.force })
+                .await?
         }
         MembersCommand::Remove {
             members: ids,
@@ -52,19 +56,41 @@ pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<
             force,
         } => {
             let ids = ids.split(',').map(id_of).collect::<std::result::Result<_, _>>()?;
-            members.remove(ids, purge, force.force).await?;
+            members
+                .remove(
+                    ids,
+                    RemoveOptions {
+                        purge,
+                        force: force.force,
+                    },
+                )
+                .await?;
         }
         MembersCommand::Revoke {
             id,
             remove_members,
             force,
-        } => members.revoke(&id, remove_members, force.force).await?,
+        } => {
+            members
+                .revoke(
+                    &id,
+                    RevokeOptions {
+                        remove_members,
+                        force: force.force,
+                    },
+                )
+                .await?
+        }
         MembersCommand::Leave => {
-            members.leave(false).await?;
+            members.leave(LeaveOptions::default()).await?;
             return member.sync_leave().await;
         }
-        MembersCommand::HandOver { member, force } => members.hand_over(id_of(&member)?, force.force).await?,
-        MembersCommand::Compact { force } => members.compact(force.force).await?,
+        MembersCommand::HandOver { member, force } => {
+            members
+                .hand_over(id_of(&member)?, ChangeOptions { force: force.force })
+                .await?
+        }
+        MembersCommand::Compact { force } => members.compact(ChangeOptions { force: force.force }).await?,
         MembersCommand::KeepReturned => members.keep_returned().await?,
         MembersCommand::AcceptStrandedWrites => members.accept_stranded_writes().await?,
     }

@@ -76,7 +76,9 @@ pub use gossipstore_core::{
 };
 pub use handle::{Exported, Handle, RestoreOptions};
 pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole, WaitingInfo};
-pub use members::{InviteOptions, Members, MembersError};
+pub use members::{
+    ChangeOptions, InviteOptions, LeaveOptions, LockOutOptions, Members, MembersError, RemoveOptions, RevokeOptions,
+};
 pub use node::Node;
 pub use open::{Opening, Summary, open, open_simulated, open_stored, summarize};
 pub use options::{FileLimit, IceServer, Options, Token};

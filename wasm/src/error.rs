@@ -195,7 +195,7 @@ impl From<MembersError> for Failure {
             MembersError::Refused(MemberError::KeysFromFuture) => "WrongClock",
             MembersError::NotAccepted => "AwaitingApproval",
             MembersError::Refused(_) => "InvalidOptions",
-            MembersError::MailboxUnreachable | MembersError::NoWriterLinked => "MailboxUnreachable",
+            MembersError::MailboxUnreachable { .. } | MembersError::NoWriterLinked => "MailboxUnreachable",
             MembersError::UnsavedWrites => "UnsavedWrites",
             MembersError::Setup(error) => return error.into(),
             MembersError::Invitation(error) => return error.into(),

@@ -469,13 +469,15 @@ it('has the name in the mailbox when `create` resolves', async () => {
   expect((await signIn({ phrase })).name).toBe('Ann');
 });
 
-it('does not advise `force` after a forced lock-out has failed', async () => {
+it('advises no option of a lock-out if no mailbox answers, and names the reason', async () => {
   const gone = await new Relay().start();
   onTestFinished(() => gone.destroy());
   const { account, phrase } = await create({ relays: [gone.url] });
   await gone.stop();
-  const { message } = await failure('MailboxUnreachable', () => account.signOutOthers({ phrase, force: true }));
-  expect(message).toContain('even a forced lock-out needs one');
+  for (const skipSilentRelays of [false, true]) {
+    const { message } = await failure('MailboxUnreachable', () => account.signOutOthers({ phrase, skipSilentRelays }));
+    expect(message).toMatch(/\(the request to .* failed .*\); try again when its relay can be reached$/);
+  }
 });
 
 it('names the erased mailbox as the reason why it cannot sign out', async () => {

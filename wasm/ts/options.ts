@@ -93,6 +93,7 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
   /**
    * The hosts of a cluster of relays, such as `['*.relays.example.org']`. A relay may refer this
    * device to other relays on these hosts, and to no others. Default: none.
+   * @experimental
    */
   referrals?: readonly string[] | undefined;
   /**

@@ -22,7 +22,12 @@ use gossipstore_core::{
 };
 
 pub use self::error::AccountError;
-use crate::{handle::Handle, members::MembersError, replica::SharedReplica, transport::address};
+use crate::{
+    handle::Handle,
+    members::{LockOutOptions, MembersError},
+    replica::SharedReplica,
+    transport::address,
+};
 
 const NOTE_PREFIX: &str = "note/";
 
@@ -83,7 +88,7 @@ impl Account {
         let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
         // Any note counts, because a thief's notes can displace the markers from the log.
         if !self.is_complete() {
-            reading.check(false)?;
+            reading.require_all(None)?;
             creates.then_some(()).ok_or(AccountError::NoSuchAccount)?;
         }
         Ok(root.sign_in(&log, [].into_iter()))
@@ -166,10 +171,10 @@ impl Account {
     ///
     /// # Errors
     /// Fails like [`Members::lock_out`](crate::Members::lock_out), and for another account's root.
-    pub async fn lock_out(&self, root: &Root, resumes: bool, force: bool) -> Result<(), AccountError> {
+    pub async fn lock_out(&self, root: &Root, resumes: bool, options: LockOutOptions) -> Result<(), AccountError> {
         self.check_root(root)?;
         let members = self.handle.members();
-        members.ask_for(None).await.check(force)?;
+        members.ask_for(None).await.require_for(options)?;
         self.sign_in(root).await?;
         let random = u32::from_le_bytes(members.random_bytes()?);
         let generation = match resumes {
@@ -183,7 +188,7 @@ impl Account {
             }
         };
         if generation > 0 {
-            members.lock_out(&root.own_authority(generation), force).await?;
+            members.lock_out(&root.own_authority(generation), options).await?;
         }
         self.publish(Note::marker(&self.keys())).await
     }

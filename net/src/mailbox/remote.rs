@@ -6,7 +6,10 @@ use std::{
     time::Duration,
 };
 
-use futures::future::{Either, select};
+use futures::{
+    TryFutureExt as _,
+    future::{Either, select},
+};
 use gossipstore_core::{
     files::Reference,
     mailbox::{Action, Descriptor, Packs, STATUS_NO_MAILBOXES},
@@ -139,37 +142,41 @@ impl Mailbox for RemoteMailbox {
         })
     }
 
-    fn list_packs(&self, change: Change) -> Pending<Option<Packs>> {
+    fn list_packs(&self, change: Change) -> Pending<Result<Packs, String>> {
         let mailbox = self.clone();
-        Box::pin(async move {
-            let client = mailbox.connect().await.ok()?;
-            let mut listed = client.list(client.last_packs()).await.ok()?;
+        let listed = async move {
+            let client = mailbox.connect().await?;
+            let mut listed = client.list(client.last_packs()).await?;
             let impact = client
                 .store
                 .read_roster(|roster, now| roster.preview(&change, now))
                 .unwrap_or_default();
             if !impact.demoted.is_empty() && !client.store.mutated().is(Mutation::RemovalWithoutNotice) {
-                client.request(Action::Notice(impact.demoted), 0).await.ok()?;
-                listed = client.list(Some(listed)).await.ok()?;
+                client.request(Action::Notice(impact.demoted), 0).await?;
+                listed = client.list(Some(listed)).await?;
             }
             // Unknown newcomers and the own former key get no notice, and may replace these packs.
             // Then this device uploads their events again.
             let reading = pin!(client.read_missing(Some(listed.clone())));
-            Some(match select(reading, client.store.sleep(READ_TIMEOUT)).await {
+            Ok(match select(reading, client.store.sleep(READ_TIMEOUT)).await {
                 Either::Left((Ok(read), _)) => read,
                 _ => listed,
             })
-        })
+        };
+        Box::pin(listed.map_err(|error: SyncError| error.to_string()))
     }
 
-    fn merge_logs(&self, operation: Option<OperationId>) -> Pending<Option<()>> {
+    fn merge_logs(&self, operation: Option<OperationId>) -> Pending<Result<(), String>> {
         let mailbox = self.clone();
-        Box::pin(async move {
-            let client = mailbox.connect().await.ok()?;
-            let listed = client.list(client.last_packs()).await;
-            let has_answered = matches!(listed, Ok(_) | Err(SyncError::Denied(_)));
-            let has_it = client.with_relay_log(|log, roster, _| operation.is_none_or(|id| log.has(&id, roster)));
-            (has_answered && has_it.ok()?).then_some(())
-        })
+        let merged = async move {
+            let client = mailbox.connect().await?;
+            match client.list(client.last_packs()).await {
+                Ok(_) | Err(SyncError::Denied(_)) => {}
+                Err(error) => return Err(error),
+            }
+            let has_it = client.with_relay_log(|log, roster, _| operation.is_none_or(|id| log.has(&id, roster)))?;
+            has_it.then_some(()).ok_or(SyncError::OperationNotStored)
+        };
+        Box::pin(merged.map_err(|error| error.to_string()))
     }
 }

@@ -27,6 +27,8 @@ pub(super) enum SyncError {
     Log(LogError),
     /// A quota keeps this newcomer out of the relay's log.
     NoRoomForLog,
+    /// The relay has answered, but its log lacks an operation that it was offered.
+    OperationNotStored,
     /// The two logs differ in another way after each exchange.
     LogUnsettled,
     /// The log has changed since the list was read.
@@ -108,6 +110,7 @@ impl fmt::Display for SyncError {
                 f.write_str("the relay does not know this member or link; an admin has to be online once, and may have to accept it")
             }
             Self::Log(error) => error.fmt(f),
+            Self::OperationNotStored => f.write_str("the relay has not stored the change of members"),
             Self::LogUnsettled | Self::LogChanged => f.write_str("the membership log keeps changing"),
             Self::WrongLength => f.write_str("the answer has the wrong length"),
             Self::ValuesMissing => f.write_str("some values have yet to arrive from another member"),

@@ -9,7 +9,7 @@ use gossipstore_core::{
     roster::{Access, Change},
 };
 
-use super::{Members, MembersError};
+use super::{ChangeOptions, LockOutOptions, Members, MembersError};
 use crate::error::StoreError;
 
 impl Members {
@@ -27,17 +27,21 @@ impl Members {
     }
 
     /// Replaces this member's keys, so that all devices without the new ones are signed out.
-    /// Returns the rekey when all mailboxes have it, or with `force` one of them. Calling it again
+    /// Returns the rekey when all mailboxes have it, or by the options one of them. Calling it again
     /// with the same authority completes it.
     ///
     /// # Errors
     /// Fails if too few mailboxes answer, if the member is not accepted yet, or if it has the keys
     /// of a later lock-out. The keys may be replaced on this device then.
-    pub async fn lock_out(&self, authority: &Authority, force: bool) -> Result<Arc<Operation>, MembersError> {
+    pub async fn lock_out(
+        &self,
+        authority: &Authority,
+        options: LockOutOptions,
+    ) -> Result<Arc<Operation>, MembersError> {
         let change = Change::LockOut(authority.clone());
         let is_blind = self.store.mutated().is(Mutation::LockOutWithoutReading);
         if !is_blind {
-            self.ask_for(None).await.check(force)?;
+            self.ask_for(None).await.require_for(options)?;
         }
         let access = self.store.update_roster(|roster, now| {
             roster.use_authority(authority, now);
@@ -48,10 +52,14 @@ impl Members {
             // No log would store the rekey, and the old keys would count once it is accepted.
             return Err(MembersError::NotAccepted);
         }
-        let packs = match is_member && !is_blind {
-            true => self.read_before_rekey(&change, force).await?,
-            false => Vec::new(),
-        };
+        let mut packs = Vec::new();
+        if is_member && !is_blind {
+            let reading = self.read_mailboxes(&change).await;
+            if !options.skip_silent_relays {
+                reading.require_for(options)?;
+            }
+            packs = reading.valid_packs();
+        }
         self.commit(&change, &packs).await?;
         let (rekey, is_logged) = self.store.read_roster(|roster, _| {
             let rekey = roster.last_rekey().cloned();
@@ -60,7 +68,7 @@ impl Members {
         });
         let rekey = rekey.ok_or(MembersError::NotAccepted)?;
         if is_logged {
-            self.ask_for(Some(rekey.id)).await.check(force)?;
+            self.ask_for(Some(rekey.id)).await.require_for(options)?;
         }
         Ok(rekey)
     }
@@ -69,8 +77,13 @@ impl Members {
     ///
     /// # Errors
     /// Fails if this member is not the owner, or if the authority is another member's.
-    pub async fn hand_over_with(&self, authority: Authority, heir: MemberId, force: bool) -> Result<(), MembersError> {
-        self.apply(Change::HandOverWith(heir, authority), force).await
+    pub async fn hand_over_with(
+        &self,
+        authority: Authority,
+        heir: MemberId,
+        options: ChangeOptions,
+    ) -> Result<(), MembersError> {
+        self.apply(Change::HandOverWith(heir, authority), options.force).await
     }
 
     /// Exchanges the log with all mailboxes. That also keeps relays from deleting them as unused.
@@ -78,6 +91,6 @@ impl Members {
     /// # Errors
     /// Fails if one does not answer.
     pub async fn visit(&self) -> Result<(), MembersError> {
-        self.ask_for(None).await.check(false)
+        self.ask_for(None).await.require_all(None)
     }
 }

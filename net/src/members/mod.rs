@@ -3,6 +3,7 @@
 
 mod expiry;
 mod lock_out;
+mod options;
 mod reading;
 
 use std::{error::Error, fmt, sync::Arc};
@@ -15,6 +16,7 @@ use gossipstore_core::{
     time::Timestamp,
 };
 
+pub use self::options::{ChangeOptions, LeaveOptions, LockOutOptions, RemoveOptions, RevokeOptions};
 use crate::{
     error::{OpenError, StoreError, system_error},
     member_list::{MemberList, MemberRole},
@@ -54,7 +56,12 @@ pub enum MembersError {
     /// The rules do not allow it. Nothing was changed.
     Refused(MemberError),
     /// Too few mailboxes have answered. Nothing was changed.
-    MailboxUnreachable,
+    MailboxUnreachable {
+        /// Why the first of the others has not.
+        reason: String,
+        /// The option of this call that goes on without them, if it has one.
+        option: Option<&'static str>,
+    },
     /// The store has no mailboxes, and none of its other writers is linked. Nothing was changed.
     NoWriterLinked,
     /// No mailbox knows the member yet, or it waits for an admin. Nothing was changed.
@@ -117,56 +124,52 @@ impl Members {
     ///
     /// # Errors
     /// Fails if this member is no admin, or if it changes an admin and is not the owner.
-    pub async fn set_role(&self, member: MemberId, role: MemberRole, force: bool) -> Result<(), MembersError> {
-        self.apply(Change::SetRole(member, role.into()), force).await
+    pub async fn set_role(
+        &self,
+        member: MemberId,
+        role: MemberRole,
+        options: ChangeOptions,
+    ) -> Result<(), MembersError> {
+        self.apply(Change::SetRole(member, role.into()), options.force).await
     }
 
-    /// Removes members, or newcomers that wait, and revokes their invitations. With `purges`, an
-    /// admin goes with all members that it has let in.
+    /// Removes members, or newcomers that wait, and revokes their invitations.
     ///
     /// # Errors
     /// As [`Self::set_role`]. Without `force`, it also fails if it would give up stranded writes.
-    pub async fn remove(&self, members: Vec<MemberId>, purges: bool, force: bool) -> Result<(), MembersError> {
-        self.apply(
-            if purges {
-                Change::Purge(members)
-            } else {
-                Change::Remove(members)
-            },
-            force,
-        )
-        .await
+    pub async fn remove(&self, members: Vec<MemberId>, options: RemoveOptions) -> Result<(), MembersError> {
+        let change = match options.purge {
+            true => Change::Purge(members),
+            false => Change::Remove(members),
+        };
+        self.apply(change, options.force).await
     }
 
-    /// Ends an invitation. Its members stay, or with `removes_members` only the admins among them.
+    /// Ends an invitation. By default its members stay.
     ///
     /// # Errors
     /// Fails if this member is no admin, or if there is no such invitation.
-    pub async fn revoke(&self, invitation: &str, removes_members: bool, force: bool) -> Result<(), MembersError> {
+    pub async fn revoke(&self, invitation: &str, options: RevokeOptions) -> Result<(), MembersError> {
         let id = u128::from_str_radix(invitation, 16).map_err(|_| MemberError::NoSuchInvitation)?;
         let id = OperationId(id.to_be_bytes());
-        self.apply(
-            if removes_members {
-                Change::Ban(id)
-            } else {
-                Change::Revoke(id)
-            },
-            force,
-        )
-        .await
+        let change = match options.remove_members {
+            true => Change::Ban(id),
+            false => Change::Revoke(id),
+        };
+        self.apply(change, options.force).await
     }
 
     /// Gives up the role of this member, on all its devices. It waits until this device's writes
-    /// have a copy elsewhere, unless `force`.
+    /// have a copy elsewhere, unless it discards them.
     ///
     /// # Errors
     /// Fails for the owner, and if the writes have no copy after 30 seconds.
-    pub async fn leave(&self, force: bool) -> Result<(), MembersError> {
+    pub async fn leave(&self, options: LeaveOptions) -> Result<(), MembersError> {
         if self
             .store
             .read_roster(|roster, now| roster.preview(&Change::Leave, now))?
             .takes_right
-            && !force
+            && !options.discard
         {
             self.until_copied().await?;
         }
@@ -177,8 +180,8 @@ impl Members {
     ///
     /// # Errors
     /// Fails if this member is not the owner.
-    pub async fn hand_over(&self, member: MemberId, force: bool) -> Result<(), MembersError> {
-        self.apply(Change::HandOver(member), force).await
+    pub async fn hand_over(&self, member: MemberId, options: ChangeOptions) -> Result<(), MembersError> {
+        self.apply(Change::HandOver(member), options.force).await
     }
 
     /// Replaces this member's keys, and revokes its invitations. If its sheet is more than half
@@ -186,8 +189,8 @@ impl Members {
     ///
     /// # Errors
     /// Fails if this device is no member.
-    pub async fn compact(&self, force: bool) -> Result<(), MembersError> {
-        self.apply(Change::Rekey(u32::from_le_bytes(self.random_bytes()?)), force)
+    pub async fn compact(&self, options: ChangeOptions) -> Result<(), MembersError> {
+        self.apply(Change::Rekey(u32::from_le_bytes(self.random_bytes()?)), options.force)
             .await
     }
 
@@ -208,7 +211,7 @@ impl Members {
     /// Fails if this member is no admin, or if no mailbox answers.
     pub async fn accept_stranded_writes(&self) -> Result<(), MembersError> {
         let reading = self.read_mailboxes(&Change::Vouch).await;
-        reading.check_answered()?;
+        reading.require_one(None)?;
         let vector = self.store.read(|replica| replica.vector().clone());
         let packs: Vec<_> = reading
             .lists
@@ -329,16 +332,19 @@ impl fmt::Display for MembersError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Refused(error) => error.fmt(f),
-            Self::MailboxUnreachable => f.write_str(
-                "a mailbox has not answered, and may have writes or changes of members that would be lost; try again when online, or pass `force`",
-            ),
+            Self::MailboxUnreachable { reason, option } => {
+                write!(f, "a mailbox has not answered ({reason}); try again when its relay can be reached")?;
+                option.map_or(Ok(()), |option| {
+                    write!(f, ", or pass `{option}` and lose the writes and changes of members that only it has")
+                })
+            }
             Self::NoWriterLinked => f.write_str(
                 "the store has no mailbox and no other writer is online, so newcomers may be unknown here; try again later, or pass `force`",
             ),
             Self::NotAccepted => f.write_str(
                 "no mailbox lists this member yet, so its keys cannot be replaced; try again when an admin has been online or has accepted it",
             ),
-            Self::UnsavedWrites => f.write_str("some writes or files exist only on this device; sync first, or pass `force`"),
+            Self::UnsavedWrites => f.write_str("some writes or files exist only on this device; sync first, or pass `discard`"),
             Self::Setup(error) => error.fmt(f),
             Self::StrandedWrites => f.write_str(
                 "this member has stranded writes, which its removal would give up; accept them first, make it a reader for now, or pass `force`",

@@ -13,7 +13,7 @@ use gossipstore_core::{
     roster::{Change, Impact, MemberError},
 };
 
-use super::{Members, MembersError};
+use super::{LockOutOptions, Members, MembersError};
 use crate::{
     replica::{events::WatchedPrefixes, mailboxes::Mailbox},
     storage::Pending,
@@ -24,12 +24,18 @@ use crate::{
 const READING_TIMEOUT: Duration = Duration::from_secs(30);
 const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The names of the options that go on without an answer, as an application spells them.
+const FORCE: Option<&str> = Some("force");
+const SKIP_SILENT_RELAYS: Option<&str> = Some("skipSilentRelays");
+
 /// The result of asking all mailboxes, by default for their lists.
 pub(crate) struct Reading<T = Packs> {
     /// The number of mailboxes.
     count: usize,
     /// The answers of those that have given one.
     pub(super) lists: Vec<T>,
+    /// Why the first of the others has given none.
+    pub(crate) reason: String,
 }
 
 impl Members {
@@ -49,7 +55,7 @@ impl Members {
             reading = self.read_mailboxes(change).await;
         }
         if !force {
-            reading.check_answered()?;
+            reading.require_one(FORCE)?;
             self.check_informed(&reading, &preview()?).await?;
         }
         Ok(if preview()?.takes_right {
@@ -73,16 +79,7 @@ impl Members {
         reading
     }
 
-    /// Returns the packs that have to stay valid after a lock-out.
-    pub(super) async fn read_before_rekey(&self, change: &Change, force: bool) -> Result<Vec<PackHash>, MembersError> {
-        let reading = self.read_mailboxes(change).await;
-        if !force {
-            reading.check(false)?;
-        }
-        Ok(reading.valid_packs())
-    }
-
-    async fn ask<T>(&self, question: &(dyn Fn(&dyn Mailbox) -> Pending<Option<T>> + Sync)) -> Reading<T> {
+    async fn ask<T>(&self, question: &(dyn Fn(&dyn Mailbox) -> Pending<Result<T, String>> + Sync)) -> Reading<T> {
         let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
         while self.store.is_awaiting_token() && events.next().await.is_some() {}
         let mailboxes = self.store.mailboxes();
@@ -90,16 +87,31 @@ impl Members {
         let existing = || mailboxes.iter().filter(|mailbox| mailbox.exists());
         let mut questions: FuturesUnordered<_> = existing().map(|mailbox| question(&**mailbox)).collect();
         let mut lists = Vec::new();
+        let mut failure = None;
         let mut deadline = self.store.sleep(READING_TIMEOUT);
-        while let Either::Left((Some(list), _)) = select(questions.next(), &mut deadline).await {
-            if list.is_some() && lists.is_empty() {
-                deadline = self.store.sleep(STRAGGLER_TIMEOUT);
+        while let Either::Left((Some(answer), _)) = select(questions.next(), &mut deadline).await {
+            match answer {
+                Ok(list) => {
+                    if lists.is_empty() {
+                        deadline = self.store.sleep(STRAGGLER_TIMEOUT);
+                    }
+                    lists.push(list);
+                }
+                Err(reason) => failure = failure.or(Some(reason)),
             }
-            lists.extend(list);
         }
         // The question may have shown that a relay keeps no mailboxes.
         let count = existing().count();
-        Reading { count, lists }
+        let silence = if count == 0 {
+            "the relays keep none"
+        } else {
+            "it takes too long"
+        };
+        Reading {
+            count,
+            lists,
+            reason: failure.unwrap_or_else(|| silence.into()),
+        }
     }
 
     /// Waits until all own writes and files have a copy elsewhere.
@@ -130,7 +142,7 @@ impl Members {
                 })
         };
         if impact.ends_key && reading.lists.len() < reading.count {
-            Err(MembersError::MailboxUnreachable)
+            Err(reading.error(FORCE))
         } else if impact.removed.iter().copied().any(has_stranded) {
             Err(MembersError::StrandedWrites)
         } else if impact.takes_right
@@ -160,25 +172,40 @@ impl Members {
 }
 
 impl<T> Reading<T> {
-    /// Fails unless all mailboxes have answered, or with `force` one. Without any, it succeeds.
-    pub(crate) fn check(&self, force: bool) -> Result<(), MembersError> {
-        match force || self.lists.len() == self.count {
-            true => self.check_answered(),
-            false => Err(MembersError::MailboxUnreachable),
+    /// Fails unless all mailboxes have answered. Without any, it succeeds, as do the next two.
+    pub(crate) fn require_all(&self, option: Option<&'static str>) -> Result<(), MembersError> {
+        (self.lists.len() >= self.count)
+            .then_some(())
+            .ok_or_else(|| self.error(option))
+    }
+
+    /// Fails unless a mailbox has answered.
+    pub(super) fn require_one(&self, option: Option<&'static str>) -> Result<(), MembersError> {
+        (self.count == 0 || !self.lists.is_empty())
+            .then_some(())
+            .ok_or_else(|| self.error(option))
+    }
+
+    /// Fails unless enough mailboxes have answered for a lock-out. No option helps if none has.
+    pub(crate) fn require_for(&self, options: LockOutOptions) -> Result<(), MembersError> {
+        self.require_one(None)?;
+        match options.skip_silent_relays {
+            true => Ok(()),
+            false => self.require_all(SKIP_SILENT_RELAYS),
         }
     }
 
-    pub(super) fn check_answered(&self) -> Result<(), MembersError> {
-        match self.count > 0 && self.lists.is_empty() {
-            true => Err(MembersError::MailboxUnreachable),
-            false => Ok(()),
+    fn error(&self, option: Option<&'static str>) -> MembersError {
+        MembersError::MailboxUnreachable {
+            reason: self.reason.clone(),
+            option,
         }
     }
 }
 
 impl Reading {
     /// Returns the newest packs of each mailbox first: they also keep their parents valid.
-    fn valid_packs(&self) -> Vec<PackHash> {
+    pub(super) fn valid_packs(&self) -> Vec<PackHash> {
         let mut lists: Vec<_> = self.lists.iter().map(Packs::hashes).collect();
         let mut packs = Vec::new();
         while !lists.is_empty() {

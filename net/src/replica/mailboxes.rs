@@ -30,13 +30,13 @@ pub(crate) trait Mailbox: MaybeSend + MaybeSync {
     /// Returns the bytes that the mailbox has for a part, decrypted but not verified.
     fn read(&self, file: Reference, part: u32) -> Pending<Option<Vec<u8>>>;
 
-    /// Merges the logs, and returns the present list of packs. `None` if it does not answer.
+    /// Merges the logs, and returns the present list of packs. Fails with the reason.
     /// It first announces the writers that a change will demote.
-    fn list_packs(&self, change: Change) -> Pending<Option<Packs>>;
+    fn list_packs(&self, change: Change) -> Pending<Result<Packs, String>>;
 
-    /// Merges the logs, also if this device is no member. `None` if the relay does not answer, or
-    /// lacks the operation afterwards.
-    fn merge_logs(&self, operation: Option<OperationId>) -> Pending<Option<()>>;
+    /// Merges the logs, also if this device is no member. Fails with the reason if the relay does
+    /// not answer, or lacks the operation afterwards.
+    fn merge_logs(&self, operation: Option<OperationId>) -> Pending<Result<(), String>>;
 }
 
 /// Whether the requests to a mailbox are answered.

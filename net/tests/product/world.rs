@@ -15,7 +15,8 @@ use gossipstore_core::{
     time::Timestamp,
 };
 use gossipstore_net::{
-    FileLimit, Handle, Invitation, InviteOptions, MemberRole, Members, MembersError, Options, Secret, summarize,
+    ChangeOptions, FileLimit, Handle, Invitation, InviteOptions, MemberRole, Members, MembersError, Options,
+    RemoveOptions, Secret, summarize,
 };
 
 use crate::{
@@ -385,7 +386,7 @@ impl World {
         // The owner's rekey revokes its invitations.
         if self.store(device).members().list().members.len() == self.people.len() || device != OWNER {
             let members = self.store(device).members();
-            let result = self.call(device, async move { members.compact(false).await });
+            let result = self.call(device, async move { members.compact(ChangeOptions::default()).await });
             self.note(format!("first a rekey: {result:?}"));
             self.check();
         }
@@ -518,8 +519,8 @@ async fn set_or_remove(
     force: bool,
 ) -> Result<(), MembersError> {
     match role {
-        Some(role) => members.set_role(id, role, force).await,
-        None => members.remove(vec![id], false, force).await,
+        Some(role) => members.set_role(id, role, ChangeOptions { force }).await,
+        None => members.remove(vec![id], RemoveOptions { purge: false, force }).await,
     }
 }
 

@@ -7,7 +7,7 @@ use gossipstore_core::{
     replica::Write,
     testing::put,
 };
-use gossipstore_net::{FileWriter, Options, SyncState};
+use gossipstore_net::{FileWriter, Options, RemoveOptions, SyncState};
 
 use crate::{
     network::{DAY, Network, Relay, SECOND},
@@ -111,7 +111,10 @@ fn run(weeks: u64, bug: Option<Mutation>) -> Costs {
             year.open(0);
             let members = year.network.app(0).store.members();
             year.network
-                .call(0, async move { members.remove(vec![guest], false, false).await })
+                .call(
+                    0,
+                    async move { members.remove(vec![guest], RemoveOptions::default()).await },
+                )
                 .unwrap()
                 .unwrap();
             year.close(0);

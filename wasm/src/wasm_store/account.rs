@@ -4,7 +4,9 @@ use gossipstore_core::{
     id::MemberId,
     membership::{OperationId, read_operations},
 };
-use gossipstore_net::{AccountStore, Authority, Handle, Invitation, NewMember, Root, Slot};
+use gossipstore_net::{
+    AccountStore, Authority, ChangeOptions, Handle, Invitation, LockOutOptions, NewMember, Root, Slot,
+};
 use js_sys::Promise;
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
@@ -131,7 +133,17 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             };
             return Ok(account.add(&name, member, relays).await?.to_string().into());
         }
-        AccountCall::BeginLockOut(root, resumes, force) => account.lock_out(&Root::new(&root), resumes, force).await?,
+        AccountCall::BeginLockOut(root, resumes, force) => {
+            account
+                .lock_out(
+                    &Root::new(&root),
+                    resumes,
+                    LockOutOptions {
+                        skip_silent_relays: force,
+                    },
+                )
+                .await?
+        }
         AccountCall::Authority(root, slot) => {
             let authority = account.authority(&Root::new(&root), slot_of(&slot)?).await?;
             return Ok(authority.to_text().into());
@@ -146,12 +158,19 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
         }
         AccountCall::UseKeys(text) => members.use_keys(&membership_of(&text)?)?,
         AccountCall::LockOut(authority, force) => {
-            let rekey = members.lock_out(&authority_of(&authority)?, force).await?;
+            let rekey = members
+                .lock_out(
+                    &authority_of(&authority)?,
+                    LockOutOptions {
+                        skip_silent_relays: force,
+                    },
+                )
+                .await?;
             return convert::to_js(&Bytes(rekey.bytes().into()));
         }
         AccountCall::HandOver(authority, heir, force) => {
             members
-                .hand_over_with(authority_of(&authority)?, id_of(&heir)?, force)
+                .hand_over_with(authority_of(&authority)?, id_of(&heir)?, ChangeOptions { force })
                 .await?;
         }
         AccountCall::Visit => members.visit().await?,

@@ -1,7 +1,10 @@
 //! Methods for members and invitations. Their promises resolve when the change is durable.
 
 use gossipstore_core::id::MemberId;
-use gossipstore_net::{Invitation, InviteOptions, MemberError, MemberRole, MembersError};
+use gossipstore_net::{
+    ChangeOptions, Invitation, InviteOptions, LeaveOptions, MemberError, MemberRole, MembersError, RemoveOptions,
+    RevokeOptions,
+};
 use js_sys::Promise;
 use serde::Deserialize;
 use tsify::Tsify;
@@ -23,9 +26,10 @@ enum MemberChange {
     Remove(Vec<String>, bool, bool),
     /// The invitation, and whether to remove its members.
     Revoke(String, bool, bool),
-    Leave(bool),
     HandOver(String, bool),
     Compact(bool),
+    /// Whether to discard unsent writes.
+    Leave(bool),
     KeepReturned,
     SetName(String),
     AcceptStrandedWrites,
@@ -64,15 +68,21 @@ impl WasmStore {
                         .await?
                         .into());
                 }
-                MemberChange::SetRole(member, role, force) => members.set_role(id_of(&member)?, role, force).await?,
-                MemberChange::Remove(ids, purges, force) => {
-                    let ids = ids.iter().map(|id| id_of(id)).collect::<Result<_, _>>()?;
-                    members.remove(ids, purges, force).await?;
+                MemberChange::SetRole(member, role, force) => {
+                    members.set_role(id_of(&member)?, role, ChangeOptions { force }).await?
                 }
-                MemberChange::Revoke(id, removes_members, force) => members.revoke(&id, removes_members, force).await?,
-                MemberChange::Leave(force) => members.leave(force).await?,
-                MemberChange::HandOver(member, force) => members.hand_over(id_of(&member)?, force).await?,
-                MemberChange::Compact(force) => members.compact(force).await?,
+                MemberChange::Remove(ids, purge, force) => {
+                    let ids = ids.iter().map(|id| id_of(id)).collect::<Result<_, _>>()?;
+                    members.remove(ids, RemoveOptions { purge, force }).await?;
+                }
+                MemberChange::Revoke(id, remove_members, force) => {
+                    members.revoke(&id, RevokeOptions { remove_members, force }).await?
+                }
+                MemberChange::Leave(discard) => members.leave(LeaveOptions { discard }).await?,
+                MemberChange::HandOver(member, force) => {
+                    members.hand_over(id_of(&member)?, ChangeOptions { force }).await?
+                }
+                MemberChange::Compact(force) => members.compact(ChangeOptions { force }).await?,
                 MemberChange::KeepReturned => members.keep_returned().await?,
                 MemberChange::SetName(name) => members.set_name(&name).await?,
                 MemberChange::AcceptStrandedWrites => members.accept_stranded_writes().await?,

@@ -231,9 +231,13 @@ export class Account {
    * cannot be reached is in `failed`. The option `resume`, and each sign-in, tries those again.
    */
   async signOutOthers(options: SignOutOthersOptions): Promise<SignOutOthersResult> {
-    const { resume, force } = checkProgress('signOutOthers', options, [...CREDENTIALS, 'resume', 'force']);
+    const { resume, skipSilentRelays } = checkProgress('signOutOthers', options, [
+      ...CREDENTIALS,
+      'resume',
+      'skipSilentRelays',
+    ]);
     checkFlag('signOutOthers', 'resume', resume);
-    checkFlag('signOutOthers', 'force', force);
+    checkFlag('signOutOthers', 'skipSilentRelays', skipSilentRelays);
     return this.#life.signOutOthers(await rootOf('signOutOthers', options ?? {}), options);
   }
 

@@ -17,10 +17,10 @@ export interface SignOutOthersOptions extends Credentials, ProgressOptions {
    */
   resume?: boolean | undefined;
   /**
-   * Whether one mailbox is enough for a store, because its other relays are gone. Writes and
-   * changes of members that only those have may be lost.
+   * Whether one mailbox is enough for a store, because its other relays are gone or have lost it.
+   * Writes and changes of members that only those had are lost.
    */
-  force?: boolean | undefined;
+  skipSilentRelays?: boolean | undefined;
 }
 
 /** The outcome of `account.signOutOthers` for the stores of the account. */
@@ -32,19 +32,18 @@ export interface SignOutOthersResult {
 export async function lockOut(
   session: Session,
   root: Uint8Array,
-  { resume = false, force = false, ...progress }: Omit<SignOutOthersOptions, keyof Credentials>,
+  { resume = false, skipSilentRelays = false, ...progress }: Omit<SignOutOthersOptions, keyof Credentials>,
 ): Promise<SignOutOthersResult> {
-  const explain = (error: GossipStoreError) => (force && error.code === 'MailboxUnreachable' ? noMailbox() : error);
   // Rekey the account first, so that a thief cannot read new entries.
-  await session.call({ beginLockOut: [root, resume, force] }).catch((error) => Promise.reject(explain(error)));
+  await session.call({ beginLockOut: [root, resume, skipSilentRelays] });
   await session.refresh();
   // Include the store's former relays, because the thief can still use them.
   const opening = (entry: Listed) => session.openEntry(entry, { relays: session.relaysOf(entry) });
   const secure = async (entry: Listed) => {
     const authority = await session.call({ authority: [root, entry.slot] });
     const rekey = await withStore(opening(entry), async (store) => {
-      if (!force && (await session.isShared(entry))) await checkMembers(store);
-      const attempt = () => call(store, { lockOut: [authority, force] });
+      if (!skipSilentRelays && (await session.isShared(entry))) await checkMembers(store);
+      const attempt = () => call(store, { lockOut: [authority, skipSilentRelays] });
       return attempt().catch((error) => {
         if (error.code === 'MailboxUnreachable' && mayBeTransient(store.status.relays)) return attempt();
         throw error;
@@ -60,7 +59,7 @@ export async function lockOut(
   // Without this upload, other devices only show more stores as exposed than there are.
   await whyNotInMailbox(session.store, progress.signal);
   await session.refresh();
-  return { failed: Array.from(errors, ([{ id, name }, error]) => ({ id, name, error: explain(core.toError(error)) })) };
+  return { failed: Array.from(errors, ([{ id, name }, error]) => ({ id, name, error: core.toError(error) })) };
 }
 
 /**
@@ -71,18 +70,16 @@ function mayBeTransient(relays: GossipStore['status']['relays']): boolean {
   return relays.length > 1 || relays[0]?.state === 'connected';
 }
 
-function noMailbox(): GossipStoreError {
-  const reason = 'no mailbox has answered, and even a forced lock-out needs one';
-  return new GossipStoreError('MailboxUnreachable', `${reason}; try again when a relay can be reached`);
-}
-
 /** The owner's new key would undo all invitations if the relays have lost them. */
 async function checkMembers(store: GossipStore): Promise<void> {
   // The error is ignored, because the lock-out itself reports an unreachable relay.
   if (store.members.current.length <= 1) await call(store, 'visit').catch(() => {});
   if (store.members.current.length !== 1) return;
   const reason = 'the store had other members, whom no mailbox shows now, and who would lose their roles';
-  throw new GossipStoreError('MailboxUnreachable', `${reason}; resume after one of them was online, or pass \`force\``);
+  throw new GossipStoreError(
+    'MailboxUnreachable',
+    `${reason}; resume after one of them was online, or pass \`skipSilentRelays\``,
+  );
 }
 
 /**

@@ -48,7 +48,7 @@ export async function leave(store: Store, options: LeaveOptions | undefined): Pr
   const isAlone = account && arrived && store.members.current.length === 1 && access === 'admin';
   if (store.members.current.some(({ id }) => id === store.me) && !isAlone) {
     await untilSent('some writes');
-    await store.members.leave({ force: discard });
+    await store.members.leave({ discard });
   }
   // Members and relays reject the writes of a removed member, so those can never be sent.
   if (access !== 'removed') await untilSent('some writes, or the news of the leaving');

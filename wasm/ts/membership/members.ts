@@ -31,6 +31,7 @@ export interface RemoveOptions extends ChangeMemberOptions {
   /**
    * Whether an admin goes with all members that it has invited or accepted. A former admin goes
    * with those that it has invited.
+   * @experimental
    */
   purge?: boolean | undefined;
 }
@@ -104,7 +105,10 @@ export class Members implements View<readonly Member[]> {
     return this.#left;
   }
 
-  /** The members whose removal or demotion was undone; see the error `RemovalUndone`. */
+  /**
+   * The members whose removal or demotion was undone; see the error `RemovalUndone`.
+   * @experimental
+   */
   get returned(): readonly Member[] {
     return this.#returned;
   }
@@ -160,12 +164,12 @@ export class Members implements View<readonly Member[]> {
 
   /**
    * Gives up the role of this member, on all its devices. It first waits up to 30 seconds until
-   * this device's writes have a copy, and else rejects with `UnsavedWrites`, unless `force` is set.
-   * The data stays on this device, and the news goes out with the next sync; `store.leave` does
-   * all of that in one call. The owner has to call `handOver` first.
+   * this device's writes have a copy, and else rejects with `UnsavedWrites`, unless `discard` is
+   * set. The data stays on this device, and the news goes out with the next sync; `store.leave`
+   * does all of that in one call. The owner has to call `handOver` first.
    */
-  async leave(options?: { force?: boolean | undefined }): Promise<void> {
-    await this.#change({ leave: checkForce('leave', options) });
+  async leave(options?: { discard?: boolean | undefined }): Promise<void> {
+    await this.#change({ leave: checkFlag('leave', 'discard', checkOptions('leave', options, ['discard']).discard) });
   }
 
   /** Makes another member the owner, for good. Only the owner can, and it stays an admin. */
@@ -176,12 +180,16 @@ export class Members implements View<readonly Member[]> {
   /**
    * Makes room after `LimitReached`, by forgetting former members. It revokes the invitations that
    * this member has made, and lets the one expire that it came by.
+   * @experimental
    */
   async compact(options?: ChangeMemberOptions): Promise<void> {
     await this.#change({ compact: checkForce('compact', options) });
   }
 
-  /** Lets all of `returned` keep their roles, and ends the reports from those former admins. */
+  /**
+   * Lets all of `returned` keep their roles, and ends the reports from those former admins.
+   * @experimental
+   */
   async keepReturned(): Promise<void> {
     await this.#change('keepReturned');
   }
@@ -190,6 +198,7 @@ export class Members implements View<readonly Member[]> {
    * Recovers the writes behind `hasStrandedWrites` in `status.mailboxes`, for all members. They
    * exist only in uploads of a removed member or a former key, so **all other changes in these are
    * accepted, too**. No role changes. For admins; await `synced()` afterwards to read the writes.
+   * @experimental
    */
   async acceptStrandedWrites(): Promise<void> {
     await this.#change('acceptStrandedWrites');

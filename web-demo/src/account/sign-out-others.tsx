@@ -20,7 +20,7 @@ export function SignOutOthers({ account, resumes, onDone }: Props) {
   const [attempt, setAttempt] = useState<SignOutOthersResult & { credentials: Credentials }>();
   const task = useTask();
   // It has no signal: a lock-out should go on when the dialog is closed.
-  const start = (credentials: Credentials, options: { resume: boolean; force?: boolean }) =>
+  const start = (credentials: Credentials, options: { resume: boolean; skipSilentRelays?: boolean }) =>
     task.run(async () => {
       setProgress(undefined);
       const onProgress = (...progress: Progress) => setProgress(progress);
@@ -90,7 +90,7 @@ export function SignOutOthers({ account, resumes, onDone }: Props) {
           type="button"
           className="link"
           disabled={task.isBusy}
-          onClick={() => start(attempt.credentials, { resume: true, force: true })}
+          onClick={() => start(attempt.credentials, { resume: true, skipSilentRelays: true })}
         >
           sign them out anyway
         </button>

@@ -10,8 +10,8 @@ use gossipstore_core::{
     wire::Gossip,
 };
 use gossipstore_net::{
-    Access, Invitation, InvitationRefusal, InviteOptions, MemberRole, MembersError, Membership, Options, Secret,
-    Status, StoreError, SyncState, open_stored, storage::MemoryStorage,
+    Access, ChangeOptions, Invitation, InvitationRefusal, InviteOptions, MemberRole, MembersError, Membership, Options,
+    RemoveOptions, RevokeOptions, Secret, Status, StoreError, SyncState, open_stored, storage::MemoryStorage,
 };
 
 use super::{
@@ -77,8 +77,15 @@ impl Person {
 
     async fn remove(&self, member: &Membership) {
         let id = MemberId::of(&member.keys().identity());
-        self.visit(async |admin| admin.handle.members().remove(vec![id], false, false).await.unwrap())
-            .await;
+        self.visit(async |admin| {
+            admin
+                .handle
+                .members()
+                .remove(vec![id], RemoveOptions::default())
+                .await
+                .unwrap()
+        })
+        .await;
     }
 }
 
@@ -239,7 +246,7 @@ async fn an_invitation_that_has_ended_lets_nobody_in() {
     let revoke = async |owner: &Member| {
         let members = owner.handle.members();
         members
-            .revoke(&members.list().invitations[0].id, false, false)
+            .revoke(&members.list().invitations[0].id, RevokeOptions::default())
             .await
             .unwrap();
     };
@@ -320,11 +327,27 @@ async fn a_removal_waits_for_a_mailbox_unless_it_is_forced() {
     until_saved(&owner).await;
     relay.stop().await;
     let members = owner.handle.members();
-    assert_eq!(
-        members.remove(vec![id], false, false).await,
-        Err(MembersError::MailboxUnreachable)
+    let refused = members.remove(vec![id], RemoveOptions::default()).await;
+    assert!(
+        matches!(
+            refused,
+            Err(MembersError::MailboxUnreachable {
+                option: Some("force"),
+                ..
+            })
+        ),
+        "{refused:?}"
     );
-    members.remove(vec![id], false, true).await.unwrap();
+    members
+        .remove(
+            vec![id],
+            RemoveOptions {
+                purge: false,
+                force: true,
+            },
+        )
+        .await
+        .unwrap();
     assert_eq!(owner.handle.status().pending, 1);
 }
 
@@ -336,7 +359,18 @@ async fn a_removed_member_does_not_count_on_an_upload_that_came_too_late() {
     let id = MemberId::of(&writer.join().await.keys().identity());
     owner.visit(async |member| member.put("early", "value").await).await;
     let offline = Member::run(open_stored(owner.options.clone(), owner.disk.clone()).await.unwrap());
-    offline.handle.members().remove(vec![id], false, true).await.unwrap();
+    offline
+        .handle
+        .members()
+        .remove(
+            vec![id],
+            RemoveOptions {
+                purge: false,
+                force: true,
+            },
+        )
+        .await
+        .unwrap();
     offline.close().await;
     writer.visit(async |member| member.put("late", "value").await).await;
     owner.join().await;
@@ -410,7 +444,12 @@ async fn on_a_link_a_reader_cannot_write_or_pose_as_another_and_a_removed_member
         (0, 0, 2)
     );
 
-    victim.handle.members().remove(vec![id], false, false).await.unwrap();
+    victim
+        .handle
+        .members()
+        .remove(vec![id], RemoveOptions::default())
+        .await
+        .unwrap();
     assert_eq!(victim.handle.status().peers.len(), 1);
     victim.put("secret", "value").await;
     friend.until("the write", |friend| friend.len() == 1).await;
@@ -422,7 +461,7 @@ async fn linked_devices_follow_a_rekey() {
     let relay = RunningRelay::start().await;
     let [laptop, phone] = [(); 2].map(|()| Member::open("rekey", &[&relay]));
     laptop.until_in_sync_with(1).await;
-    laptop.handle.members().compact(false).await.unwrap();
+    laptop.handle.members().compact(ChangeOptions::default()).await.unwrap();
     laptop.put("after", "value").await;
     phone.until("the write", |phone| phone.len() == 1).await;
     assert_eq!(phone.handle.status().refused.unauthenticated, 0);

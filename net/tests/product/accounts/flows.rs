@@ -1,7 +1,7 @@
 //! The calls of an account, in the order in which `wasm/ts/account` makes them.
 
 use futures::future::RemoteHandle;
-use gossipstore_net::{AccountError, MailboxState, Membership, NewMember, Options, Secret, Slot};
+use gossipstore_net::{AccountError, LockOutOptions, MailboxState, Membership, NewMember, Options, Secret, Slot};
 
 use super::{World, client::Flow, oracle::Promise};
 use crate::device::address_of;
@@ -173,7 +173,16 @@ impl World {
         self.before_rekey(self.root.id(), force);
         let (store, root) = (self.handle(list), self.root.clone());
         Ok(self.start(list, async move {
-            let locked_out = store.account().lock_out(&root, resumes, force).await;
+            let locked_out = store
+                .account()
+                .lock_out(
+                    &root,
+                    resumes,
+                    LockOutOptions {
+                        skip_silent_relays: force,
+                    },
+                )
+                .await;
             locked_out.map(|()| store.generation())
         }))
     }
@@ -185,7 +194,16 @@ impl World {
         let node = self.open_entry(client, slot, false)?;
         self.before_rekey(self.handle(node).store(), force);
         let members = self.handle(node).members();
-        let rekey = self.call(node, async move { members.lock_out(&authority, force).await })?;
+        let rekey = self.call(node, async move {
+            members
+                .lock_out(
+                    &authority,
+                    LockOutOptions {
+                        skip_silent_relays: force,
+                    },
+                )
+                .await
+        })?;
         let is_for_account = rekey.generation() == self.handle(list).generation();
         self.check(
             is_for_account,

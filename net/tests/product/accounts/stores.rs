@@ -8,7 +8,10 @@ use gossipstore_core::{
     mutation::Mutation,
     testing::put,
 };
-use gossipstore_net::{Access, Invitation, InviteOptions, MemberRole, Membership, NewMember, Options, Secret, Slot};
+use gossipstore_net::{
+    Access, ChangeOptions, Invitation, InviteOptions, MemberRole, Membership, NewMember, Options, RemoveOptions,
+    Secret, Slot,
+};
 
 use super::{World, client::Flow, oracle::Write};
 use crate::network::SECOND;
@@ -138,7 +141,7 @@ impl World {
         let prepared = self.call(old, async move {
             store.transact(vec![put("adopted canary", "canary")]).await?;
             if rekeys {
-                store.members().compact(true).await
+                store.members().compact(ChangeOptions { force: true }).await
             } else {
                 Ok(())
             }
@@ -209,8 +212,8 @@ impl World {
             let members = self.handle(owner).members();
             self.call(owner, async move {
                 match role {
-                    Some(role) => members.set_role(id, role, false).await,
-                    None => members.remove(vec![id], false, false).await,
+                    Some(role) => members.set_role(id, role, ChangeOptions::default()).await,
+                    None => members.remove(vec![id], RemoveOptions::default()).await,
                 }
             })?;
         }

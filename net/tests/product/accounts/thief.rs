@@ -11,7 +11,7 @@ use gossipstore_core::{
     membership::{Log, Names, OperationId},
     testing::put,
 };
-use gossipstore_net::{Invitation, MemberRole, Options, Secret, storage::Storage as _};
+use gossipstore_net::{Invitation, LeaveOptions, MemberRole, Options, RemoveOptions, Secret, storage::Storage as _};
 
 use super::{
     World,
@@ -154,8 +154,19 @@ impl World {
             let _ = store.clear().await;
             let _ = store.transact(vec![put("stolen", "stolen")]).await;
             match guest {
-                Some(guest) => store.members().remove(vec![MemberId::of(&guest)], false, true).await,
-                None => store.members().leave(true).await,
+                Some(guest) => {
+                    store
+                        .members()
+                        .remove(
+                            vec![MemberId::of(&guest)],
+                            RemoveOptions {
+                                purge: false,
+                                force: true,
+                            },
+                        )
+                        .await
+                }
+                None => store.members().leave(LeaveOptions { discard: true }).await,
             }
         });
     }

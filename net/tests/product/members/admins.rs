@@ -7,7 +7,7 @@ use gossipstore_core::{
     membership::{Identity, Invitation, Role, Secret},
     roster::Roster,
 };
-use gossipstore_net::{InviteOptions, Options};
+use gossipstore_net::{ChangeOptions, InviteOptions, LeaveOptions, Options, RemoveOptions, RevokeOptions};
 
 use super::{Checked, DEVICES_MAX, World, calls::Call, check};
 
@@ -132,14 +132,62 @@ impl World {
         let asked = call.clone();
         let result = self.call(at, async move {
             match asked {
-                Call::SetRole(member, role) => members.set_role(MemberId::of(&member), role.into(), true).await,
-                Call::Remove(all) => members.remove(ids(all), false, true).await,
-                Call::Purge(all) => members.remove(ids(all), true, true).await,
-                Call::Revoke(id) => members.revoke(&id.to_string(), false, true).await,
-                Call::Ban(id) => members.revoke(&id.to_string(), true, true).await,
-                Call::Leave => members.leave(true).await,
-                Call::Rekey => members.compact(true).await,
-                Call::HandOver(member) => members.hand_over(MemberId::of(&member), true).await,
+                Call::SetRole(member, role) => {
+                    members
+                        .set_role(MemberId::of(&member), role.into(), ChangeOptions { force: true })
+                        .await
+                }
+                Call::Remove(all) => {
+                    members
+                        .remove(
+                            ids(all),
+                            RemoveOptions {
+                                purge: false,
+                                force: true,
+                            },
+                        )
+                        .await
+                }
+                Call::Purge(all) => {
+                    members
+                        .remove(
+                            ids(all),
+                            RemoveOptions {
+                                purge: true,
+                                force: true,
+                            },
+                        )
+                        .await
+                }
+                Call::Revoke(id) => {
+                    members
+                        .revoke(
+                            &id.to_string(),
+                            RevokeOptions {
+                                remove_members: false,
+                                force: true,
+                            },
+                        )
+                        .await
+                }
+                Call::Ban(id) => {
+                    members
+                        .revoke(
+                            &id.to_string(),
+                            RevokeOptions {
+                                remove_members: true,
+                                force: true,
+                            },
+                        )
+                        .await
+                }
+                Call::Leave => members.leave(LeaveOptions { discard: true }).await,
+                Call::Rekey => members.compact(ChangeOptions { force: true }).await,
+                Call::HandOver(member) => {
+                    members
+                        .hand_over(MemberId::of(&member), ChangeOptions { force: true })
+                        .await
+                }
                 Call::KeepReturned => members.keep_returned().await,
                 Call::Invite => unreachable!(),
             }

@@ -6,8 +6,8 @@ import { Form, PhraseField } from '../ui/form';
 export function LockOut({ account, resume }: { account: Account; resume?: boolean }) {
   const [isDone, setDone] = useState(false);
 
-  async function lockOut(phrase: string, force: boolean) {
-    const { failed } = await account.signOutOthers({ phrase, resume, force });
+  async function lockOut(phrase: string, skipSilentRelays: boolean) {
+    const { failed } = await account.signOutOthers({ phrase, resume, skipSilentRelays });
     if (failed.length > 0) throw failed[0].error;
     setDone(true);
   }
