@@ -186,6 +186,9 @@ pub(crate) enum Command {
         #[arg(long)]
         allow_partial: bool,
     },
+    /// Gives the mailbox at each relay all writes and files, and fails unless all are complete. To
+    /// move a store, name the old and the new relay with --relay.
+    FillMailboxes,
     /// Prints members, relays, mailboxes and storage as JSON.
     Status,
 }

@@ -95,6 +95,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             }
             writeln!(io::stdout(), "{}", store.membership().to_text())?;
         }
+        Command::FillMailboxes => member.fill_mailboxes(None).await?,
         Command::Members(command) => members::execute(command, member).await?,
         Command::Get { key } => {
             member.sync().await?;

@@ -262,6 +262,15 @@ impl Member {
         shut_out(&self.store.status()).map_or(Ok(()), |reason| Err(reason.into()))
     }
 
+    /// Completes the copies at `relays`, by default at all. Each request has a timeout of its own.
+    pub(crate) async fn fill_mailboxes(&self, relays: Option<Vec<String>>) -> Result<()> {
+        let mailboxes = self
+            .mailboxes
+            .as_ref()
+            .ok_or("--no-mailbox leaves no mailbox to fill")?;
+        Ok(mailboxes.fill(relays).await?)
+    }
+
     /// Waits until a relay or a writer knows that this member has left.
     pub(crate) async fn sync_leave(&self) -> Result<()> {
         let Some(timeout) = self.timeout else { return Ok(()) };

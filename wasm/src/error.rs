@@ -11,7 +11,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{
     AccountError, ImportError, MemberError, MembersError, OpenError, StoreError,
-    mailbox::{EraseError, HttpError},
+    mailbox::{EraseError, FillError, HttpError},
     storage::StorageError,
 };
 use serde::Serialize;
@@ -201,6 +201,19 @@ impl From<MembersError> for Failure {
             MembersError::Invitation(error) => return error.into(),
             MembersError::Store(error) => return error.into(),
             _ => return Self::internal(error),
+        };
+        Self {
+            code,
+            message: error.to_string(),
+        }
+    }
+}
+
+impl From<FillError> for Failure {
+    fn from(error: FillError) -> Self {
+        let code = match error {
+            FillError::NotAWriter => "NotAllowed",
+            FillError::NoRelays | FillError::Incomplete { .. } => "MailboxUnreachable",
         };
         Self {
             code,

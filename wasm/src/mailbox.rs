@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use gossipstore_net::{
-    mailbox::{HttpClient, HttpError, Mailboxes, Referrals},
+    mailbox::{FillError, HttpClient, HttpError, Mailboxes, Referrals},
     storage::Pending,
 };
 use js_sys::{Array, Function, Promise, Reflect, Uint8Array};
@@ -47,6 +47,17 @@ impl WasmStore {
             if let Some(mailboxes) = mailboxes {
                 mailboxes.flush().await;
             }
+            Ok(JsValue::UNDEFINED)
+        })
+    }
+
+    /// Gives each mailbox all that it lacks. Rejects unless those of `relays` are complete then, by
+    /// default all.
+    #[wasm_bindgen(js_name = fillMailboxes)]
+    pub fn fill_mailboxes(&self, relays: Option<Vec<String>>) -> Promise {
+        let mailboxes = self.mailboxes.get().cloned();
+        promise(async move {
+            mailboxes.ok_or(FillError::NoRelays)?.fill(relays).await?;
             Ok(JsValue::UNDEFINED)
         })
     }

@@ -5,7 +5,7 @@
  */
 
 import { asyncDispose } from './built-in.js';
-import { checkFile, checkFlag, checkFunction, checkOptions, invalidOptions } from './check.js';
+import { checkFile, checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from './check.js';
 import { seedOrderKeys } from './collections/between.js';
 import type { Collection } from './collections/collection.js';
 import { untilCopied } from './collections/copies.js';
@@ -59,6 +59,7 @@ import {
   type OpenOptions,
 } from './options.js';
 import type { CollectionsOf, FieldsOf, IfUntyped, InputOf, KeysOf, Schema, ValueUnder } from './schema-types.js';
+import { fillMailboxes } from './storage/fill.js';
 import { forget } from './storage/forget.js';
 import { allNamesIn, type ListedStore, type ListOptions, list } from './storage/list.js';
 import { rescue } from './storage/rescue.js';
@@ -485,6 +486,19 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   /** Ends `disconnect`. It does not wait for members; `synced` does. */
   async reconnect(): Promise<void> {
     await this.internals.scheduler.call({ call: 'setDisconnected', disconnected: false });
+  }
+
+  /**
+   * Reads all mailboxes of the store, and gives each the writes and files that it lacks. When it
+   * resolves, any of the relays alone can serve the store. So to move a store, open it with the old
+   * and the new relay, and call this. `status.mailboxes` shows the progress.
+   *
+   * Rejects with `MailboxUnreachable` if a relay cannot be read or written, and with `NotAllowed`
+   * for a reader. Calling it again resumes the copy. `signal` ends only the wait.
+   */
+  async fillMailboxes(options?: { signal?: AbortSignal | undefined }): Promise<void> {
+    const signal = checkSignal('fillMailboxes', checkOptions('fillMailboxes', options, ['signal']).signal);
+    await fillMailboxes(this.internals, signal);
   }
 
   /**

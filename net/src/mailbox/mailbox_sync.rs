@@ -182,13 +182,23 @@ impl MailboxSync {
             .collect()
     }
 
+    /// Lets the chosen copies forget what they know of their mailboxes, and read them at once.
+    pub(super) fn visit_anew(&mut self, is_chosen: fn(&RelayCopy) -> bool) {
+        let now = self.store.now();
+        self.erasure.take_if(|erasure| erasure.has_ended);
+        let chosen = self.copies.iter_mut().filter(|copy| is_chosen(copy));
+        chosen.for_each(|copy| copy.restart(now));
+        self.report();
+        self.waker.wake_by_ref();
+    }
+
     /// Ends all uploads.
     pub(super) fn begin_erasure(&mut self) {
         self.erasure = Some(Erasure {
             began_at: Progress::of(&self.store),
             has_ended: false,
         });
-        self.restart(self.store.now());
+        self.visit_anew(|_| true);
     }
 
     /// Lets the next own write or change of the log be uploaded again.
@@ -205,11 +215,6 @@ impl MailboxSync {
 
     fn is_paused(&self) -> bool {
         self.erasure.is_some() || !self.settings.is_online()
-    }
-
-    fn restart(&mut self, now: Timestamp) {
-        self.copies.iter_mut().for_each(|copy| copy.restart(now));
-        self.report();
     }
 
     /// Gives each relay of the options and each referred one a copy, and drops all others.
@@ -311,7 +316,7 @@ impl MailboxSync {
         let before = std::mem::replace(&mut self.rights, rights);
         if self.rights.ticket != before.ticket || before.is_signed_out && !self.rights.is_signed_out {
             // The key packs and the refusals of earlier visits were for other keys.
-            self.restart(now);
+            self.visit_anew(|_| true);
         }
         let has_no_links = is_visitor || self.copies.iter().all(|copy| copy.socket == Socket::Lost);
         let awaits_writer = matches!(

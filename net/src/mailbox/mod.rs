@@ -9,6 +9,7 @@
 
 mod client;
 mod files;
+mod fill;
 mod http_client;
 mod line;
 mod listing;
@@ -38,13 +39,14 @@ use gossipstore_core::{membership::Role, ordered::OrderedSet, replica::Input, ro
 #[cfg(not(target_arch = "wasm32"))]
 pub use self::native_http_client::NativeHttpClient;
 pub use self::{
+    fill::FillError,
     http_client::{HttpClient, HttpError},
     referrals::Referrals,
 };
 use self::{mailbox_sync::MailboxSync, sync_error::SyncError};
 use crate::{
     replica::{SharedReplica, events::WatchedPrefixes, mailboxes::Mailbox as _},
-    status::{MailboxState, Status},
+    status::{MailboxState, MailboxStatus, Status},
 };
 
 /// The copies of one store at its relays. Cheap to clone.
@@ -100,26 +102,24 @@ impl Mailboxes {
         poll_fn(|cx| self.lock().poll(cx)).await;
     }
 
-    /// Uploads without the usual delay. Resolves when each copy is complete or has failed; the
-    /// status tells which. [`Self::run`] must be running.
-    pub async fn flush(&self) {
+    /// Uploads without the usual delay. Returns the status when each copy is complete or has failed,
+    /// or when the store is closed. [`Self::run`] must be running.
+    pub async fn flush(&self) -> Status {
         let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
-        let is_busy = |state| matches!(state, MailboxState::Reading | MailboxState::Saving);
-        let has_work = |Status {
-                            mailboxes,
-                            files,
-                            access,
-                            ..
-                        }: Status| {
-            let has_files = files.pending > 0 && files.problem.is_none() && access.is_writer();
-            mailboxes
-                .iter()
-                .any(|mailbox| is_busy(mailbox.state) || has_files && mailbox.state == MailboxState::Saved)
-        };
-        while has_work(self.store.status()) {
+        loop {
+            let status = self.store.status();
+            let has_files = status.files.pending > 0 && status.files.problem.is_none() && status.access.is_writer();
+            let has_work = |mailbox: &MailboxStatus| match mailbox.state {
+                MailboxState::Reading | MailboxState::Saving => true,
+                MailboxState::Saved => has_files,
+                MailboxState::Waiting => false,
+            };
+            if !status.mailboxes.iter().any(has_work) {
+                return status;
+            }
             self.lock().request_flush();
             if events.next().await.is_none() {
-                return;
+                return status;
             }
         }
     }

@@ -193,6 +193,11 @@ impl RelayCopy {
         }
     }
 
+    /// Returns whether the last visit has failed.
+    pub(super) fn has_failed(&self) -> bool {
+        self.work.error.is_some() || self.reach.error().is_some()
+    }
+
     /// Returns whether the mailbox works.
     pub(super) fn accepts_uploads(&self) -> bool {
         self.work.packs.is_some() && self.mailbox.client().is_some_and(|client| client.is_writer())
@@ -200,8 +205,8 @@ impl RelayCopy {
 
     /// Returns whether new links still wait for the log of this relay.
     pub(super) fn is_awaited(&mut self, now: Timestamp) -> bool {
-        let has_failed = self.work.error.is_some() || self.reach.error().is_some() || !self.mailbox.exists();
-        let has_answered = has_failed
+        let has_no_log = self.has_failed() || !self.mailbox.exists();
+        let has_answered = has_no_log
             || self
                 .mailbox
                 .client()

@@ -262,6 +262,8 @@ export class LocalHost implements StoreHost {
         if (!request.disconnected) running.relays.tokens?.refresh();
         // Not throttled: the next leader takes it from the status of its tab.
         return running.status.reportNow();
+      case 'fillMailboxes':
+        return store.fillMailboxes(request.relays);
       case 'eraseMailbox':
         return store.eraseMailboxes(request.discard);
       case 'close':

@@ -1,4 +1,5 @@
 /** A file as a value. The rules are in `core/src/files`. */
+import { unlessAborted } from '../abort.js';
 import { checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../check.js';
 
 /** The length of each chunk but the last, in bytes (`CHUNK_BYTES` in core). */
@@ -203,15 +204,4 @@ function inertType(type: string): string {
   const [essence = '', ...parameters] = type.toLowerCase().split(/\s*;\s*/);
   if (!INERT_TYPE.test(essence)) return 'application/octet-stream';
   return [essence, ...parameters.filter((parameter) => /^\w+=[\w.-]+$/.test(parameter))].join(';');
-}
-
-/** Returns a promise that also rejects when a signal aborts. */
-function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (!signal) return promise;
-  return new Promise((resolve, reject) => {
-    const abort = () => reject(signal.reason);
-    if (signal.aborted) abort();
-    signal.addEventListener('abort', abort);
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
-  });
 }

@@ -1,0 +1,86 @@
+//! Copies a store to all its mailboxes, and proves that each copy is complete. That is how a store
+//! moves to another relay.
+
+use std::{error::Error, fmt};
+
+use super::{Mailboxes, relay_copy::RelayCopy};
+use crate::status::{Access, MailboxState, Status};
+
+const STRANDED: &str = "it has writes only from a removed member; wait for a writer that has them, or accept them";
+
+/// Why a mailbox may lack a part of the store. The others are filled all the same.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FillError {
+    /// This member may not upload.
+    NotAWriter,
+    /// The store has no relays.
+    NoRelays,
+    /// A mailbox could not be read or written.
+    Incomplete {
+        /// The address of its relay.
+        relay: String,
+        /// The cause, in English.
+        reason: String,
+    },
+}
+
+impl Mailboxes {
+    /// Reads all mailboxes anew, and gives each the writes and files that it lacks. When it returns,
+    /// each of `relays` has all that this device and the others of them have. Without `relays`,
+    /// those of the options count. [`Self::run`] must be running.
+    ///
+    /// # Errors
+    /// Fails if this member is no writer, and if one of these relays cannot be read or written.
+    pub async fn fill(&self, relays: Option<Vec<String>>) -> Result<(), FillError> {
+        let relays = relays.unwrap_or_else(|| self.store.configured_relays());
+        self.lock().visit_anew(|_| true);
+        self.flush().await;
+        // A new relay denies a new device, until that has got the membership log from the old one.
+        self.lock().visit_anew(RelayCopy::has_failed);
+        let status = self.flush().await;
+        if matches!(status.access, Access::Reader | Access::Left | Access::Removed) {
+            return Err(FillError::NotAWriter);
+        }
+        // If the store has not arrived, its data may be at a relay that the caller has not named.
+        let unread = status
+            .mailboxes
+            .iter()
+            .filter(|_| !status.arrived)
+            .map(|mailbox| &mailbox.relay);
+        for relay in relays.iter().chain(unread) {
+            if let Some(reason) = problem_of(relay, &status) {
+                return Err(FillError::Incomplete {
+                    relay: relay.clone(),
+                    reason: reason.into(),
+                });
+            }
+        }
+        (!relays.is_empty()).then_some(()).ok_or(FillError::NoRelays)
+    }
+}
+
+fn problem_of<'a>(relay: &str, status: &'a Status) -> Option<&'a str> {
+    match status.mailboxes.iter().find(|mailbox| mailbox.relay == relay) {
+        None => Some("it keeps no mailboxes, or the store is open without it"),
+        Some(mailbox) if mailbox.has_stranded_writes => Some(STRANDED),
+        Some(mailbox) if mailbox.state == MailboxState::Saved => None,
+        Some(mailbox) => Some(mailbox.error.as_deref().unwrap_or("the store is closed")),
+    }
+}
+
+impl fmt::Display for FillError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotAWriter => f.write_str("only a writer can fill mailboxes; ask one to do it"),
+            Self::NoRelays => f.write_str("the store has no mailboxes; open it with relays, and with their mailboxes"),
+            Self::Incomplete { relay, reason } => {
+                write!(
+                    f,
+                    "the mailbox at {relay} is not complete: {reason}; mend that, and try again"
+                )
+            }
+        }
+    }
+}
+
+impl Error for FillError {}
