@@ -106,6 +106,11 @@ pub(crate) struct AccountArguments {
     /// In place of a phrase: the 32 bytes that an app's login keeps, in hexadecimal.
     #[arg(long, env = "GOSSIPSTORE_SECRET", hide_env_values = true, conflicts_with = "phrase")]
     pub(crate) secret: Option<String>,
+
+    /// Copies all stores to each relay of the account, and ends. It fails unless all copies are
+    /// complete. To move an account, name the old and the new relay with --relay.
+    #[arg(long)]
+    pub(crate) fill_mailboxes: bool,
 }
 
 #[derive(Subcommand)]

@@ -66,8 +66,8 @@ async fn run(mut arguments: Arguments) -> Result<ExitCode> {
         let mut device = account::Device::open(&arguments, account).await?;
         let outcome = tokio::select! {
             biased;
-            Ok(()) = stop_signal() => Ok(()),
-            outcome = device.replicate() => outcome,
+            Ok(()) = stop_signal() => if account.fill_mailboxes { Err("interrupted".into()) } else { Ok(()) },
+            outcome = device.run(account) => outcome,
         };
         device.close().await;
         return outcome.map(|()| ExitCode::SUCCESS);

@@ -64,7 +64,7 @@ pub mod storage;
 mod transport;
 mod validated_options;
 
-pub use account::{Account, AccountError, AccountStore, NewMember};
+pub use account::{Account, AccountError, AccountStore, FirstSignIn, NewMember, Sighting};
 pub use endpoint::Endpoints;
 pub use error::{ImportError, OpenError, StoreError};
 pub use files::{FileWriter, Files};
@@ -77,7 +77,8 @@ pub use gossipstore_core::{
 pub use handle::{Exported, Handle, RestoreOptions};
 pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole, WaitingInfo};
 pub use members::{
-    ChangeOptions, InviteOptions, LeaveOptions, LockOutOptions, Members, MembersError, RemoveOptions, RevokeOptions,
+    ChangeOptions, InviteOptions, LeaveOptions, ListedMember, LockOutOptions, Members, MembersError, RemoveOptions,
+    RevokeOptions,
 };
 pub use node::Node;
 pub use open::{Opening, Summary, open, open_simulated, open_stored, summarize};

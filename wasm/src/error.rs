@@ -195,7 +195,9 @@ impl From<MembersError> for Failure {
             MembersError::Refused(MemberError::KeysFromFuture) => "WrongClock",
             MembersError::NotAccepted => "AwaitingApproval",
             MembersError::Refused(_) => "InvalidOptions",
-            MembersError::MailboxUnreachable { .. } | MembersError::NoWriterLinked => "MailboxUnreachable",
+            MembersError::MailboxUnreachable { .. } | MembersError::MembersLost | MembersError::NoWriterLinked => {
+                "MailboxUnreachable"
+            }
             MembersError::UnsavedWrites => "UnsavedWrites",
             MembersError::Setup(error) => return error.into(),
             MembersError::Invitation(error) => return error.into(),
@@ -226,6 +228,7 @@ impl From<AccountError> for Failure {
     fn from(error: AccountError) -> Self {
         let code = match error {
             AccountError::NoSuchAccount | AccountError::WrongRoot => "NoSuchAccount",
+            AccountError::Unreachable(_) => "MailboxUnreachable",
             AccountError::NoSuchEntry => "NoSuchStore",
             AccountError::AlreadyAdopted => "NotAllowed",
             AccountError::Members(error) => return error.into(),

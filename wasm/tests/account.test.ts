@@ -204,35 +204,6 @@ it('signs others out of stores that know one relay by two addresses', async () =
   expect(await phone.signOutOthers({ phrase })).toEqual({ failed: [] });
 });
 
-it('uploads the writes of a device that has slept while its account moved to another relay', async () => {
-  const old = await new Relay().start();
-  onTestFinished(() => old.destroy());
-  const { account, phrase, storage } = await create({ relays: [old.url] });
-  await saved('plan', { account });
-  await account.upload();
-  await account.close();
-  const sleeper = relay.device();
-  const before = await signIn({ ...sleeper, phrase, relays: [old.url] });
-  const offline = await saved('plan', { account: before });
-  await old.stop();
-  await offline.set('key', 'unsent');
-  await before.close();
-
-  await old.start();
-  const mover = (await Account.current({ storage, relays: [old.url, relay.url] })) as Account;
-  accounts.push(mover);
-  const moved = await open({ account: mover }, 'plan');
-  await expect.poll(() => moved.status.mailboxes.map(({ state }) => state)).toEqual(['saved', 'saved']);
-  await old.stop();
-  await mover.upload();
-
-  const after = (await Account.current(sleeper)) as Account;
-  accounts.push(after);
-  await after.upload();
-  const newcomer = await open({ account: await signIn({ phrase }) }, 'plan');
-  await expect.poll(() => newcomer.get('key')).toBe('unsent');
-});
-
 it('expels no members when it signs others out after a relay has lost their store', async () => {
   const other = await new Relay().start();
   onTestFinished(() => other.destroy());

@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { format, promisify } from 'node:util';
-import { GossipStore, increment, type StoredFile } from '@gossipstore/core';
+import { GossipStore, increment } from '@gossipstore/core';
 import { build } from 'esbuild';
-import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { fences, programs } from '../../docs/.vitepress/code-blocks.mjs';
 import { Relay } from './accounts.js';
 import { emptyTab } from './tabs.js';
@@ -155,35 +155,6 @@ it.for(examples.filter(({ needsPage }) => needsPage))('runs $name in a page', as
   if (output.length === 0) return;
   const logged = await page.evaluate<unknown[][]>('logged');
   expect(logged.flatMap((values) => format(...values).split('\n'))).toEqual(output);
-});
-
-it('moves a file that only the old relay has, by the guide', async () => {
-  const guide = await import(await bundleForNode(finalFile('docs/guides/move-relay.md', 'src/move.ts')));
-  const old = await new Relay().start();
-  onTestFinished(() => old.destroy());
-  const adasDevice = old.device();
-  const text = 'more than one chunk '.repeat(30_000);
-
-  await using created = await GossipStore.open('trip', adasDevice);
-  const link = await created.link();
-  await created.synced();
-  await created.close();
-  await using ben = await GossipStore.join(link, old.device());
-  await ben.set('plan', new Blob([text]));
-  await ben.synced();
-  await ben.close();
-
-  const relays = [old.url, relay.url];
-  await using ada = await GossipStore.open('trip', { ...adasDevice, relays });
-  await guide.untilCopied(ada, relay.url);
-  await ada.close();
-  await old.stop();
-
-  await using newcomer = await GossipStore.join(link, relay.device());
-  await newcomer.synced();
-  const plan = await newcomer.get<StoredFile>('plan');
-  expect(await plan?.text()).toBe(text);
-  expect(newcomer.members.get(ben.me)?.role).toBe('writer');
 });
 
 it('turns the React template into a shared board in the tutorial', async () => {

@@ -1,7 +1,7 @@
 //! The entry of one store in the list of an account.
 //!
 //! ```text
-//! entry = generation, seconds since 1970, length, name, length, membership,
+//! entry = generation, seconds since 1970, follows (1), length, name, length, membership,
 //!         the member's seed, sealed to the recovery key by HPKE (80)
 //! ```
 //!
@@ -35,26 +35,34 @@ pub type Slot = OperationId;
 pub struct Entry {
     /// Its name in the list.
     pub slot: Slot,
-    /// The name under which it was added.
-    pub name: String,
-    /// When it was added, in seconds since 1970.
-    pub added: u64,
+    /// The facts that the adding device has chosen.
+    pub head: EntryHead,
     /// The generation of the account at that time. Devices of older ones never had its keys.
     pub generation: u64,
     membership: Membership,
     note: Note,
 }
 
+/// The facts of an entry beside its member.
+#[derive(Clone, Debug)]
+pub struct EntryHead {
+    /// The name under which it was added.
+    pub name: String,
+    /// When it was added, in seconds since 1970.
+    pub added: u64,
+    /// Whether it was at a relay of the account then. Such a store moves with the account.
+    pub follows_account: bool,
+}
+
 impl Entry {
     /// Returns the sealed note that adds a member to an account. `member` are its present keys, and
     /// `ephemeral` must be random. `None` if `account` is no account, or `member` is in one.
     pub fn seal(
-        name: &str,
+        head: &EntryHead,
         membership: &Membership,
         member: &Keys,
         account: &Keys,
         ephemeral: &[u8; 32],
-        seconds: u64,
     ) -> Option<Vec<u8>> {
         let mut delegation = member.delegation().clone();
         delegation.add_seed(member.generation(), member.present_seed());
@@ -65,8 +73,9 @@ impl Entry {
         let delegated = Zeroizing::new(delegated.encode());
         let mut out = Zeroizing::new(Vec::new());
         out.varint(account.generation());
-        out.varint(seconds);
-        out.text(name);
+        out.varint(head.added);
+        out.byte(head.follows_account.into());
+        out.text(&head.name);
         out.varint(delegated.len() as u64);
         out.put(&delegated);
         let recovery = account.delegation().recovery.as_ref()?;
@@ -80,15 +89,17 @@ impl Entry {
         let mut reader = Reader::new(&note.contents);
         // A claim to a later generation would keep a lock-out away, once the note is renewed.
         let generation = reader.varint().ok().filter(|claimed| *claimed <= note.generation)?;
-        let added = reader.varint().ok()?;
-        let name = reader.text(usize::MAX).ok()?.into();
+        let head = EntryHead {
+            added: reader.varint().ok()?,
+            follows_account: reader.byte().ok()? == 1,
+            name: reader.text(usize::MAX).ok()?.into(),
+        };
         let length = reader.length("membership", usize::MAX).ok()?;
         let membership = Membership::decode(reader.take(length).ok()?).ok()?;
         let is_valid = membership.delegation().is_some_and(|keys| !keys.is_of_account());
         (is_valid && reader.rest().len() == SEALED_SEED_BYTES).then(|| Self {
             slot: OperationId(derive(&note.contents, b"gossipstore 1 slot")),
-            name,
-            added,
+            head,
             generation,
             membership,
             note,
@@ -102,6 +113,11 @@ impl Entry {
             true => Some(Note::marker(&account.at(note.generation)?)),
             false => Some(note::seal(&Self::read(note)?.note.contents, account)),
         }
+    }
+
+    /// Returns the relays that the store had when it was added.
+    pub fn relays(&self) -> &[String] {
+        &self.membership.relays
     }
 
     /// Returns the generation of the member's keys when it was added. Only an adopted member can

@@ -10,6 +10,6 @@ mod entry;
 mod note;
 mod root;
 
-pub use entry::{Entry, Slot};
+pub use entry::{Entry, EntryHead, Slot};
 pub use note::Note;
 pub use root::Root;

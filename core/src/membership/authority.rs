@@ -19,7 +19,7 @@ pub struct Authority {
     /// The seed of the member of the account's own store.
     pub(crate) account: Secret,
     /// The generation to which a lock-out moves the member.
-    pub(crate) generation: u64,
+    pub generation: u64,
 }
 
 impl Authority {

@@ -2,7 +2,7 @@
 //! because a phrase has to find its stores years later.
 
 use gossipstore_core::{
-    account::{Entry, Note, Root},
+    account::{Entry, EntryHead, Note, Root},
     disk::RecordCipher,
     membership::{Keys, Log, Membership, Secret},
     mutation::Mutated,
@@ -37,7 +37,12 @@ impl Story {
             relays: ["wss://relay.example.org".into()].into(),
             ..Membership::of_owner(Secret::new([1; 32]), "list")
         };
-        let note = Entry::seal("list", &owner, &owner.keys(), list.keys(), &[2; 32], TODAY).unwrap();
+        let head = EntryHead {
+            name: "list".into(),
+            added: TODAY,
+            follows_account: true,
+        };
+        let note = Entry::seal(&head, &owner, &owner.keys(), list.keys(), &[2; 32]).unwrap();
         let entry = Entry::read(Note::open(&note, list.keys()).unwrap()).unwrap();
         let first = entry.membership(list.keys(), None, Mutated::default());
         let mut store = Roster::open(first, &[], None, NOW).unwrap();

@@ -12,6 +12,8 @@ use crate::{error::StoreError, members::MembersError};
 pub enum AccountError {
     /// All relays have answered, and none has an account with this root. Nothing was created.
     NoSuchAccount,
+    /// A first sign-in cannot use a mailbox, for this reason.
+    Unreachable(String),
     /// The root is that of another account. Nothing was changed.
     WrongRoot,
     /// The account has no such store, or its entry is forged. Nothing was changed.
@@ -31,6 +33,9 @@ impl fmt::Display for AccountError {
             Self::WrongRoot => "the phrase, passkey or secret is not that of this account; check it",
             Self::NoSuchEntry => "the account has no such store, or a thief has forged its entry; hide it",
             Self::AlreadyAdopted => "the store belongs to an account already; open it with that account",
+            Self::Unreachable(reason) => {
+                return write!(f, "a relay cannot be used ({reason}); mend that, and try again");
+            }
             Self::Members(error) => return error.fmt(f),
         })
     }

@@ -1,30 +1,35 @@
 //! The store of an account (PROTOCOL.md, section 13). `gossipstore_core::account` has the formats.
-//! This module adds what takes time: the mailboxes and the disk.
+//! This module has the rules that need the mailboxes and the disk. The package, the command line
+//! and the simulator all call it.
 //!
 //! The log of that store lists the person's stores, because a thief can delete keys but no notes.
-//! Its keys hold only what a lock-out can make again:
+//! Its keys hold only what the devices can make again:
 //!
 //! ```text
 //! rekey/<slot>/<generation>   the rekey of a listed member, once its mailboxes have it
 //! note/<generation>/<nonce>   a note for which the log had no room
+//! relays/<slot>               further relays that have had the store, one in each line
+//! shared/<slot>               present while the store has other members
 //! ```
 
 mod error;
+mod relays;
+mod sign_in;
 
 use std::sync::Arc;
 
 use gossipstore_core::{
-    account::{Entry, Note, Root, Slot},
-    membership::{Authority, Invitation, Keys, Membership, Operation, OperationId, Secret, read_operations},
+    account::{Entry, EntryHead, Note, Root, Slot},
+    membership::{Invitation, Keys, Membership, Operation, OperationId, Secret, read_operations},
     ordered::OrderedMap,
     replica::{Scan, Value, Write},
     roster::{Change, MemberError},
 };
 
-pub use self::error::AccountError;
+pub use self::{error::AccountError, relays::Sighting, sign_in::FirstSignIn};
 use crate::{
     handle::Handle,
-    members::{LockOutOptions, MembersError},
+    members::{ListedMember, LockOutOptions, MembersError},
     replica::SharedReplica,
     transport::address,
 };
@@ -53,6 +58,12 @@ pub struct AccountStore {
     pub is_exposed: bool,
     /// Opens it; see [`Options::membership`](crate::Options::membership).
     pub membership: Membership,
+    /// The relays to open it with: those of its entry, those that have had it since, and for a
+    /// store at the account's relays their present ones.
+    pub relays: Vec<String>,
+    /// Whether the account has moved since the store was added. A device that has the store then
+    /// needs [`Self::relays`], too, in place of those that it remembers.
+    pub has_moved: bool,
 }
 
 /// The member that [`Account::add`] lists.
@@ -88,7 +99,9 @@ impl Account {
         let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
         // Any note counts, because a thief's notes can displace the markers from the log.
         if !self.is_complete() {
-            reading.require_all(None)?;
+            reading
+                .require_all(None)
+                .map_err(|_| AccountError::Unreachable(reading.reason))?;
             creates.then_some(()).ok_or(AccountError::NoSuchAccount)?;
         }
         Ok(root.sign_in(&log, [].into_iter()))
@@ -123,19 +136,25 @@ impl Account {
         // A full disk must not hide the list. The next call tries again.
         let _ = self.repeat_lost_notes().await;
         let (entries, keys) = (self.entries().await?, self.keys());
+        let own = self.store.configured_relays();
         let mut stores = OrderedMap::new();
         for entry in entries.values() {
             let generation = keys.generation();
             let stored = self.handle.get(&rekey_key(entry.slot, generation)).await?;
             let rekey = stored.and_then(|bytes| read_operations(&bytes).ok()?.pop());
             let rekey = rekey.filter(|rekey| entry.is_rekey(rekey, generation));
+            let relays = self.relays_of(entry, &own).await?;
             let store = AccountStore {
                 slot: entry.slot,
-                name: entry.name.clone(),
+                name: entry.head.name.clone(),
                 is_exposed: entry.generation < generation && rekey.is_none(),
                 membership: entry.membership(&keys, rekey, self.store.mutated()),
+                has_moved: own
+                    .iter()
+                    .any(|relay| relays.contains(relay) && !entry.relays().contains(relay)),
+                relays,
             };
-            stores.insert((entry.added, entry.slot), store);
+            stores.insert((entry.head.added, entry.slot), store);
         }
         Ok(stores.values().cloned().collect())
     }
@@ -154,11 +173,16 @@ impl Account {
             NewMember::Invited(invitation) => (Membership::by_invitation(secret, *invitation), 0),
             NewMember::Adopted(membership, generation) => (*membership, generation),
         };
+        let own = self.store.configured_relays();
+        let head = EntryHead {
+            name: name.into(),
+            added: self.store.read_roster(|roster, now| roster.seconds(now)),
+            follows_account: relays.iter().any(|relay| own.contains(relay)),
+        };
         let membership = Membership { relays, ..membership };
         let keys = self.keys();
-        let seconds = self.store.read_roster(|roster, now| roster.seconds(now));
         let ephemeral = members.random_bytes()?;
-        let seal = |member: Keys| Entry::seal(name, &membership, &member, &keys, &ephemeral, seconds);
+        let seal = |member: Keys| Entry::seal(&head, &membership, &member, &keys, &ephemeral);
         let note = membership.keys().at(generation).and_then(seal);
         let note = note.ok_or(AccountError::AlreadyAdopted)?;
         let entry = Note::open(&note, &keys).and_then(Entry::read);
@@ -188,12 +212,16 @@ impl Account {
             }
         };
         if generation > 0 {
-            members.lock_out(&root.own_authority(generation), options).await?;
+            let owner = ListedMember {
+                authority: root.own_authority(generation),
+                is_shared: false,
+            };
+            members.lock_out(&owner, options).await?;
         }
         self.publish(Note::marker(&self.keys())).await
     }
 
-    /// Returns the authority over a listed member, for [`Members::lock_out`] and
+    /// Returns a listed member with the authority over it, for [`Members::lock_out`] and
     /// [`Members::hand_over_with`].
     ///
     /// [`Members::lock_out`]: crate::Members::lock_out
@@ -201,12 +229,18 @@ impl Account {
     ///
     /// # Errors
     /// Fails for another account's root, and if the entry is missing or forged.
-    pub async fn authority(&self, root: &Root, slot: Slot) -> Result<Authority, AccountError> {
+    pub async fn member(&self, root: &Root, slot: Slot) -> Result<ListedMember, AccountError> {
         self.check_root(root)?;
         self.check_signed_in()?;
         let entries = self.entries().await?;
         let authority = |entry| root.authority(entry, self.keys().generation());
-        entries.get(&slot).and_then(authority).ok_or(AccountError::NoSuchEntry)
+        Ok(ListedMember {
+            authority: entries
+                .get(&slot)
+                .and_then(authority)
+                .ok_or(AccountError::NoSuchEntry)?,
+            is_shared: self.is_shared(slot),
+        })
     }
 
     /// Records the result of [`Members::lock_out`](crate::Members::lock_out), so that the store is

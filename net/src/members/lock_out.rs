@@ -12,6 +12,15 @@ use gossipstore_core::{
 use super::{ChangeOptions, LockOutOptions, Members, MembersError};
 use crate::error::StoreError;
 
+/// A member of an account, with the power to replace its keys.
+#[derive(Clone, Debug)]
+pub struct ListedMember {
+    /// Signs its rekey or its handover.
+    pub authority: Authority,
+    /// Whether a device of the account has seen other members in its store.
+    pub is_shared: bool,
+}
+
 impl Members {
     /// Takes the keys that an account has now for this member; see
     /// [`Options::membership`](crate::Options::membership). Those of another member are left out.
@@ -31,13 +40,15 @@ impl Members {
     /// with the same authority completes it.
     ///
     /// # Errors
-    /// Fails if too few mailboxes answer, if the member is not accepted yet, or if it has the keys
-    /// of a later lock-out. The keys may be replaced on this device then.
+    /// Fails if too few mailboxes answer, if they have lost the other members, if the member is not
+    /// accepted yet, or if it has the keys of a later lock-out.
+    /// The keys may be replaced on this device then.
     pub async fn lock_out(
         &self,
-        authority: &Authority,
+        member: &ListedMember,
         options: LockOutOptions,
     ) -> Result<Arc<Operation>, MembersError> {
+        let authority = &member.authority;
         let change = Change::LockOut(authority.clone());
         let is_blind = self.store.mutated().is(Mutation::LockOutWithoutReading);
         if !is_blind {
@@ -52,25 +63,55 @@ impl Members {
             // No log would store the rekey, and the old keys would count once it is accepted.
             return Err(MembersError::NotAccepted);
         }
+        if member.is_shared && self.count() == 1 && !options.skip_silent_relays {
+            // The owner's new key would undo all invitations that its log lacks.
+            return Err(MembersError::MembersLost);
+        }
         let mut packs = Vec::new();
         if is_member && !is_blind {
             let reading = self.read_mailboxes(&change).await;
-            if !options.skip_silent_relays {
-                reading.require_for(options)?;
+            if let Err(error) = reading.require_for(options)
+                && !options.skip_silent_relays
+                && !self.is_overtaken(authority).await
+            {
+                return Err(error);
             }
             packs = reading.valid_packs();
         }
         self.commit(&change, &packs).await?;
-        let (rekey, is_logged) = self.store.read_roster(|roster, _| {
-            let rekey = roster.last_rekey().cloned();
-            let is_logged = rekey.as_ref().is_some_and(|rekey| roster.log().contains(&rekey.id));
-            (rekey, is_logged)
-        });
-        let rekey = rekey.ok_or(MembersError::NotAccepted)?;
-        if is_logged {
-            self.ask_for(Some(rekey.id)).await.require_for(options)?;
+        self.confirm_rekey(options).await
+    }
+
+    /// Returns whether another device has just made the same lock-out. A relay then refuses the
+    /// requests that this one has signed with the former key.
+    async fn is_overtaken(&self, authority: &Authority) -> bool {
+        self.ask_for(None).await;
+        let generation = self.logged_rekey().map(|rekey| rekey.generation());
+        generation == Some(authority.generation)
+    }
+
+    /// Returns the member's last rekey when enough mailboxes have it.
+    async fn confirm_rekey(&self, options: LockOutOptions) -> Result<Arc<Operation>, MembersError> {
+        while let Some(rekey) = self.logged_rekey() {
+            let confirmed = self.ask_for(Some(rekey.id)).await.require_for(options);
+            // Of two rekeys to one generation, the logs keep only one. That may be another device's.
+            let is_replaced = |next: Arc<Operation>| next.id != rekey.id && next.generation() == rekey.generation();
+            if confirmed.is_ok() || !self.logged_rekey().is_some_and(is_replaced) {
+                return confirmed.map(|()| rekey);
+            }
         }
-        Ok(rekey)
+        // No log stores the rekey of a former member.
+        let rekey = self.store.read_roster(|roster, _| roster.last_rekey().cloned());
+        rekey.ok_or(MembersError::NotAccepted)
+    }
+
+    fn logged_rekey(&self) -> Option<Arc<Operation>> {
+        self.store.read_roster(|roster, _| {
+            roster
+                .last_rekey()
+                .filter(|rekey| roster.log().contains(&rekey.id))
+                .cloned()
+        })
     }
 
     /// Like [`Self::hand_over`], for an owner that belongs to an account.

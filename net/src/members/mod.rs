@@ -16,6 +16,7 @@ use gossipstore_core::{
     time::Timestamp,
 };
 
+pub use self::lock_out::ListedMember;
 pub use self::options::{ChangeOptions, LeaveOptions, LockOutOptions, RemoveOptions, RevokeOptions};
 use crate::{
     error::{OpenError, StoreError, system_error},
@@ -62,6 +63,8 @@ pub enum MembersError {
         /// The option of this call that goes on without them, if it has one.
         option: Option<&'static str>,
     },
+    /// The store had other members, whom no mailbox shows now. Nothing was changed.
+    MembersLost,
     /// The store has no mailboxes, and none of its other writers is linked. Nothing was changed.
     NoWriterLinked,
     /// No mailbox knows the member yet, or it waits for an admin. Nothing was changed.
@@ -93,6 +96,18 @@ impl Members {
     /// [`NodeEvent::MembersChanged`](crate::NodeEvent::MembersChanged) reports changes.
     pub fn list(&self) -> MemberList {
         self.store.read_roster(MemberList::of)
+    }
+
+    /// Returns the number of members, without those who have left.
+    pub(crate) fn count(&self) -> usize {
+        self.store.read_roster(|roster, _| {
+            roster
+                .log()
+                .members()
+                .iter()
+                .filter(|member| member.role.is_some())
+                .count()
+        })
     }
 
     /// Returns an invitation for [`Options::join`](crate::Options::join): text for the fragment of
@@ -338,6 +353,9 @@ impl fmt::Display for MembersError {
                     write!(f, ", or pass `{option}` and lose the writes and changes of members that only it has")
                 })
             }
+            Self::MembersLost => f.write_str(
+                "the store had other members, whom no mailbox shows now, and who would lose their roles; resume after one of them was online, or pass `skipSilentRelays`",
+            ),
             Self::NoWriterLinked => f.write_str(
                 "the store has no mailbox and no other writer is online, so newcomers may be unknown here; try again later, or pass `force`",
             ),

@@ -15,7 +15,8 @@ use gossipstore_core::{
 
 use super::{LockOutOptions, Members, MembersError};
 use crate::{
-    replica::{events::WatchedPrefixes, mailboxes::Mailbox},
+    replica::{mailboxes::Mailbox, status::Condition},
+    status::Status,
     storage::Pending,
 };
 
@@ -80,8 +81,9 @@ impl Members {
     }
 
     async fn ask<T>(&self, question: &(dyn Fn(&dyn Mailbox) -> Pending<Result<T, String>> + Sync)) -> Reading<T> {
-        let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
-        while self.store.is_awaiting_token() && events.next().await.is_some() {}
+        self.store
+            .wait_until(&|_: &Status| !self.store.is_awaiting_token(), None)
+            .await;
         let mailboxes = self.store.mailboxes();
         // A relay that has failed earlier is tried again.
         let existing = || mailboxes.iter().filter(|mailbox| mailbox.exists());
@@ -116,11 +118,8 @@ impl Members {
 
     /// Waits until all own writes and files have a copy elsewhere.
     pub(super) async fn until_copied(&self) -> Result<(), MembersError> {
-        let is_copied = || {
-            let status = self.store.status();
-            status.pending == 0 && status.files.pending == 0
-        };
-        self.wait_until(is_copied, READING_TIMEOUT)
+        let is_copied = |status: &Status| status.pending == 0;
+        self.wait_until(&is_copied, READING_TIMEOUT)
             .await
             .then_some(())
             .ok_or(MembersError::UnsavedWrites)
@@ -129,7 +128,7 @@ impl Members {
     async fn check_informed(&self, reading: &Reading, impact: &Impact) -> Result<(), MembersError> {
         let vector = self.store.read(|replica| replica.vector().clone());
         let has_stranded = |member| reading.lists.iter().any(|list| list.has_stranded_of(member, &vector));
-        let has_asked_writer = || {
+        let has_asked_writer = |_: &Status| {
             self.has_heard_writer()
                 || self.store.read_roster(|roster, _| {
                     let writers = roster
@@ -147,7 +146,7 @@ impl Members {
             Err(MembersError::StrandedWrites)
         } else if impact.takes_right
             && reading.count == 0
-            && !self.wait_until(has_asked_writer, STRAGGLER_TIMEOUT).await
+            && !self.wait_until(&has_asked_writer, STRAGGLER_TIMEOUT).await
         {
             Err(MembersError::NoWriterLinked)
         } else {
@@ -160,14 +159,12 @@ impl Members {
     }
 
     /// Returns whether a condition has become true in time. Without a network, it does not wait.
-    async fn wait_until(&self, condition: impl Fn() -> bool, timeout: Duration) -> bool {
-        let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
-        let mut deadline = self.store.sleep(timeout);
-        while !condition()
-            && (self.has_heard_writer() || !self.store.relays().is_empty() && !self.store.is_disconnected())
-            && matches!(select(events.next(), &mut deadline).await, Either::Left((Some(_), _)))
-        {}
-        condition()
+    async fn wait_until(&self, condition: &dyn Condition, timeout: Duration) -> bool {
+        let is_alone = |status: &Status| !self.has_heard_writer() && (status.relays.is_empty() || status.disconnected);
+        self.store
+            .wait_until(&|status: &Status| condition(status) || is_alone(status), Some(timeout))
+            .await;
+        condition(&self.store.status())
     }
 }
 

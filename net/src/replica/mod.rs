@@ -21,7 +21,7 @@ mod preview;
 pub(crate) mod replays;
 mod roster;
 pub(crate) mod simulated_node;
-mod status;
+pub(crate) mod status;
 mod stored_stage;
 pub(crate) mod trace;
 mod waiters;

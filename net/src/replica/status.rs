@@ -1,7 +1,11 @@
 //! The status that callers see: links, relays, storage and refusals.
 
-use std::time::Duration;
+use std::{future::pending, time::Duration};
 
+use futures::{
+    StreamExt as _,
+    future::{Either, select},
+};
 use gossipstore_core::{
     id::Peer,
     mutation::Mutation,
@@ -13,9 +17,10 @@ use libp2p::PeerId;
 use super::{SharedReplica, State};
 use crate::{
     member_list::MemberRole,
-    replica::events::NodeEvent,
+    replica::events::{NodeEvent, WatchedPrefixes},
     status,
     status::{Access, PeerPath, PeerStatus, Refusals, Status, StorageStatus, SyncState, TabRole},
+    storage::MaybeSync,
 };
 
 /// The facts about the path to a peer.
@@ -59,7 +64,25 @@ impl LinkedPeer {
     }
 }
 
+/// A test of the status that a task waits for.
+pub(crate) trait Condition: Fn(&Status) -> bool + MaybeSync {}
+
+impl<F: Fn(&Status) -> bool + MaybeSync> Condition for F {}
+
 impl SharedReplica {
+    /// Waits until a condition holds, the time is over, or the store is closed. The condition is
+    /// checked after each event.
+    pub(crate) async fn wait_until(&self, condition: &dyn Condition, timeout: Option<Duration>) {
+        let mut events = self.subscribe(Some(WatchedPrefixes::default()));
+        let mut deadline = match timeout {
+            Some(timeout) => Either::Left(self.sleep(timeout)),
+            None => Either::Right(pending()),
+        };
+        while !condition(&self.status())
+            && matches!(select(events.next(), &mut deadline).await, Either::Left((Some(_), _)))
+        {}
+    }
+
     /// Updates the status of a peer without an event.
     pub(crate) fn update_peer(&self, peer: Peer, update: impl FnOnce(&mut LinkedPeer)) {
         if let Some(linked) = self.lock().links.get_mut(peer) {

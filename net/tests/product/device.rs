@@ -113,11 +113,16 @@ pub fn address_of(relay: usize) -> String {
     format!("wss://{relay}.relay.test")
 }
 
+/// Returns the relay at an address or a URL.
+pub fn number_of(address: &str) -> usize {
+    address.split(['/', '.']).find_map(|part| part.parse().ok()).unwrap()
+}
+
 struct Http(mpsc::Sender<Request>);
 
 impl HttpClient for Http {
     fn send(&self, url: &str, body: Option<Vec<u8>>, _: usize, _: Duration) -> Pending<Result<Vec<u8>, HttpError>> {
-        let relay = url.split(['/', '.']).find_map(|part| part.parse().ok()).unwrap();
+        let relay = number_of(url);
         let (reply, answer) = oneshot::channel();
         self.0.send(Request { relay, body, reply }).unwrap();
         Box::pin(answer.map(|answer| answer.map_err(HttpError::no_response)?))

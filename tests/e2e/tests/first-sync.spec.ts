@@ -1,7 +1,8 @@
-// A new device reads a mailbox: before libp2p has connected, and in steps that survive a reload.
+// A new device reads a mailbox: without a WebSocket, and in steps that survive a reload.
 import type { GossipStore } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
-import { get, set, synced } from '../store.ts';
+import { startHttpProxy } from '../http-proxy.ts';
+import { get, set, status, synced } from '../store.ts';
 import { chromiumOnly, expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
 const VALUES = 60;
@@ -16,6 +17,49 @@ test('the mailbox is read while the WebSocket is silent', async ({ browsers, joi
   await synced(ada.page);
   const ben = await join('Ben', { setUp: async (page) => void (await page.routeWebSocket(/./, () => {})) });
   await expect.poll(() => get(ben.page, 'key')).toBe('value');
+});
+
+test('two browsers join, read and save behind a proxy that refuses WebSockets', async ({ join, relay }) => {
+  await using proxy = await startHttpProxy(relay.port);
+  const expectedErrors = [RELAY_NOT_REACHED];
+  const ada = await join('Ada', { fragment: `#list=office&relay=${proxy.url}`, expectedErrors });
+  await set(ada.page, 'of Ada', 'value');
+  const link = (await ada.page.evaluate(() => window.gossipstore?.store.link())) as string;
+  await synced(ada.page);
+  const ben = await join('Ben', { fragment: new URL(link).hash, expectedErrors });
+  await set(ben.page, 'of Ben', 'value');
+  await synced(ben.page);
+  expect(await get(ben.page, 'of Ada')).toBe('value');
+  await expect.poll(() => get(ada.page, 'of Ben'), { timeout: 20_000 }).toBe('value');
+  for (const { page } of [ada, ben]) {
+    const expected = { sync: 'saved', network: 'mailbox', mailboxes: [{ state: 'saved' }] };
+    await expect.poll(() => status(page)).toMatchObject(expected);
+    expect((await status(page)).relays[0]?.error).toBeDefined();
+    await page.close();
+  }
+});
+
+test('one request lies between the start of the engine and the first rows', async ({ browsers, join, relay }) => {
+  chromiumOnly(browsers);
+  await using proxy = await startHttpProxy(relay.port);
+  const expectedErrors = [RELAY_NOT_REACHED];
+  const ada = await join('Ada', { fragment: `#list=office&relay=${proxy.url}`, expectedErrors });
+  await set(ada.page, 'key', 'value');
+  const link = (await ada.page.evaluate(() => window.gossipstore?.store.link())) as string;
+  await synced(ada.page);
+  await ada.page.close();
+
+  proxy.methods.length = 0;
+  proxy.limit = 2;
+  const setUp = async (page: Page) =>
+    void (await page.route('**/*.wasm', async (route) => {
+      await expect.poll(() => proxy.methods).toEqual(['GET']);
+      await route.continue();
+    }));
+  const ben = await join('Ben', { fragment: new URL(link).hash, expectedErrors, setUp });
+  await expect.poll(() => get(ben.page, 'key')).toBe('value');
+  expect(proxy.methods.slice(0, 2)).toEqual(['GET', 'POST']);
+  await ben.page.close();
 });
 
 test('a first sync shows a part, says so after a reload, and resumes', async ({ browsers, join }) => {

@@ -5,9 +5,10 @@ use gossipstore_core::{
     membership::{OperationId, read_operations},
 };
 use gossipstore_net::{
-    AccountStore, Authority, ChangeOptions, Handle, Invitation, LockOutOptions, NewMember, Root, Slot,
+    AccountStore, Authority, ChangeOptions, FirstSignIn, Handle, Invitation, ListedMember, LockOutOptions, NewMember,
+    Root, Sighting, Slot,
 };
-use js_sys::Promise;
+use js_sys::{Array, Promise};
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 use wasm_bindgen::prelude::*;
@@ -21,29 +22,34 @@ use crate::{
 };
 
 /// A call of an account. Up to `OnLockedOut` it goes to the account's own store, and the others to
-/// one of its stores. Flags at the end say whether to force it.
+/// one of its stores. The flag at the end of a lock-out says whether to skip silent relays.
 #[derive(Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 enum AccountCall {
     /// The root, and whether the account need not exist. Replies with a membership.
     Find(#[tsify(type = "Uint8Array")] Vec<u8>, bool),
+    /// The root, which is empty after a link, and whether the account need not exist.
+    SignInFirst(#[tsify(type = "Uint8Array")] Vec<u8>, bool),
     SignIn(#[tsify(type = "Uint8Array")] Vec<u8>),
+    CatchUp(#[tsify(type = "Uint8Array")] Vec<u8>),
     /// Replies with [`AccountList`].
     List,
     /// The name, the relays, and an invitation or the reply to `Member`. Replies with the slot.
     Add(String, Vec<String>, Option<String>, Option<(String, String)>),
+    /// A slot, and the fields of a `Sighting`.
+    Record(String, Vec<String>, bool, bool),
     /// The root, and whether to resume the last lock-out.
     BeginLockOut(#[tsify(type = "Uint8Array")] Vec<u8>, bool, bool),
-    /// The root and a slot. Replies with the authority.
+    /// The root and a slot. Replies with the authority, and whether the store is shared.
     Authority(#[tsify(type = "Uint8Array")] Vec<u8>, String),
     /// The slot, and the reply to `LockOut`.
     OnLockedOut(String, #[tsify(type = "Uint8Array")] Vec<u8>),
     /// Replies with the membership and its generation.
     Member,
     UseKeys(String),
-    /// The authority. Replies with the rekey.
-    LockOut(String, bool),
-    /// The authority, and the next owner.
+    /// The reply to `Authority`. Replies with the rekey.
+    LockOut(String, bool, bool),
+    /// The authority, the next owner, and whether to force it.
     HandOver(String, String, bool),
     Visit,
 }
@@ -67,7 +73,11 @@ struct AccountEntry {
     name: String,
     is_exposed: bool,
     membership: String,
+    /// The relays to open it with, and those of its entry.
     relays: Vec<String>,
+    first_relays: Vec<String>,
+    /// Whether a device that has the store needs `relays` in place of those that it remembers.
+    has_moved: bool,
 }
 
 /// The values that follow from a root without a network.
@@ -117,6 +127,24 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             return Ok(account.find(&Root::new(&root), creates).await?.to_text().into());
         }
         AccountCall::SignIn(root) => account.sign_in(&Root::new(&root)).await?,
+        AccountCall::SignInFirst(bytes, creates) => {
+            let root = &Root::new(&bytes);
+            let proof = match creates {
+                _ if bytes.is_empty() => FirstSignIn::Link,
+                true => FirstSignIn::Create(root),
+                false => FirstSignIn::Root(root),
+            };
+            account.sign_in_first(proof).await?;
+        }
+        AccountCall::CatchUp(root) => account.catch_up(&Root::new(&root)).await?,
+        AccountCall::Record(slot, new_relays, is_shared, was_shared) => {
+            let sighting = Sighting {
+                new_relays,
+                is_shared,
+                was_shared,
+            };
+            account.record(slot_of(&slot)?, sighting).await?;
+        }
         AccountCall::List => {
             return convert::to_js(&AccountList {
                 is_complete: account.is_complete(),
@@ -133,20 +161,13 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             };
             return Ok(account.add(&name, member, relays).await?.to_string().into());
         }
-        AccountCall::BeginLockOut(root, resumes, force) => {
-            account
-                .lock_out(
-                    &Root::new(&root),
-                    resumes,
-                    LockOutOptions {
-                        skip_silent_relays: force,
-                    },
-                )
-                .await?
+        AccountCall::BeginLockOut(root, resumes, skip_silent_relays) => {
+            let options = LockOutOptions { skip_silent_relays };
+            account.lock_out(&Root::new(&root), resumes, options).await?;
         }
         AccountCall::Authority(root, slot) => {
-            let authority = account.authority(&Root::new(&root), slot_of(&slot)?).await?;
-            return Ok(authority.to_text().into());
+            let member = account.member(&Root::new(&root), slot_of(&slot)?).await?;
+            return Ok(Array::of2(&member.authority.to_text().into(), &member.is_shared.into()).into());
         }
         AccountCall::OnLockedOut(slot, rekey) => {
             for rekey in read_operations(&rekey).map_err(Failure::internal)? {
@@ -157,15 +178,10 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             return convert::to_js(&[handle.membership().to_text(), format!("{:x}", handle.generation())]);
         }
         AccountCall::UseKeys(text) => members.use_keys(&membership_of(&text)?)?,
-        AccountCall::LockOut(authority, force) => {
-            let rekey = members
-                .lock_out(
-                    &authority_of(&authority)?,
-                    LockOutOptions {
-                        skip_silent_relays: force,
-                    },
-                )
-                .await?;
+        AccountCall::LockOut(authority, is_shared, skip_silent_relays) => {
+            let authority = authority_of(&authority)?;
+            let member = ListedMember { authority, is_shared };
+            let rekey = members.lock_out(&member, LockOutOptions { skip_silent_relays }).await?;
             return convert::to_js(&Bytes(rekey.bytes().into()));
         }
         AccountCall::HandOver(authority, heir, force) => {
@@ -186,7 +202,9 @@ fn entry_of(store: AccountStore) -> AccountEntry {
         name: store.name,
         is_exposed: store.is_exposed,
         membership: store.membership.to_text(),
-        relays: store.membership.relays,
+        relays: store.relays,
+        first_relays: store.membership.relays,
+        has_moved: store.has_moved,
     }
 }
 

@@ -8,7 +8,8 @@ import type { View } from '../views/view.js';
 import { call, core, type ProgressOptions, randomBytes } from './calls.js';
 import { CREDENTIALS, type Credentials, rootOf } from './credentials.js';
 import type { AccountLocation } from './device.js';
-import { type AccountStatus, Lifecycle, SIGNED_OUT } from './lifecycle.js';
+import { type FillMailboxesResult, fillAll } from './fill.js';
+import { type AccountStatus, FAILURES, Lifecycle } from './lifecycle.js';
 import { type LinkDeviceOptions, offerAccount, receiveAccount } from './linking.js';
 import type { SignOutOthersOptions, SignOutOthersResult } from './lock-out.js';
 import {
@@ -219,7 +220,7 @@ export class Account {
    * rejects with `InvitationEnded` after ten minutes.
    */
   async linkDevice(options: LinkDeviceOptions): Promise<boolean> {
-    if (this.#life.open.isSignedOut) throw core.toError(SIGNED_OUT);
+    if (this.#life.open.isSignedOut) throw core.toError(FAILURES['signed-out']);
     return offerAccount(this.#life.open, options, this.#life.signal);
   }
 
@@ -250,7 +251,9 @@ export class Account {
     const force = checkFlag('handOver', 'force', checkOptions('handOver', options, [...CREDENTIALS, 'force']).force);
     const entry = this.#life.open.entries.find(({ part }) => this.#life.device.nameOf(part) === store?.internals?.name);
     if (!entry) throw notListed();
-    const authority = await this.#life.open.call({ authority: [await rootOf('handOver', options ?? {}), entry.slot] });
+    const [authority] = await this.#life.open.call({
+      authority: [await rootOf('handOver', options ?? {}), entry.slot],
+    });
     await call(store as GossipStore, { handOver: [authority, checkText('handOver', 'member', member) ?? '', force] });
   }
 
@@ -260,6 +263,18 @@ export class Account {
    */
   async upload(options?: ProgressOptions): Promise<void> {
     await uploadAll(this.#life.open, checkProgress('upload', options, []));
+  }
+
+  /**
+   * Gives each of the account's `relays` a complete copy of the account, and of all its stores that
+   * are at one of them, also those that this device lacks. So to move an account, name the old and
+   * the new relay, and call this; see `store.fillMailboxes`.
+   *
+   * Rejects with `MailboxUnreachable` if the list of stores cannot be copied. A store that cannot is
+   * in `failed`, as is one where the person is a reader.
+   */
+  async fillMailboxes(options?: ProgressOptions): Promise<FillMailboxesResult> {
+    return fillAll(this.#life.open, checkProgress('fillMailboxes', options, []));
   }
 
   /**

@@ -1,3 +1,4 @@
+import type { GossipStoreError } from '../errors.js';
 import type { AccountCall, AccountList } from '../gossipstore.js';
 import { GossipStore } from '../replicated-store.js';
 
@@ -13,9 +14,11 @@ type ReplyTo<C> = C extends 'list'
     ? [membership: string, generation: string]
     : C extends { lockOut: unknown }
       ? Uint8Array
-      : C extends { find: unknown } | { add: unknown } | { authority: unknown }
-        ? string
-        : undefined;
+      : C extends { authority: unknown }
+        ? [authority: string, isShared: boolean]
+        : C extends { find: unknown } | { add: unknown }
+          ? string
+          : undefined;
 
 export function call<C extends AccountCall>(store: GossipStore, account: C): Promise<ReplyTo<C>> {
   return store.internals.scheduler.call({ call: 'account', account }) as Promise<ReplyTo<C>>;
@@ -63,6 +66,13 @@ export async function forEach<T>(
   await Promise.all(Array.from({ length: CONCURRENCY }, worker));
   signal?.throwIfAborted();
   return new Map(items.filter((item) => errors.has(item)).map((item) => [item, errors.get(item)]));
+}
+
+/** The stores on which a call of the account has failed, each with its error. */
+export type StoreFailures = readonly { readonly id: string; readonly name: string; readonly error: GossipStoreError }[];
+
+export function toFailures(errors: Map<{ id: string; name: string }, unknown>): StoreFailures {
+  return Array.from(errors, ([{ id, name }, error]) => ({ id, name, error: core.toError(error) }));
 }
 
 /** Runs some work with an open store, and closes it. */

@@ -25,13 +25,21 @@ import type { Order, Tabs } from './tabs.js';
  */
 export type AccountStatus = 'signed-in' | 'locked' | 'signed-out' | 'closed';
 
-const LOCKED: Failure = { code: 'Locked', message: 'the account is locked; call `unlock`, and open the store again' };
-export const SIGNED_OUT: Failure = { code: 'SignedOut', message: 'this device has signed out; sign in again' };
-const PAUSED: Failure = {
-  code: 'SignedOut',
-  message: 'this device is signing out; open the store again if that fails',
+/**
+ * The states without an open account. `locked`: it waits for the key of the disk. `paused`: a tab is
+ * signing out, which may still fail. The other two are final.
+ */
+type Inactive = 'locked' | 'paused' | 'signed-out' | 'closed';
+
+type State = { readonly name: 'open'; readonly session: Session } | { readonly name: Inactive };
+
+/** The error of calls in each of these states. */
+export const FAILURES: Record<Inactive, Failure> = {
+  locked: { code: 'Locked', message: 'the account is locked; call `unlock`, and open the store again' },
+  paused: { code: 'SignedOut', message: 'this device is signing out; open the store again if that fails' },
+  'signed-out': { code: 'SignedOut', message: 'this device has signed out; sign in again' },
+  closed: { code: 'Closed', message: 'the account is closed; call `Account.current` again' },
 };
-const CLOSED: Failure = { code: 'Closed', message: 'the account is closed; call `Account.current` again' };
 
 export class Lifecycle {
   readonly device: Device;
@@ -41,8 +49,7 @@ export class Lifecycle {
   /** Called when the status or the name changes. */
   readonly listeners = new Listeners();
   readonly #unsubscribe: () => void;
-  /** The open account, or else the error of calls. */
-  #state: Session | Failure = LOCKED;
+  #state: State = { name: 'locked' };
   /** Aborts when the session ends. */
   #ended = new AbortController();
   /** Ends the work that follows a sign-in, which has the root. */
@@ -66,7 +73,7 @@ export class Lifecycle {
     );
     // Another tab may have unlocked. After a failure, `unlock` reports the reason.
     this.#unsubscribe = onAccountChange(
-      () => this.#state === LOCKED && this.#inTurn(() => this.#resume()).catch(() => {}),
+      () => this.#state.name === 'locked' && this.#inTurn(() => this.#resume()).catch(() => {}),
     );
   }
 
@@ -75,10 +82,10 @@ export class Lifecycle {
     const device = await Device.find(tabs.location);
     if (!device) return undefined;
     const account = new Lifecycle(tabs, device, options);
-    await account.#resume().catch((error) => account.#end(CLOSED).then(() => Promise.reject(error)));
+    await account.#resume().catch((error) => account.#end('closed').then(() => Promise.reject(error)));
     if (account.#session?.isComplete !== false) return account.status === 'closed' ? undefined : account;
     // A first sign-in was interrupted before anything could be written.
-    await account.#end(CLOSED);
+    await account.#end('closed');
     await device.forget(LIST);
     return undefined;
   }
@@ -93,8 +100,9 @@ export class Lifecycle {
   }
 
   get status(): AccountStatus {
-    if (this.#state instanceof Session) return this.#state.isSignedOut ? 'signed-out' : 'signed-in';
-    return this.#state === LOCKED || this.#state === PAUSED ? 'locked' : 'closed';
+    const state = this.#state;
+    if (state.name === 'open') return state.session.isSignedOut ? 'signed-out' : 'signed-in';
+    return state.name === 'locked' || state.name === 'paused' ? 'locked' : 'closed';
   }
 
   get name(): string | undefined {
@@ -103,8 +111,8 @@ export class Lifecycle {
 
   /** The open account. Throws if it is locked or has ended. */
   get open(): Session {
-    if (this.#state instanceof Session) return this.#state;
-    throw core.toError(this.#state);
+    if (this.#state.name === 'open') return this.#state.session;
+    throw core.toError(FAILURES[this.#state.name]);
   }
 
   /** Aborts when the open account is locked or ends. */
@@ -142,7 +150,7 @@ export class Lifecycle {
   }
 
   async signOutOthers(root: Uint8Array, options: SignOutOthersOptions): Promise<SignOutOthersResult> {
-    if (this.#state === LOCKED) await this.#inTurn(() => this.renew({ root, creates: false }));
+    if (this.#state.name === 'locked') await this.#inTurn(() => this.renew({ root, creates: false }));
     // A second generation would overtake the stores of the first.
     const result = this.#lockOuts
       .then(() => this.#stopResuming())
@@ -155,8 +163,8 @@ export class Lifecycle {
   }
 
   async signOut(uploads: boolean, progress: ProgressOptions): Promise<void> {
-    if (this.#state === SIGNED_OUT) return;
-    if (this.#state === CLOSED) throw core.toError(CLOSED);
+    if (this.#state.name === 'signed-out') return;
+    if (this.#state.name === 'closed') throw core.toError(FAILURES.closed);
     // First with the stores open, so that the usual refusal disturbs nobody.
     if (uploads) await uploadAll(this.open, progress);
     await this.#stopResuming();
@@ -164,7 +172,7 @@ export class Lifecycle {
     await this.#inTurn(async () => {
       if (this.status === 'closed') return;
       const replicas = this.#session?.replicas;
-      await replicas?.pause(PAUSED);
+      await replicas?.pause(FAILURES.paused);
       tabs.leave();
       await tabs.order('pause');
       try {
@@ -174,15 +182,15 @@ export class Lifecycle {
         replicas?.resume();
         throw error;
       }
-      await this.#stop(PAUSED);
-      await this.device.erase().finally(() => this.#end(SIGNED_OUT));
+      await this.#stop('paused');
+      await this.device.erase().finally(() => this.#end('signed-out'));
     });
   }
 
   async lock(): Promise<void> {
     this.#locks += 1;
     await this.#inTurn(async () => {
-      if (this.status !== 'closed') await this.#stop(LOCKED);
+      if (this.status !== 'closed') await this.#stop('locked');
       await this.tabs.order('lock');
     });
   }
@@ -190,19 +198,19 @@ export class Lifecycle {
   async unlock(pendingRoot: Promise<Uint8Array>): Promise<void> {
     const locks = this.#locks;
     const root = await pendingRoot;
-    if (locks !== this.#locks) throw core.toError(LOCKED);
+    if (locks !== this.#locks) throw core.toError(FAILURES.locked);
     await this.#inTurn(() => this.renew({ root, creates: false }));
   }
 
   async close(): Promise<void> {
     const stores = this.#session?.replicas.stores ?? [];
-    await this.#inTurn(async () => this.status === 'closed' || this.#end(CLOSED));
+    await this.#inTurn(async () => this.status === 'closed' || this.#end('closed'));
     // They are closed by now, so this only reports their failures.
     await Promise.all(stores.map(([store]) => store.close()));
   }
 
   get #session(): Session | undefined {
-    return this.#state instanceof Session ? this.#state : undefined;
+    return this.#state.name === 'open' ? this.#state.session : undefined;
   }
 
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
@@ -217,23 +225,23 @@ export class Lifecycle {
 
   /** Opens the account if that needs no root, or ends it if the device has signed out. */
   async #resume(key?: Uint8Array): Promise<void> {
-    if (this.#state !== LOCKED && this.#state !== PAUSED) return;
+    if (this.#state.name !== 'locked' && this.#state.name !== 'paused') return;
     const device = await Device.find(this.device);
-    if (device?.nameOf('') !== this.device.nameOf('')) return this.#end(SIGNED_OUT);
+    if (device?.nameOf('') !== this.device.nameOf('')) return this.#end('signed-out');
     const known = device.isEncrypted ? (key ?? (await this.tabs.askForKey())) : undefined;
-    if (device.isEncrypted && !known) return this.#stop(LOCKED);
+    if (device.isEncrypted && !known) return this.#stop('locked');
     const session = await Session.start(new Replicas(device, this.options, known));
     const { kind, problem } = session.store.status.storage;
     if (kind !== 'memory') return this.#start(session);
     // The browser has refused the storage, as WebKit does while a page unloads. The empty list in
     // memory would pass for an interrupted sign-in, and `load` would delete the stored one.
-    await session.end(CLOSED);
+    await session.end(FAILURES.closed);
     throw new GossipStoreError('StorageUnreadable', `the account is unchanged, but cannot be read now: ${problem}`);
   }
 
   async #start(session: Session): Promise<void> {
     await this.tabs.enter();
-    this.#state = session;
+    this.#state = { name: 'open', session };
     this.#ended = new AbortController();
     session.onChanged = () => this.#report();
     this.#report();
@@ -249,25 +257,27 @@ export class Lifecycle {
   async #obey(order: Order): Promise<void> {
     if (this.status === 'closed') return;
     const key = this.#session?.replicas.key;
-    await this.#stop(order === 'lock' ? LOCKED : PAUSED);
+    await this.#stop(order === 'lock' ? 'locked' : 'paused');
     // After a failure, `unlock` reports the reason.
-    if (order === 'pause') await this.#inTurn(async () => this.#state === PAUSED && this.#resume(key)).catch(() => {});
+    if (order === 'pause')
+      await this.#inTurn(async () => this.#state.name === 'paused' && this.#resume(key)).catch(() => {});
   }
 
-  async #stop(failure: Failure): Promise<void> {
+  async #stop(name: Inactive): Promise<void> {
+    const failure = FAILURES[name];
     const session = this.#session;
-    this.#state = failure;
+    this.#state = { name };
     this.#ended.abort(core.toError(failure));
     void this.#stopResuming();
     await session?.end(failure);
     this.tabs.leave();
-    if (failure !== PAUSED) this.#report();
+    if (name !== 'paused') this.#report();
   }
 
-  async #end(failure: Failure): Promise<void> {
+  async #end(name: 'signed-out' | 'closed'): Promise<void> {
     this.tabs.stopListening();
     this.#unsubscribe();
-    await this.#stop(failure);
+    await this.#stop(name);
   }
 
   #report(): void {

@@ -1,9 +1,6 @@
 /** A lock-out: gives the account and each of its stores keys that no other device has. */
-import { GossipStoreError } from '../errors.js';
-import type { Status } from '../gossipstore.js';
-import { untilStatus } from '../operations/synced.js';
-import type { GossipStore } from '../replicated-store.js';
-import { call, core, forEach, type ProgressOptions, withStore } from './calls.js';
+import { unlessAborted } from '../abort.js';
+import { call, forEach, type ProgressOptions, type StoreFailures, toFailures, withStore } from './calls.js';
 import type { Credentials } from './credentials.js';
 import type { Session } from './session.js';
 import { whyNotInMailbox } from './sign-out.js';
@@ -26,7 +23,7 @@ export interface SignOutOthersOptions extends Credentials, ProgressOptions {
 /** The outcome of `account.signOutOthers` for the stores of the account. */
 export interface SignOutOthersResult {
   /** The stores that other devices can still use. They stay `exposed`. */
-  readonly failed: readonly { readonly id: string; readonly name: string; readonly error: GossipStoreError }[];
+  readonly failed: StoreFailures;
 }
 
 export async function lockOut(
@@ -37,18 +34,11 @@ export async function lockOut(
   // Rekey the account first, so that a thief cannot read new entries.
   await session.call({ beginLockOut: [root, resume, skipSilentRelays] });
   await session.refresh();
-  // Include the store's former relays, because the thief can still use them.
-  const opening = (entry: Listed) => session.openEntry(entry, { relays: session.relaysOf(entry) });
   const secure = async (entry: Listed) => {
-    const authority = await session.call({ authority: [root, entry.slot] });
-    const rekey = await withStore(opening(entry), async (store) => {
-      if (!skipSilentRelays && (await session.isShared(entry))) await checkMembers(store);
-      const attempt = () => call(store, { lockOut: [authority, skipSilentRelays] });
-      return attempt().catch((error) => {
-        if (error.code === 'MailboxUnreachable' && mayBeTransient(store.status.relays)) return attempt();
-        throw error;
-      });
-    });
+    const member = await session.call({ authority: [root, entry.slot] });
+    // Include the store's former relays, because the thief can still use them.
+    const opening = session.openEntry(entry, { relays: entry.relays });
+    const rekey = await withStore(opening, (store) => call(store, { lockOut: [...member, skipSilentRelays] }));
     await session.call({ onLockedOut: [entry.slot, rekey] });
   };
   // A thief may have added many entries whose relays never answer. They must not delay the others.
@@ -59,27 +49,7 @@ export async function lockOut(
   // Without this upload, other devices only show more stores as exposed than there are.
   await whyNotInMailbox(session.store, progress.signal);
   await session.refresh();
-  return { failed: Array.from(errors, ([{ id, name }, error]) => ({ id, name, error: core.toError(error) })) };
-}
-
-/**
- * Two addresses of one relay interrupt each other while they connect. And a connected relay
- * refuses a request in flight if another device has completed the same lock-out meanwhile.
- */
-function mayBeTransient(relays: GossipStore['status']['relays']): boolean {
-  return relays.length > 1 || relays[0]?.state === 'connected';
-}
-
-/** The owner's new key would undo all invitations if the relays have lost them. */
-async function checkMembers(store: GossipStore): Promise<void> {
-  // The error is ignored, because the lock-out itself reports an unreachable relay.
-  if (store.members.current.length <= 1) await call(store, 'visit').catch(() => {});
-  if (store.members.current.length !== 1) return;
-  const reason = 'the store had other members, whom no mailbox shows now, and who would lose their roles';
-  throw new GossipStoreError(
-    'MailboxUnreachable',
-    `${reason}; resume after one of them was online, or pass \`skipSilentRelays\``,
-  );
+  return { failed: toFailures(errors) };
 }
 
 /**
@@ -99,19 +69,10 @@ function stopperOf(stop: AbortController, ended: Promise<void>): () => Promise<v
 }
 
 async function resume(session: Session, root: Uint8Array, earlier: Promise<void>, signal: AbortSignal): Promise<void> {
-  const untilRead = async () => {
-    const isRead = ({ mailboxes }: Status) => mailboxes.every(({ state }) => state !== 'reading');
-    await untilStatus(
-      session.store.internals.statusSource,
-      (status) => signal.throwIfAborted() ?? isRead(status),
-      signal,
-    );
-    await session.refresh();
-  };
   try {
     await earlier;
-    await untilRead();
-    if (session.isSignedOut) await session.call({ signIn: root }).then(untilRead);
+    await unlessAborted(session.call({ catchUp: root }), signal);
+    await session.refresh();
     if (session.entries.some(({ isExposed }) => isExposed)) await lockOut(session, root, { resume: true, signal });
   } catch {
     // The stores stay `exposed`, which reports the failure.

@@ -54,12 +54,6 @@ export class Replicas {
     return opening.finally(() => this.#opening.delete(opening));
   }
 
-  /** Returns the relays of a store that the account's token is for, or all if it is for none. */
-  usable(relays: readonly string[]): readonly string[] {
-    const trusted = relays.filter((relay) => this.options.token && this.options.relays?.includes(relay));
-    return trusted.length > 0 ? trusted : relays;
-  }
-
   /** Returns the options of the account that apply to a store with these relays. */
   admission(relays: readonly string[]): CheckedOptions {
     const { token, relays: trusted } = this.options;

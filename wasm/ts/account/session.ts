@@ -1,7 +1,7 @@
 /**
  * An account while it is open in this page: its own store, and the list that follows from that.
  * Beside the engine's keys, that store has `name`, `visited`, and for each store `hidden/<slot>`,
- * `left/<slot>`, `title/<slot>`, `relays/<slot>` and `shared/<slot>`.
+ * `left/<slot>` and `title/<slot>`.
  */
 import { invalidOptions } from '../check.js';
 import type { Failure } from '../engine/host.js';
@@ -19,13 +19,6 @@ import type { Tabs } from './tabs.js';
 const HIDDEN = 'hidden/';
 const LEFT = 'left/';
 const TITLE = 'title/';
-const RELAYS = 'relays/';
-const SHARED = 'shared/';
-
-/** How many relays are recorded for a store beside those of its entry. Two keep its copies. */
-const LATER_RELAYS_MAX = 4;
-/** The most relays that the engine takes. */
-const RELAYS_MAX = 16;
 
 const DAY_MS = 24 * 60 * 60_000;
 /** By default a relay deletes a mailbox after 90 days without a visit. */
@@ -55,8 +48,6 @@ export class Session {
   #generation = '0';
   /** The slots that this page has added under a free name. They keep it before they are stored. */
   readonly #reservedParts = new Set<string>();
-  /** By slot, the relays that a store has moved to since it was listed. */
-  #laterRelays = new Map<string, readonly string[]>();
 
   private constructor(replicas: Replicas, store: GossipStore) {
     this.replicas = replicas;
@@ -152,36 +143,19 @@ export class Session {
 
   async openEntry(entry: Listed, options: Partial<CheckedOptions> = {}): Promise<GossipStore> {
     const { part, membership, slot } = entry;
-    const all = this.relaysOf(entry);
     // A store that is here remembers its relays, but may have missed a move of the account.
-    const own = this.replicas.options.relays ?? [];
-    const hasNewRelay = all.some((relay) => own.includes(relay) && !entry.relays.includes(relay));
-    const relays = options.relays ?? (this.#parts.has(part) && !hasNewRelay ? undefined : all);
-    const store = await this.replicas.open(part, all, { ...options, relays, membership });
+    const relays = options.relays ?? (this.#parts.has(part) && !entry.hasMoved ? undefined : entry.relays);
+    const store = await this.replicas.open(part, entry.relays, { ...options, relays, membership });
     if (options.storage !== 'memory') this.#parts.add(part);
-    store.addEventListener('status', () => this.#recordRelays(store, slot));
-    let wasShared = false;
-    store.members.subscribe(({ length }) => {
-      // After a failure, the next opening tries again.
-      if (wasShared !== length > 1) this.#setShared(slot, length > 1).catch(() => {});
-      wasShared = length > 1;
-    });
+    this.#recordSightings(store, entry);
     // Another opening or tab may have the store open with fewer keys.
     this.#giveKeys(store, this.entries.find((other) => other.slot === slot) ?? entry);
     return store;
   }
 
-  /** Returns all relays that a store has used. One at a relay of the account follows that. */
-  relaysOf(entry: Listed): readonly string[] {
-    const known = this.#knownRelays(entry);
-    const own = this.replicas.options.relays ?? [];
-    const added = known.some((relay) => own.includes(relay)) ? own : [];
-    return this.replicas.usable([...new Set([...known, ...added])].slice(0, RELAYS_MAX));
-  }
-
-  /** Returns whether any device has seen other members in a store, and has not seen them go. */
-  isShared({ slot }: Listed): Promise<boolean> {
-    return this.store.has(SHARED + slot);
+  /** Opens a store without leaving it on a device that lacks it. */
+  openInPassing(entry: Listed): Promise<GossipStore> {
+    return this.openEntry(entry, this.#parts.has(entry.part) ? {} : { storage: 'memory' });
   }
 
   async setHidden({ slot }: Listed, isHidden: boolean, hasLeft = false): Promise<void> {
@@ -216,8 +190,6 @@ export class Session {
     const hidden = new Map(await valuesUnder(HIDDEN));
     const left = new Map(await valuesUnder(LEFT));
     const titles = new Map(await valuesUnder(TITLE));
-    const relays = await valuesUnder(RELAYS);
-    this.#laterRelays = new Map(relays.flatMap(([slot, value]) => (isRelays(value) ? [[slot, value]] : [])));
     this.#parts = parts;
     this.#generation = generation;
     const named = nameEntries(stores, { generation, hidden, parts: new Set([...parts, ...this.#reservedParts]) });
@@ -245,7 +217,7 @@ export class Session {
     const named = relays ?? (await core.decode(invitation)).relays;
     // An entry cannot be deleted, so hiding is the remedy for one of a thief or of a false link.
     const isDoubted = (entry: Listed) =>
-      entry.isHidden && (this.#generation !== '0' || !entry.relays.some((relay) => named.includes(relay)));
+      entry.isHidden && (this.#generation !== '0' || !entry.firstRelays.some((relay) => named.includes(relay)));
     const fits = (entry: Listed) =>
       entry.id === store && !isDoubted(entry) && isInvitationTo(entry.membership, invitation);
     const members = this.entries.filter(fits);
@@ -263,15 +235,6 @@ export class Session {
     }
   }
 
-  #knownRelays({ slot, relays }: Listed): string[] {
-    return [...relays, ...(this.#laterRelays.get(slot) ?? [])];
-  }
-
-  async #setShared(slot: string, isShared: boolean): Promise<void> {
-    if (this.isSignedOut || (await this.store.has(SHARED + slot)) === isShared) return;
-    await (isShared ? this.store.set(SHARED + slot, true) : this.store.delete(SHARED + slot));
-  }
-
   /**
    * Lets all devices list a store under its title. A device whose replica is behind must not bring
    * an earlier title back. So only a later one replaces the listed one, unless that is dated ahead.
@@ -286,17 +249,21 @@ export class Session {
     await this.refresh();
   }
 
-  /** Lets new devices find a store after the relays of its entry are gone. */
-  #recordRelays({ status }: GossipStore, slot: string): void {
-    const before = this.#laterRelays.get(slot) ?? [];
-    const known = [...(this.entries.find((entry) => entry.slot === slot)?.relays ?? []), ...before];
-    const found = status.mailboxes.filter(({ relay, state }) => state === 'saved' && !known.includes(relay));
-    if (found.length === 0 || this.isSignedOut) return;
-    const relays = [...found.map(({ relay }) => relay), ...before].slice(0, LATER_RELAYS_MAX);
-    if (String(relays) === String(before)) return;
-    this.#laterRelays.set(slot, relays);
-    // After a failure, the next status tries again.
-    this.store.set(RELAYS + slot, relays).catch(() => this.#laterRelays.set(slot, before));
+  /** Tells the account's store when an open store gets other mailboxes or members. */
+  #recordSightings(store: GossipStore, { slot, firstRelays }: Listed): void {
+    let last = { relays: [] as string[], isShared: false };
+    const record = () => {
+      const saved = store.status.mailboxes.filter(({ state }) => state === 'saved').map(({ relay }) => relay);
+      const relays = saved.filter((relay) => !firstRelays.includes(relay) && !last.relays.includes(relay));
+      const isShared = store.members.current.length > 1;
+      if (isShared === last.isShared && relays.length === 0) return;
+      const before = last;
+      last = { relays: [...last.relays, ...relays], isShared };
+      // After a failure, the next change tries again.
+      this.call({ record: [slot, relays, isShared, before.isShared] }).catch(() => (last = before));
+    };
+    store.addEventListener('status', record);
+    store.members.subscribe(record);
   }
 
   #giveKeys(store: GossipStore, { membership }: Listed): void {
@@ -330,8 +297,7 @@ export class Session {
     if (typeof visited === 'number' && Math.abs(Date.now() - visited) < VISIT_INTERVAL_MS) return;
     const { entries } = this;
     const errors = await forEach(entries, { signal: this.#ended.signal }, (entry) => {
-      const opening = this.openEntry(entry, this.#parts.has(entry.part) ? {} : { storage: 'memory' });
-      return withStore(opening, (store) => call(store, 'visit'));
+      return withStore(this.openInPassing(entry), (store) => call(store, 'visit'));
     });
     // A relay that is gone for good must not cause a round at each visit.
     if (errors.size === 0 || errors.size < entries.length) await this.store.set('visited', Date.now());
@@ -347,11 +313,6 @@ export class Session {
       throw refuse('the stores of an account need `relays` and their `mailbox`, to reach its other devices');
     }
   }
-}
-
-function isRelays(value: unknown): value is string[] {
-  const isAddress = (relay: unknown) => typeof relay === 'string' && /^(wss?:\/)?\/\S{1,500}$/.test(relay);
-  return Array.isArray(value) && value.length <= LATER_RELAYS_MAX && value.every(isAddress);
 }
 
 function toTitle(value: unknown): ListedTitle | undefined {

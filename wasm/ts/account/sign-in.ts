@@ -1,4 +1,5 @@
 /** The first sign-in of a device. If it fails, the device is as it was before. */
+import { unlessAborted } from '../abort.js';
 import { invalidOptions } from '../check.js';
 import { GossipStoreError } from '../errors.js';
 import type { CheckedOptions } from '../options.js';
@@ -6,7 +7,6 @@ import { call, core, randomHex, readRoot, withStore } from './calls.js';
 import { type AccountLocation, Device, LIST } from './device.js';
 import { Replicas } from './replicas.js';
 import { Session } from './session.js';
-import { whyNotInMailbox } from './sign-out.js';
 
 /** The proof with which a device signs in: the root, or the membership from another device. */
 export type Proof = { readonly root: Uint8Array; readonly creates: boolean } | { readonly membership: string };
@@ -53,18 +53,11 @@ export async function signInFirst(
   try {
     signal?.throwIfAborted();
     const session = await Session.start(replicas, membership);
-    const wait = () => whyNotInMailbox(session.store, signal, ({ arrived }) => arrived);
-    let reason = await wait();
-    await session.refresh();
-    const isNew = !session.isComplete;
-    if ('root' in proof && (!isNew || proof.creates)) await session.call({ signIn: proof.root });
     if (name !== undefined) await session.store.set('name', name);
-    if (isNew && 'root' in proof && proof.creates) reason = await wait();
+    const { root, creates } = 'root' in proof ? proof : { root: new Uint8Array(), creates: false };
+    await unlessAborted(session.call({ signInFirst: [root, creates] }), signal);
     await session.refresh();
-    // A thief may have damaged the data of an account. Its list is in the log.
-    if (session.isComplete && !(isNew && reason !== undefined)) return session;
-    if (!('root' in proof) && session.relays.length === 0) return session;
-    throw unreachable(reason);
+    return session;
   } catch (error) {
     await replicas.end({ code: 'Closed', message: 'signing in has failed' });
     await device.forget(LIST);
@@ -84,15 +77,5 @@ export function checkEncryption(device: Device, encrypts: boolean): void {
 async function find(options: CheckedOptions, root: Uint8Array, creates: boolean): Promise<string> {
   const { stranger } = await readRoot(root);
   const opening = core.open({ ...options, name: randomHex(), storage: 'memory', membership: stranger });
-  return withStore(opening, (store) =>
-    call(store, { find: [root, creates] }).catch(async (error) => {
-      if (error.code !== 'MailboxUnreachable') throw error;
-      const { relays, mailboxes } = await store.internals.statusSource.call({ call: 'status' });
-      throw unreachable([...mailboxes, ...relays].find(({ error }) => error)?.error ?? 'it keeps no mailboxes');
-    }),
-  );
-}
-
-function unreachable(reason: string | undefined): GossipStoreError {
-  return new GossipStoreError('MailboxUnreachable', `a relay cannot be used (${reason}); mend that, and try again`);
+  return withStore(opening, (store) => call(store, { find: [root, creates] }));
 }

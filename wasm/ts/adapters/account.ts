@@ -5,6 +5,7 @@
 export { Account } from '../account/account.js';
 export type { ProgressOptions } from '../account/calls.js';
 export type { Credentials } from '../account/credentials.js';
+export type { FillMailboxesResult } from '../account/fill.js';
 export type { AccountStatus } from '../account/lifecycle.js';
 export type { LinkDeviceOptions } from '../account/linking.js';
 export type { SignOutOthersOptions, SignOutOthersResult } from '../account/lock-out.js';

@@ -263,7 +263,8 @@ export class LocalHost implements StoreHost {
         // Not throttled: the next leader takes it from the status of its tab.
         return running.status.reportNow();
       case 'fillMailboxes':
-        return store.fillMailboxes(request.relays);
+        // An event that is still throttled must not leave an earlier state standing.
+        return store.fillMailboxes(request.relays).finally(() => this.#running?.status.reportNow());
       case 'eraseMailbox':
         return store.eraseMailboxes(request.discard);
       case 'close':

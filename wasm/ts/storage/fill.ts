@@ -14,6 +14,4 @@ export async function fillMailboxes(
   // This waits for the earlier writes, which the copy has to include.
   await scheduler.call({ call: 'status' });
   await unlessAborted(scheduler.call({ call: 'fillMailboxes', ...(relays && { relays }) }), signal);
-  // An event that is still throttled must not leave an earlier state standing.
-  await scheduler.call({ call: 'status' });
 }

@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, fmt::Debug};
 
 use futures::{FutureExt as _, future::RemoteHandle, task::LocalSpawnExt as _};
 use gossipstore_core::{mutation::Mutated, time::Timestamp};
-use gossipstore_net::{Access, AccountStore, Handle, MailboxState, Options, Secret, Slot, Status};
+use gossipstore_net::{Access, AccountStore, Handle, MailboxState, Options, Secret, Sighting, Slot, Status};
 
 use super::World;
 use crate::{
-    device::Device,
+    device::{Device, number_of},
     network::{MINUTE, SECOND},
 };
 
@@ -25,6 +25,8 @@ pub(super) struct Client {
     /// The nodes of the stores that it has opened.
     pub(super) parts: BTreeMap<Slot, usize>,
     pub(super) entries: Vec<AccountStore>,
+    /// What it has last seen of each open store.
+    pub(super) sightings: BTreeMap<Slot, Sighting>,
     pub(super) storage_key: Option<Secret>,
     pub(super) is_offline: bool,
     pub(super) clock_error: i64,
@@ -96,7 +98,13 @@ impl World {
     }
 
     pub(super) fn reopen(&mut self, node: usize) {
-        self.network.devices[node].open(&Vec::from_iter(0..self.network.relays.len()));
+        let device = &mut self.network.devices[node];
+        // Only a listed store has relays in its options. All others get those of the application.
+        let relays = match &device.options.relays {
+            Some(addresses) => addresses.iter().map(|address| number_of(address)).collect(),
+            None => Vec::from_iter(self.retired_relays..self.network.relays.len()),
+        };
+        device.open(&relays);
         self.oracle.generations.remove(&node);
         self.network.update_connections();
     }
@@ -110,6 +118,7 @@ impl World {
         }
         let options = Options {
             membership: Some(entry.membership.clone()),
+            relays: Some(entry.relays.clone()),
             is_new_store,
             ..Options::new(slot.to_string())
         };
@@ -130,8 +139,16 @@ impl World {
             };
             let Device { options, app, .. } = &mut self.network.devices[node];
             options.membership = Some(entry.membership.clone());
-            app.iter()
-                .for_each(|app| app.store.members().use_keys(&entry.membership).unwrap());
+            options.relays = Some(entry.relays.clone());
+            let Some(store) = app.as_ref().map(|app| app.store.clone()) else {
+                continue;
+            };
+            store.members().use_keys(&entry.membership).unwrap();
+            let last = self.clients[client].sightings.entry(entry.slot).or_default();
+            *last = last.next(&store, entry);
+            let (account, slot, sighting) = (self.network.app(list).store.account(), entry.slot, last.clone());
+            self.start(list, async move { drop(account.record(slot, sighting).await) })
+                .forget();
         }
         self.clients[client].entries = entries;
         Ok(())
@@ -146,6 +163,7 @@ impl World {
             self.network.devices[*node].disk.set_stalled(false);
         }
         self.network.update_connections();
+        self.clients[client].sightings.clear();
         self.reopen(list);
         let refreshed = self.refresh(client);
         nodes[1..].iter().for_each(|node| self.reopen(*node));
@@ -162,6 +180,7 @@ impl World {
         client.list = None;
         client.parts.clear();
         client.entries.clear();
+        client.sightings.clear();
     }
 
     pub(super) fn set_offline(&mut self, client: usize, is_offline: bool) {

@@ -1,10 +1,15 @@
-//! The calls of an account, in the order in which `wasm/ts/account` makes them.
+//! The work of an application around the calls of `gossipstore_net::Account`: it opens stores, and
+//! passes values between them.
+
+use std::sync::Arc;
 
 use futures::future::RemoteHandle;
-use gossipstore_net::{AccountError, LockOutOptions, MailboxState, Membership, NewMember, Options, Secret, Slot};
+use gossipstore_core::membership::Operation;
+use gossipstore_net::{
+    AccountError, FirstSignIn, LockOutOptions, MembersError, Membership, NewMember, Options, Secret, Slot,
+};
 
 use super::{World, client::Flow, oracle::Promise};
-use crate::device::address_of;
 
 impl World {
     /// Signs in with the root, for the first time or again, and completes the last lock-out.
@@ -15,15 +20,9 @@ impl World {
             None => self.sign_in_first(client, false)?,
         }
         let list = self.list(client)?;
-        let _ = self.upload(list, |status| {
-            status.mailboxes.iter().all(|copy| copy.state != MailboxState::Reading)
-        });
+        let (account, root) = (self.handle(list).account(), self.root.clone());
+        self.call(list, async move { account.catch_up(&root).await })?;
         self.refresh(client)?;
-        if !self.is_signed_in(client) {
-            self.use_root(client)?;
-            let _ = self.upload(list, |_| true);
-            self.refresh(client)?;
-        }
         if self.clients[client].entries.iter().any(|entry| entry.is_exposed) {
             let resumed = self.start_lock_out(client, true, false)?;
             self.complete(resumed)?;
@@ -41,15 +40,7 @@ impl World {
         let (account, root) = (self.handle(stranger).account(), self.root.clone());
         let found = self.call(stranger, async move { account.find(&root, creates).await });
         self.network.crash(stranger);
-        let list = self.open_list(client, found?);
-        if creates || self.handle(list).account().is_complete() {
-            let signed_in = self.use_root(client);
-            if signed_in.is_ok() || self.crash.is_some() {
-                return signed_in;
-            }
-        }
-        self.erase(client);
-        Err("the list has not arrived".into())
+        self.open_list(client, found?, Some(creates))
     }
 
     /// Signs a device in with the keys of another.
@@ -57,14 +48,10 @@ impl World {
         self.is_signed_in(other).then_some(()).ok_or("signed out")?;
         let membership = self.handle(self.list(other)?).membership();
         self.clients[client].signed_in_after = self.oracle.lock_outs.len();
-        if let Some(list) = self.clients[client].list {
-            self.handle(list).members().use_keys(&membership).unwrap();
-        } else {
-            let list = self.open_list(client, membership);
-            if !self.handle(list).account().is_complete() {
-                self.erase(client);
-            }
-        }
+        let Some(list) = self.clients[client].list else {
+            return self.open_list(client, membership, None);
+        };
+        self.handle(list).members().use_keys(&membership).unwrap();
         self.refresh(client)
     }
 
@@ -72,7 +59,7 @@ impl World {
     pub(super) fn add(&mut self, client: usize, member: NewMember) -> Flow<Slot> {
         let list = self.list(client)?;
         let is_new_store = matches!(member, NewMember::Owner);
-        let relays = (0..self.network.relays.len()).map(address_of).collect();
+        let relays = self.handle(list).membership().relays;
         let account = self.handle(list).account();
         let slot = self.call(list, async move { account.add("canary", member, relays).await })?;
         self.refresh(client)?;
@@ -128,6 +115,19 @@ impl World {
         self.refresh(client).and(outcome)
     }
 
+    /// Gives the application's relays the account and all its stores.
+    pub(super) fn fill_mailboxes(&mut self, client: usize) -> Flow {
+        let list = self.list(client)?;
+        let relays = self.handle(list).membership().relays;
+        let slots = Vec::from_iter(self.clients[client].entries.iter().map(|entry| entry.slot));
+        let stores = slots.into_iter().map(|slot| self.open_entry(client, slot, false));
+        for node in stores.collect::<Flow<Vec<_>>>()?.into_iter().chain([list]) {
+            let (mailboxes, relays) = (self.network.app(node).mailboxes.clone(), relays.clone());
+            self.call(node, async move { mailboxes.fill(Some(relays)).await })?;
+        }
+        Ok(())
+    }
+
     /// Uploads all stores, and deletes them.
     pub(super) fn sign_out(&mut self, client: usize) -> Flow {
         self.refresh(client)?;
@@ -142,7 +142,8 @@ impl World {
         Ok(())
     }
 
-    fn open_list(&mut self, client: usize, membership: Membership) -> usize {
+    /// Signs a device in for the first time: by a link, or with `creates` by the root.
+    fn open_list(&mut self, client: usize, membership: Membership, creates: Option<bool>) -> Flow {
         let options = Options {
             membership: Some(membership),
             ..Options::new("list")
@@ -150,9 +151,19 @@ impl World {
         let list = self.add_node_of(client, options);
         self.clients[client].list = Some(list);
         self.excuse_uninformed_nodes();
-        // A thief may have damaged the data. The list is in the log.
-        let _ = self.upload(list, |status| status.arrived);
-        list
+        let (account, root) = (self.handle(list).account(), self.root.clone());
+        let signed_in = self.call(list, async move {
+            let proof = match creates {
+                Some(true) => FirstSignIn::Create(&root),
+                Some(false) => FirstSignIn::Root(&root),
+                None => FirstSignIn::Link,
+            };
+            account.sign_in_first(proof).await
+        });
+        if signed_in.is_err() && self.crash.is_none() {
+            self.erase(client);
+        }
+        signed_in.and_then(|()| self.refresh(client))
     }
 
     fn use_root(&mut self, client: usize) -> Flow {
@@ -189,21 +200,8 @@ impl World {
 
     pub(super) fn secure(&mut self, client: usize, slot: Slot, force: bool) -> Flow {
         let list = self.list(client)?;
-        let (account, root) = (self.handle(list).account(), self.root.clone());
-        let authority = self.call(list, async move { account.authority(&root, slot).await })?;
-        let node = self.open_entry(client, slot, false)?;
-        self.before_rekey(self.handle(node).store(), force);
-        let members = self.handle(node).members();
-        let rekey = self.call(node, async move {
-            members
-                .lock_out(
-                    &authority,
-                    LockOutOptions {
-                        skip_silent_relays: force,
-                    },
-                )
-                .await
-        })?;
+        let (node, lock_out) = self.prepare_secure(client, slot, force)?;
+        let rekey = self.call(node, lock_out)?;
         let is_for_account = rekey.generation() == self.handle(list).generation();
         self.check(
             is_for_account,
@@ -212,5 +210,27 @@ impl World {
         );
         let account = self.handle(list).account();
         self.call(list, async move { account.on_locked_out(slot, &rekey).await })
+    }
+
+    /// Opens a store. Returns its node, and the call that replaces its keys.
+    pub(super) fn prepare_secure(
+        &mut self,
+        client: usize,
+        slot: Slot,
+        force: bool,
+    ) -> Flow<(
+        usize,
+        impl Future<Output = Result<Arc<Operation>, MembersError>> + use<>,
+    )> {
+        let list = self.list(client)?;
+        let (account, root) = (self.handle(list).account(), self.root.clone());
+        let member = self.call(list, async move { account.member(&root, slot).await })?;
+        let node = self.open_entry(client, slot, false)?;
+        self.before_rekey(self.handle(node).store(), force);
+        let members = self.handle(node).members();
+        let options = LockOutOptions {
+            skip_silent_relays: force,
+        };
+        Ok((node, async move { members.lock_out(&member, options).await }))
     }
 }

@@ -1,5 +1,5 @@
 //! The simulation of an account: one person with three devices and several stores, a friend, and a
-//! thief. `flows` repeats the calls of `wasm/ts/account`, and a device may crash anywhere in them.
+//! thief. `flows` makes the calls of an application, and a device may crash anywhere in them.
 //!
 //! `GOSSIPSTORE_SEED=42 cargo test --test product accounts::every -- --nocapture` prints the steps
 //! of one schedule.
@@ -51,6 +51,8 @@ struct World {
     friends: Vec<usize>,
     loot: Vec<Loot>,
     backup: Option<Relay>,
+    /// How many of the first relays the application no longer names.
+    retired_relays: usize,
     crash: Option<Crash>,
     oracle: Oracle,
     log: Vec<String>,
@@ -129,6 +131,21 @@ fn a_lock_out_reaches_a_store_that_a_later_clock_has_rekeyed_before_its_adoption
 }
 
 #[test]
+fn an_account_moves_to_another_relay_with_a_device_that_sleeps() {
+    (0..3).for_each(|seed| assert_kept(&run(stories::the_account_moves, seed, 1, None), &format!("seed {seed}")));
+}
+
+#[test]
+fn two_devices_complete_one_lock_out_at_once() {
+    for seed in 0..12 {
+        assert_kept(
+            &run(stories::two_devices_resume_at_once, seed, 1, None),
+            &format!("seed {seed}"),
+        );
+    }
+}
+
+#[test]
 fn only_an_encrypted_disk_hides_the_data() {
     for is_encrypted in [false, true] {
         let mut world = World::new(0, 1, None);
@@ -159,6 +176,7 @@ impl World {
             friends: Vec::new(),
             loot: Vec::new(),
             backup: None,
+            retired_relays: 0,
             crash: None,
             oracle: Oracle {
                 secrets: vec![phrase],

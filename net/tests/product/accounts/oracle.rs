@@ -262,7 +262,7 @@ impl World {
         let mut authorities = vec![self.root.own_authority(0)];
         for entry in &self.clients[client].entries {
             let account = self.handle(list).account();
-            authorities.extend(block_on(account.authority(&self.root, entry.slot)));
+            authorities.extend(block_on(account.member(&self.root, entry.slot)).map(|member| member.authority));
         }
         // The text of an authority begins with the member's seed.
         secrets.extend(

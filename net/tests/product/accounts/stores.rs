@@ -83,7 +83,7 @@ impl World {
 
     pub(super) fn relay_logs(&self, store: usize) -> Vec<Arc<Log>> {
         let membership = &self.stores[store].membership;
-        let logs = self.network.relays.iter().map(|relay| {
+        let logs = self.network.relays[self.retired_relays..].iter().map(|relay| {
             let access = membership.discovery.mailbox_access(&relay.peer.to_bytes());
             relay.mailboxes.inspect(&access, membership.first_owner()).0
         });

@@ -1,10 +1,10 @@
 //! Schedules that chance would rarely draw. Each shows a deliberate bug to the same oracle.
 
-use gossipstore_core::{membership::LogBug, mutation::Mutation};
+use gossipstore_core::{membership::LogBug, mutation::Mutation, replica::Write};
 use gossipstore_net::MemberRole;
 
 use super::{World, client::Flow, oracle::Promise, thief::Help};
-use crate::network::{MINUTE, SECOND};
+use crate::network::{MINUTE, Relay, SECOND};
 
 pub(super) type Story = fn(&mut World) -> Flow;
 
@@ -96,6 +96,66 @@ pub(super) fn a_lock_out_follows_an_adoption(world: &mut World, clock_errors: [i
     world.lock_out(1, false)?;
     world.check_secured(1);
     Ok(())
+}
+
+/// A thief deletes the record of the new relay, which must not hide that from a lock-out.
+pub(super) fn the_account_moves(world: &mut World) -> Flow {
+    let store = world.create(0)?;
+    world.write(Some(0), store)?;
+    world.rest();
+    world.sign_in(1)?;
+    world.rest();
+    world.set_offline(1, true);
+    world.write(Some(1), store)?;
+
+    world.network.relays.push(Relay::new(1));
+    world.restart(0)?;
+    world.fill_mailboxes(0)?;
+    world.network.relays[0].is_up = false;
+    world.retired_relays = 1;
+    world.restart(1)?;
+    world.set_offline(1, false);
+    world.wait(10 * SECOND);
+    world.set_offline(1, true);
+
+    let list = world.list(0)?;
+    let key = format!("relays/{}", world.stores[store].slot.unwrap());
+    let deleted = world.handle(list).transact(vec![Write::Delete {
+        key: key.into(),
+        context: None,
+    }]);
+    world.call(list, deleted)?;
+    world.network.wait(10 * SECOND);
+    world.set_offline(0, true);
+    world.sign_in(2)?;
+    world.lock_out(2, true)?;
+    let is_rekeyed = world.stores[store].generation_in(&world.relay_logs(store)[0]) > Some(0);
+    world.check(is_rekeyed, Promise::LastLockOutWins, "the new relay lacks the rekey");
+    world.check_recovery()
+}
+
+/// Both sign a rekey of the same store to the same generation, and both calls succeed.
+pub(super) fn two_devices_resume_at_once(world: &mut World) -> Flow {
+    let store = world.create(0)?;
+    let slot = world.stores[store].slot.unwrap();
+    world.network.has_links = false;
+    world.rest();
+    world.lock_out_lists(&[0], false)?;
+    world.sign_in_first(1, false)?;
+    world.refresh(0)?;
+    // Their lists of packs differ, and so their rekeys do.
+    world.write(Some(0), store)?;
+    let mut calls = Vec::new();
+    for client in [0, 1] {
+        calls.push(world.prepare_secure(client, slot, false)?);
+    }
+    let pause = world.random.pick(&[0, 20, 50, 100, 200, 400]);
+    let calls = Vec::from_iter(calls.into_iter().map(|(node, call)| {
+        let started = world.start(node, call);
+        world.network.wait(pause);
+        started
+    }));
+    calls.into_iter().try_for_each(|call| world.complete(call).map(drop))
 }
 
 fn a_device_signs_out_before_a_lock_out(world: &mut World) -> Flow {

@@ -1,0 +1,117 @@
+//! The relays of a listed store, and what the devices of an account have seen of it.
+//!
+//! A thief can write any key of the account's store. So these keys may add relays, but the relays
+//! of the entry and those of the application never depend on them.
+
+use gossipstore_core::{
+    account::{Entry, Slot},
+    replica::Write,
+};
+
+use super::{Account, AccountError, AccountStore};
+use crate::{handle::Handle, status::MailboxState, transport::address};
+
+/// How many relays are recorded for a store beside those of its entry.
+const LATER_RELAYS_MAX: usize = 4;
+
+/// The most bytes of their addresses that are read.
+const LATER_RELAYS_BYTES_MAX: usize = 2_048;
+
+/// What a device sees of an open store, for [`Account::record`].
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Sighting {
+    /// The relays whose mailboxes have the store, although its entry lacks them.
+    pub new_relays: Vec<String>,
+    /// Whether it has other members.
+    pub is_shared: bool,
+    /// Whether it had any at the previous sighting of the same opening.
+    pub was_shared: bool,
+}
+
+impl Sighting {
+    /// Returns the sighting that follows this one.
+    #[must_use]
+    pub fn next(&self, open: &Handle, listed: &AccountStore) -> Self {
+        let mailboxes = open.status().mailboxes.into_iter();
+        let saved = mailboxes.filter(|mailbox| mailbox.state == MailboxState::Saved);
+        let relays = saved.map(|mailbox| mailbox.relay);
+        Self {
+            new_relays: relays
+                .filter(|relay| !listed.membership.relays.contains(relay))
+                .collect(),
+            is_shared: open.members().count() > 1,
+            was_shared: self.is_shared,
+        }
+    }
+}
+
+impl Account {
+    /// Tells the other devices what this one sees of a store. They then find it after its first
+    /// relays are gone, and notice if the relays have lost its members.
+    ///
+    /// # Errors
+    /// Fails if the storage refuses it, or if this device is signed out.
+    pub async fn record(&self, slot: Slot, sighting: Sighting) -> Result<(), AccountError> {
+        self.check_signed_in()?;
+        let before = self.later_relays(slot).await?;
+        let mut relays = sighting.new_relays;
+        relays.retain(|relay| !before.contains(relay));
+        if !relays.is_empty() {
+            relays.extend(before);
+            relays.truncate(LATER_RELAYS_MAX);
+            self.put(format!("relays/{slot}"), relays.join("\n").as_bytes()).await?;
+        }
+        match (self.is_shared(slot), sighting.is_shared) {
+            (false, true) => self.put(shared_key(slot), &[]).await,
+            // A store whose log the relays have lost has one member, too. So the mark ends only on a
+            // device that has seen the others go.
+            (true, false) if sighting.was_shared => {
+                let delete = Write::Delete {
+                    key: shared_key(slot).into(),
+                    context: None,
+                };
+                Ok(self.handle.transact(vec![delete]).await?)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns whether any device has seen other members in a store, and has not seen them go.
+    pub(super) fn is_shared(&self, slot: Slot) -> bool {
+        self.handle.read(|replica| replica.get(&shared_key(slot)).is_some())
+    }
+
+    /// Returns the relays at which a listed store may be. `own` are those of the account.
+    pub(super) async fn relays_of(&self, entry: &Entry, own: &[String]) -> Result<Vec<String>, AccountError> {
+        let later = self.later_relays(entry.slot).await?;
+        let known = entry.relays().iter().chain(&later);
+        let follows = entry.head.follows_account || known.clone().any(|relay| own.contains(relay));
+        // The account's come first, so that no flood of others displaces them.
+        let mut relays = Vec::from(if follows { own } else { &[] });
+        if follows && self.store.settings().needs_token {
+            // The token is for no other relay.
+            return Ok(relays);
+        }
+        for relay in known {
+            if !relays.contains(relay) {
+                relays.push(relay.clone());
+                // One invalid address, or one too many, would keep the store from opening.
+                if address::parse(&relays).is_err() {
+                    relays.pop();
+                }
+            }
+        }
+        Ok(relays)
+    }
+
+    async fn later_relays(&self, slot: Slot) -> Result<Vec<String>, AccountError> {
+        let stored = self.handle.get(&format!("relays/{slot}")).await?;
+        let bytes = stored.as_deref().filter(|bytes| bytes.len() <= LATER_RELAYS_BYTES_MAX);
+        let text = bytes.and_then(|bytes| str::from_utf8(bytes).ok()).unwrap_or_default();
+        Ok(text.lines().take(LATER_RELAYS_MAX).map(Into::into).collect())
+    }
+}
+
+fn shared_key(slot: Slot) -> String {
+    format!("shared/{slot}")
+}

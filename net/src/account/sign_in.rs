@@ -1,0 +1,88 @@
+//! The steps of a sign-in that wait for the mailboxes.
+
+use std::time::Duration;
+
+use gossipstore_core::account::Root;
+
+use super::{Account, AccountError};
+use crate::{
+    runtime::yield_now::YieldNow,
+    status::{MailboxState, Status},
+};
+
+/// How long a first sign-in waits after the mailboxes have failed. One more attempt fits in.
+const RETRY_TIME: Duration = Duration::from_secs(5);
+
+/// The proof with which a device signs in for the first time.
+#[derive(Clone, Copy, Debug)]
+pub enum FirstSignIn<'a> {
+    /// The root of an account that exists.
+    Root(&'a Root),
+    /// The root of an account that is created unless it exists.
+    Create(&'a Root),
+    /// The keys from a device that is signed in. The store was opened with them.
+    Link,
+}
+
+impl Account {
+    /// Completes the first sign-in of a device. That is the case when the list has arrived, and for
+    /// a new account when a mailbox has it. After an error, the caller deletes this store.
+    ///
+    /// # Errors
+    /// Fails if the mailboxes cannot be used, or if the storage refuses the keys.
+    pub async fn sign_in_first(&self, proof: FirstSignIn<'_>) -> Result<(), AccountError> {
+        self.store.wait_until(&is_read, None).await;
+        let is_new = !self.is_complete();
+        match proof {
+            FirstSignIn::Create(root) => self.sign_in(root).await?,
+            // Its marker would make a list that has not arrived look like an empty one.
+            FirstSignIn::Root(_) if is_new => {}
+            FirstSignIn::Root(root) => self.sign_in(root).await?,
+            FirstSignIn::Link => {}
+        }
+        let creates = is_new && matches!(proof, FirstSignIn::Create(_));
+        // A thief may have damaged the data of an account, so only the log counts: it has the list.
+        let is_done = |status: &Status| {
+            status.relays.is_empty() || self.is_complete() && (!creates || has_mailbox(status, MailboxState::Saved))
+        };
+        let is_at_rest = |status: &Status| {
+            let is_busy = has_mailbox(status, MailboxState::Reading) || has_mailbox(status, MailboxState::Saving);
+            is_done(status) || !is_busy
+        };
+        self.store.wait_until(&is_at_rest, None).await;
+        self.store.wait_until(&is_done, Some(RETRY_TIME)).await;
+        self.store.wait_until(&is_at_rest, None).await;
+        let status = self.store.status();
+        if is_done(&status) {
+            return Ok(());
+        }
+        let reason = status.mailboxes.into_iter().find_map(|mailbox| mailbox.error);
+        Err(AccountError::Unreachable(
+            reason.unwrap_or_else(|| "no mailbox has the account".into()),
+        ))
+    }
+
+    /// Waits until the mailboxes are read. If they show that this device is signed out, the root
+    /// signs it in again. Afterwards [`Self::stores`] says which stores are still exposed.
+    ///
+    /// # Errors
+    /// As [`Self::sign_in`].
+    pub async fn catch_up(&self, root: &Root) -> Result<(), AccountError> {
+        self.store.wait_until(&is_read, None).await;
+        if self.check_signed_in().is_err() {
+            self.sign_in(root).await?;
+            // The task for the mailboxes has to notice the new keys, and then reads them again.
+            YieldNow::default().wait().await;
+            self.store.wait_until(&is_read, None).await;
+        }
+        Ok(())
+    }
+}
+
+fn is_read(status: &Status) -> bool {
+    !has_mailbox(status, MailboxState::Reading)
+}
+
+fn has_mailbox(status: &Status, state: MailboxState) -> bool {
+    status.mailboxes.iter().any(|mailbox| mailbox.state == state)
+}
