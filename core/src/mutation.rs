@@ -9,15 +9,11 @@ use gossipstore_relay_protocol::members::LogBug;
 /// A deliberate bug.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Mutation {
-    /// A session merges the peer's version vector at its HELLO, before the events have arrived.
-    ContextAtHello,
     /// Events of a session become visible before its END.
     VisibleBeforeEnd,
     /// A transaction is applied although earlier ones of its author are missing. The version vector
     /// then covers events that the replica never received.
     VectorOverGaps,
-    /// Events that reach the sender during a session are not sent, but the END covers them.
-    NoCatchUp,
     /// After a crash that lost writes, the replica continues to write under its former author id.
     AuthorResumed,
     /// A copied profile continues to write under the author id of the original.
@@ -175,6 +171,8 @@ pub enum Mutation {
     GarbageAgedByUse,
     /// A device never deletes a file without a reference.
     GarbageKept,
+    /// A device evicts a file that no mailbox has confirmed.
+    UnconfirmedFileEvicted,
     /// A file without a copy does not count as pending.
     UnsentFilesIgnored,
     /// The pack of a removed writer is replaced, although only it has the events of others.
@@ -213,11 +211,9 @@ pub enum Mutation {
 
 impl Mutation {
     /// The deliberate bugs of replication.
-    pub const OF_REPLICATION: [Self; 21] = [
-        Self::ContextAtHello,
+    pub const OF_REPLICATION: [Self; 19] = [
         Self::VisibleBeforeEnd,
         Self::VectorOverGaps,
-        Self::NoCatchUp,
         Self::AuthorResumed,
         Self::AuthorCloned,
         Self::DotEvicted,

@@ -278,13 +278,7 @@ impl Catalog {
         for (is_referenced, used_at, id) in order {
             let Some(record) = self.files.get(&id) else { continue };
             let is_removed = match is_referenced {
-                true => {
-                    bytes > bytes_max
-                        && self
-                            .confirmed
-                            .get(&id)
-                            .is_some_and(|at| now < *at + CONFIRMATION_LIFETIME)
-                }
+                true => bytes > bytes_max && self.is_confirmed(&id, now),
                 false if self.mutated.is(Mutation::GarbageKept) => false,
                 false if bytes > bytes_max && self.mutated.is(Mutation::GarbageAgedByUse) => {
                     used_at + GARBAGE_RETENTION_MIN <= now
@@ -408,6 +402,15 @@ impl Catalog {
             }
         }
         out
+    }
+
+    /// Returns whether a mailbox has just confirmed a file, so that it may leave this device.
+    fn is_confirmed(&self, id: &FileId, now: Timestamp) -> bool {
+        let is_recent = self
+            .confirmed
+            .get(id)
+            .is_some_and(|at| now < *at + CONFIRMATION_LIFETIME);
+        is_recent || self.mutated.is(Mutation::UnconfirmedFileEvicted)
     }
 }
 

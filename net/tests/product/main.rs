@@ -38,7 +38,7 @@ use self::{
 
 /// Each deliberate bug, the promise that it breaks, and the seed at which the search begins. That
 /// seed has found it last, which keeps the test short.
-const BUGS: [(Mutation, Promise, u64); 16] = [
+const BUGS: [(Mutation, Promise, u64); 17] = [
     (Mutation::SiblingFilesIgnored, Promise::MailboxHasFiles, 41),
     (
         Mutation::GarbageNamedWhileBehind,
@@ -49,6 +49,7 @@ const BUGS: [(Mutation, Promise, u64); 16] = [
     (Mutation::FilesNotCopied, Promise::Progress, 50 + (3 << 32)),
     (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 15),
     (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 115),
+    (Mutation::UnconfirmedFileEvicted, Promise::FilesKept, 0),
     (Mutation::GarbageKept, Promise::GarbageCollected, 0),
     (Mutation::UnsentFilesIgnored, Promise::NothingPending, 63 + (1 << 32)),
     (Mutation::StrandedPackReplaced, Promise::MissedRemovalKeepsWrites, 8),

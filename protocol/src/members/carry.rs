@@ -30,22 +30,18 @@ impl Edit<'_> {
         self.set(Seat::uninvited(next.id()), Value::Key);
     }
 
-    /// Ends the keys of admins. The owner also ends the handed sheet, which may hide seats.
+    /// Ends the keys of admins. The owner also ends the handed sheet.
     pub(super) fn carry(&mut self, ended: &[&Member], purges: bool) {
         let log = self.log;
         let is_ended = |identity| ended.iter().any(|admin| admin.identity == identity);
-        let mut handed = log.handed_rows();
         let remaining = log.sheets.iter().filter(|sheet| !is_ended(sheet.draft.member));
         let mut others: Vec<&Table> = remaining.map(|sheet| sheet.table()).collect();
-        if let Some(handover) = log.handovers.last().filter(|_| self.admin == log.owner()) {
-            handed = self.checked(&handed);
-            self.take(&handed, UNTRIMMED_BYTES_MAX, &others);
-            self.set(Seat::uninvited(handover.id), Value::Term);
-        }
+        let handed = self.carry_handed_rows(&others);
         others.push(&handed);
         let mut rows = Table::default();
         for admin in ended {
             rows.merge(&log.rows_of(admin.identity));
+            // A sheet by one of these keys that arrives later is then void, and is reported.
             for key in [admin.credential(), admin.root_credential()] {
                 self.set_key(key, if purges { Value::MutedKey } else { Value::Key });
             }
@@ -53,27 +49,48 @@ impl Edit<'_> {
                 self.set_dated(Seat::uninvited(admin.identity), Value::Term);
             }
         }
+        // The holder of an ended key knows the links of its invitations, so none stays open.
         let used = log.used_invitations(&is_ended);
-        if !log.bugs.has(LogBug::InvitationOutlivesKey) {
-            used.iter().for_each(|(invitation, _)| self.close(*invitation));
-        }
-        let is_own = is_ended(self.admin);
-        rows = self.checked(&rows).filter_map(&mut |row| match row.value {
-            Value::Open if is_own && log.bugs.has(LogBug::InvitationOutlivesKey) => Some(row.clone()),
-            Value::Removed if log.bugs.has(LogBug::RemovalsNotCarried) => None,
+        used.iter().for_each(|(invitation, _)| self.close(*invitation));
+        let rows = self.repeatable(&rows).filter_map(&mut |row| match row.value {
             Value::Open if purges && !used.contains(&row.seat.invitation) => Some(Row::new(row.seat, Value::Banned)),
             Value::Open => Some(Row::new(row.seat, Value::Closed)),
+            Value::Removed if log.bugs.has(LogBug::RemovalsNotCarried) => None,
+            // A row that has counted only from the owner must not gain that power here.
             value => (is_ended(log.owner()) || !value.needs_owner()).then(|| row.clone()),
         });
-        if purges && !log.bugs.has(LogBug::PurgeCarriesAll) {
-            self.take(&self.without_grants(&rows, &others), PURGED_BYTES_MAX, &others);
+        self.add_carried(&rows, purges, &others);
+    }
+
+    /// Ends the sheet that the former owner has handed over, which may hide seats. Only the owner
+    /// can.
+    pub(super) fn end_handed_sheet(&mut self) {
+        let sheets = Vec::from_iter(self.log.sheets.iter().map(|sheet| sheet.table()));
+        self.carry_handed_rows(&sheets);
+    }
+
+    /// Does the work of [`Self::end_handed_sheet`]. Returns the handed rows that still count.
+    fn carry_handed_rows(&mut self, others: &[&Table]) -> Table {
+        let log = self.log;
+        let Some(handover) = log.handovers.last().filter(|_| self.admin == log.owner()) else {
+            return log.handed_rows();
+        };
+        let handed = self.repeatable(&log.handed_rows());
+        self.add_within(&handed, UNTRIMMED_BYTES_MAX, others);
+        self.set(Seat::uninvited(handover.id), Value::Term);
+        handed
+    }
+
+    fn add_carried(&mut self, rows: &Table, purges: bool, others: &[&Table]) {
+        if purges && !self.log.bugs.has(LogBug::PurgeCarriesAll) {
+            self.add_within(&self.without_grants(rows, others), PURGED_BYTES_MAX, others);
         } else {
-            self.take(&rows, UNTRIMMED_BYTES_MAX, &others);
+            self.add_within(rows, UNTRIMMED_BYTES_MAX, others);
         }
     }
 
     /// Returns the rows that another key may repeat, with plausible times.
-    fn checked(&self, rows: &Table) -> Table {
+    fn repeatable(&self, rows: &Table) -> Table {
         let log = self.log;
         let is_seen =
             |seat: Seat| log.seats_of(&seat.member).contains(&seat) || log.bugs.has(LogBug::UnseenGrantCarried);
@@ -90,7 +107,7 @@ impl Edit<'_> {
     }
 
     /// Adds rows to the sheet. Unless they are few, it trims them if the sheet would be longer.
-    fn take(&mut self, rows: &Table, bytes_max: usize, others: &[&Table]) {
+    fn add_within(&mut self, rows: &Table, bytes_max: usize, others: &[&Table]) {
         let bytes = rows.encode().len();
         let is_long = bytes > PURGED_BYTES_MAX && bytes + self.signed.encode().len() > bytes_max;
         if !is_long {
@@ -144,9 +161,7 @@ impl Edit<'_> {
             if at < present_count || !log.bugs.has(LogBug::TrimmingForgetsNamed) {
                 members.add(seat.member, at);
             }
-            if at < present_count || !log.bugs.has(LogBug::TrimmingForgetsInvitations) {
-                invitations.add(seat.invitation, at);
-            }
+            invitations.add(seat.invitation, at);
         }
         let mut key_count = 0;
         let mut term_count = 0;

@@ -27,15 +27,11 @@ pub struct Edit<'a> {
 impl Log {
     /// Begins the next sheet of an admin, at a time in seconds since 1970.
     pub fn edit(&self, admin: Identity, now: u64) -> Edit<'_> {
-        let mut signed = self.rows_of(admin);
-        if self.bugs.has(LogBug::SignsOthersRows) {
-            signed.merge(&self.table.filter(&|row| row.value != Value::Open));
-        }
         Edit {
             log: self,
             admin,
             now,
-            signed,
+            signed: self.rows_of(admin),
             packs: self.sheets_of(admin).flat_map(|sheet| sheet.packs()).copied().collect(),
             added: Table::default(),
             bytes_max: SHEET_BYTES_MAX,
@@ -163,7 +159,7 @@ impl Edit<'_> {
         match (member, seats.first()) {
             (Some(member), Some(seat)) if role == Role::Admin => self.appoint(*seat, member),
             (Some(member), _) if member.granted == Role::Admin => self.carry(&[member], false),
-            _ if Some(role) < before => self.carry(&[], false),
+            _ if Some(role) < before => self.end_handed_sheet(),
             _ => {}
         }
     }
@@ -198,10 +194,8 @@ impl Edit<'_> {
     pub fn confirm_seats(&mut self, invitation: OperationId) {
         let log = self.log;
         for join in log.joins_by(invitation).filter(|join| log.contains(&join.id)) {
-            match log.sheets.iter().find_map(|sheet| sheet.table().stamped_role(join)) {
-                Some(role) if log.bugs.has(LogBug::KeepingIsDated) => self.set_dated(join.seat(), role.into()),
-                Some(role) => self.set(join.seat(), role.into()),
-                None => {}
+            if let Some(role) = log.sheets.iter().find_map(|sheet| sheet.table().stamped_role(join)) {
+                self.set(join.seat(), role.into());
             }
         }
     }

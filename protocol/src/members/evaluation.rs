@@ -6,8 +6,8 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Body, Column, HANDOVERS_MAX, Identity, Log, LogBug, LogError, Member, Operation, OperationId, Role, RootKeys, Row,
-    Seat, Value, WAITING_MAX,
+    Body, Column, HANDOVERS_MAX, Handover, Identity, Log, LogBug, LogError, Member, Operation, OperationId, Role,
+    RootKeys, Row, Seat, Value, WAITING_MAX,
     groups::Groups,
     limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ROOM_BYTES, ROOM_SHEETS, SEATS_MAX},
 };
@@ -15,7 +15,10 @@ use super::{
 /// Returns the log of the stored and the offered operations, if all signatures are right.
 pub(super) fn evaluate(before: &Log, offered: &[Arc<Operation>]) -> Result<Log, LogError> {
     // The stored operations come first, so that they keep their places.
-    let pool = before.bugs.reorder([before.operations(), offered].concat());
+    let pool = match before.bugs.has(LogBug::OfferedFirst) {
+        false => [before.operations(), offered].concat(),
+        true => [offered, before.operations()].concat(),
+    };
     let mut by_member = Groups::default();
     let mut by_id = Groups::default();
     for (at, operation) in pool.iter().enumerate() {
@@ -59,31 +62,20 @@ struct Evaluation<'a> {
 impl<'a> Evaluation<'a> {
     /// Follows the handovers up to the last that has come with its sheet and its member.
     fn find_owner(&mut self) -> Result<(), LogError> {
-        let bugs = self.log.bugs;
         let mut chain: Vec<Arc<Operation>> = Vec::new();
         let mut owner = self.log.store();
         while chain.len() < HANDOVERS_MAX {
             let previous = chain.last().map(|last| last.id).unwrap_or_default();
-            let mut next = self.by(&owner).filter_map(|operation| match operation.draft.body {
-                Body::Handover(handover) if handover.previous == previous => Some((operation, handover)),
-                _ => None,
-            });
-            let Some((operation, handover)) = next.next() else {
+            let Some((operation, handover)) = self.next_handover(owner, previous)? else {
                 break;
             };
-            if let Some((rival, _)) = next.next().filter(|_| !bugs.has(LogBug::LaterHandoverWins)) {
-                let is_signed = [operation, rival].iter().all(|one| one.verify(self.log.store()));
-                return Err(if is_signed {
-                    LogError::OwnerConflict
-                } else {
-                    LogError::Signature
-                });
-            }
             chain.push(Arc::clone(operation));
             owner = handover.to.member;
             let sheet = self.by_id.first(&handover.sheet).map(|at| &self.pool[at]);
             let sheet = sheet.filter(|sheet| sheet.is_sheet());
-            if (sheet.is_some() || bugs.has(LogBug::HandoverWithoutSheet)) && self.root_at(handover.to).is_some() {
+            if (sheet.is_some() || self.log.bugs.has(LogBug::HandoverWithoutSheet))
+                && self.root_at(handover.to).is_some()
+            {
                 self.log.handovers.clone_from(&chain);
                 self.log.handed_sheet = sheet.cloned();
                 self.log.owner = handover.to;
@@ -99,6 +91,29 @@ impl<'a> Evaluation<'a> {
         Ok(())
     }
 
+    /// Returns the handover by an owner that follows the previous one. Fails if there are two.
+    fn next_handover(
+        &self,
+        owner: Identity,
+        previous: OperationId,
+    ) -> Result<Option<(&'a Arc<Operation>, Handover)>, LogError> {
+        let mut all = Vec::from_iter(self.by(&owner).filter_map(|operation| match operation.draft.body {
+            Body::Handover(handover) if handover.previous == previous => Some((operation, handover)),
+            _ => None,
+        }));
+        if let [(one, _), (rival, _), ..] = all[..]
+            && !self.log.bugs.has(LogBug::LaterHandoverWins)
+        {
+            let is_signed = [one, rival].iter().all(|one| one.verify(self.log.store()));
+            return Err(if is_signed {
+                LogError::OwnerConflict
+            } else {
+                LogError::Signature
+            });
+        }
+        Ok(all.pop())
+    }
+
     /// Finds the admins, and the table of their sheets. Returns `false` if the owner is unknown.
     fn find_admins(&mut self) -> bool {
         self.log.table = self.log.handed_rows();
@@ -109,7 +124,6 @@ impl<'a> Evaluation<'a> {
         if self.log.has_carried_handover() {
             self.log.table = self.log.rows_of(self.log.owner());
         }
-        self.log.bugs.distort_appointments(&mut self.log, self.pool);
         // Oldest first, so that a surplus appointment displaces nobody.
         let mut appointments: Vec<(u64, Seat)> = Vec::new();
         for join in self.joins() {
@@ -119,7 +133,6 @@ impl<'a> Evaluation<'a> {
             }
         }
         appointments.into_iter().for_each(|(_, seat)| self.appoint(seat));
-        self.log.bugs.distort_table(&mut self.log, self.pool);
         self.log.invitations = self.log.table.rows().iter().filter_map(Row::invitation).collect();
         true
     }
@@ -132,17 +145,13 @@ impl<'a> Evaluation<'a> {
             return;
         }
         let admin = self.new_member(root, Role::Admin);
-        let bugs = self.log.bugs;
-        let counts = |sheet: &&Arc<Operation>| {
-            sheet.is_sheet()
-                && (sheet.signer == admin.keys.signing || bugs.has(LogBug::OldKeyCounts))
-                && self.log.is_of_present_term(sheet)
-        };
         let mut room = Vec::new();
-        for sheet in self.by(&seat.member).filter(counts).take(CANDIDATES_MAX) {
-            if bugs.has(LogBug::NewestSheetWins) {
-                room.clear();
-            }
+        for sheet in self
+            .by(&seat.member)
+            .filter(|sheet| self.counts(sheet, &admin))
+            .take(CANDIDATES_MAX)
+        {
+            room.retain(|_| !self.log.bugs.has(LogBug::NewestSheetWins));
             add_to_room(&mut room, sheet);
         }
         admin.rekey.iter().for_each(|rekey| self.log.keep(rekey));
@@ -154,6 +163,12 @@ impl<'a> Evaluation<'a> {
             self.log.sheets.push(sheet);
         }
         self.admins.push(admin);
+    }
+
+    /// Returns whether an operation is a sheet by the present key and the present term of an admin.
+    fn counts(&self, sheet: &Operation, admin: &Member) -> bool {
+        let is_present_key = sheet.signer == admin.keys.signing || self.log.bugs.has(LogBug::OldKeyCounts);
+        sheet.is_sheet() && is_present_key && self.log.is_of_present_term(sheet)
     }
 
     /// Returns the joins that get a seat, with its role.
@@ -171,7 +186,7 @@ impl<'a> Evaluation<'a> {
         for first in self.joins() {
             let seat = first.seat();
             let is_removed = self.log.table.removes(seat);
-            let is_admin = self.admin_seats.contains(&seat) && !(is_removed && bugs.has(LogBug::AdminRemovesAdmin));
+            let is_admin = self.admin_seats.contains(&seat);
             let has_twin = by_half
                 .first(&half(&seat.member))
                 .is_some_and(|at| holders[at] != seat.member);
@@ -232,9 +247,8 @@ impl<'a> Evaluation<'a> {
         let Log { table, bugs, .. } = &self.log;
         table.role(join.seat()).or_else(|| {
             let invitation = self.log.invitation(&join.seat().invitation)?;
-            let unchecked = (bugs.has(LogBug::AnyDoor) && join.door().is_some()).then_some(invitation.terms.role);
             let has_use = !invitation.is_used_up() || bugs.has(LogBug::UsesUnchecked);
-            table.stamped_role(join).or(unchecked).filter(|_| has_use)
+            table.stamped_role(join).filter(|_| has_use)
         })
     }
 
@@ -315,10 +329,7 @@ impl<'a> Evaluation<'a> {
                 continue;
             };
             let key = next.id();
-            let is_complete = !(has_rows && rekey.has_sheet)
-                || signers.contains(&key)
-                || self.log.table.get(Seat::uninvited(key), Column::Key).is_some()
-                || bugs.has(LogBug::RekeyWithoutSheet);
+            let is_complete = !(has_rows && rekey.has_sheet) || signers.contains(&key) || self.names_key(key);
             if is_complete && (greatest < (rekey.generation, operation.id) || bugs.has(LogBug::LastRekeyWins)) {
                 greatest = (rekey.generation, operation.id);
                 member.keys = rekey.keys;
@@ -326,6 +337,11 @@ impl<'a> Evaluation<'a> {
             }
         }
         member
+    }
+
+    /// Returns whether the table names a key, whose sheet was therefore seen by another admin.
+    fn names_key(&self, key: OperationId) -> bool {
+        self.log.table.get(Seat::uninvited(key), Column::Key).is_some() || self.log.bugs.has(LogBug::RekeyWithoutSheet)
     }
 
     /// Returns the first copy of a join with the stamp of a door, or else with any stamp.

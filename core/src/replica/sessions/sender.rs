@@ -3,7 +3,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{ENCODED_PER_UNIT, Origin, Output, Replica, StoreAt, credit::SendWindow, link::SessionRequest},
+    super::{ENCODED_PER_UNIT, Output, Replica, StoreAt, credit::SendWindow, link::SessionRequest},
     QUEUED_HELLOS_MAX,
     long_transfers::LongAnswer,
     send_outputs,
@@ -145,12 +145,6 @@ impl Replica {
         if !self.is_stored() || self.store.deferred_count() > 0 {
             // EQUAL must not pass for a durable copy, nor a deferred value for a lost one.
             self.send_digest(peer);
-        }
-        if self.config.mutated.is(Mutation::ContextAtHello) {
-            let mut edit = self.store.edit();
-            vector.iter().for_each(|(author, n)| edit.advance(author, n));
-            edit.finish(Origin::Remote);
-            self.invalidate_digests();
         }
         if replied.is_some() {
             if let Some(link) = self.links.get_mut(&peer) {

@@ -85,8 +85,6 @@ pub struct Outgoing {
     /// The frame that announces a long answer, until it is sent, and whether it is the only one.
     backlog: Option<(Vec<u8>, bool)>,
     options: AnswerOptions,
-    /// The only vector that is sent if the deliberate bug [`Mutation::NoCatchUp`] is active.
-    frozen: Option<VersionVector>,
     /// The events for the next frame.
     events: Vec<u8>,
     /// Large values that were named and wait for the receiver's WANT.
@@ -143,7 +141,6 @@ impl Outgoing {
             has_started: false,
             backlog: None,
             options,
-            frozen: None,
             events: Vec::new(),
             offered: OrderedMap::new(),
             offered_count: 0,
@@ -213,11 +210,6 @@ impl Outgoing {
     ) -> bool {
         if !self.has_started {
             self.has_started = true;
-            self.frozen = self
-                .options
-                .mutated
-                .is(Mutation::NoCatchUp)
-                .then(|| source.vector().clone());
             // A receiver with events that are unknown here may have removed entries that its vector
             // covers. Then it may not know their keys, so every key must be spelled out.
             let mut equal = true;
@@ -243,7 +235,7 @@ impl Outgoing {
                 frames.push(Frame::Equal(self.tag).encode());
                 return true;
             }
-            if self.remaining == 0 && self.frozen.is_none() && is_plain {
+            if self.remaining == 0 && is_plain {
                 frames.push(Frame::Nothing(self.tag).encode());
                 return true;
             }
@@ -261,7 +253,7 @@ impl Outgoing {
             } else if !self.defers_values && self.send_missing(source, frames, budget) {
                 // `send_missing` has taken from the budget.
             } else if let Some(author) = self.next_author(source.vector()) {
-                let upto = self.frozen.as_ref().unwrap_or(source.vector()).get(&author);
+                let upto = source.vector().get(&author);
                 self.write_author(source, author, upto, (frames, frames_max), budget);
             } else {
                 // All events are described. The receiver may still have to learn which of its dots
@@ -286,7 +278,6 @@ impl Outgoing {
 
     fn next_author(&mut self, vector: &VersionVector) -> Option<AuthorId> {
         if self.pending_authors.is_empty() {
-            let vector = self.frozen.as_ref().unwrap_or(vector);
             // Both vectors are ordered by author, so one pass finds the differences.
             let differing = vector.beyond(&self.announced);
             let unsent = differing.filter(|(author, n)| *n > self.processed.get(author));

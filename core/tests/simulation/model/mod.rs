@@ -161,7 +161,6 @@ const LARGE_EXPLORATIONS: &[Exploration] = &[
 /// Small scopes in which a deliberate bug shows. The simulation finds all deliberate bugs
 /// (`mutations.rs`).
 const BUGS: &[(Mutation, Scope)] = &[
-    (Mutation::ContextAtHello, Scope::new(1, ONE_KEY).links(1)),
     (Mutation::VisibleBeforeEnd, Scope::new(1, ONE_KEY).links(1)),
     (Mutation::VectorOverGaps, Scope::new(2, ONE_KEY)),
     (Mutation::AuthorResumed, Scope::new(2, ONE_KEY).crashes(1)),

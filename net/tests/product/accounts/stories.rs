@@ -49,10 +49,7 @@ pub(super) const STORIES: [(Story, usize, Bugs); 9] = [
     (
         a_thief_has_the_owner,
         1,
-        &[
-            (Mutation::OfLog(LogBug::OldKeyCounts), Promise::StolenKeysEnd),
-            (Mutation::OfLog(LogBug::InvitationOutlivesKey), Promise::StolenKeysEnd),
-        ],
+        &[(Mutation::OfLog(LogBug::OldKeyCounts), Promise::StolenKeysEnd)],
     ),
     (
         a_thief_has_a_writer,
