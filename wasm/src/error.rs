@@ -20,28 +20,41 @@ use wasm_bindgen::JsValue;
 
 /// The code and message of a call that has failed, ready to be thrown.
 #[derive(Debug, Serialize, Tsify)]
+#[serde(rename_all = "camelCase")]
 pub struct Failure {
     #[tsify(type = "import('./errors.js').ErrorCode")]
     pub(crate) code: &'static str,
     pub(crate) message: String,
+    /// Whether a write was executed, and has then failed in the storage.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[tsify(optional)]
+    is_visible: bool,
 }
 
 impl Failure {
+    pub(crate) fn new(code: &'static str, message: &dyn fmt::Display) -> Self {
+        Self {
+            code,
+            message: message.to_string(),
+            is_visible: false,
+        }
+    }
+
     /// Makes the failure for a defect of this package, as opposed to an error of the application or
     /// the network.
     pub(crate) fn internal(detail: impl fmt::Display) -> Self {
-        Self {
-            code: "Internal",
-            message: format!("a defect in GossipStore, please report it: {detail}"),
-        }
+        Self::new(
+            "Internal",
+            &format_args!("a defect in GossipStore, please report it: {detail}"),
+        )
     }
 
     /// Makes the failure for a context that no store has returned.
     pub(crate) fn invalid_context() -> Self {
-        Self {
-            code: "InvalidOptions",
-            message: "the context was not returned by getSiblings; pass it on unchanged".into(),
-        }
+        Self::new(
+            "InvalidOptions",
+            &"the context was not returned by getSiblings; pass it on unchanged",
+        )
     }
 }
 
@@ -81,18 +94,18 @@ impl From<CommandError> for Failure {
             _ => return Self::internal(error),
         };
         Self {
-            code,
-            message: error.to_string(),
+            is_visible: matches!(error, CommandError::NotDurable(_)),
+            ..Self::new(code, &error)
         }
     }
 }
 
 impl From<HttpError> for Failure {
     fn from(error: HttpError) -> Self {
-        Self {
-            code: "MailboxUnreachable",
-            message: format!("a mailbox cannot be reached: {error}"),
-        }
+        Self::new(
+            "MailboxUnreachable",
+            &format_args!("a mailbox cannot be reached: {error}"),
+        )
     }
 }
 
@@ -101,59 +114,36 @@ impl From<EraseError> for Failure {
         match error {
             EraseError::Unreachable(error) => error.into(),
             EraseError::NotAnAdmin => MembersError::Refused(MemberError::NotAnAdmin).into(),
-EraseError::ValuesMissing => Self { code: "StorePartial", message: "some values have not arrived on this device, so nothing was erased; wait for them, or pass `discard: true`".into() },
-            EraseError::FilesMissing { files } => Self {
-                code: "FileUnavailable",
-                message: format!(
+            EraseError::ValuesMissing => Self::new(
+                "StorePartial",
+                &"some values have not arrived on this device, so nothing was erased; wait for them, or pass `discard: true`",
+            ),
+            EraseError::FilesMissing { files } => Self::new(
+                "FileUnavailable",
+                &format_args!(
                     "the mailbox may have the only copies of {files} files, so nothing was erased; open the store with `files: 'all'` and wait for `synced()`, or pass `discard: true`"
                 ),
-            },
+            ),
         }
     }
 }
 
 impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Self {
-        match error {
-            StoreError::Command(error) => error.into(),
-            StoreError::Closed => Self {
-                code: "Closed",
-                message: error.to_string(),
-            },
-            StoreError::Superseded => Self {
-                code: "Superseded",
-                message: error.to_string(),
-            },
-            StoreError::Unreadable { .. } => Self {
-                code: "StorageUnreadable",
-                message: error.to_string(),
-            },
-            StoreError::ValueLost { .. } => Self {
-                code: "ValueLost",
-                message: error.to_string(),
-            },
-            StoreError::ValueNotArrived { .. } => Self {
-                code: "StorePartial",
-                message: error.to_string(),
-            },
-            StoreError::FileUnavailable => Self {
-                code: "FileUnavailable",
-                message: error.to_string(),
-            },
-            StoreError::FileDamaged => Self {
-                code: "InvalidFile",
-                message: error.to_string(),
-            },
-            StoreError::PresenceTooLarge { .. } | StoreError::FileTooLarge => Self {
-                code: "TooLarge",
-                message: error.to_string(),
-            },
-            StoreError::MergeFailed => Self {
-                code: "SyncFailed",
-                message: error.to_string(),
-            },
-            _ => Self::internal(error),
-        }
+        let code = match error {
+            StoreError::Command(error) => return error.into(),
+            StoreError::Closed => "Closed",
+            StoreError::Superseded => "Superseded",
+            StoreError::Unreadable { .. } => "StorageUnreadable",
+            StoreError::ValueLost { .. } => "ValueLost",
+            StoreError::ValueNotArrived { .. } => "StorePartial",
+            StoreError::FileUnavailable => "FileUnavailable",
+            StoreError::FileDamaged => "InvalidFile",
+            StoreError::PresenceTooLarge { .. } | StoreError::FileTooLarge => "TooLarge",
+            StoreError::MergeFailed => "SyncFailed",
+            _ => return Self::internal(error),
+        };
+        Self::new(code, &error)
     }
 }
 
@@ -165,10 +155,7 @@ impl From<ImportError> for Failure {
             ImportError::Store(error) => return error.into(),
             _ => return Self::internal(error),
         };
-        Self {
-            code,
-            message: error.to_string(),
-        }
+        Self::new(code, &error)
     }
 }
 
@@ -204,10 +191,7 @@ impl From<MembersError> for Failure {
             MembersError::Store(error) => return error.into(),
             _ => return Self::internal(error),
         };
-        Self {
-            code,
-            message: error.to_string(),
-        }
+        Self::new(code, &error)
     }
 }
 
@@ -217,10 +201,7 @@ impl From<FillError> for Failure {
             FillError::NotAWriter => "NotAllowed",
             FillError::NoRelays | FillError::Incomplete { .. } => "MailboxUnreachable",
         };
-        Self {
-            code,
-            message: error.to_string(),
-        }
+        Self::new(code, &error)
     }
 }
 
@@ -234,29 +215,20 @@ impl From<AccountError> for Failure {
             AccountError::Members(error) => return error.into(),
             _ => return Self::internal(error),
         };
-        Self {
-            code,
-            message: error.to_string(),
-        }
+        Self::new(code, &error)
     }
 }
 
 impl From<InvitationError> for Failure {
     fn from(error: InvitationError) -> Self {
-        Self {
-            code: "InvalidInvitation",
-            message: error.to_string(),
-        }
+        Self::new("InvalidInvitation", &error)
     }
 }
 
 impl From<StorageError> for Failure {
     /// Converts the error of a storage that cannot be opened.
     fn from(error: StorageError) -> Self {
-        Self {
-            code: "StorageRefused",
-            message: error.to_string(),
-        }
+        Self::new("StorageRefused", &error)
     }
 }
 
@@ -274,10 +246,7 @@ impl From<OpenError> for Failure {
             OpenError::System { .. } => "EngineUnavailable",
             _ => return Self::internal(error),
         };
-        Self {
-            code,
-            message: error.to_string(),
-        }
+        Self::new(code, &error)
     }
 }
 
@@ -292,6 +261,7 @@ impl From<Failure> for JsValue {
         let error = js_sys::Error::new(&failure.message);
         // Setting a property of a new `Error` cannot fail.
         let _ = js_sys::Reflect::set(&error, &"code".into(), &failure.code.into());
+        let _ = js_sys::Reflect::set(&error, &"isVisible".into(), &failure.is_visible.into());
         error.into()
     }
 }

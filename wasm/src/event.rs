@@ -111,8 +111,8 @@ pub(crate) async fn from_node(
     watched: &WatchedPrefixes,
     handle: &Handle,
 ) -> EngineEvent {
-    let failure = |code, message| EngineEvent::Error {
-        failure: Failure { code, message },
+    let failure = |code, message: String| EngineEvent::Error {
+        failure: Failure::new(code, &message),
     };
     match event {
         NodeEvent::Changed { revision, changes } => {

@@ -244,7 +244,7 @@ impl Roster {
             self.ask(peer);
         }
         match merged {
-            Err(LogError::Signature) => Err(WireError::OutOfRange("signature")),
+            Err(LogError::Signature | LogError::Malformed) => Err(WireError::OutOfRange("signature")),
             Ok(()) | Err(LogError::OwnerConflict) => Ok(()),
         }
     }

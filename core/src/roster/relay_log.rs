@@ -129,7 +129,7 @@ impl RelayLog {
             let has_offered_all = self
                 .offered
                 .is_some_and(|(own, ..)| own == roster.log().digest(Names::Included));
-            roster.merge(&read_operations(operations).map_err(|_| LogError::Signature)?, now)?;
+            roster.merge(&read_operations(operations).map_err(|_| LogError::Malformed)?, now)?;
             // Names and waiting joins may change all the time, and the packs must not wait for
             // them.
             let log = Arc::clone(roster.log());

@@ -31,6 +31,8 @@ pub enum Names {
 pub enum LogError {
     /// An operation that would be stored has a wrong signature.
     Signature,
+    /// The bytes of an offer are no operations.
+    Malformed,
     /// An owner has handed the store over twice, and the offer has the other handover.
     OwnerConflict,
 }
@@ -451,6 +453,7 @@ impl fmt::Display for LogError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Signature => "an operation of the membership log has a wrong signature",
+            Self::Malformed => "an operation of the membership log is malformed",
             Self::OwnerConflict => {
                 "a former owner has handed the store over twice, and this relay follows the other owner; move to another relay"
             }

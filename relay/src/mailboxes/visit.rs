@@ -318,7 +318,7 @@ impl Visit<'_> {
         let written = merged.iter().flatten().map(|log| log.bytes() as u64 / 100).sum::<u64>();
         merge_time.take(source, start.elapsed().as_micros() as u64 + written, start);
         match merged {
-            Err(LogError::Signature) => Err(Refusal::ForgedLog),
+            Err(LogError::Signature | LogError::Malformed) => Err(Refusal::ForgedLog),
             // The member finds the conflict in the answer, and reports it.
             Err(LogError::OwnerConflict) => Ok(None),
             Ok(merged) => Ok(merged),

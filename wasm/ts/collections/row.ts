@@ -26,9 +26,9 @@ export type NewRow<New> = { [K in keyof New]: Written<New[K]> } & { id?: string 
 
 export interface InsertOptions extends ExpiryOptions {
   /**
-   * Whether to do nothing if the row exists. Every update and every plain insert wins over these
-   * values, so each device may insert the same row at its start. Default: the call rejects with
-   * `RowExists`.
+   * Whether to do nothing if the row exists. Each value of an update or a plain insert wins over
+   * these, so each device may insert the same row at its start. A concurrent removal of a field
+   * does not, as for any value. Default: the call rejects with `RowExists`.
    */
   ifMissing?: boolean | undefined;
 }

@@ -25,8 +25,8 @@ export function toFailure(error: unknown): Failure {
   const defect = reportTrap(error);
   if (defect) return defect;
   if (isFailure(error)) {
-    const { code, message, cause } = error;
-    return cause === undefined ? { code, message } : { code, message, cause };
+    const { code, message, cause, isVisible } = error;
+    return { code, message, ...(cause !== undefined && { cause }), ...(isVisible && { isVisible }) };
   }
   return { code: 'Internal', message: `a defect in GossipStore, please report it: ${error}`, cause: error };
 }

@@ -324,6 +324,8 @@ export interface Failure {
   readonly code: ErrorCode | 'StorageRefused';
   readonly message: string;
   readonly cause?: unknown;
+  /** Whether a write was executed, and has then failed in the storage. */
+  readonly isVisible?: boolean;
 }
 
 export type ChangedEvent = Changes & { readonly event: 'changed' };

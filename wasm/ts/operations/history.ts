@@ -60,14 +60,14 @@ export class History {
     // In the order of the writes, which is not always that of their replies.
     this.#recorded = Promise.allSettled([reply, this.#recorded]).then(([outcome]) => {
       this.#pendingCount -= 1;
-      if (outcome.status === 'rejected' && isVisible(outcome.reason)) this.#clear();
+      if (outcome.status === 'rejected' && (outcome.reason as Failure | undefined)?.isVisible) this.#clear();
       if (outcome.status === 'fulfilled' && this.#push('undo', number, outcome.value)) this.#stacks.redo.length = 0;
     });
   }
 
   /**
    * Undoes or redoes the last step, if there is one. No other write may be sent meanwhile.
-   * @param reverse makes the engine reverse these records
+   * @param reverse makes the engine reverse these records, and rejects with a `Failure`
    */
   async reverse(direction: Direction, reverse: (records: Uint8Array[]) => Promise<WriteReply>): Promise<void> {
     await this.#recorded;
@@ -77,7 +77,7 @@ export class History {
     try {
       this.#push(direction === 'undo' ? 'redo' : 'undo', ++lastStepNumber, await reverse(step.records));
     } catch (error) {
-      if (isVisible(error)) this.#clear();
+      if ((error as Failure).isVisible) this.#clear();
       else if (TRANSIENT_CODES.includes((error as Failure).code)) this.#stacks[direction].push(step);
       throw error;
     }
@@ -109,9 +109,4 @@ export class History {
     while (stack.length > STEPS_MAX || (stack.length > 1 && isTooLarge())) stack.shift();
     return true;
   }
-}
-
-/** Returns whether a write was executed, and has then failed in the storage. */
-function isVisible(error: unknown): boolean {
-  return /^the change is visible/.test((error as Failure | undefined)?.message ?? '');
 }

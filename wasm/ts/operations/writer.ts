@@ -156,11 +156,11 @@ export class Writer {
     if (this.#edited) this.#edited.isSuperseded = true;
     const reverse = async (undo: Uint8Array[]) => {
       const request = { operations: [{ undo }], isAtomic: true, isUndoable: true, time: environment.now() };
-      const reply = await scheduler.callNow({ call: 'write', ...request });
+      const reply = await scheduler.send({ call: 'write', ...request });
       views.expect(reply.revision);
       return reply;
     };
-    return this.#whenShown(scheduler.exclusive(() => this.history.reverse(direction, reverse)));
+    return this.#whenShown(scheduler.exclusive(() => this.history.reverse(direction, reverse).catch(rethrow)));
   }
 
   /** Shows writes in the views and sends them. Throws, and changes nothing, if the first does. */

@@ -299,6 +299,39 @@ fn removed_admins_leave_no_hidden_seat_behind() {
 }
 
 #[test]
+fn a_malformed_log_of_a_relay_is_not_called_a_wrong_signature() {
+    let head = ListHead {
+        under_notice: Vec::new(),
+        has_files: false,
+        lacks_room: false,
+        time: 0,
+        log: Default::default(),
+        is_denied: false,
+        offer: Some(LogOffer {
+            ids: Vec::new(),
+            operations: b"junk",
+        }),
+    };
+    let merged = RelayLog::default().on_answer(&head, &mut owner(), NOW);
+    assert_eq!(merged, Err(LogError::Malformed));
+}
+
+#[test]
+fn an_admin_whose_removal_is_pending_cannot_be_demoted() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 2);
+    let mut admin = add(&mut owner, &ticket, 1);
+    add(&mut owner, &ticket, 2);
+    owner.apply(&Change::SetRole(id(1), Role::Admin), &[], NOW).unwrap();
+    admin.merge(owner.log().operations(), NOW).unwrap();
+    admin.apply(&Change::Remove(vec![id(2)]), &[], NOW).unwrap();
+    owner.apply(&Change::SetRole(id(2), Role::Admin), &[], NOW).unwrap();
+    owner.merge(admin.log().operations(), NOW).unwrap();
+    let demoted = owner.preview(&Change::SetRole(id(2), Role::Writer), NOW);
+    assert_eq!(demoted, Err(MemberError::RemovalPending));
+}
+
+#[test]
 fn a_removed_owner_does_not_return_by_a_hidden_seat() {
     let mut former = owner();
     let ticket = invite(&mut former, Role::Writer, 1);

@@ -252,6 +252,20 @@ async fn a_request_needs_the_signature_of_its_signer_and_the_present_time() {
 }
 
 #[tokio::test]
+async fn a_malformed_log_is_refused_and_changes_nothing() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    let mailbox = Mailbox::at(&relay, 1).await;
+    let offer = LogOffer {
+        ids: Vec::new(),
+        operations: b"junk",
+    };
+    let listed = mailbox.send(Action::List(ListQuery::default(), Some(offer))).await;
+    assert_eq!(listed, Err(Some(400)));
+    mailbox.put(1, None, &[]).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_killed_relay_loses_no_acknowledged_pack() {
     let data = tempfile::tempdir().unwrap();
     let mut acknowledged = None;
