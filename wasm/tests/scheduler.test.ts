@@ -4,8 +4,9 @@
  */
 import { describe, expect, it, vi } from 'vitest';
 import { unpack } from '../ts/codec/packed-values.js';
-import type { Failure, Reply, Request, StoreHost } from '../ts/engine/host.js';
+import type { Reply, Request, StoreHost } from '../ts/engine/host.js';
 import { put, targetsOf } from '../ts/engine/operation.js';
+import type { Failure } from '../ts/errors.js';
 import { Scheduler } from '../ts/operations/scheduler.js';
 import { engineOf } from './cards.js';
 import { write } from './requests.js';

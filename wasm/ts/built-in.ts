@@ -42,3 +42,12 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
   if (prototype === Object.prototype || prototype === null) return true;
   return Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype as object, 'isPrototypeOf');
 }
+
+const LONE_SURROGATE = /\p{Surrogate}/u;
+
+/** Returns whether UTF-8 can represent the string. */
+export function isWellFormed(text: string): boolean {
+  // The native method, available since 2023, is several times faster.
+  const native = (text as { isWellFormed?: () => boolean }).isWellFormed;
+  return native === undefined ? !LONE_SURROGATE.test(text) : native.call(text);
+}

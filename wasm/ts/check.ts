@@ -2,8 +2,7 @@
  * Checks the arguments of public calls: their types, the names of options, and strings that cannot
  * be stored.
  */
-import { bytesOf, classOf, isPlainObject } from './built-in.js';
-import { isWellFormed } from './codec/text.js';
+import { bytesOf, classOf, isPlainObject, isWellFormed } from './built-in.js';
 import { GossipStoreError } from './errors.js';
 import type { Limits } from './gossipstore.js';
 

@@ -73,3 +73,19 @@ export class GossipStoreError extends Error {
 export function isStorePartial(error: unknown): boolean {
   return (error as { code?: ErrorCode } | undefined)?.code === 'StorePartial';
 }
+
+/**
+ * An error on its way from the engine. A plain object, because an `Error` loses its `code` in
+ * structured clone.
+ */
+export interface Failure {
+  /**
+   * `StorageRefused`: the store cannot be stored here. The caller keeps it in memory instead, so
+   * the application never gets this code.
+   */
+  readonly code: ErrorCode | 'StorageRefused';
+  readonly message: string;
+  readonly cause?: unknown;
+  /** Whether a write was executed, and has then failed in the storage. */
+  readonly isVisible?: boolean;
+}

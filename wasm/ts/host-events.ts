@@ -1,5 +1,5 @@
 import { CLOSED, FORGOTTEN, toError } from './engine/failure.js';
-import type { Failure } from './engine/host.js';
+import type { Failure } from './errors.js';
 import { eventsOf, StoreErrorEvent, type StoreEventTarget } from './events.js';
 import type { Internals } from './internals.js';
 import { accessErrors, memberErrors } from './membership/access.js';

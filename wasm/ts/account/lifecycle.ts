@@ -1,6 +1,6 @@
 /** The state of an account in one page: open, locked or ended. It follows the other tabs. */
 
-import type { Failure } from '../engine/host.js';
+import type { Failure } from '../errors.js';
 import { GossipStoreError } from '../errors.js';
 import type { CheckedOptions } from '../options.js';
 import { Listeners } from '../views/listeners.js';

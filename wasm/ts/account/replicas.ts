@@ -1,5 +1,5 @@
 /** Opens the stores that a device keeps for an account, and closes them all when it locks. */
-import type { Failure } from '../engine/host.js';
+import type { Failure } from '../errors.js';
 import type { CheckedOptions } from '../options.js';
 import type { GossipStore } from '../replicated-store.js';
 import { core } from './calls.js';

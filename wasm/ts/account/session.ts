@@ -4,7 +4,7 @@
  * `left/<slot>` and `title/<slot>`.
  */
 import { invalidOptions } from '../check.js';
-import type { Failure } from '../engine/host.js';
+import type { Failure } from '../errors.js';
 import { GossipStoreError } from '../errors.js';
 import type { AccountCall } from '../gossipstore.js';
 import { isLabel } from '../membership/label.js';

@@ -1,9 +1,9 @@
 /** Decodes values from untrusted bytes. `codec.ts` describes the format. */
 
-import { classOf } from '../built-in.js';
+import { classOf, isWellFormed } from '../built-in.js';
 import { GossipStoreError } from '../errors.js';
 import { attachedTo } from '../files/attachments.js';
-import type { FileSource } from '../files/files.js';
+import type { FileSource } from '../files/stored-file.js';
 import { type FileContent, REFERENCE_BYTES, SIZE_OFFSET, StoredFile } from '../files/stored-file.js';
 import { fromHalf, toHalf } from './float.js';
 import {
@@ -36,7 +36,7 @@ import {
   VALUE_BYTES_MAX,
 } from './format.js';
 import { Reader } from './reader.js';
-import { decodeWtf8, isWellFormed } from './text.js';
+import { decodeWtf8 } from './text.js';
 
 const KINDS_BY_TAG = new Map(TYPED_ARRAYS.map((kind) => [kind.tag, kind]));
 

@@ -1,6 +1,7 @@
 /** Sorts an object's keys in canonical order, that of their encodings (RFC 8949, 4.2.1). */
 
-import { encodeWtf8, isWellFormed } from './text.js';
+import { isWellFormed } from '../built-in.js';
+import { encodeWtf8 } from './text.js';
 
 /**
  * Up to this number of keys, insertion sort is faster than calling `sort`. Larger objects are not

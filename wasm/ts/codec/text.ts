@@ -5,15 +5,6 @@
  * three bytes.
  */
 
-const LONE_SURROGATE = /\p{Surrogate}/u;
-
-/** Returns whether UTF-8 can represent the string. */
-export function isWellFormed(text: string): boolean {
-  // The native method, available since 2023, is several times faster.
-  const native = (text as { isWellFormed?: () => boolean }).isWellFormed;
-  return native === undefined ? !LONE_SURROGATE.test(text) : native.call(text);
-}
-
 /** Returns the WTF-8 encoding of a string. */
 export function encodeWtf8(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length * 3);

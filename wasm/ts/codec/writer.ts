@@ -1,8 +1,9 @@
+import { isWellFormed } from '../built-in.js';
 import { GossipStoreError } from '../errors.js';
 import { toHalf } from './float.js';
 import { BYTES, FLOAT16, FLOAT32, FLOAT64, TAG, TAG_WTF8, TEXT, VALUE_BYTES_MAX } from './format.js';
 import type { ByteSink } from './packed-values.js';
-import { encodeWtf8, isWellFormed } from './text.js';
+import { encodeWtf8 } from './text.js';
 
 /**
  * The initial size of the output buffer, which is reused for all values. Most values are far

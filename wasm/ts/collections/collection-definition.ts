@@ -1,7 +1,6 @@
-import { classOf } from '../built-in.js';
+import { classOf, isWellFormed } from '../built-in.js';
 import { checkFunction, checkObject, checkOptions, invalidOptions } from '../check.js';
 import { decodeValue, encodeValue } from '../codec/codec.js';
-import { isWellFormed } from '../codec/text.js';
 import type { DocumentFormat } from '../documents/document-format.js';
 import { RESERVED_FIELDS } from './row.js';
 import { type Fields, NO_FIELDS, own } from './row-cell.js';

@@ -1,7 +1,7 @@
 /** Changes of a field that merge with concurrent ones. */
+import { isWellFormed } from '../built-in.js';
 import { checkObject, invalidOptions } from '../check.js';
 import { snapshot } from '../codec/snapshot.js';
-import { isWellFormed } from '../codec/text.js';
 import type { StoredFile } from '../files/stored-file.js';
 import type { Scalar, Written } from '../value-types.js';
 

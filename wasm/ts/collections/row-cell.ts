@@ -4,7 +4,7 @@ import { decodeValue, encodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
 import { fromBytes } from '../codec/payload.js';
 import { filesIn } from '../files/attachments.js';
-import type { FileSource } from '../files/files.js';
+import type { FileSource } from '../files/stored-file.js';
 import type { EncodedRow } from '../gossipstore.js';
 import type { Sibling } from '../operations/siblings.js';
 

@@ -2,7 +2,7 @@
 import { checkFlag, checkOptions, invalidOptions } from '../check.js';
 import { collectionPrefix } from '../engine/prefixes.js';
 import { rowRequest } from '../engine/row-request.js';
-import type { FileSource } from '../files/files.js';
+import type { FileSource } from '../files/stored-file.js';
 import type { RowQueryRequest } from '../gossipstore.js';
 import type { Scheduler } from '../operations/scheduler.js';
 import { TimeSlice } from '../operations/time-slice.js';

@@ -3,7 +3,7 @@ import type { HostEvent } from '../engine/host.js';
 import { collectionPrefix } from '../engine/prefixes.js';
 import type { StatusTracker } from '../engine/status-tracker.js';
 import { GossipStoreError } from '../errors.js';
-import type { FileSource } from '../files/files.js';
+import type { FileSource } from '../files/stored-file.js';
 import type { PendingWrites } from '../operations/pending-writes.js';
 import type { Presences } from '../operations/presences.js';
 import type { Scheduler } from '../operations/scheduler.js';

@@ -7,21 +7,6 @@ import { takePreconnectedSocket } from './preconnect.js';
 import { importOnServer, isServer } from './server.js';
 import { postTask } from './tasks.js';
 
-/** The function as it was when the package was imported. A test may replace the global one. */
-const realSetTimeout = globalThis.setTimeout;
-
-/** As `setTimeout` below, for the facade's own pauses, which fake timers must not stop. */
-export function setRealTimeout(callback: () => void, delay: number): void {
-  (realSetTimeout(callback, delay) as { unref?(): void }).unref?.();
-}
-
-/** As the global function, but the timer does not keep a process running. */
-export function setTimeout(callback: () => void, delay: number): unknown {
-  const timer: unknown = globalThis.setTimeout(callback, delay);
-  (timer as { unref?(): void }).unref?.();
-  return timer;
-}
-
 /** Stands in for the channel by which the engine yields. */
 class TaskChannel {
   readonly port1: { onmessage: (() => void) | null; close(): void } = { onmessage: null, close() {} };
@@ -59,4 +44,5 @@ function openSocket(url: string): WebSocket {
   return socket;
 }
 
+export { setTimeout } from './timers.js';
 export { openSocket as WebSocket, TaskChannel as MessageChannel };

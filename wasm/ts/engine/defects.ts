@@ -2,7 +2,7 @@
  * Notices a defect of the engine, wherever it was called from. A panic of the published engine is a
  * trap without a message. The engine belongs to the whole page, so a defect ends all its stores.
  */
-import type { Failure } from './host.js';
+import type { Failure } from '../errors.js';
 
 /** How many functions of the stack trace a report names. */
 const FRAMES_REPORTED = 6;

@@ -3,6 +3,7 @@
  * only one process can have a store open.
  */
 import { invalidOptions } from '../check.js';
+import type { Failure } from '../errors.js';
 import {
   dropOriginals,
   hasData,
@@ -14,7 +15,6 @@ import {
   WRITE_COUNT,
   withCopyOfData,
 } from './folder.js';
-import type { Failure } from './host.js';
 import { type Level, LevelRecords, readWriteCount } from './level-records.js';
 import { importOnServer } from './server.js';
 

@@ -3,10 +3,10 @@
  * plain objects that structured clone can copy, and from those to errors.
  */
 
+import type { Failure } from '../errors.js';
 import { type ErrorCode, GossipStoreError } from '../errors.js';
 import { reportTrap } from './defects.js';
 import { engineChoice } from './engine-choice.js';
-import type { Failure } from './host.js';
 
 export const NOT_OPEN: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
 export const CLOSED: Failure = { code: 'Closed', message: 'the store is closed; open it again' };

@@ -7,7 +7,7 @@
  * own calls.
  */
 
-import type { ErrorCode } from '../errors.js';
+import type { Failure } from '../errors.js';
 import type {
   AccountCall,
   CatchUp,
@@ -311,22 +311,6 @@ export type Call = keyof Calls;
 export type Request = { [C in Call]: { readonly call: C } & Calls[C]['request'] }[Call];
 export type RequestOf<C extends Call> = Extract<Request, { call: C }>;
 export type Reply<R extends Request> = Calls[R['call']]['reply'];
-
-/**
- * The error with which `call` rejects. A plain object, because an `Error` loses its `code` in
- * structured clone.
- */
-export interface Failure {
-  /**
-   * `StorageRefused`: the store cannot be stored here. The caller keeps it in memory instead, so
-   * the application never gets this code.
-   */
-  readonly code: ErrorCode | 'StorageRefused';
-  readonly message: string;
-  readonly cause?: unknown;
-  /** Whether a write was executed, and has then failed in the storage. */
-  readonly isVisible?: boolean;
-}
 
 export type ChangedEvent = Changes & { readonly event: 'changed' };
 

@@ -7,9 +7,10 @@
  */
 import { GossipStoreError } from '../errors.js';
 import * as published from '../gossipstore.js';
-import { MessageChannel, provideWebSocket, setTimeout, WebSocket } from './background.js';
+import { MessageChannel, provideWebSocket, WebSocket } from './background.js';
 import { guardExports, knownDefect, reportPanic } from './defects.js';
 import { engineChoice } from './engine-choice.js';
+import { setTimeout } from './timers.js';
 import { configuredWasm, dropConfiguredFile, findWasm, wasmNotFound } from './wasm-source.js';
 
 export type Bindings = Pick<

@@ -1,5 +1,6 @@
 /** Runs the engine in this thread, behind the `StoreHost` interface. */
 
+import type { Failure } from '../errors.js';
 import type { EngineEvent, WasmStore, WriteProgress } from '../gossipstore.js';
 import { andThen } from './and-then.js';
 import { Barrier } from './barrier.js';
@@ -9,7 +10,6 @@ import { CLOSED, NOT_OPEN, SUPERSEDED, toError, toFailure } from './failure.js';
 import {
   type Admission,
   type Calls,
-  type Failure,
   type HostEvent,
   isNotice,
   kindOf,

@@ -1,5 +1,5 @@
+import type { Failure } from '../errors.js';
 import { toFailure } from './failure.js';
-import type { Failure } from './host.js';
 import { keepAlive } from './keep-alive.js';
 
 /** The replies that the engine owes. They keep a process running, and fail if the engine stops. */

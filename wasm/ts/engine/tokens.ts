@@ -2,8 +2,8 @@
 import { fromBase64Url } from '../codec/base64url.js';
 import type { WasmStore } from '../gossipstore.js';
 import type { TokenProvider } from '../options.js';
-import { setTimeout } from './background.js';
 import { onNetworkChange } from './network-changes.js';
+import { setTimeout } from './timers.js';
 
 /** A token is renewed after this part of its remaining time. */
 const RENEWAL_POINT = 0.75;

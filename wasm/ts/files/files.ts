@@ -1,7 +1,9 @@
 /** Adds the bytes of files to the store of one opening, and reads them. */
+
 import { rethrow } from '../engine/failure.js';
 import type { Simulation, StoreHost } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
+import type { FileSource } from './stored-file.js';
 import { CHUNK_BYTES, type FileContent, KEY_BYTES, type StoredFile } from './stored-file.js';
 
 /**
@@ -10,13 +12,6 @@ import { CHUNK_BYTES, type FileContent, KEY_BYTES, type StoredFile } from './sto
 const CHUNKS_IN_FLIGHT_MAX = 4;
 
 const HASH_BYTES = 32;
-
-/** Gives decoded references their bytes. */
-export interface FileSource {
-  /** Stands for the replica: its place on the disk, or its state if it is in memory. */
-  readonly replica: string | object;
-  contentOf(reference: Uint8Array): FileContent;
-}
 
 export class Files implements FileSource {
   readonly #host: StoreHost;

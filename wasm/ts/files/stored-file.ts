@@ -205,3 +205,10 @@ function inertType(type: string): string {
   if (!INERT_TYPE.test(essence)) return 'application/octet-stream';
   return [essence, ...parameters.filter((parameter) => /^\w+=[\w.-]+$/.test(parameter))].join(';');
 }
+
+/** Gives decoded references their bytes. */
+export interface FileSource {
+  /** Stands for the replica: its place on the disk, or its state if it is in memory. */
+  readonly replica: string | object;
+  contentOf(reference: Uint8Array): FileContent;
+}

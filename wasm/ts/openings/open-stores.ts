@@ -4,13 +4,14 @@
  */
 
 import { ACCOUNT_PREFIX } from '../engine/account-names.js';
-import type { Failure, Request, Simulation, StoreHost } from '../engine/host.js';
+import type { Request, Simulation, StoreHost } from '../engine/host.js';
 import { loadWasm } from '../engine/load.js';
 import { LocalHost } from '../engine/local-host.js';
 import { type Place, placeOf } from '../engine/place.js';
 import { shortestPrefixes } from '../engine/prefixes.js';
 import { isServer } from '../engine/server.js';
 import type { StoreState } from '../engine/store-state.js';
+import type { Failure } from '../errors.js';
 import { Presences } from '../operations/presences.js';
 import { flush } from '../operations/scheduler.js';
 import type { WriteGroup } from '../operations/write-group.js';

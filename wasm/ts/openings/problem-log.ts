@@ -1,6 +1,6 @@
 /** Warns in the console once about each problem of a store that lasts, with its remedy. */
 
-import { setRealTimeout } from '../engine/background.js';
+import { setRealTimeout } from '../engine/timers.js';
 import type { Status } from '../gossipstore.js';
 import { accessErrors, isShutOut } from '../membership/access.js';
 

@@ -2,7 +2,8 @@
  * The steps that this tab can undo and redo. A step is a list of the engine's undo records, which
  * alone knows what they mean.
  */
-import type { Failure, WriteReply } from '../engine/host.js';
+import type { WriteReply } from '../engine/host.js';
+import type { Failure } from '../errors.js';
 
 /**
  * Changes that follow each other within this time are undone together, such as a word being typed.

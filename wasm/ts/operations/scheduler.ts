@@ -8,7 +8,6 @@
 import { Barrier } from '../engine/barrier.js';
 import { CLOSED, rethrow } from '../engine/failure.js';
 import {
-  type Failure,
   isNotice,
   isSlow,
   type Reply,
@@ -19,6 +18,7 @@ import {
   type WriteReply,
 } from '../engine/host.js';
 import { overlap, type Scope } from '../engine/scope.js';
+import type { Failure } from '../errors.js';
 import { packed, WriteGroup } from './write-group.js';
 
 /** The state that the schedulers of all openings of a store share, to keep their calls in order. */

@@ -4,7 +4,7 @@ import { checkOptions, checkTtl } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
 import type { Context } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
-import type { FileSource } from '../files/files.js';
+import type { FileSource } from '../files/stored-file.js';
 import type { EncodedSibling } from '../gossipstore.js';
 
 /** One of the concurrent values of a key. */

@@ -7,7 +7,7 @@ import type { TransactionRows } from '../collections/transaction-rows.js';
 import type { Context } from '../engine/host.js';
 import { type Put, put } from '../engine/operation.js';
 import { GossipStoreError } from '../errors.js';
-import type { FileSource } from '../files/files.js';
+import type { FileSource } from '../files/stored-file.js';
 import type { EncodedRow, EncodedSiblings, Limits, RowQueryRequest } from '../gossipstore.js';
 import type { CollectionsOf, FieldsOf, IfUntyped, InputOf, Key, KeysOf, Schema, ValueOf } from '../schema-types.js';
 import type { Read, Written } from '../value-types.js';

@@ -13,7 +13,6 @@
 import { CLOSED, FORGOTTEN, NOT_OPEN } from '../engine/failure.js';
 import {
   type Calls,
-  type Failure,
   type HostEvent,
   isNotice,
   type Reply,
@@ -25,6 +24,7 @@ import type { LocalHost } from '../engine/local-host.js';
 import { offlineStatus } from '../engine/offline-status.js';
 import { deleteRecoveryCopy } from '../engine/recovery-copy.js';
 import { StoreState } from '../engine/store-state.js';
+import type { Failure } from '../errors.js';
 import type { Status } from '../gossipstore.js';
 import { Follower, PING_INTERVAL_MS } from './follower.js';
 import { Leader } from './leader.js';

@@ -3,7 +3,7 @@ import { areEqualBytes } from '../codec/equal.js';
 import { unpack } from '../codec/packed-values.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
 import { type KeyOperation, targetsOf } from '../engine/operation.js';
-import type { FileSource } from '../files/files.js';
+import type { FileSource } from '../files/stored-file.js';
 import type { ValueBytes } from '../gossipstore.js';
 import type { Scheduler } from '../operations/scheduler.js';
 import { compareKeys } from './key-order.js';

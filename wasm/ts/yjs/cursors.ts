@@ -8,7 +8,7 @@ import {
 } from 'y-protocols/awareness';
 import type { Doc } from 'yjs';
 import type { DocumentSource } from '../documents/document-format.js';
-import type { Failure } from '../engine/host.js';
+import type { Failure } from '../errors.js';
 import type { PresenceChannel } from '../operations/presence-channel.js';
 
 /** The state of one editor. */
