@@ -42,7 +42,7 @@ const CHECKS = [
     join(TOOLS_BIN, 'cargo-deny'),
     ['--locked', 'check', 'bans', 'licenses', 'sources'],
   ],
-  ['no circular imports in Rust', process.execPath, [join('scripts', 'modules.mjs')]],
+  ['the order of modules', process.execPath, [join('scripts', 'modules.mjs')]],
   ['npm package', npmBin('publint'), ['run', PACKAGE_DIST, '--strict', '--pack', 'npm']],
   ['the public API is as reported', process.execPath, [join('wasm', 'scripts', 'api-report.mjs')], 'npm run api'],
   ['npm package of the inspector', npmBin('publint'), ['run', 'packages/inspector', '--strict', '--pack', 'npm']],

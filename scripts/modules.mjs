@@ -1,7 +1,10 @@
-// Checks that the Rust crates have no circular imports, so that each module can be read without the
-// ones above it.
+// Checks that the Rust crates have no circular imports, and that `wasm/ts` keeps its floors. Each
+// module can then be read without the ones above it.
+import { readdirSync, readFileSync } from 'node:fs';
+import { dirname, join, sep } from 'node:path';
 import toposort from 'toposort';
 import { Failure, main, outputOf } from './console.mjs';
+import { ROOT } from './paths.mjs';
 
 const CRATES = ['cli', 'core', 'net', 'protocol', 'relay', 'tests/interop', 'wasm', 'webrtc'];
 
@@ -17,7 +20,32 @@ function siblingEdges(line) {
   return [[from, to].map((path) => path.slice(0, depth + 1).join('::'))];
 }
 
+/** Returns the folders and files at the top of `wasm/ts`, from the lowest to the highest. */
+function readFloors() {
+  const page = readFileSync(join(ROOT, 'docs', 'architecture.md'), 'utf8');
+  const [, table] = /### The floors of `wasm\/ts`(.*?)\n#/s.exec(page);
+  const cells = table.split('\n').map((row) => row.split('|')[2] ?? '');
+  return cells.flatMap((cell) => cell.match(/[a-z-]+(?=`)/g) ?? []);
+}
+
+function checkFloors() {
+  const sources = join(ROOT, 'wasm', 'ts');
+  // The generated bindings are below everything.
+  const floors = ['gossipstore', ...readFloors()];
+  const floorOf = (path) => floors.indexOf(path.split(sep)[0].replace(/\..*/, ''));
+  const remedy = 'see "The floors of wasm/ts" in docs/architecture.md';
+  for (const file of readdirSync(sources, { recursive: true }).filter((name) => name.endsWith('.ts'))) {
+    if (floorOf(file) < 0) throw new Failure(`wasm/ts/${file} is on no floor`, remedy);
+    const imports = readFileSync(join(sources, file), 'utf8').matchAll(/(?:from |import |import\()'(\.[^']+)'/g);
+    for (const [, path] of imports) {
+      if (floorOf(join(dirname(file), path)) > floorOf(file))
+        throw new Failure(`wasm/ts/${file} imports ${path} from a higher floor`, remedy);
+    }
+  }
+}
+
 await main(async () => {
+  checkFloors();
   for (const crate of CRATES) {
     const imports = await outputOf('crawk', ['--path', crate, 'deps']);
     if (!imports) throw new Failure(`crawk found no imports in ${crate}`);

@@ -1,5 +1,5 @@
 //! A storage that JavaScript provides, such as a folder in Node: an object that reads and writes
-//! records. `ts/engine/directory.ts` has one.
+//! records. `ts/directory/directory.ts` has one.
 
 use std::{rc::Rc, sync::Arc};
 
@@ -14,7 +14,7 @@ use wasm_bindgen::prelude::*;
 use crate::error::message_of;
 
 #[wasm_bindgen(typescript_custom_section)]
-const IMPORT: &str = "import type { RecordStore } from './engine/directory.js';";
+const IMPORT: &str = "import type { RecordStore } from './directory/directory.js';";
 
 #[wasm_bindgen]
 extern "C" {

@@ -5,8 +5,8 @@
 import type { Change } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { encodeValue } from '../ts/codec/codec.js';
-import type { ChangedEvent } from '../ts/engine/host.js';
 import { ChangeStream } from '../ts/operations/changes.js';
+import type { ChangedEvent } from '../ts/requests/host.js';
 import { collect, failure, open } from './store.js';
 
 async function take<V>(changes: AsyncIterator<Change<V>>, count: number): Promise<Change<V>[]> {

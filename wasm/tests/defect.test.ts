@@ -5,9 +5,9 @@
  * browser that a panic of the real engine reaches the listener, and `process.test.ts` a trap.
  */
 import { beforeEach, expect, it, vi } from 'vitest';
-import type { HostEvent } from '../ts/engine/host.js';
 import type { Bindings } from '../ts/engine/load.js';
 import type { Status } from '../ts/gossipstore.js';
+import type { HostEvent } from '../ts/requests/host.js';
 import { write } from './requests.js';
 import { NOTHING_REFUSED } from './store.js';
 
@@ -101,7 +101,7 @@ beforeEach(() => vi.resetModules());
 
 async function openHost() {
   const { LocalHost } = await import('../ts/engine/local-host.js');
-  const { reportDefect } = await import('../ts/engine/defects.js');
+  const { reportDefect } = await import('../ts/requests/defects.js');
   const { loadWasm } = await import('../ts/engine/load.js');
   const host = new LocalHost(() => Promise.resolve(bindings));
   await host.call({ call: 'open', name: 'x', relays: [], mailbox: false, storage: 'memory' });

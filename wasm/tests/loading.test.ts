@@ -6,11 +6,11 @@
  * the real disk check that early reads are correct.
  */
 import { expect, it, vi } from 'vitest';
-import type { HostEvent } from '../ts/engine/host.js';
 import type { Bindings } from '../ts/engine/load.js';
 import { LocalHost } from '../ts/engine/local-host.js';
-import { targetOf } from '../ts/engine/operation.js';
 import type { Status, WriteRequest } from '../ts/gossipstore.js';
+import type { HostEvent } from '../ts/requests/host.js';
+import { targetOf } from '../ts/requests/operation.js';
 import { write } from './requests.js';
 import { NOTHING_REFUSED } from './store.js';
 

@@ -3,9 +3,9 @@
  * be sent twice have a request id. A new leader gets all unanswered calls again.
  */
 import { describe, expect, it } from 'vitest';
-import { scopeOf } from '../ts/engine/host.js';
-import { rowRequest } from '../ts/engine/row-request.js';
 import type { Failure } from '../ts/errors.js';
+import { scopeOf } from '../ts/requests/host.js';
+import { rowRequest } from '../ts/requests/row-request.js';
 import { Outbox, type OutgoingCall } from '../ts/tabs/outbox.js';
 import { write } from './requests.js';
 

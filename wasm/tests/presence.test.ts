@@ -7,10 +7,10 @@ import { beforeEach, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { encodeValue } from '../ts/codec/codec.js';
 import { UnreadableValue } from '../ts/codec/payload.js';
-import type { HostEvent, Request, StoreHost } from '../ts/engine/host.js';
 import type { PresenceEntry } from '../ts/gossipstore.js';
-import { type Presence, presenceOf } from '../ts/operations/presence.js';
-import { Presences } from '../ts/operations/presences.js';
+import { type Presence, presenceOf } from '../ts/presence/presence.js';
+import { Presences } from '../ts/presence/presences.js';
+import type { HostEvent, Request, StoreHost } from '../ts/requests/host.js';
 import { open } from './store.js';
 
 let requests: Request[];

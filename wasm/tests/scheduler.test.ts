@@ -4,10 +4,10 @@
  */
 import { describe, expect, it, vi } from 'vitest';
 import { unpack } from '../ts/codec/packed-values.js';
-import type { Reply, Request, StoreHost } from '../ts/engine/host.js';
-import { put, targetsOf } from '../ts/engine/operation.js';
 import type { Failure } from '../ts/errors.js';
 import { Scheduler } from '../ts/operations/scheduler.js';
+import type { Reply, Request, StoreHost } from '../ts/requests/host.js';
+import { put, targetsOf } from '../ts/requests/operation.js';
 import { engineOf } from './cards.js';
 import { write } from './requests.js';
 import { failure, open } from './store.js';

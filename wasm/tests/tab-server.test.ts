@@ -3,9 +3,9 @@
  * changes that it watches. A follower that does not respond needs only a bounded amount of memory.
  */
 import { beforeEach, expect, it } from 'vitest';
-import type { ChangedEvent, HostEvent, Request } from '../ts/engine/host.js';
 import type { LocalHost } from '../ts/engine/local-host.js';
 import type { Status } from '../ts/gossipstore.js';
+import type { ChangedEvent, HostEvent, Request } from '../ts/requests/host.js';
 import type { Leadership } from '../ts/tabs/leadership.js';
 import type { TabChannel, ToFollower, ToLeader } from '../ts/tabs/messages.js';
 import { TabServer } from '../ts/tabs/tab-server.js';

@@ -6,8 +6,9 @@
  *
  * Import it before the first store is opened.
  */
-import { engineChoice } from './engine/engine-choice.js';
+
 import * as bindings from './gossipstore.js';
+import { engineChoice } from './platform/engine-choice.js';
 
 const choice = engineChoice();
 if (!choice.hasStarted) {

@@ -1,11 +1,11 @@
 /** The options with which a store is opened, and their checks. */
 import { bytesOf, classOf } from './built-in.js';
 import { checkOptions, checkText, invalidOptions } from './check.js';
-import { ACCOUNT_PREFIX } from './engine/account-names.js';
-import { locateWasm, type WasmSource } from './engine/wasm-source.js';
 import { checkLimits } from './lru/limits.js';
-import { isLabel, LABEL_BYTES_MAX } from './membership/label.js';
-import type { Schema } from './schema-types.js';
+import { locateWasm, type WasmSource } from './platform/wasm-source.js';
+import { ACCOUNT_PREFIX } from './values/account-names.js';
+import { isLabel, LABEL_BYTES_MAX } from './values/label.js';
+import type { Schema } from './values/schema-types.js';
 
 /**
  * Limits on the values that a store holds in memory. The same rules as for the limits of

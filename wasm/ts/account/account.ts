@@ -3,7 +3,7 @@ import { checkFlag, checkOptions, checkSignal, checkText, invalidOptions } from 
 import { GossipStoreError } from '../errors.js';
 import type { CheckedOptions, StoreOpener } from '../options.js';
 import type { GossipStore } from '../replicated-store.js';
-import type { AnySchema } from '../schema-types.js';
+import type { AnySchema } from '../values/schema-types.js';
 import type { View } from '../views/view.js';
 import { call, core, type ProgressOptions, randomBytes } from './calls.js';
 import { CREDENTIALS, type Credentials, rootOf } from './credentials.js';

@@ -3,8 +3,8 @@
  * listeners are global, because `/account` and `/react` are different bundles.
  */
 
-import { isServer } from '../engine/server.js';
-import { Listeners } from '../views/listeners.js';
+import { Listeners } from '../platform/listeners.js';
+import { isServer } from '../platform/server.js';
 
 const LISTENERS = Symbol.for('@gossipstore/core account listeners');
 const CHANNEL = 'gossipstore:account/changes';

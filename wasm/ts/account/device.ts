@@ -7,8 +7,9 @@
  * The salt is empty without encryption. The part is `list` for the account's own store, the slot of
  * a listed one, or `leaving` for the marker of a deletion.
  */
-import { ACCOUNT_PREFIX } from '../engine/account-names.js';
+
 import type { StorageOption } from '../options.js';
+import { ACCOUNT_PREFIX } from '../values/account-names.js';
 import { core, withStore } from './calls.js';
 
 export const LIST = 'list';

@@ -1,6 +1,6 @@
 /** Copies an account and its stores to all relays of the account. */
 import type { GossipStore } from '../replicated-store.js';
-import { fillMailboxes } from '../storage/fill.js';
+import { fillMailboxes } from '../store/fill.js';
 import { forEach, type ProgressOptions, type StoreFailures, toFailures, withStore } from './calls.js';
 import type { Session } from './session.js';
 

@@ -3,7 +3,7 @@
 import type { Failure } from '../errors.js';
 import { GossipStoreError } from '../errors.js';
 import type { CheckedOptions } from '../options.js';
-import { Listeners } from '../views/listeners.js';
+import { Listeners } from '../platform/listeners.js';
 import { adopt } from './adoption.js';
 import { core, type ProgressOptions } from './calls.js';
 import { notifyAccountChange, onAccountChange } from './changes.js';

@@ -4,8 +4,8 @@
  */
 import { checkFunction, checkOptions, checkSignal, invalidOptions } from '../check.js';
 import { GossipStoreError } from '../errors.js';
-import { accessErrors } from '../membership/access.js';
 import { readField, withField, withoutField } from '../membership/url-fields.js';
+import { accessErrors } from '../operations/access.js';
 import type { CheckedOptions } from '../options.js';
 import type { GossipStore } from '../replicated-store.js';
 import { core, randomBytes, randomHex, withStore } from './calls.js';

@@ -1,7 +1,7 @@
 /** Proves that the mailboxes have everything, before a device deletes its stores. */
 import { GossipStoreError } from '../errors.js';
 import type { Status } from '../gossipstore.js';
-import { isShutOut } from '../membership/access.js';
+import { isShutOut } from '../operations/access.js';
 import type { GossipStore } from '../replicated-store.js';
 import { whyUnsaved } from '../storage/saving.js';
 import { core, forEach, type ProgressOptions, withStore } from './calls.js';

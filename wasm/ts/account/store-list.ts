@@ -1,6 +1,6 @@
 /** The stores of an account under the names that one device gives them. */
 import type { AccountEntry } from '../gossipstore.js';
-import { Listeners } from '../views/listeners.js';
+import { Listeners } from '../platform/listeners.js';
 import type { View } from '../views/view.js';
 
 /** A store that the person has created or joined, on any device. */

@@ -3,7 +3,7 @@
  * storage, and only its own calls take turns.
  */
 
-import { isServer } from '../engine/server.js';
+import { isServer } from '../platform/server.js';
 import { openChannel } from './changes.js';
 import type { AccountLocation } from './device.js';
 

@@ -5,11 +5,11 @@
  * @module
  */
 import type { Account } from '../account/account.js';
-import { collectionPrefix, TRACE } from '../engine/prefixes.js';
 import type { DotRange, TracedMessage } from '../gossipstore.js';
 import { type Collection, GossipStore, type GossipStoreError, type Row } from '../replicated-store.js';
-import type { AnySchema } from '../schema-types.js';
+import { collectionPrefix, TRACE } from '../requests/prefixes.js';
 import type { Rescued, RescueOptions } from '../storage/rescue.js';
+import type { AnySchema } from '../values/schema-types.js';
 
 export type { DotRange, TracedMessage };
 

@@ -5,9 +5,9 @@
  * @module
  */
 
-import { keysIn } from '../operations/keys-in.js';
 import type { GossipStore } from '../replicated-store.js';
-import type { AnySchema } from '../schema-types.js';
+import { keysIn } from '../store/keys-in.js';
+import type { AnySchema } from '../values/schema-types.js';
 
 interface KeyvEntry {
   key: string;

@@ -5,8 +5,8 @@
 import type { Account } from '../account/account.js';
 import type { LocalHost } from '../engine/local-host.js';
 import { GossipStore, type MemberRole } from '../replicated-store.js';
-import type { AnySchema, Schema } from '../schema-types.js';
 import { linkDirectly } from '../simulation/direct-link.js';
+import type { AnySchema, Schema } from '../values/schema-types.js';
 
 export type { MessageInFlight } from '../simulation/link.js';
 export { createNetwork, type Network } from '../simulation/network.js';

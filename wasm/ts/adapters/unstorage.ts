@@ -8,9 +8,9 @@
  * @module
  */
 
-import { keysIn } from '../operations/keys-in.js';
 import type { GossipStore } from '../replicated-store.js';
-import type { AnySchema } from '../schema-types.js';
+import { keysIn } from '../store/keys-in.js';
+import type { AnySchema } from '../values/schema-types.js';
 
 interface ItemStorageOptions {
   /** The keys of the items begin with this in the store; by default with `item/`. */

@@ -8,7 +8,7 @@
  * @module
  */
 import type { GossipStore } from '../replicated-store.js';
-import type { AnySchema } from '../schema-types.js';
+import type { AnySchema } from '../values/schema-types.js';
 
 /** A Zustand store, as far as it is used here. */
 interface StateApi<S> {

@@ -40,7 +40,7 @@
  * does not know.
  */
 
-import type { FileSource } from '../files/stored-file.js';
+import type { FileSource } from '../values/stored-file.js';
 import { Decoder } from './decoder.js';
 import { Encoder } from './encoder.js';
 import { NO_FILES } from './format.js';

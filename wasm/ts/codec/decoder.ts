@@ -2,9 +2,9 @@
 
 import { classOf, isWellFormed } from '../built-in.js';
 import { GossipStoreError } from '../errors.js';
-import { attachedTo } from '../files/attachments.js';
-import type { FileSource } from '../files/stored-file.js';
-import { type FileContent, REFERENCE_BYTES, SIZE_OFFSET, StoredFile } from '../files/stored-file.js';
+import { attachedTo } from '../values/attachments.js';
+import type { FileSource } from '../values/stored-file.js';
+import { type FileContent, REFERENCE_BYTES, SIZE_OFFSET, StoredFile } from '../values/stored-file.js';
 import { fromHalf, toHalf } from './float.js';
 import {
   ARRAY,

@@ -2,8 +2,8 @@
 
 import { classOf, isPlainObject } from '../built-in.js';
 import { GossipStoreError } from '../errors.js';
-import { asFile, attach } from '../files/attachments.js';
-import type { StoredFile } from '../files/stored-file.js';
+import { asFile, attach } from '../values/attachments.js';
+import type { StoredFile } from '../values/stored-file.js';
 import {
   ARRAY,
   BIGINT_BYTES_MAX,

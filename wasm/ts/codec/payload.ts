@@ -1,8 +1,8 @@
 /** Converts between the application's values and the bytes that are sent to the engine. */
 
 import { GossipStoreError } from '../errors.js';
-import type { FileSource } from '../files/stored-file.js';
 import type { ValueBytes } from '../gossipstore.js';
+import type { FileSource } from '../values/stored-file.js';
 import { decodeValue, encodeValue, encodeValueTo } from './codec.js';
 import type { ByteSink } from './packed-values.js';
 

@@ -2,10 +2,10 @@ import { classOf, isWellFormed } from '../built-in.js';
 import { checkFunction, checkObject, checkOptions, invalidOptions } from '../check.js';
 import { decodeValue, encodeValue } from '../codec/codec.js';
 import type { DocumentFormat } from '../documents/document-format.js';
-import { RESERVED_FIELDS } from './row.js';
-import { type Fields, NO_FIELDS, own } from './row-cell.js';
+import { RESERVED_FIELDS } from '../rows/row.js';
+import { type Fields, NO_FIELDS, own } from '../rows/row-cell.js';
+import { checkValidator, type StandardSchema } from '../rows/validation.js';
 import { type Conversion, isRecord, Upgrade } from './upgrade.js';
-import { checkValidator, type StandardSchema } from './validation.js';
 
 const METHOD = 'defineCollection';
 const OPTIONS = ['defaults', 'docs', 'indexes', 'storedAs', 'upgrade'] as const;

@@ -1,24 +1,24 @@
 /** Collections: rows whose fields merge one by one. The rules are in `core/src/rows`. */
 import { checkEntry, checkIterable, checkOptions, invalidOptions } from '../check.js';
 import type { Documents } from '../documents/documents.js';
-import type { StatusTracker } from '../engine/status-tracker.js';
-import { type BatchOptions, checkBatch, ListSplitter, writeBatch } from '../operations/batch.js';
 import type { PendingWrites } from '../operations/pending-writes.js';
 import type { Scheduler } from '../operations/scheduler.js';
-import type { Transaction } from '../operations/transaction.js';
-import type { Updates } from '../operations/updates.js';
-import type { Writer } from '../operations/writer.js';
+import type { StatusTracker } from '../requests/status-tracker.js';
+import { pendingCopies, trackCopy } from '../rows/copies.js';
+import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowConflict, RowFields } from '../rows/row.js';
+import type { RowCell } from '../rows/row-cell.js';
 import { loadedView } from '../views/loaded-view.js';
 import type { ListView, View } from '../views/view.js';
 import type { Views } from '../views/views.js';
-import { pendingCopies, trackCopy } from './copies.js';
+import { type BatchOptions, checkBatch, ListSplitter, writeBatch } from '../writes/batch.js';
+import type { Transaction } from '../writes/transaction.js';
+import type { Updates } from '../writes/updates.js';
+import type { Writer } from '../writes/writer.js';
 import type { Edit } from './edit.js';
 import { FieldEditor } from './field-editor.js';
 import { trackSave } from './form.js';
 import type { Query } from './query.js';
 import { checkEdits, recordEdits, withOutput } from './resolve-edits.js';
-import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowConflict, RowFields } from './row.js';
-import type { RowCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import { RowReads } from './row-reads.js';
 import {

@@ -1,16 +1,16 @@
 /** The collections of a store, by their names. */
 import { invalidOptions } from '../check.js';
 import type { DocumentFormat } from '../documents/document-format.js';
-import type { StatusTracker } from '../engine/status-tracker.js';
 import type { RowQueryRequest } from '../gossipstore.js';
-import type { SchemaDefinition } from '../schema.js';
+import type { StatusTracker } from '../requests/status-tracker.js';
+import { sourceCells } from '../rows/copies.js';
+import type { Row } from '../rows/row.js';
+import { UNCHECKED } from '../rows/validation.js';
 import { Collection, type CollectionStore } from './collection.js';
 import { CollectionDefinition, checkCollectionName } from './collection-definition.js';
-import { sourceCells } from './copies.js';
 import { indexRequest } from './query.js';
-import type { Row } from './row.js';
 import { RowFormat } from './row-format.js';
-import { UNCHECKED } from './validation.js';
+import type { SchemaDefinition } from './schema.js';
 
 export class Collections {
   readonly #store: CollectionStore;

@@ -2,7 +2,7 @@
 import { classOf, isPlainObject } from '../built-in.js';
 import { checkText, invalidOptions } from '../check.js';
 import { encodeValue } from '../codec/codec.js';
-import { idKey } from '../engine/row-request.js';
+import { idKey } from '../requests/row-request.js';
 import { END, SIGNIFICANT_BYTES_MAX, sortKey } from './sort-key.js';
 
 /** A range of values. Missing values come first: `gt: null` skips them. */

@@ -3,9 +3,9 @@ import { classOf, isPlainObject } from '../built-in.js';
 import { decodeValue, encodeValue } from '../codec/codec.js';
 import { FILE_DEPTH_IN_ROW, FILES_ANYWHERE, UNDEFINED } from '../codec/format.js';
 import { GossipStoreError } from '../errors.js';
-import { attach, attachedTo } from '../files/attachments.js';
-import type { FieldOperator, OperatorKind } from './operators.js';
-import type { RowCell } from './row-cell.js';
+import type { FieldOperator, OperatorKind } from '../rows/operators.js';
+import type { RowCell } from '../rows/row-cell.js';
+import { attach, attachedTo } from '../values/attachments.js';
 import { compareBytes } from './sort-key.js';
 
 export interface Edit {

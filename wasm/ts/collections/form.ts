@@ -11,9 +11,9 @@
  */
 import { isPlainObject } from '../built-in.js';
 import { areEqual, areEqualBytes } from '../codec/equal.js';
-import { attachedTo } from '../files/attachments.js';
+import { type Fields, isMutated, own, type RowCell } from '../rows/row-cell.js';
+import { attachedTo } from '../values/attachments.js';
 import { applyEdit, type Edit } from './edit.js';
-import { type Fields, isMutated, own, type RowCell } from './row-cell.js';
 
 /** The saves of one field. */
 interface Saves {

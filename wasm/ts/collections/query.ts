@@ -1,9 +1,11 @@
 /** Queries of rows: splits them into a range of an index, and the work that is left to the tab. */
 import { classOf } from '../built-in.js';
 import { checkFunction, checkLimit, checkObject, invalidOptions } from '../check.js';
-import type { StoredDoc } from '../documents/stored-doc.js';
-import { idKey } from '../engine/row-request.js';
 import type { RowQueryRequest } from '../gossipstore.js';
+import { idKey } from '../requests/row-request.js';
+import type { Row, RowInfo } from '../rows/row.js';
+import { type Fields, own, type RowCell } from '../rows/row-cell.js';
+import type { StoredDoc } from '../values/stored-doc.js';
 import { Collation, type OrderKey } from './collation.js';
 import type { CollectionDefinition } from './collection-definition.js';
 import {
@@ -16,8 +18,6 @@ import {
   matches,
   parseCondition,
 } from './condition.js';
-import type { Row, RowInfo } from './row.js';
-import { type Fields, own, type RowCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import { compareBytes, END, inverted, sortKey } from './sort-key.js';
 

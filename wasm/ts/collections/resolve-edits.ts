@@ -1,9 +1,9 @@
 /** Turns the edits of a call into those to store, where a validator or an upgrade has a say. */
 import { decodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
-import { filesIn } from '../files/attachments.js';
+import { type Fields, NO_FIELDS, own, type RowCell } from '../rows/row-cell.js';
+import { filesIn } from '../values/attachments.js';
 import { applyEdit, type Edit, toEdit } from './edit.js';
-import { type Fields, NO_FIELDS, own, type RowCell } from './row-cell.js';
 import { fieldsOf, type RowFormat } from './row-format.js';
 import type { Upgrade } from './upgrade.js';
 

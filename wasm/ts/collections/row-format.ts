@@ -2,16 +2,16 @@
 import { areEqual } from '../codec/equal.js';
 import { DocumentHandle } from '../documents/document-handle.js';
 import type { Documents } from '../documents/documents.js';
-import type { StatusTracker } from '../engine/status-tracker.js';
 import { GossipStoreError } from '../errors.js';
-import { filesIn } from '../files/attachments.js';
 import type { Sibling } from '../operations/siblings.js';
+import type { StatusTracker } from '../requests/status-tracker.js';
+import { sourceCells } from '../rows/copies.js';
+import type { RowInfo } from '../rows/row.js';
+import { type Fields, freeze, NO_FIELDS, own, type RowCell } from '../rows/row-cell.js';
+import { validate, withMissing, withTypes } from '../rows/validation.js';
+import { filesIn } from '../values/attachments.js';
 import type { CollectionDefinition } from './collection-definition.js';
-import { sourceCells } from './copies.js';
-import type { RowInfo } from './row.js';
-import { type Fields, freeze, NO_FIELDS, own, type RowCell } from './row-cell.js';
 import { fieldsOfRecord, isRecord } from './upgrade.js';
-import { validate, withMissing, withTypes } from './validation.js';
 
 /** How many invalid rows are remembered, so that each is reported once. */
 const REPORTED_IDS_MAX = 10_000;

@@ -1,18 +1,18 @@
 /** Reads the rows of a collection: once, or as live views. */
 import { checkFlag, checkOptions, invalidOptions } from '../check.js';
-import { collectionPrefix } from '../engine/prefixes.js';
-import { rowRequest } from '../engine/row-request.js';
-import type { FileSource } from '../files/stored-file.js';
 import type { RowQueryRequest } from '../gossipstore.js';
 import type { Scheduler } from '../operations/scheduler.js';
-import { TimeSlice } from '../operations/time-slice.js';
+import { TimeSlice } from '../platform/time-slice.js';
+import { collectionPrefix } from '../requests/prefixes.js';
+import { rowRequest } from '../requests/row-request.js';
+import type { RowConflict } from '../rows/row.js';
+import { type Fields, freeze, NO_FIELDS, type RowCell, reuse, toCell } from '../rows/row-cell.js';
+import type { FileSource } from '../values/stored-file.js';
 import { type CellType, Table } from '../views/table.js';
 import type { Projection } from '../views/view.js';
 import type { Views } from '../views/views.js';
 import type { Selection } from '../views/window.js';
 import { QUERY_OPTIONS, type Query, QueryPlan } from './query.js';
-import type { RowConflict } from './row.js';
-import { type Fields, freeze, NO_FIELDS, type RowCell, reuse, toCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import { compareBytes } from './sort-key.js';
 

@@ -6,23 +6,32 @@ import { decodeValue, encodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
 import { FILE_DEPTH_IN_ROW } from '../codec/format.js';
 import { DocumentCopy, DocumentHandle } from '../documents/document-handle.js';
-import type { Environment } from '../engine/environment.js';
-import { rowKey } from '../engine/operation.js';
-import { idKey } from '../engine/row-request.js';
 import { GossipStoreError } from '../errors.js';
-import type { FileSource } from '../files/stored-file.js';
 import type { EncodedChange, Limits, WriteOperation } from '../gossipstore.js';
-import { postpone } from '../operations/postponed.js';
-import type { Access, Write } from '../operations/writer.js';
+import type { Environment } from '../platform/environment.js';
+import { rowKey } from '../requests/operation.js';
+import { idKey } from '../requests/row-request.js';
+import { pendingCopies, sourceCells, untilCopied } from '../rows/copies.js';
+import type { Inserted, InsertOptions } from '../rows/row.js';
+import { RESERVED_FIELDS } from '../rows/row.js';
+import {
+  type Fields,
+  NO_FIELDS,
+  newCell,
+  own,
+  type Result,
+  type RowCell,
+  versionOf,
+  withResults,
+} from '../rows/row-cell.js';
+import type { FileSource } from '../values/stored-file.js';
 import type { Table } from '../views/table.js';
+import { postpone } from '../writes/postponed.js';
+import type { Access, Write } from '../writes/writer.js';
 import { type CollectionDefinition, isName } from './collection-definition.js';
-import { pendingCopies, sourceCells, untilCopied } from './copies.js';
 import { applyEdit, type Edit, toEdit } from './edit.js';
 import { markUnchanged, repeatsWinner } from './form.js';
 import { checkEdits, resolveEdits } from './resolve-edits.js';
-import type { Inserted, InsertOptions } from './row.js';
-import { RESERVED_FIELDS } from './row.js';
-import { type Fields, NO_FIELDS, newCell, own, type Result, type RowCell, versionOf, withResults } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import { isRecord } from './upgrade.js';
 

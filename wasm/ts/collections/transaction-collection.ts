@@ -1,11 +1,12 @@
 /** The rows of a collection inside a transaction. */
 
-import { rowRequest } from '../engine/row-request.js';
-import type { Transaction } from '../operations/transaction.js';
+import { rowRequest } from '../requests/row-request.js';
+import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowFields } from '../rows/row.js';
+import { type RowCell, toCell } from '../rows/row-cell.js';
+import type { TransactionRows } from '../rows/transaction-rows.js';
+import type { Transaction } from '../writes/transaction.js';
 import type { Edit } from './edit.js';
 import { beginSave } from './form.js';
-import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowFields } from './row.js';
-import { type RowCell, toCell } from './row-cell.js';
 import type { RowFormat } from './row-format.js';
 import {
   checkInsert,
@@ -15,7 +16,6 @@ import {
   type UpdateMethod,
   upsertMethod,
 } from './row-writes.js';
-import type { TransactionRows } from './transaction-rows.js';
 
 /** Encoded changes, or a function that returns them for a row. */
 export type Change = readonly Edit[] | ((row: never) => unknown);

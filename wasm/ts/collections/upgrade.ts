@@ -8,7 +8,7 @@ import { areEqual, areEqualBytes } from '../codec/equal.js';
 import { FILES_ANYWHERE } from '../codec/format.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
 import type { Sibling } from '../operations/siblings.js';
-import { authorOf, own, type RowCell } from './row-cell.js';
+import { authorOf, own, type RowCell } from '../rows/row-cell.js';
 
 export type Conversion = (old: unknown) => unknown;
 

@@ -1,8 +1,8 @@
 import { invalidOptions } from '../check.js';
-import type { Access } from '../operations/writer.js';
+import type { StoredDoc } from '../values/stored-doc.js';
+import type { Access } from '../writes/writer.js';
 import type { DocumentFormat } from './document-format.js';
 import type { DocumentPlace, Documents } from './documents.js';
-import type { StoredDoc } from './stored-doc.js';
 
 type Target = DocumentPlace & { readonly format: DocumentFormat | undefined };
 

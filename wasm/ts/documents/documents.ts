@@ -1,14 +1,15 @@
 /** The documents of one opening: reads them, and tells the open ones of changes. */
-import type { HostEvent } from '../engine/host.js';
-import { collectionPrefix } from '../engine/prefixes.js';
-import type { StatusTracker } from '../engine/status-tracker.js';
+
 import { GossipStoreError } from '../errors.js';
-import type { FileSource } from '../files/stored-file.js';
 import type { PendingWrites } from '../operations/pending-writes.js';
-import type { Presences } from '../operations/presences.js';
 import type { Scheduler } from '../operations/scheduler.js';
 import type { WatchedPrefixes } from '../operations/watched-prefixes.js';
-import type { Access, Writer } from '../operations/writer.js';
+import type { Presences } from '../presence/presences.js';
+import type { HostEvent } from '../requests/host.js';
+import { collectionPrefix } from '../requests/prefixes.js';
+import type { StatusTracker } from '../requests/status-tracker.js';
+import type { FileSource } from '../values/stored-file.js';
+import type { Access, Writer } from '../writes/writer.js';
 import type { DocumentFormat, DocumentSource, DocumentSubscriber, Updates } from './document-format.js';
 
 /** How many characters of computed texts and their keys are kept: 5,000 notes of 2 KB. */

@@ -1,11 +1,12 @@
 /**
  * Replacements for global classes and functions in the bindings of the engine (see `load.ts`).
- * With them the engine also runs in Node, and lets an idle process end. `keep-alive.ts` keeps a
+ * With them the engine also runs in Node, and lets an idle process end. `platform/keep-alive.ts` keeps a
  * busy process running.
  */
-import { takePreconnectedSocket } from './preconnect.js';
-import { importOnServer, isServer } from './server.js';
-import { postTask } from './tasks.js';
+
+import { importOnServer, isServer } from '../platform/server.js';
+import { postTask } from '../platform/tasks.js';
+import { takePreconnectedSocket } from '../relays/preconnect.js';
 
 /** Stands in for the channel by which the engine yields. */
 class TaskChannel {
@@ -44,5 +45,5 @@ function openSocket(url: string): WebSocket {
   return socket;
 }
 
-export { setTimeout } from './timers.js';
+export { setTimeout } from '../platform/timers.js';
 export { openSocket as WebSocket, TaskChannel as MessageChannel };

@@ -1,7 +1,7 @@
 /** The calls that wait until a store is loaded. */
-import { kindOf, mayWrite, type Request, scopeOf } from './host.js';
+import { kindOf, mayWrite, type Request, scopeOf } from '../requests/host.js';
+import { overlap, type Scope } from '../requests/scope.js';
 import type { Preview } from './preview.js';
-import { overlap, type Scope } from './scope.js';
 
 /**
  * The highest number of keys that are read one by one while the store is still loading. For more

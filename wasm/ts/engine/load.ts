@@ -7,11 +7,11 @@
  */
 import { GossipStoreError } from '../errors.js';
 import * as published from '../gossipstore.js';
+import { engineChoice } from '../platform/engine-choice.js';
+import { setTimeout } from '../platform/timers.js';
+import { configuredWasm, dropConfiguredFile, findWasm, wasmNotFound } from '../platform/wasm-source.js';
+import { guardExports, knownDefect, reportPanic } from '../requests/defects.js';
 import { MessageChannel, provideWebSocket, WebSocket } from './background.js';
-import { guardExports, knownDefect, reportPanic } from './defects.js';
-import { engineChoice } from './engine-choice.js';
-import { setTimeout } from './timers.js';
-import { configuredWasm, dropConfiguredFile, findWasm, wasmNotFound } from './wasm-source.js';
 
 export type Bindings = Pick<
   typeof published,

@@ -2,11 +2,13 @@
 
 import type { Failure } from '../errors.js';
 import type { EngineEvent, WasmStore, WriteProgress } from '../gossipstore.js';
-import { andThen } from './and-then.js';
-import { Barrier } from './barrier.js';
-import { onDefect, unlessDefect } from './defects.js';
-import { DurabilityGate } from './durability-gate.js';
-import { CLOSED, NOT_OPEN, SUPERSEDED, toError, toFailure } from './failure.js';
+import { andThen } from '../platform/and-then.js';
+import { Barrier } from '../platform/barrier.js';
+import { keepAlive } from '../platform/keep-alive.js';
+import { preconnect } from '../relays/preconnect.js';
+import { RelayAccess } from '../relays/relay-access.js';
+import { onDefect, unlessDefect } from '../requests/defects.js';
+import { CLOSED, NOT_OPEN, SUPERSEDED, toError, toFailure } from '../requests/failure.js';
 import {
   type Admission,
   type Calls,
@@ -19,22 +21,20 @@ import {
   type RequestOf,
   type StoreHost,
   type WriteReply,
-} from './host.js';
-import { keepAlive } from './keep-alive.js';
+} from '../requests/host.js';
+import { offlineStatus } from '../requests/offline-status.js';
+import { TRACE } from '../requests/prefixes.js';
+import { StoreState } from '../requests/store-state.js';
+import { DurabilityGate } from './durability-gate.js';
 import { type Bindings, loadWasm } from './load.js';
 import { LoadQueue } from './load-queue.js';
-import { offlineStatus } from './offline-status.js';
 import { hasRecoveryCopy, openEngine, untilReleased } from './open-engine.js';
 import { PendingReplies } from './pending-replies.js';
-import { preconnect } from './preconnect.js';
-import { TRACE } from './prefixes.js';
 import { Preview } from './preview.js';
 import { mustBeDurable, type ReadRequest, read } from './read.js';
 import { saveRecoveryCopy } from './recovery-copy.js';
-import { RelayAccess } from './relay-access.js';
 import { SlowReads } from './slow-reads.js';
 import { StatusReporter } from './status-reporter.js';
-import { StoreState } from './store-state.js';
 import { UnfinishedFiles } from './unfinished-files.js';
 
 /** An open store of the engine, and the parts that last as long as it does. */

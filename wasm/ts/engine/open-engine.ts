@@ -1,12 +1,13 @@
 /** Opens the engine's store in the place that a request names. */
+
+import { openDirectory, untilClosed } from '../directory/directory.js';
 import type { EngineEvent, WasmStore } from '../gossipstore.js';
-import { ACCOUNT_PREFIX } from './account-names.js';
-import { unlessDefect } from './defects.js';
-import { openDirectory, untilClosed } from './directory.js';
-import type { RequestOf } from './host.js';
+import { stallFactor } from '../platform/stall-factor.js';
+import { unlessDefect } from '../requests/defects.js';
+import type { RequestOf } from '../requests/host.js';
+import { ACCOUNT_PREFIX } from '../values/account-names.js';
 import type { Bindings } from './load.js';
 import { loadRecoveryCopy } from './recovery-copy.js';
-import { stallFactor } from './stall-factor.js';
 
 /** @param superseded aborts when another tab has taken the store over */
 export async function openEngine(

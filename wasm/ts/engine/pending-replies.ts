@@ -1,6 +1,6 @@
 import type { Failure } from '../errors.js';
-import { toFailure } from './failure.js';
-import { keepAlive } from './keep-alive.js';
+import { keepAlive } from '../platform/keep-alive.js';
+import { toFailure } from '../requests/failure.js';
 
 /** The replies that the engine owes. They keep a process running, and fail if the engine stops. */
 export class PendingReplies {

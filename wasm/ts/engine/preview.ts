@@ -4,8 +4,8 @@
  */
 import { isStorePartial } from '../errors.js';
 import type { WasmStore } from '../gossipstore.js';
+import { setRealTimeout } from '../platform/timers.js';
 import { type AnyPage, keyOf, type PageRequest, readPage, StoredPages } from './stored-pages.js';
-import { setRealTimeout } from './timers.js';
 
 const QUERIES_MAX = 16;
 

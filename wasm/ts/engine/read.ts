@@ -1,7 +1,7 @@
 /** Executes the calls of the kind `read` in a loaded store. */
 import type { WasmStore } from '../gossipstore.js';
-import { andThen } from './and-then.js';
-import type { CallOfKind, RequestOf } from './host.js';
+import { andThen } from '../platform/and-then.js';
+import type { CallOfKind, RequestOf } from '../requests/host.js';
 
 export type ReadRequest = RequestOf<CallOfKind<'read'>>;
 

@@ -1,5 +1,5 @@
-import { mayWrite, type Request, scopeOf } from './host.js';
-import { overlapsWith, type Scope } from './scope.js';
+import { mayWrite, type Request, scopeOf } from '../requests/host.js';
+import { overlapsWith, type Scope } from '../requests/scope.js';
 
 /**
  * The reads that wait for values from the storage or a peer. The engine repeats such a read when

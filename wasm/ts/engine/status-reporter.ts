@@ -1,8 +1,8 @@
 /** Reports the status of an open engine, and the trace of its messages. */
 import type { Status, WasmStore } from '../gossipstore.js';
-import type { HostEvent, RequestOf } from './host.js';
+import { setRealTimeout } from '../platform/timers.js';
+import type { HostEvent, RequestOf } from '../requests/host.js';
 import { StorageQuota } from './storage-quota.js';
-import { setRealTimeout } from './timers.js';
 
 /**
  * The shortest time between two status events, in milliseconds. The first change is reported at

@@ -4,10 +4,10 @@
  */
 import { decodeValue, encodeValue } from '../codec/codec.js';
 import type { EncodedRow, Page, RowPage, WasmStore } from '../gossipstore.js';
-import type { Request } from './host.js';
-import { rowKey } from './operation.js';
-import { collectionPrefix, covers } from './prefixes.js';
-import { rowRequest } from './row-request.js';
+import type { Request } from '../requests/host.js';
+import { rowKey } from '../requests/operation.js';
+import { collectionPrefix, covers } from '../requests/prefixes.js';
+import { rowRequest } from '../requests/row-request.js';
 
 export type PageRequest = Extract<Request, { call: 'scan' | 'query' }>;
 export type AnyPage = Page | RowPage;

@@ -3,9 +3,9 @@ import { checkFlag, checkFunction, checkOptions } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
 import { GossipStoreError } from '../errors.js';
 import type { Exported, Status } from '../gossipstore.js';
-import { contentOf } from './attachments.js';
+import { contentOf } from '../values/attachments.js';
+import { checkRead, type ReadOptions, StoredFile } from '../values/stored-file.js';
 import type { Files } from './files.js';
-import { checkRead, type ReadOptions, StoredFile } from './stored-file.js';
 
 export interface ExportOptions extends ReadOptions {
   /** Whether to go on during the first sync. Default: it rejects with `StorePartial`. */

@@ -1,10 +1,10 @@
 /** Adds the bytes of files to the store of one opening, and reads them. */
 
-import { rethrow } from '../engine/failure.js';
-import type { Simulation, StoreHost } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
-import type { FileSource } from './stored-file.js';
-import { CHUNK_BYTES, type FileContent, KEY_BYTES, type StoredFile } from './stored-file.js';
+import { rethrow } from '../requests/failure.js';
+import type { Simulation, StoreHost } from '../requests/host.js';
+import type { FileSource } from '../values/stored-file.js';
+import { CHUNK_BYTES, type FileContent, KEY_BYTES, type StoredFile } from '../values/stored-file.js';
 
 /**
  * How many chunks are on their way to the disk at once. Files take turns, so a short one is quick.

@@ -1,13 +1,13 @@
 /** Making and reading invitations. */
 
 import { checkFlag, checkOptions, checkText, checkTtl, invalidOptions } from '../check.js';
-import { toError, toFailure } from '../engine/failure.js';
 import { loadWasm } from '../engine/load.js';
-import { locateWasm } from '../engine/wasm-source.js';
 import { GossipStoreError } from '../errors.js';
 import type { DecodedInvitation, MemberChange, MemberRole, Status } from '../gossipstore.js';
 import { type EngineOptions, OPEN_OPTIONS, type OpenOptions } from '../options.js';
-import type { Schema } from '../schema-types.js';
+import { locateWasm } from '../platform/wasm-source.js';
+import { toError, toFailure } from '../requests/failure.js';
+import type { Schema } from '../values/schema-types.js';
 import { type LinkPreview, splitPreview } from './link-preview.js';
 import { readField } from './url-fields.js';
 

@@ -3,17 +3,17 @@
  * that store. So the store never gets a name under which the application would open its own.
  */
 
-import { ACCOUNT_PREFIX } from '../engine/account-names.js';
-import { engineChoice } from '../engine/engine-choice.js';
-import { toError, toFailure } from '../engine/failure.js';
+import { placeOf } from '../directory/place.js';
 import { loadWasm } from '../engine/load.js';
-import { placeOf } from '../engine/place.js';
-import { preconnect } from '../engine/preconnect.js';
 import { loadRecoveryCopy } from '../engine/recovery-copy.js';
 import { GossipStoreError } from '../errors.js';
 import { inspect } from '../openings/open-stores.js';
 import { type CheckedOptions, checkOpen, type StorageOption } from '../options.js';
+import { engineChoice } from '../platform/engine-choice.js';
+import { preconnect } from '../relays/preconnect.js';
+import { toError, toFailure } from '../requests/failure.js';
 import { exists, namesIn } from '../storage/list.js';
+import { ACCOUNT_PREFIX } from '../values/account-names.js';
 import { checkInvitation, checkJoin, decode, type JoinOptions, nameSuffix } from './invitation.js';
 import { peekInvitation } from './invitation-peek.js';
 

@@ -3,7 +3,7 @@
  * They follow the invitation after a `~`, as a JSON array in base64url. Anybody can forge them.
  */
 import { fromBase64Url, toBase64Url } from '../codec/base64url.js';
-import { isLabel } from './label.js';
+import { isLabel } from '../values/label.js';
 
 /** The title and the inviter's name in a link. Its sender chooses them, so they are untrusted. */
 export interface LinkPreview {

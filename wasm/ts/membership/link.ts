@@ -1,9 +1,9 @@
 /** Links that open a store: the address of a page, with an invitation in the fragment. */
 import { checkFlag, checkOptions, checkText, invalidOptions } from '../check.js';
-import { isServer } from '../engine/server.js';
 import { GossipStoreError } from '../errors.js';
 import { type CheckedOptions, checkOpen } from '../options.js';
-import type { Schema } from '../schema-types.js';
+import { isServer } from '../platform/server.js';
+import type { Schema } from '../values/schema-types.js';
 import { checkJoin, INVITATION_FIELD, INVITE_OPTIONS, type InviteOptions, type JoinOptions } from './invitation.js';
 import { hasStore, join } from './join.js';
 import { type LinkPreview, splitPreview } from './link-preview.js';

@@ -2,7 +2,7 @@
 import { checkFlag, checkOptions, checkText, invalidOptions } from '../check.js';
 import type { InvitationInfo, MemberChange, MemberInfo, MemberList, MemberRole, WaitingInfo } from '../gossipstore.js';
 import { checkLabel } from '../options.js';
-import { Listeners } from '../views/listeners.js';
+import { Listeners } from '../platform/listeners.js';
 import type { View } from '../views/view.js';
 import { checkRole } from './invitation.js';
 import { type LabelRow, type Metadata, textOf } from './metadata.js';

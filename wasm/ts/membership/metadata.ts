@@ -5,8 +5,8 @@
  */
 import type { Collection } from '../collections/collection.js';
 import type { Collections } from '../collections/collections.js';
+import { isLabel } from '../values/label.js';
 import type { View } from '../views/view.js';
-import { isLabel } from './label.js';
 
 const TITLES = '\x01title';
 const TITLE_ID = 'store';

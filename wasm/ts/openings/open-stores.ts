@@ -3,21 +3,21 @@
  * last opening, and can be reopened only when that is done.
  */
 
-import { ACCOUNT_PREFIX } from '../engine/account-names.js';
-import type { Request, Simulation, StoreHost } from '../engine/host.js';
+import { type Place, placeOf } from '../directory/place.js';
 import { loadWasm } from '../engine/load.js';
 import { LocalHost } from '../engine/local-host.js';
-import { type Place, placeOf } from '../engine/place.js';
-import { shortestPrefixes } from '../engine/prefixes.js';
-import { isServer } from '../engine/server.js';
-import type { StoreState } from '../engine/store-state.js';
 import type { Failure } from '../errors.js';
-import { Presences } from '../operations/presences.js';
 import { flush } from '../operations/scheduler.js';
 import type { WriteGroup } from '../operations/write-group.js';
 import type { CheckedOptions } from '../options.js';
+import { isServer } from '../platform/server.js';
+import { Presences } from '../presence/presences.js';
+import type { Request, Simulation, StoreHost } from '../requests/host.js';
+import { shortestPrefixes } from '../requests/prefixes.js';
+import type { StoreState } from '../requests/store-state.js';
 import { presenceId, toPresenceId } from '../tabs/presence-id.js';
 import { SharedHost } from '../tabs/shared-host.js';
+import { ACCOUNT_PREFIX } from '../values/account-names.js';
 import { Opening } from './opening.js';
 import { ProblemLog } from './problem-log.js';
 import { type EngineHost, openStores } from './registry.js';

@@ -1,6 +1,6 @@
-import type { HostEvent, Reply, Request, StoreHost } from '../engine/host.js';
-import { offlineStatus } from '../engine/offline-status.js';
 import { type Destination, Scheduler } from '../operations/scheduler.js';
+import type { HostEvent, Reply, Request, StoreHost } from '../requests/host.js';
+import { offlineStatus } from '../requests/offline-status.js';
 import type { EngineHost } from './registry.js';
 
 /** The store that the openings of a page share. */

@@ -1,8 +1,8 @@
 /** Warns in the console once about each problem of a store that lasts, with its remedy. */
 
-import { setRealTimeout } from '../engine/timers.js';
 import type { Status } from '../gossipstore.js';
-import { accessErrors, isShutOut } from '../membership/access.js';
+import { accessErrors, isShutOut } from '../operations/access.js';
+import { setRealTimeout } from '../platform/timers.js';
 
 /** How long a problem must last, in milliseconds. Most end with the next attempt. */
 const WARNING_DELAY_MS = 5_000;

@@ -3,9 +3,9 @@
  * them, so that a second, separately bundled copy of the package finds the same stores.
  */
 
-import { type StoreHost, TABS_VERSION } from '../engine/host.js';
 import type { LocalHost } from '../engine/local-host.js';
-import type { StoreState } from '../engine/store-state.js';
+import { type StoreHost, TABS_VERSION } from '../requests/host.js';
+import type { StoreState } from '../requests/store-state.js';
 
 const OPEN_STORES = Symbol.for(`@gossipstore/core open stores ${TABS_VERSION}`);
 

@@ -2,9 +2,9 @@
 
 import { checkOptions, checkSignal, checkText } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
-import { ChangeBuffer } from '../engine/change-buffer.js';
-import type { ChangedEvent, HostEvent } from '../engine/host.js';
-import type { FileSource } from '../files/stored-file.js';
+import { ChangeBuffer } from '../requests/change-buffer.js';
+import type { ChangedEvent, HostEvent } from '../requests/host.js';
+import type { FileSource } from '../values/stored-file.js';
 import { type CatchUp, GapFiller } from './gap-filler.js';
 import type { WatchedPrefixes } from './watched-prefixes.js';
 

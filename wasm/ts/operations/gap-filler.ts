@@ -2,7 +2,7 @@
  * Finds the changes that a stream misses when another tab becomes the leader. It keeps the keys
  * under the stream's prefix with a hash of their state, and asks the new leader what differs.
  */
-import type { Calls, ChangedEvent } from '../engine/host.js';
+import type { Calls, ChangedEvent } from '../requests/host.js';
 
 /** Asks the engine for a snapshot of keys, and for the changes since an earlier one. */
 export type CatchUp = (request: Calls['catchUp']['request']) => Promise<Calls['catchUp']['reply']>;

@@ -1,5 +1,5 @@
 /** The calls of one opening that write after they have returned. */
-import type { StatusTracker } from '../engine/status-tracker.js';
+import type { StatusTracker } from '../requests/status-tracker.js';
 
 export class PendingWrites {
   readonly #status: StatusTracker;

@@ -5,8 +5,10 @@
  * an `exclusive` one conflicts with all others, and a `read` with all writes. In its turn a call
  * sends requests. These wait only for held requests whose scopes overlap with theirs.
  */
-import { Barrier } from '../engine/barrier.js';
-import { CLOSED, rethrow } from '../engine/failure.js';
+
+import type { Failure } from '../errors.js';
+import { Barrier } from '../platform/barrier.js';
+import { CLOSED, rethrow } from '../requests/failure.js';
 import {
   isNotice,
   isSlow,
@@ -16,9 +18,8 @@ import {
   type StoreHost,
   scopeOf,
   type WriteReply,
-} from '../engine/host.js';
-import { overlap, type Scope } from '../engine/scope.js';
-import type { Failure } from '../errors.js';
+} from '../requests/host.js';
+import { overlap, type Scope } from '../requests/scope.js';
 import { packed, WriteGroup } from './write-group.js';
 
 /** The state that the schedulers of all openings of a store share, to keep their calls in order. */

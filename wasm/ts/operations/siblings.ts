@@ -2,10 +2,10 @@
 import { bytesOf } from '../built-in.js';
 import { checkOptions, checkTtl } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
-import type { Context } from '../engine/host.js';
 import { GossipStoreError } from '../errors.js';
-import type { FileSource } from '../files/stored-file.js';
 import type { EncodedSibling } from '../gossipstore.js';
+import type { Context } from '../requests/host.js';
+import type { FileSource } from '../values/stored-file.js';
 
 /** One of the concurrent values of a key. */
 export interface Sibling<V = unknown> {

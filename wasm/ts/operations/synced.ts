@@ -1,8 +1,8 @@
 /** Waiting until other replicas hold the same data. */
 import { checkOptions, checkSignal, invalidOptions } from '../check.js';
-import type { StoreHost } from '../engine/host.js';
 import type { Status } from '../gossipstore.js';
-import { accessErrors, isShutOut } from '../membership/access.js';
+import type { StoreHost } from '../requests/host.js';
+import { accessErrors, isShutOut } from './access.js';
 
 export interface SyncedOptions {
   /** How many other writers must hold the same data. Default: one writer, or else a mailbox. */

@@ -1,4 +1,4 @@
-import { covers, shortestPrefixes } from '../engine/prefixes.js';
+import { covers, shortestPrefixes } from '../requests/prefixes.js';
 
 /**
  * The prefixes under which a store needs the values of changes. The engine reports other changes

@@ -3,9 +3,9 @@
  * ten writes, and so does the message to the other members.
  */
 import { Packer } from '../codec/packed-values.js';
-import type { RequestOf, StoreHost, WriteReply } from '../engine/host.js';
-import { type Put, puts, sizeOf, targetOf } from '../engine/operation.js';
 import type { WriteOperation } from '../gossipstore.js';
+import type { RequestOf, StoreHost, WriteReply } from '../requests/host.js';
+import { type Put, puts, sizeOf, targetOf } from '../requests/operation.js';
 
 /**
  * The highest size of a group: keys in characters and values in bytes. Gossip carries it whole,

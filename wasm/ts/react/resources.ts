@@ -1,5 +1,5 @@
+import { Listeners } from '../platform/listeners.js';
 import type { GossipStoreError } from '../replicated-store.js';
-import { Listeners } from '../views/listeners.js';
 import { failed, type Live, LOADING, loaded, type Observer } from './live.js';
 
 /** A store or a document. */

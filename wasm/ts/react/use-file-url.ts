@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'react';
-import type { BlobOptions, StoredFile } from '../files/stored-file.js';
+import type { BlobOptions, StoredFile } from '../values/stored-file.js';
 
 /** The result of `useFileUrl`. */
 export interface FileUrl {

@@ -1,5 +1,5 @@
 import type { TracedMessage } from '../gossipstore.js';
-import { isShutOut } from '../membership/access.js';
+import { isShutOut } from '../operations/access.js';
 import type { Member, Store } from './member.js';
 
 /** A message between two members that has not arrived yet. Times are those of `Network.now`. */

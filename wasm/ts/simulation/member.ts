@@ -1,7 +1,7 @@
 import type { LocalHost } from '../engine/local-host.js';
 import type { WasmStore } from '../gossipstore.js';
 import type { GossipStore } from '../replicated-store.js';
-import type { AnySchema } from '../schema-types.js';
+import type { AnySchema } from '../values/schema-types.js';
 
 export type Store = GossipStore<AnySchema>;
 

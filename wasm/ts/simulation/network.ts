@@ -1,6 +1,7 @@
 /** A simulated network: real replicas on a virtual clock. */
-import { Environment } from '../engine/environment.js';
+
 import type { LocalHost } from '../engine/local-host.js';
+import { Environment } from '../platform/environment.js';
 import { GossipStore, GossipStoreError, type MemberRole, type Schema } from '../replicated-store.js';
 import { type Conditions, Link, type MessageInFlight } from './link.js';
 import { Member, type Store } from './member.js';

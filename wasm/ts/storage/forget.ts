@@ -1,16 +1,16 @@
 /** Deletes a store from this device, and from no other. */
 
 import { invalidOptions } from '../check.js';
-import { removeDirectory } from '../engine/directory.js';
-import { toError, toFailure } from '../engine/failure.js';
-import type { StoreHost } from '../engine/host.js';
-import { type Place, placeOf } from '../engine/place.js';
+import { removeDirectory } from '../directory/directory.js';
+import { type Place, placeOf } from '../directory/place.js';
 import { deleteRecoveryCopy } from '../engine/recovery-copy.js';
 import { GossipStoreError } from '../errors.js';
 import type { Status } from '../gossipstore.js';
 import { inspect, isOpen, unregister, whileDeleting } from '../openings/open-stores.js';
 import { hasCopy, untilStatus } from '../operations/synced.js';
 import type { StorageOption } from '../options.js';
+import { toError, toFailure } from '../requests/failure.js';
+import type { StoreHost } from '../requests/host.js';
 import type { Announcement } from '../tabs/messages.js';
 import { storeName } from '../tabs/names.js';
 import { exists } from './list.js';

@@ -1,16 +1,16 @@
 /** Finds the stores of this device. */
 import { checkOptions, invalidOptions } from '../check.js';
-import { ACCOUNT_PREFIX } from '../engine/account-names.js';
-import { unlessDefect } from '../engine/defects.js';
-import { toError, toFailure } from '../engine/failure.js';
-import { isStore, storesIn } from '../engine/folder.js';
+import { isStore, storesIn } from '../directory/folder.js';
+import { type Place, placeOf } from '../directory/place.js';
 import { loadWasm } from '../engine/load.js';
-import { type Place, placeOf } from '../engine/place.js';
 import type { GossipStoreError } from '../errors.js';
 import type { Summary } from '../gossipstore.js';
 import { inspect, isOpen } from '../openings/open-stores.js';
 import { checkOpen, type EngineOptions, type OpenOptions, type StorageOption } from '../options.js';
+import { unlessDefect } from '../requests/defects.js';
+import { toError, toFailure } from '../requests/failure.js';
 import { storeName } from '../tabs/names.js';
+import { ACCOUNT_PREFIX } from '../values/account-names.js';
 
 export interface ListOptions extends EngineOptions, Pick<OpenOptions, 'storage'> {}
 

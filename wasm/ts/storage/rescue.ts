@@ -1,11 +1,11 @@
 /** Saves the readable part of a store that does not open. */
 import { checkOptions, checkText, invalidOptions } from '../check.js';
-import { unlessDefect } from '../engine/defects.js';
-import { type RecordStore, salvageDirectory } from '../engine/directory.js';
-import { toError, toFailure } from '../engine/failure.js';
+import { type RecordStore, salvageDirectory } from '../directory/directory.js';
+import { placeOf } from '../directory/place.js';
 import { loadWasm } from '../engine/load.js';
-import { placeOf } from '../engine/place.js';
 import { checkOpen, type OpenOptions } from '../options.js';
+import { unlessDefect } from '../requests/defects.js';
+import { toError, toFailure } from '../requests/failure.js';
 import type { ListOptions } from './list.js';
 
 /** The readable part of a damaged store. */

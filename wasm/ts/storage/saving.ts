@@ -1,8 +1,9 @@
 /** Waiting for the uploads of a store. */
-import type { StoreHost } from '../engine/host.js';
+
 import type { Status } from '../gossipstore.js';
-import { accessErrors } from '../membership/access.js';
+import { accessErrors } from '../operations/access.js';
 import { hasCopy, untilStatus } from '../operations/synced.js';
+import type { StoreHost } from '../requests/host.js';
 
 /** How long a store may be offline or blocked before it is given up, in milliseconds. */
 const STALL_TIMEOUT_MS = 5_000;

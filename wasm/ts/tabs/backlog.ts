@@ -1,7 +1,7 @@
-import { type BufferedChange, ChangeBuffer } from '../engine/change-buffer.js';
-import type { HostEvent, PresenceEvent } from '../engine/host.js';
-import { PresenceTable } from '../engine/presence-table.js';
 import type { Status } from '../gossipstore.js';
+import { type BufferedChange, ChangeBuffer } from '../requests/change-buffer.js';
+import type { HostEvent, PresenceEvent } from '../requests/host.js';
+import { PresenceTable } from '../requests/presence-table.js';
 import { prefixMatcher } from './prefix-filter.js';
 
 /** A backlog of coalesced events for a follower that receives nothing at present. */

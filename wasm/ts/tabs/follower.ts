@@ -1,6 +1,6 @@
-import { type Calls, TABS_VERSION } from '../engine/host.js';
 import { loadWasm } from '../engine/load.js';
-import { stallFactor } from '../engine/stall-factor.js';
+import { stallFactor } from '../platform/stall-factor.js';
+import { type Calls, TABS_VERSION } from '../requests/host.js';
 import type { Announcement, FollowerMessage, ToFollower, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
 import { ReliableChannel } from './reliable-channel.js';

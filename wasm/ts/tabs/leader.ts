@@ -1,6 +1,6 @@
-import { TABS_VERSION } from '../engine/host.js';
 import { LocalHost } from '../engine/local-host.js';
 import type { Failure } from '../errors.js';
+import { TABS_VERSION } from '../requests/host.js';
 import { LEADER_TIMEOUT_MS, PING_INTERVAL_MS } from './follower.js';
 import type { Announcement, ToFollower, ToLeader } from './messages.js';
 import type { TabId } from './names.js';

@@ -1,7 +1,7 @@
 /** The messages between the tabs of a browser that share a store. */
 
-import type { Calls, HostEvent, Request } from '../engine/host.js';
 import type { Failure } from '../errors.js';
+import type { Calls, HostEvent, Request } from '../requests/host.js';
 import { storeName, type TabId, tabName } from './names.js';
 import type { AckState, Numbered } from './reliable-channel.js';
 import type { Settings } from './settings.js';

@@ -5,9 +5,10 @@
  * A write that may be sent twice has a request id, so that the engine does not execute it twice. It
  * also waits for earlier reads of its keys: repeated at the next leader, they would see the write.
  */
-import { isSlow, isWrite, kindOf, type Reply, type RequestId, scopeOf, type WriteReply } from '../engine/host.js';
+
 import type { Failure } from '../errors.js';
 import type { WriteOutcome } from '../gossipstore.js';
+import { isSlow, isWrite, kindOf, type Reply, type RequestId, scopeOf, type WriteReply } from '../requests/host.js';
 import type { ForwardedRequest, ToFollower } from './messages.js';
 import type { TabId } from './names.js';
 

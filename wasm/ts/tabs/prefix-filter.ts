@@ -1,6 +1,6 @@
 /** The changes that a tab needs: those of keys under the prefixes that it watches. */
-import type { ChangedEvent } from '../engine/host.js';
-import { collectionPrefix, covers } from '../engine/prefixes.js';
+import type { ChangedEvent } from '../requests/host.js';
+import { collectionPrefix, covers } from '../requests/prefixes.js';
 
 /** Returns the part of an event that a tab needs that watches these prefixes. */
 export function filterByPrefixes(event: ChangedEvent, prefixes: readonly string[]): ChangedEvent {

@@ -10,7 +10,11 @@
  * tab.
  */
 
-import { CLOSED, FORGOTTEN, NOT_OPEN } from '../engine/failure.js';
+import type { LocalHost } from '../engine/local-host.js';
+import { deleteRecoveryCopy } from '../engine/recovery-copy.js';
+import type { Failure } from '../errors.js';
+import type { Status } from '../gossipstore.js';
+import { CLOSED, FORGOTTEN, NOT_OPEN } from '../requests/failure.js';
 import {
   type Calls,
   type HostEvent,
@@ -19,13 +23,9 @@ import {
   type Request,
   type StoreHost,
   TABS_VERSION,
-} from '../engine/host.js';
-import type { LocalHost } from '../engine/local-host.js';
-import { offlineStatus } from '../engine/offline-status.js';
-import { deleteRecoveryCopy } from '../engine/recovery-copy.js';
-import { StoreState } from '../engine/store-state.js';
-import type { Failure } from '../errors.js';
-import type { Status } from '../gossipstore.js';
+} from '../requests/host.js';
+import { offlineStatus } from '../requests/offline-status.js';
+import { StoreState } from '../requests/store-state.js';
 import { Follower, PING_INTERVAL_MS } from './follower.js';
 import { Leader } from './leader.js';
 import type { Announcement } from './messages.js';

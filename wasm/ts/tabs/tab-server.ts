@@ -1,8 +1,9 @@
 /** Serves the store to the other tabs, in the tab that leads. */
-import type { HostEvent } from '../engine/host.js';
+
 import type { LocalHost } from '../engine/local-host.js';
-import { shortestPrefixes, TRACE } from '../engine/prefixes.js';
 import type { Failure } from '../errors.js';
+import type { HostEvent } from '../requests/host.js';
+import { shortestPrefixes, TRACE } from '../requests/prefixes.js';
 import { Backlog } from './backlog.js';
 import type { Leadership } from './leadership.js';
 import type { ForwardedRequest, LeaderMessage, TabChannel, ToLeader } from './messages.js';

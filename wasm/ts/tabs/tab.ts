@@ -1,6 +1,6 @@
-import type { Admission, Calls, HostEvent, Request } from '../engine/host.js';
-import type { StoreState } from '../engine/store-state.js';
 import type { Failure } from '../errors.js';
+import type { Admission, Calls, HostEvent, Request } from '../requests/host.js';
+import type { StoreState } from '../requests/store-state.js';
 import { Leadership, type LeadershipEvents } from './leadership.js';
 import { type Announcement, TabChannel, type ToFollower, type ToLeader } from './messages.js';
 import { Outbox } from './outbox.js';

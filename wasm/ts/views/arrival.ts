@@ -1,7 +1,7 @@
 import type { GossipStoreError } from '../errors.js';
 import type { Status } from '../gossipstore.js';
-import { accessErrors, isShutOut } from '../membership/access.js';
-import { Listeners } from './listeners.js';
+import { accessErrors, isShutOut } from '../operations/access.js';
+import { Listeners } from '../platform/listeners.js';
 
 /** A view of rows or keys. */
 export interface Arriving {

@@ -2,10 +2,10 @@
 import { areEqualBytes } from '../codec/equal.js';
 import { unpack } from '../codec/packed-values.js';
 import { fromBytes, toBytes } from '../codec/payload.js';
-import { type KeyOperation, targetsOf } from '../engine/operation.js';
-import type { FileSource } from '../files/stored-file.js';
 import type { ValueBytes } from '../gossipstore.js';
 import type { Scheduler } from '../operations/scheduler.js';
+import { type KeyOperation, targetsOf } from '../requests/operation.js';
+import type { FileSource } from '../values/stored-file.js';
 import { compareKeys } from './key-order.js';
 import { type CellType, Table } from './table.js';
 import type { ListView, View } from './view.js';

@@ -2,7 +2,7 @@
  * Reads the cells for a window, page by page. The store changes meanwhile, so the changes since the
  * first page are kept, and laid over the pages. The result is right at every later revision.
  */
-import { TimeSlice } from '../operations/time-slice.js';
+import { TimeSlice } from '../platform/time-slice.js';
 import type { Cell, Counted, Selection } from './window.js';
 
 /** The most cells that are requested at once. A page then takes some milliseconds. */

@@ -1,6 +1,6 @@
 /** Notifies listeners of changes, without flooding them. */
 
-import { Listeners } from './listeners.js';
+import { Listeners } from '../platform/listeners.js';
 
 /**
  * The listeners of one object. The first change in a task is reported at once: React restores the

@@ -2,8 +2,9 @@
  * The rows of one collection, or the plain keys, as far as the views of a tab hold them. Each has
  * one slot, which all windows share: the stored state, and over it the tab's own writes.
  */
-import type { ChangedEvent } from '../engine/host.js';
+
 import { isStorePartial } from '../errors.js';
+import type { ChangedEvent } from '../requests/host.js';
 import { Load, type LoadKind } from './load.js';
 import { type Cell, type Slot, SPARE_ITEMS, type Window } from './window.js';
 

@@ -2,9 +2,10 @@
  * The live views of one opening. All of them show the store at one revision, with this tab's own
  * writes over it, and all are updated before any subscriber is called.
  */
-import type { HostEvent } from '../engine/host.js';
+
 import { GossipStoreError, isStorePartial } from '../errors.js';
 import type { WatchedPrefixes } from '../operations/watched-prefixes.js';
+import type { HostEvent } from '../requests/host.js';
 import type { Arrival } from './arrival.js';
 import type { Patch, Table, TableHost } from './table.js';
 import { LiveView, type Projection } from './view.js';

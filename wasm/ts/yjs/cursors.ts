@@ -9,7 +9,7 @@ import {
 import type { Doc } from 'yjs';
 import type { DocumentSource } from '../documents/document-format.js';
 import type { Failure } from '../errors.js';
-import type { PresenceChannel } from '../operations/presence-channel.js';
+import type { PresenceChannel } from '../presence/presence-channel.js';
 
 /** The state of one editor. */
 interface Cursor {

@@ -1,0 +1,56 @@
+/** The page's part in reaching relays: tokens, HTTP for mailboxes, and changes of the network. */
+import type { WasmStore } from '../gossipstore.js';
+import { onNetworkChange } from '../platform/network-changes.js';
+import type { Admission, RequestOf } from '../requests/host.js';
+import type { StoreState } from '../requests/store-state.js';
+import { createSender, UnloadUploader } from './mailbox.js';
+import { subscribeToTokens, type TokenSubscription } from './tokens.js';
+
+export class RelayAccess {
+  readonly #store: WasmStore;
+  readonly #request: RequestOf<'open'>;
+  readonly #state: StoreState;
+  readonly #unsubscribeNetwork: () => void;
+  tokens: TokenSubscription | undefined;
+  /** Set if relays keep copies of the store. */
+  uploader: UnloadUploader | undefined;
+
+  constructor(store: WasmStore, request: RequestOf<'open'>, state: StoreState) {
+    this.#store = store;
+    this.#request = request;
+    this.#state = state;
+    this.#unsubscribeNetwork = onNetworkChange(() => store.networkChanged());
+  }
+
+  /** Begins to fetch tokens and to sync mailboxes. The store must be loaded. */
+  start(): void {
+    const { mailbox, isInspection, referrals = [] } = this.#request;
+    this.setAdmission(this.#request);
+    if (mailbox === false || isInspection) return;
+    this.#store.syncMailboxes(createSender(), [...referrals]);
+    this.uploader = new UnloadUploader(this.#store);
+  }
+
+  /** Takes tokens from this source from now on, if they are meant for the store's relays. */
+  setAdmission(admission: Admission): void {
+    const { token } = admission;
+    if (!token || audienceOf(admission) !== audienceOf(this.#request)) return;
+    if (token === this.tokens?.provider) this.tokens.refresh();
+    else {
+      this.tokens?.end();
+      this.tokens = subscribeToTokens(token, this.#store, () =>
+        this.#state.status.relays.some(({ refused }) => refused),
+      );
+    }
+  }
+
+  stop(): void {
+    this.#unsubscribeNetwork();
+    this.tokens?.end();
+    this.uploader?.stop();
+  }
+}
+
+function audienceOf({ relays, referrals }: Admission): string {
+  return JSON.stringify([relays, referrals]);
+}

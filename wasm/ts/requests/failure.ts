@@ -1,0 +1,48 @@
+/**
+ * Converts failures on their way from the engine to the application: from what the engine throws to
+ * plain objects that structured clone can copy, and from those to errors.
+ */
+
+import type { Failure } from '../errors.js';
+import { type ErrorCode, GossipStoreError } from '../errors.js';
+import { engineChoice } from '../platform/engine-choice.js';
+import { reportTrap } from './defects.js';
+
+export const NOT_OPEN: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
+export const CLOSED: Failure = { code: 'Closed', message: 'the store is closed; open it again' };
+/** The failure in tabs that had the store open when it was deleted. */
+export const FORGOTTEN: Failure = {
+  code: 'Forgotten',
+  message:
+    'the store was deleted from this device; open it again to create a new one, or join its members with an invitation',
+};
+export const SUPERSEDED: Failure = { code: 'Superseded', message: 'another tab has taken the store over' };
+
+const DEBUG_HINT = "For details, add the line `import '@gossipstore/core/debug';` to your app and look at the console.";
+
+/** Converts an error that the engine threw to a plain `Failure`. */
+export function toFailure(error: unknown): Failure {
+  const defect = reportTrap(error);
+  if (defect) return defect;
+  if (isFailure(error)) {
+    const { code, message, cause, isVisible } = error;
+    return { code, message, ...(cause !== undefined && { cause }), ...(isVisible && { isVisible }) };
+  }
+  return { code: 'Internal', message: `a defect in GossipStore, please report it: ${error}`, cause: error };
+}
+
+/** Converts a `Failure` to the error that the application gets. */
+export function toError({ code, message, cause }: Failure): GossipStoreError {
+  const options = cause === undefined ? undefined : { cause };
+  if (code !== 'Internal' && code !== 'StorageRefused') return new GossipStoreError(code, message, options);
+  return new GossipStoreError('Internal', engineChoice().debug ? message : `${message}. ${DEBUG_HINT}`, options);
+}
+
+/** Throws what the engine has thrown or rejected with as the application's error. */
+export function rethrow(error: unknown): never {
+  throw toError(toFailure(error));
+}
+
+function isFailure(error: unknown): error is Failure {
+  return typeof error === 'object' && error !== null && typeof (error as { code?: ErrorCode }).code === 'string';
+}

@@ -1,0 +1,101 @@
+/** A row as the application sees it. */
+
+import type { ExpiryOptions, Sibling } from '../operations/siblings.js';
+import type { StoredDoc } from '../values/stored-doc.js';
+import type { Read, Written } from '../values/value-types.js';
+import type { OperatorOf } from './operators.js';
+
+/** The properties of every row beside its fields. */
+export interface RowInfo<T> {
+  readonly id: string;
+  /** When the row was last edited, in milliseconds since 1970 by the writer's clock. */
+  readonly updatedAt: number;
+  /** The last writer; see `GossipStore.me`. */
+  readonly updatedBy: string;
+  /**
+   * The fields that several people have edited at the same time, each with all its values. The
+   * first is the one that the row shows. Setting the field resolves the conflict.
+   */
+  readonly conflicts: { readonly [K in keyof T]?: readonly Sibling<Read<T[K]>>[] };
+}
+
+/** A row as it is read. It is frozen, with its arrays and plain objects: change it by `update`. */
+export type Row<T> = { readonly [K in keyof T]: Read<T[K]> } & RowInfo<T>;
+
+/** The fields of a new row. Its `id` is any text without U+0000, by default a new one. */
+export type NewRow<New> = { [K in keyof New]: Written<New[K]> } & { id?: string | undefined };
+
+export interface InsertOptions extends ExpiryOptions {
+  /**
+   * Whether to do nothing if the row exists. Each value of an update or a plain insert wins over
+   * these, so each device may insert the same row at its start. A concurrent removal of a field
+   * does not, as for any value. Default: the call rejects with `RowExists`.
+   */
+  ifMissing?: boolean | undefined;
+}
+
+/** The promise of an insert. Its `id` is there at once. */
+export type Inserted = Promise<{ readonly id: string }> & { readonly id: string };
+
+/** A new value or an operator. A document can only be written back. */
+type FieldChange<V> = V extends StoredDoc ? V : Written<V> | OperatorOf<V>;
+
+/** New values or operators for all required fields. */
+export type RowFields<New> = { [K in keyof New]: FieldChange<New[K]> };
+
+/** New values or operators for some fields. `undefined` removes a field. */
+export type RowChanges<New> = { [K in keyof New]?: FieldChange<New[K]> | undefined };
+
+/** Refuses unknown names, and `undefined` for a required field. */
+export type Exact<Changes, New> = [Mistakes<Changes, New>[keyof Changes]] extends [never]
+  ? Changes
+  : NoInfer<{
+      [K in keyof Changes]: [Mistakes<Changes, New>[K]] extends [never] ? Changes[K] : Mistakes<Changes, New>[K];
+    }>;
+
+// biome-ignore format: one case on each line
+type Mistakes<Changes, New> = {
+  [K in keyof Changes]-?:
+    string extends K ? never
+    : K extends keyof RowInfo<New> ? never
+    : K extends keyof New
+      ? undefined extends New[K] ? never : undefined extends Changes[K] ? MayRemove<Changes, K> : never
+    : 'no field of this collection';
+};
+
+/** A value of the type `RowChanges` or `any` passes, although it may hold `undefined`. */
+type MayRemove<Changes, K extends keyof Changes> = unknown extends Changes[K]
+  ? never
+  : object extends Pick<Changes, K>
+    ? never
+    : 'a required field';
+
+/** A row with concurrent values, a row that is left out, or the updates of a deleted row. */
+export interface RowConflict<T> {
+  readonly id: string;
+  /**
+   * Whether the row is deleted. The updates in `fields` then apply if the delete is undone or the
+   * id is inserted again. Deleting the row once more discards them.
+   */
+  readonly deleted: boolean;
+  /** As `conflicts` of a row. Of a deleted row, the values of all its updated fields. */
+  readonly fields: RowInfo<T>['conflicts'];
+  /**
+   * Set if queries leave the row out: it does not fit the validator, a newer version has replaced
+   * one of its fields, or it cannot be read. An `update` that makes it fit brings it back.
+   */
+  readonly invalid?: {
+    /** A text for developers. */
+    readonly reason: string;
+    /** All fields of the row, which may have any types. None if it cannot be read. */
+    readonly values: Readonly<Record<string, unknown>>;
+  };
+}
+
+/** The names that a field cannot have, because every row has these properties. */
+export const RESERVED_FIELDS: readonly string[] = [
+  'id',
+  'updatedAt',
+  'updatedBy',
+  'conflicts',
+] satisfies (keyof RowInfo<unknown>)[];

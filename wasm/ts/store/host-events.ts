@@ -1,0 +1,73 @@
+import type { Failure } from '../errors.js';
+import type { Members } from '../membership/members.js';
+import { accessErrors, memberErrors } from '../operations/access.js';
+import { CLOSED, FORGOTTEN, toError } from '../requests/failure.js';
+import { eventsOf, StoreErrorEvent, type StoreEventTarget } from './events.js';
+import type { Internals } from './internals.js';
+
+/** How many past errors an inspector can show. */
+const ERRORS_KEPT = 100;
+
+/** Passes the events of an opening's host to its parts, and then to the application. */
+export function dispatchHostEvents(target: StoreEventTarget, internals: Internals, members: Members): void {
+  const { host, status, views, streams, collections, documents, arrival, errors, environment, reportError } = internals;
+  target.addEventListener('error', ({ error }) => {
+    if (errors.push({ at: environment.now(), error }) > ERRORS_KEPT) errors.shift();
+  });
+
+  /** The messages of the errors about access that still apply, and were reported. */
+  let reportedAccess: readonly string[] = [];
+  const problems = () => [...accessErrors(status.current), ...memberErrors(members.list)];
+  const reportAccess = () => {
+    const all = problems();
+    const unreported = all.filter(({ message }) => !reportedAccess.includes(message));
+    reportedAccess = all.map(({ message }) => message);
+    for (const error of unreported) target.dispatchEvent(new StoreErrorEvent(error));
+  };
+
+  const end = (failure: Failure) => {
+    documents.end(toError(failure));
+    // Unless `close` has begun it, a store ends without an error only when it is forgotten.
+    internals.ended.abort(toError(failure === CLOSED ? FORGOTTEN : failure));
+  };
+
+  host.subscribe((event) => {
+    if (event.event === 'members') {
+      members.update(event.list);
+      reportAccess();
+    }
+    if (event.event === 'reopened') collections.onReopened();
+    for (const consumer of [views, streams, documents]) {
+      try {
+        consumer.onHostEvent(event);
+      } catch (error) {
+        reportError(error);
+      }
+    }
+    if (event.event === 'status') {
+      status.report(event.status);
+      arrival.onStatus(event.status);
+      reportAccess();
+    }
+    // Another opening of this page may have deleted the store.
+    if (host.hasEnded) {
+      views.end();
+      // Deferred, because the error that says why follows the last status.
+      if (event.event === 'error') end(event.failure);
+      else queueMicrotask(() => end(CLOSED));
+    }
+    for (const domEvent of eventsOf(event)) {
+      // The engine has stopped, or the store was deleted: no more changes will come.
+      const isFatal =
+        domEvent instanceof StoreErrorEvent && ['Internal', 'Forgotten', 'Outdated'].includes(domEvent.error.code);
+      if (isFatal) streams.fail(domEvent.error);
+      target.dispatchEvent(domEvent);
+    }
+  });
+
+  // Deferred, so that the caller of `open` can add a listener first.
+  if (problems().length > 0) setTimeout(reportAccess);
+  const { lost } = status.current.storage;
+  if (lost !== undefined)
+    setTimeout(() => reportError({ code: 'StorageLost', message: `the stored data was lost: ${lost}` }));
+}

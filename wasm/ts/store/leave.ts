@@ -1,0 +1,57 @@
+/** Leaves a store in one call. Each step can be repeated, so calling it again completes it. */
+import { checkFlag, checkOptions, checkSignal } from '../check.js';
+import { GossipStoreError } from '../errors.js';
+import type { Members } from '../membership/members.js';
+import { hasCopy } from '../operations/synced.js';
+import type { StoreOpener } from '../options.js';
+import { whyUnsaved } from '../storage/saving.js';
+import type { Internals } from './internals.js';
+
+/** The options of `store.leave`. */
+export interface LeaveOptions {
+  /**
+   * Whether to go on even if some writes, or the news of the leaving, exist only on this device.
+   * They are lost then.
+   */
+  discard?: boolean | undefined;
+  /** Aborting it ends the wait for a member or a mailbox, and throws the signal's reason. */
+  signal?: AbortSignal | undefined;
+}
+
+/** The parts of a `GossipStore` that leaving needs. */
+interface Store {
+  readonly name: string;
+  readonly me: string;
+  readonly members: Members;
+  readonly internals: Internals;
+  forget(options: { discard: boolean }): Promise<void>;
+}
+
+export async function leave(store: Store, options: LeaveOptions | undefined): Promise<void> {
+  const checked = checkOptions('leave', options, ['discard', 'signal']);
+  const discard = checkFlag('leave', 'discard', checked.discard);
+  const signal = checkSignal('leave', checked.signal);
+  const { statusSource, pending, documents, openedBy } = store.internals;
+  const account = (openedBy.account as { opener: StoreOpener } | undefined)?.opener;
+  const untilSent = async (subject: string) => {
+    const reason = await whyUnsaved(statusSource, hasCopy, signal);
+    if (reason === undefined || discard) return;
+    const remedy = 'call `leave` again when it is online, or pass `{ discard: true }`';
+    throw new GossipStoreError('UnsavedWrites', `only this device has ${subject}: ${reason}; ${remedy}`);
+  };
+
+  await pending.allSettled(signal);
+  if (!discard) await documents.save();
+  const { access, arrived } = await statusSource.call({ call: 'status' });
+  // An owner has to hand over first. Without anybody to hand over to, the store just stays in its
+  // mailbox. That needs an account, because otherwise this device has its only key.
+  const isAlone = account && arrived && store.members.current.length === 1 && access === 'admin';
+  if (store.members.current.some(({ id }) => id === store.me) && !isAlone) {
+    await untilSent('some writes');
+    await store.members.leave({ discard });
+  }
+  // Members and relays reject the writes of a removed member, so those can never be sent.
+  if (access !== 'removed') await untilSent('some writes, or the news of the leaving');
+  await account?.markLeft(store.name);
+  await store.forget({ discard: discard || access === 'removed' });
+}
