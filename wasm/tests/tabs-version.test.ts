@@ -20,7 +20,7 @@ const HASHES: Record<number, string> = {
   23: '8c5357c48f0e3732',
   24: 'a9f8ef98e509cbba',
   25: '80ef75149ac412cd',
-  26: '298e2a8275916052',
+  26: 'fc96a76ca84ef381',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */
