@@ -56,7 +56,8 @@ export async function recheck(store: Store, problem: Problem): Promise<Problem |
   return undefined;
 }
 
-function* lastingProblems({ access, relays, mailboxes, storage, files, disconnected }: Status): Iterable<Problem> {
+function* lastingProblems(status: Status): Iterable<Problem> {
+  const { access, relays, mailboxes, storage, files, disconnected } = status;
   if (access === 'signed-out') {
     const text = 'it keeps its data, but does not sync. Call `account.unlock` with the phrase, passkey or secret';
     yield { title: 'Another device has signed this one out', text, page: 'guides/accounts.md' };
