@@ -268,7 +268,13 @@ impl Member {
             .mailboxes
             .as_ref()
             .ok_or("--no-mailbox leaves no mailbox to fill")?;
-        Ok(mailboxes.fill(relays).await?)
+        mailboxes.fill(relays).await?;
+        let status = self.store.status();
+        let missing = status.mailboxes.iter().map(|mailbox| mailbox.missing_files).min();
+        if let Some(count @ 1..) = missing {
+            eprintln!("gossipstore: files that no relay has, because their writer has not uploaded them: {count}");
+        }
+        Ok(())
     }
 
     /// Waits until a relay or a writer knows that this member has left.

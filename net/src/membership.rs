@@ -26,29 +26,29 @@ pub(crate) fn in_memory(options: &Options) -> Result<StoredMembership, OpenError
     resolve(options, None)
 }
 
-/// Returns the membership of a stored store, and whether the storage was empty. The record is
-/// durable when this returns.
+/// Returns the membership of a stored store, and the one that the storage had before, if any. The
+/// record is durable when this returns.
 pub(crate) async fn load_or_create(
     options: &Options,
     storage: &mut dyn Storage,
-) -> Result<(StoredMembership, bool), OpenError> {
+) -> Result<(StoredMembership, Option<Membership>), OpenError> {
     for _ in 0..ATTEMPTS_MAX {
         let found = load(storage).await?;
         let before = found.as_ref().map(|found| found.membership.clone());
         let resolved = resolve(options, found)?;
         let transaction = match &before {
-            Some(before) if *before == resolved.membership => return Ok((resolved, false)),
+            Some(stored) if *stored == resolved.membership => return Ok((resolved, before)),
             Some(_) => StoredMembership::replace(&resolved.membership),
             None => StoredMembership::insert(&resolved.membership, &resolved.roster),
         };
         match storage.write(Arc::new(transaction)).await {
-            Ok(()) => return Ok((resolved, before.is_none())),
+            Ok(()) => return Ok((resolved, before)),
             // Another process has written the record, or possibly this transaction was carried out:
             // read again.
             Err(StorageError::Superseded | StorageError::Disconnected { .. }) => {}
             // Only the relays would change, so opening can continue. Later writes report
             // the problem.
-            Err(_) if before.is_some() => return Ok((resolved, false)),
+            Err(_) if before.is_some() => return Ok((resolved, before)),
             Err(error) => return Err(OpenError::StorageUnavailable(error)),
         }
     }
@@ -224,8 +224,8 @@ mod tests {
         };
         let mut storage = MemoryStorage::default();
         for is_new in [true, false] {
-            let (reopened, was_empty) = block_on(load_or_create(&options, &mut storage)).unwrap();
-            assert_eq!((&reopened.membership, was_empty), (&recovery, is_new));
+            let (reopened, before) = block_on(load_or_create(&options, &mut storage)).unwrap();
+            assert_eq!((&reopened.membership, before.is_none()), (&recovery, is_new));
         }
         // A secret in the options, an invitation to another store and a stored membership all take
         // precedence.

@@ -8,7 +8,7 @@ use gossipstore_core::{
     files::Catalog,
     id::{Dot, StoreId},
     membership::Secret,
-    replica::{Opened, Opener as Records, Replica},
+    replica::{Input, Opened, Opener as Records, Replica},
     time::Timestamp,
 };
 
@@ -26,6 +26,7 @@ use crate::{
         SealedStorage, Storage, loading::Loading, partial_store::PartialStore, takeover::take_over,
         writer::StorageWriter,
     },
+    transport::address,
     validated_options::ValidatedOptions,
 };
 
@@ -142,6 +143,8 @@ pub struct Opening {
     loading: Loading,
     catalog: Catalog,
     is_new: bool,
+    /// Whether other relays replace one that the store was last opened with.
+    has_left_relay: bool,
 }
 
 impl std::fmt::Debug for Opening {
@@ -159,9 +162,13 @@ impl Opening {
     /// Fails like [`open_stored`].
     pub async fn begin(options: Options, storage: Box<dyn Storage>) -> Result<Self, OpenError> {
         let mut storage = SealedStorage::wrap(storage, options.storage_key.as_ref(), &options.name);
-        let (membership, is_new) = membership::load_or_create(&options, &mut *storage).await?;
+        let (membership, before) = membership::load_or_create(&options, &mut *storage).await?;
+        let relays = &membership.membership.relays;
+        let mut former_relays = before.iter().flat_map(|before| &before.relays);
+        let has_left_relay = !relays.is_empty() && former_relays.any(|relay| !address::is_listed(relays, relay));
         Ok(Self {
-            is_new,
+            is_new: before.is_none(),
+            has_left_relay,
             ..Self::read_journal(options, membership, storage).await?
         })
     }
@@ -201,6 +208,7 @@ impl Opening {
             catalog: loading.take_catalog(),
             loading,
             is_new: false,
+            has_left_relay: false,
         })
     }
 
@@ -253,11 +261,12 @@ impl Opening {
             }
             None => Replica::new(self.validated.stored_config(), self.clock.now()),
         };
-        Ok(start(
-            self.validated,
-            replica,
-            self.clock,
-            Some((self.writer, self.catalog)),
-        ))
+        let (node, handle) = start(self.validated, replica, self.clock, Some((self.writer, self.catalog)));
+        if self.has_left_relay {
+            // That relay may have been the only one to confirm a write or a file. So all count as
+            // unsent until a present mailbox or a member shows them. The new store is not closed.
+            let _ = handle.shared().try_feed(Input::CopiesLost);
+        }
+        Ok((node, handle))
     }
 }

@@ -199,6 +199,7 @@ impl From<FillError> for Failure {
     fn from(error: FillError) -> Self {
         let code = match error {
             FillError::NotAWriter => "NotAllowed",
+            FillError::SignedOut => "SignedOut",
             FillError::NoRelays | FillError::Incomplete { .. } => "MailboxUnreachable",
         };
         Self::new(code, &error)

@@ -122,7 +122,7 @@ it.for(['the package', 'the command line'])('moves an account by %s, from a devi
 
   if (by === 'the package') {
     const mover = await Account.signIn({ ...old.device(), relays: [old.url, next.url], phrase });
-    expect(await mover.fillMailboxes()).toEqual({ failed: [] });
+    expect(await mover.fillMailboxes()).toEqual({ failed: [], skipped: [] });
     await mover.close();
   } else {
     const args = ['replicate-account', old.device().storage.directory, '--fill-mailboxes'];
@@ -163,4 +163,41 @@ it('says which store of an account has not been moved', async () => {
   expect(replica.output).not.toContain('replicating "photos"');
   await old.start();
   await expect.poll(() => replica.output, { timeout: 30_000 }).toContain('replicating "photos"');
+});
+
+it('counts a write as unsent if only a relay that the store has left has it', async () => {
+  const [old, next] = await Promise.all([startRelay(), startRelay()]);
+  const device = old.device();
+  const before = await open(device, 'trip');
+  await before.set('late', 'value');
+  await before.synced();
+  await before.close();
+  await Promise.all([old.stop(), next.stop()]);
+
+  const moved = await open({ ...device, relays: [next.url] }, 'trip');
+  expect(moved.status.pending).toBe(1);
+  await moved.close();
+  await next.start();
+  expect(await GossipStore.upload({ storage: device.storage })).toEqual({ uploaded: ['trip'], failed: [] });
+});
+
+it('moves a store whose relay is spelled differently, and names one at another relay', async () => {
+  const [old, next, foreign] = await Promise.all([startRelay(), startRelay(), startRelay()]);
+  const device = old.device();
+  const { account, phrase } = await Account.create(device);
+  for (const [name, relay] of Object.entries({ slash: `${old.url}/`, elsewhere: foreign.url })) {
+    await using store = await GossipStore.open(name, { account, relays: [relay] });
+    await store.set('key', name);
+    await store.synced();
+  }
+  await account.close();
+
+  const moving = closing(await Account.current({ ...device, relays: [old.url, next.url] }));
+  const skipped = [{ name: 'elsewhere', relays: [foreign.url] }];
+  expect(await moving.fillMailboxes()).toMatchObject({ failed: [], skipped });
+  await old.stop();
+  const arrived = closing(await Account.signIn({ ...next.device(), phrase }));
+  await using store = await GossipStore.open('slash', { account: arrived });
+  await store.synced();
+  expect(await store.get('key')).toBe('slash');
 });

@@ -114,8 +114,11 @@ impl<'a> Device<'a> {
         self.own.fill_mailboxes(None).await?;
         let mut failed = self.follow_list().await?;
         let relays = self.own.store.membership().relays;
-        let is_concerned = |store: &&Replica| store.listed.relays.iter().any(|relay| relays.contains(relay));
-        for Replica { listed, open } in self.stores.values().filter(is_concerned) {
+        for Replica { listed, open } in self.stores.values() {
+            if !listed.relays.iter().any(|relay| relays.contains(relay)) {
+                eprintln!("skipped {:?}, which stays at {:?}", listed.name, listed.relays);
+                continue;
+            }
             let filled = match open {
                 Some((member, _)) => match member.fill_mailboxes(Some(relays.clone())).await {
                     // Its data is no longer the person's to keep.

@@ -177,7 +177,7 @@ impl Account {
         let head = EntryHead {
             name: name.into(),
             added: self.store.read_roster(|roster, now| roster.seconds(now)),
-            follows_account: relays.iter().any(|relay| own.contains(relay)),
+            follows_account: relays.iter().any(|relay| address::is_listed(&own, relay)),
         };
         let membership = Membership { relays, ..membership };
         let keys = self.keys();

@@ -85,7 +85,7 @@ impl Account {
     pub(super) async fn relays_of(&self, entry: &Entry, own: &[String]) -> Result<Vec<String>, AccountError> {
         let later = self.later_relays(entry.slot).await?;
         let known = entry.relays().iter().chain(&later);
-        let follows = entry.head.follows_account || known.clone().any(|relay| own.contains(relay));
+        let follows = entry.head.follows_account || known.clone().any(|relay| address::is_listed(own, relay));
         // The account's come first, so that no flood of others displaces them.
         let mut relays = Vec::from(if follows { own } else { &[] });
         if follows && self.store.settings().needs_token {

@@ -3,6 +3,8 @@
 
 use std::{error::Error, fmt};
 
+use gossipstore_core::roster::MemberError;
+
 use super::{Mailboxes, relay_copy::RelayCopy};
 use crate::status::{Access, MailboxState, Status};
 
@@ -13,6 +15,8 @@ const STRANDED: &str = "it has writes only from a removed member; wait for a wri
 pub enum FillError {
     /// This member may not upload.
     NotAWriter,
+    /// Another device has signed this one out.
+    SignedOut,
     /// The store has no relays.
     NoRelays,
     /// A mailbox could not be read or written.
@@ -38,8 +42,10 @@ impl Mailboxes {
         // A new relay denies a new device, until that has got the membership log from the old one.
         self.lock().visit_anew(RelayCopy::has_failed);
         let status = self.flush().await;
-        if matches!(status.access, Access::Reader | Access::Left | Access::Removed) {
-            return Err(FillError::NotAWriter);
+        match status.access {
+            Access::Reader | Access::Left | Access::Removed => return Err(FillError::NotAWriter),
+            Access::SignedOut => return Err(FillError::SignedOut),
+            _ => {}
         }
         // If the store has not arrived, its data may be at a relay that the caller has not named.
         let unread = status
@@ -72,6 +78,7 @@ impl fmt::Display for FillError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotAWriter => f.write_str("only a writer can fill mailboxes; ask one to do it"),
+            Self::SignedOut => MemberError::SignedOut.fmt(f),
             Self::NoRelays => f.write_str("the store has no mailboxes; open it with relays, and with their mailboxes"),
             Self::Incomplete { relay, reason } => {
                 write!(

@@ -96,6 +96,12 @@ pub(crate) fn parse(texts: &[String]) -> Result<Vec<RelayAddress>, OpenError> {
     Ok(relays)
 }
 
+/// Returns whether a list has the relay of an address, perhaps in another spelling.
+pub(crate) fn is_listed(relays: &[String], text: &str) -> bool {
+    let mut listed = relays.iter().filter_map(|relay| parse_one(relay).ok());
+    parse_one(text).is_ok_and(|relay| listed.any(|other| other.is_same(&relay)))
+}
+
 /// Returns the address to listen on, to be reachable through a directly connected member.
 pub(crate) fn circuit_of(member: PeerId) -> Multiaddr {
     direct_to(member).with(Protocol::P2pCircuit)

@@ -29,6 +29,8 @@ async function open() {
   const relays = link.has('relay') ? link.getAll('relay') : undefined;
   const storage = link.get('storage') ?? undefined;
   if (!link.has('join')) return GossipStore.open(link.get('list') ?? 'my-list', { relays, storage });
+  // `readInvitation` would load the engine before `join` can connect to the relay.
+  if (link.has('at-once')) return GossipStore.join(link.get('join'));
   const { name } = await GossipStore.readInvitation(link.get('join'));
   const secret = link.has('owner') ? Uint8Array.from(link.get('owner').split('.')) : undefined;
   const store = await GossipStore.join(link.get('join'), { name, secret });

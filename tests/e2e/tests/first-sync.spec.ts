@@ -56,7 +56,7 @@ test('one request lies between the start of the engine and the first rows', asyn
       await expect.poll(() => proxy.methods).toEqual(['GET']);
       await route.continue();
     }));
-  const ben = await join('Ben', { fragment: new URL(link).hash, expectedErrors, setUp });
+  const ben = await join('Ben', { fragment: `${new URL(link).hash}&at-once`, expectedErrors, setUp });
   await expect.poll(() => get(ben.page, 'key')).toBe('value');
   expect(proxy.methods.slice(0, 2)).toEqual(['GET', 'POST']);
   await ben.page.close();

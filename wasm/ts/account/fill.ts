@@ -8,6 +8,8 @@ import type { Session } from './session.js';
 export interface FillMailboxesResult {
   /** The stores of which a relay of the account may lack a part. */
   readonly failed: StoreFailures;
+  /** The stores that stay at other relays. One of those may be the old relay under another name. */
+  readonly skipped: readonly { readonly id: string; readonly name: string; readonly relays: readonly string[] }[];
 }
 
 export async function fillAll(session: Session, progress: ProgressOptions): Promise<FillMailboxesResult> {
@@ -17,6 +19,7 @@ export async function fillAll(session: Session, progress: ProgressOptions): Prom
   await fill(session.store);
   await session.refresh();
   const concerned = session.entries.filter((entry) => entry.relays.some((relay) => relays.includes(relay)));
+  const others = session.entries.filter((entry) => !concerned.includes(entry));
   const errors = await forEach(concerned, progress, (entry) =>
     withStore(session.openInPassing(entry), (store) =>
       fill(store).catch(async (error) => {
@@ -28,5 +31,5 @@ export async function fillAll(session: Session, progress: ProgressOptions): Prom
   );
   // It has recorded the new relays of the stores meanwhile.
   await fill(session.store);
-  return { failed: toFailures(errors) };
+  return { failed: toFailures(errors), skipped: others.map(({ id, name, relays }) => ({ id, name, relays })) };
 }
