@@ -5,6 +5,8 @@
 
 use core::{fmt, str::FromStr};
 
+use base64ct::{Base64UrlUnpadded, Encoding as _};
+
 use gossipstore_relay_protocol::members::Identity;
 
 /// The id under which a replica writes: 8 random bytes, drawn at the first write after each
@@ -46,19 +48,14 @@ impl MemberId {
 
     /// Reads the written form.
     pub fn parse(text: &str) -> Option<Self> {
-        data_encoding::BASE64URL_NOPAD
-            .decode(text.as_bytes())
-            .ok()?
-            .try_into()
-            .ok()
-            .map(Self)
+        Base64UrlUnpadded::decode_vec(text).ok()?.try_into().ok().map(Self)
     }
 }
 
 impl fmt::Display for MemberId {
     /// Writes the id in 11 characters that need no escaping in keys and URLs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", data_encoding::BASE64URL_NOPAD.encode_display(&self.0))
+        f.write_str(&Base64UrlUnpadded::encode_string(&self.0))
     }
 }
 

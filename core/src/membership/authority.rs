@@ -2,7 +2,7 @@
 
 use alloc::{string::String, vec::Vec};
 
-use data_encoding::BASE64URL_NOPAD;
+use base64ct::{Base64UrlUnpadded, Encoding as _};
 
 use super::{
     PublicKey, Secret,
@@ -26,12 +26,12 @@ impl Authority {
     /// Encodes it as text, for the tab that has the store open.
     pub fn to_text(&self) -> String {
         let generation = self.generation.to_be_bytes();
-        BASE64URL_NOPAD.encode(&[&self.member.bytes()[..], self.account.bytes(), &generation].concat())
+        Base64UrlUnpadded::encode_string(&[&self.member.bytes()[..], self.account.bytes(), &generation].concat())
     }
 
     /// Reads the result of [`Self::to_text`].
     pub fn from_text(text: &str) -> Option<Self> {
-        let bytes: Vec<u8> = BASE64URL_NOPAD.decode(text.as_bytes()).ok()?;
+        let bytes: Vec<u8> = Base64UrlUnpadded::decode_vec(text).ok()?;
         let mut reader = Reader::new(&bytes);
         Some(Self {
             member: Secret::new(reader.array().ok()?),

@@ -15,7 +15,7 @@
 use alloc::{string::String, vec::Vec};
 use core::fmt;
 
-use data_encoding::BASE64URL_NOPAD;
+use base64ct::{Base64UrlUnpadded, Encoding as _};
 use sha2::{Digest as _, Sha256};
 
 use super::{DiscoverySecret, OperationId, Ticket, record::read_handover};
@@ -147,7 +147,7 @@ impl Invitation {
         bytes.put(&content);
         let checksum = checksum(&bytes);
         bytes.put(&checksum);
-        Ok(BASE64URL_NOPAD.encode(&bytes))
+        Ok(Base64UrlUnpadded::encode_string(&bytes))
     }
 
     /// Decodes an invitation.
@@ -167,7 +167,7 @@ impl Invitation {
         let length = reader.length("content", TEXT_CHARS_MAX);
         let length = length.map_err(|_| InvitationError::Damaged)?;
         let content = reader.rest();
-        let expected = BASE64URL_NOPAD.encode_len(bytes.len() - content.len() + length + CHECKSUM_BYTES);
+        let expected = (4 * (bytes.len() - content.len() + length + CHECKSUM_BYTES)).div_ceil(3);
         match text.len() {
             found if found < expected => return Err(InvitationError::Truncated { found, expected }),
             found if found > expected => return Err(InvitationError::Trailing { found, expected }),
@@ -175,7 +175,7 @@ impl Invitation {
         }
         // Not all bits of the last character are used. Comparing with the canonical text rejects
         // variants.
-        let is_canonical = BASE64URL_NOPAD.encode(&bytes) == text;
+        let is_canonical = Base64UrlUnpadded::encode_string(&bytes) == text;
         let parts = bytes.split_last_chunk::<CHECKSUM_BYTES>();
         if !is_canonical || parts.is_none_or(|(payload, claimed)| checksum(payload) != *claimed) {
             return Err(InvitationError::Damaged);
@@ -250,9 +250,10 @@ fn fragment(input: &str) -> Result<&str, InvitationError> {
 
 /// Decodes base64url text. If the end is missing, returns the bytes that are complete.
 fn decode_prefix(text: &str) -> Vec<u8> {
-    let bytes = BASE64URL_NOPAD.decode(text.as_bytes());
-    bytes
-        .or_else(|error| BASE64URL_NOPAD.decode(&text.as_bytes()[..error.position / 4 * 4]))
+    let is_digit = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
+    let whole_groups = text.bytes().take_while(is_digit).count() / 4 * 4;
+    Base64UrlUnpadded::decode_vec(text)
+        .or_else(|_| Base64UrlUnpadded::decode_vec(&text[..whole_groups]))
         .unwrap_or_default()
 }
 
@@ -378,7 +379,7 @@ mod tests {
         #[test]
         fn arbitrary_text_is_decoded_without_panic(text in "\\PC{0,300}", bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             let _ = decode(&text);
-            let _ = decode(&BASE64URL_NOPAD.encode(&bytes));
+            let _ = decode(&Base64UrlUnpadded::encode_string(&bytes));
         }
     }
 }

@@ -10,7 +10,7 @@
 use alloc::{string::String, vec::Vec};
 use core::fmt;
 
-use data_encoding::BASE64URL_NOPAD;
+use base64ct::{Base64UrlUnpadded, Encoding as _};
 use zeroize::Zeroize as _;
 
 use super::{
@@ -139,12 +139,12 @@ impl Membership {
 
     /// Encodes the membership as text, for a copy outside the storage.
     pub fn to_text(&self) -> String {
-        BASE64URL_NOPAD.encode(&self.encode())
+        Base64UrlUnpadded::encode_string(&self.encode())
     }
 
     /// Reads the result of [`Self::to_text`].
     pub fn from_text(text: &str) -> Option<Self> {
-        Self::decode(&BASE64URL_NOPAD.decode(text.as_bytes()).ok()?).ok()
+        Self::decode(&Base64UrlUnpadded::decode_vec(text).ok()?).ok()
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {

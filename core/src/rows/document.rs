@@ -2,7 +2,7 @@
 
 use alloc::{string::String, vec::Vec};
 
-use data_encoding::BASE64URL_NOPAD;
+use base64ct::{Base64UrlUnpadded, Encoding as _};
 
 use super::{RowKey, entries_of};
 use crate::{
@@ -73,7 +73,7 @@ pub(crate) fn update_key(row: &RowKey, field: &str, update: &[u8]) -> Key {
 }
 
 fn short_hash(bytes: &[u8]) -> String {
-    BASE64URL_NOPAD.encode(&blake3::hash(bytes).as_bytes()[..HASH_BYTES])
+    Base64UrlUnpadded::encode_string(&blake3::hash(bytes).as_bytes()[..HASH_BYTES])
 }
 
 fn winners(entries: &[Entry]) -> impl Iterator<Item = &Entry> {

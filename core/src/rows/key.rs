@@ -14,7 +14,7 @@
 
 use alloc::{string::String, vec::Vec};
 
-use data_encoding::{BASE64URL_NOPAD, HEXLOWER};
+use base64ct::{Base64UrlUnpadded, Encoding as _};
 
 use super::cbor;
 use crate::{
@@ -109,7 +109,7 @@ impl RowKey {
     }
 
     pub(crate) fn subtotal(&self, field: &str, author: &AuthorId) -> Key {
-        self.below(field, "+", &BASE64URL_NOPAD.encode(&author.0))
+        self.below(field, "+", &Base64UrlUnpadded::encode_string(&author.0))
     }
 
     pub(crate) fn update(&self, field: &str, id: &str) -> Key {
@@ -129,7 +129,9 @@ impl RowKey {
         Some(match (item, cbor::text(name)) {
             (Item::Property, text) => self.below(field, "p", text?),
             (Item::Element, Some(text)) => self.below(field, "e", text),
-            (Item::Element, None) => cbor::number(name).map(|_| self.below(field, "n", &HEXLOWER.encode(name)))?,
+            (Item::Element, None) => {
+                cbor::number(name).map(|_| self.below(field, "n", &base16ct::lower::encode_string(name)))?
+            }
         })
     }
 
@@ -194,7 +196,7 @@ impl Part<'_> {
             Self::Property(name) => Some((Item::Property, cbor::encode_text(name))),
             Self::Text(text) => Some((Item::Element, cbor::encode_text(text))),
             Self::Number(hex) => {
-                let name = HEXLOWER.decode(hex.as_bytes()).ok()?;
+                let name = base16ct::lower::decode_vec(hex).ok()?;
                 cbor::number(&name).map(|_| (Item::Element, name))
             }
             _ => None,

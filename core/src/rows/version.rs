@@ -2,7 +2,7 @@
 
 use alloc::{string::String, vec::Vec};
 
-use data_encoding::BASE64URL_NOPAD;
+use base64ct::{Base64UrlUnpadded, Encoding as _};
 
 use crate::{
     causality::Entry,
@@ -52,12 +52,12 @@ impl RowVersion {
             bytes.put(&dot.author.0);
             bytes.varint(dot.n);
         }
-        BASE64URL_NOPAD.encode(&bytes)
+        Base64UrlUnpadded::encode_string(&bytes)
     }
 
     /// Decodes the text of [`Self::encode`]. The empty text is the default version.
     pub fn decode(text: &str) -> Option<Self> {
-        let bytes = BASE64URL_NOPAD.decode(text.as_bytes()).ok()?;
+        let bytes = Base64UrlUnpadded::decode_vec(text).ok()?;
         let mut reader = Reader::new(&bytes);
         let entries = if bytes.is_empty() { 0 } else { reader.varint().ok()? };
         let mut last_dots = Vec::new();

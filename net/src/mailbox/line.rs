@@ -81,7 +81,7 @@ impl Line {
     /// Handles the end of a request, which may have failed.
     pub(super) fn on_ended(&self, elapsed: Duration, timeout: Duration) {
         // The platform's client may notice the timeout a moment earlier.
-        if elapsed >= timeout.mul_f32(0.9) {
+        if elapsed >= timeout - timeout / 10 {
             self.timeouts.fetch_add(1, Relaxed);
         } else if elapsed < ANSWER_TIMEOUT_MIN {
             self.timeouts
