@@ -117,9 +117,11 @@ impl RelayView {
             .cloned()
     }
 
-    /// Iterates over the URLs of the reachable mailboxes whose packs have no problem.
+    /// Iterates over the URLs of the mailboxes that have not failed. One that has yet to answer
+    /// counts, because it may have files that the others lack.
     pub(super) fn working_urls(&self) -> impl Iterator<Item = &str> {
-        let working = self.reports_of_reachable().filter(|mailbox| mailbox.error.is_none());
+        let has_failed = |mailbox: &&MailboxReport| mailbox.error.is_some() || mailbox.reach.error().is_some();
+        let working = self.mailboxes.iter().filter(move |mailbox| !has_failed(mailbox));
         working.map(|mailbox| mailbox.url.as_str())
     }
 
