@@ -186,6 +186,17 @@ impl Roster {
         }
     }
 
+    /// Adds the own last rekey to a log that has the member without it, as after a second join.
+    /// Otherwise a relay could withhold it, and this device would sign with a key that its own log
+    /// does not name.
+    pub(super) fn repeat_rekey(&mut self, now: Timestamp) {
+        let is_missing = |rekey: &Arc<Operation>| self.role().is_some() && !self.log.contains(&rekey.id);
+        if let Some(rekey) = self.record.rekey.clone().filter(is_missing) {
+            // Its signature was checked when it was stored.
+            let _ = self.merge(&[rekey], now);
+        }
+    }
+
     /// Returns the join by the last ticket, if that would give a higher role.
     fn unseated_join(&self) -> Option<&Arc<Operation>> {
         let join = &self.claim.as_ref()?.join;

@@ -369,6 +369,7 @@ impl Roster {
         self.take_first_name(now);
         self.update_doors(now);
         self.ask_again(&before, now);
+        self.repeat_rekey(now);
     }
 
     /// Takes the owner, the own seat and the generation of the own keys from the log.
