@@ -3,10 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::{Either, select};
-use gossipstore_core::membership::relay_url;
 
 use super::{HttpClient, HttpError, line::Line};
-use crate::replica::SharedReplica;
+use crate::{replica::SharedReplica, transport::address::mailbox_url};
 
 /// The longest answer in bytes: a list with 32 summaries of the greatest length.
 const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
@@ -23,13 +22,9 @@ pub(super) struct Route {
 impl Route {
     /// `address` is a valid URL or multiaddress of a relay.
     pub(super) fn new(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>, address: &str) -> Self {
-        let address = address.trim();
-        let url = relay_url::from_multiaddress(address).unwrap_or_else(|| address.into());
-        // `ws` becomes `http`, and `wss` becomes `https`.
-        let rest = url.get(2..).unwrap_or_default().trim_end_matches('/');
         Self {
             store,
-            url: format!("http{rest}/mailbox"),
+            url: mailbox_url(address),
             line: Line::default(),
             http,
         }

@@ -19,9 +19,11 @@ use crate::{
 /// A relay reports whole seconds, and its answer takes time. A smaller difference is no difference.
 const CLOCK_TOLERANCE_MS: u64 = 5_000;
 
-/// How many readings are kept: one by the WebSocket and one by HTTP, for each relay of the options
-/// and of clusters.
-const RELAY_CLOCKS_MAX: usize = 48;
+/// How many readings are kept: one for each relay of the options and of clusters.
+const RELAY_CLOCKS_MAX: usize = 24;
+
+/// By how much a reading of a relay's clock may be late.
+const READING_LAG_MAX: Duration = Duration::from_secs(2);
 
 /// How a store wants to use the network.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -228,10 +230,20 @@ impl SharedReplica {
         self.lock().network.pace = pace;
     }
 
-    /// Takes the present time of the relay at an address or a URL.
+    /// Takes the present time of the relay whose mailboxes have the URL `source`.
     pub(crate) fn set_relay_time(&self, source: &str, time: Timestamp) {
         let mut state = self.lock();
         let clocks = &mut state.network.relay_clocks;
+        let uptime = self.environment.uptime();
+        // A reading is late by its way here, and that of a mailbox also lacks the milliseconds. So
+        // an earlier one that is only a little ahead is the better one.
+        let is_better = |clock: &RelayClock| {
+            let known = clock.time + uptime.saturating_sub(clock.read_at);
+            clock.source == source && (time..time + READING_LAG_MAX).contains(&known)
+        };
+        if clocks.iter().any(is_better) {
+            return;
+        }
         clocks.retain(|clock| clock.source != source);
         if clocks.len() == RELAY_CLOCKS_MAX {
             clocks.remove(0);
@@ -239,7 +251,7 @@ impl SharedReplica {
         clocks.push(RelayClock {
             source: source.into(),
             time,
-            read_at: self.environment.uptime(),
+            read_at: uptime,
         });
         state.follow_wall_clock();
         if state.report_relay_clock() {

@@ -19,6 +19,7 @@ use crate::{
     error::StoreError,
     runtime::simulated_system::SimulatedSystem,
     status::{RelayState, RelayStatus},
+    transport::address::mailbox_url,
 };
 
 /// The links and the clock of a store that [`open_simulated`](crate::open_simulated) has opened,
@@ -73,7 +74,7 @@ impl SimulatedNode {
 
     /// Reports that the WebSocket to a relay is connected, and that its clock shows `time`.
     pub fn connect_relay(&self, address: &str, time: Timestamp) {
-        self.store.set_relay_time(address, time);
+        self.store.set_relay_time(&mailbox_url(address), time);
         self.update_relay(address, |relay| {
             relay.state = RelayState::Connected;
             relay.error = None;

@@ -91,6 +91,15 @@ pub(crate) fn parse(texts: &[String]) -> Result<Vec<RelayAddress>, OpenError> {
     Ok(relays)
 }
 
+/// Returns the URL of a relay's mailboxes. `address` is its valid URL or multiaddress.
+pub(crate) fn mailbox_url(address: &str) -> String {
+    let address = address.trim();
+    let url = relay_url::from_multiaddress(address).unwrap_or_else(|| address.into());
+    // `ws` becomes `http`, and `wss` becomes `https`.
+    let rest = url.get(2..).unwrap_or_default().trim_end_matches('/');
+    format!("http{rest}/mailbox")
+}
+
 /// Returns whether a list has the relay of an address, perhaps in another spelling.
 pub(crate) fn is_listed(relays: &[String], text: &str) -> bool {
     let mut listed = relays.iter().filter_map(|relay| parse_one(relay).ok());

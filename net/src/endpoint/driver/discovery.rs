@@ -13,6 +13,7 @@ use crate::{
         requests::{Discovered, Refusal, Request},
     },
     endpoint::connections::Connections,
+    transport::address::mailbox_url,
 };
 
 impl Driver {
@@ -169,7 +170,7 @@ impl Driver {
                 .peer
                 .and_then(|peer| connections.relays.known().time(&peer, instant))
             {
-                self.replica.set_relay_time(&relay.address, time);
+                self.replica.set_relay_time(&mailbox_url(&relay.address), time);
             }
         }
         self.replica.set_relay_status(relays);
