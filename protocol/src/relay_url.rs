@@ -150,15 +150,11 @@ pub fn from_multiaddress(address: &str) -> Option<String> {
         _ => return None,
     };
     let path = percent_decode_str(path.unwrap_or_default()).decode_utf8().ok()?;
-    Some(from_parts(scheme, &host, port, &path))
-}
-
-/// Returns a URL, without the default port of its scheme.
-pub fn from_parts(scheme: &str, host: &str, port: &str, path: &str) -> String {
-    match (scheme, port) {
-        ("ws", "80") | ("wss", "443") => format!("{scheme}://{host}{path}"),
-        _ => format!("{scheme}://{host}:{port}{path}"),
-    }
+    let port = match (scheme, port) {
+        ("ws", "80") | ("wss", "443") => String::new(),
+        _ => format!(":{port}"),
+    };
+    Some(format!("{scheme}://{host}{port}{path}"))
 }
 
 #[cfg(test)]

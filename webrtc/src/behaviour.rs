@@ -12,11 +12,11 @@ use std::{
 
 use either::Either;
 use futures::{StreamExt as _, channel::mpsc};
-use libp2p_core::{Endpoint, Multiaddr, transport::PortUse, transport::TransportError, util::unreachable};
+use libp2p_core::{Endpoint, Multiaddr, transport::PortUse, util::unreachable};
 use libp2p_identity::PeerId;
 use libp2p_swarm::{
-    ConnectionDenied, ConnectionId, DialError, DialFailure, ExpiredListenAddr, FromSwarm, NetworkBehaviour,
-    NewListenAddr, NotifyHandler, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
+    ConnectionDenied, ConnectionId, DialFailure, ExpiredListenAddr, FromSwarm, NetworkBehaviour, NewListenAddr,
+    NotifyHandler, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
     behaviour::{ConnectionClosed, ConnectionEstablished},
     dial_opts::{DialOpts, PeerCondition},
     dummy,
@@ -238,7 +238,7 @@ impl NetworkBehaviour for Behaviour {
                     return;
                 };
                 for request in requests {
-                    let reason = explain(error);
+                    let reason = error.to_string();
                     let _ = request.reply.send(Err(Error::NoCircuit { peer, reason }));
                 }
             }
@@ -306,22 +306,4 @@ fn endpoint_address(endpoint: &libp2p_core::ConnectedPoint) -> &Multiaddr {
         libp2p_core::ConnectedPoint::Dialer { address, .. } => address,
         libp2p_core::ConnectedPoint::Listener { local_addr, .. } => local_addr,
     }
-}
-
-/// Returns why a circuit could not be dialled. libp2p's own message prints multiaddresses, which
-/// would add the printer for all their protocols to the download of a page.
-fn explain(error: &DialError) -> String {
-    let mut cause: &dyn std::error::Error = match error {
-        DialError::Denied { cause } => cause,
-        DialError::Transport(attempts) => match attempts.first() {
-            Some((_, TransportError::Other(error))) => error,
-            _ => return "no transport supports its address".into(),
-        },
-        DialError::WrongPeerId { .. } | DialError::LocalPeerId { .. } => return "another peer has answered".into(),
-        _ => return "the attempt was aborted".into(),
-    };
-    while let Some(source) = cause.source() {
-        cause = source;
-    }
-    cause.to_string()
 }

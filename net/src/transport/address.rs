@@ -49,7 +49,12 @@ impl RelayAddress {
 
     /// Returns the name or the IP address of the host.
     pub(crate) fn host(&self) -> Option<String> {
-        host_of(self.address.iter().next()?)
+        match self.address.iter().next()? {
+            Protocol::Ip4(ip) => Some(ip.to_string()),
+            Protocol::Ip6(ip) => Some(format!("[{ip}]")),
+            Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => Some(name.into_owned()),
+            _ => None,
+        }
     }
 
     /// Returns whether two addresses differ at most in their spelling.
@@ -157,33 +162,6 @@ pub(crate) fn parse_one(text: &str) -> Result<RelayAddress, String> {
     })
 }
 
-/// Returns the URL of a WebSocket's address, or `None` for another address. It does not go through
-/// the text of the address, for the same reason as [`parse_location`].
-#[cfg(any(target_arch = "wasm32", test))]
-pub(crate) fn websocket_url(address: &Multiaddr) -> Option<String> {
-    let mut parts = address.iter();
-    let host = host_of(parts.next()?)?;
-    let Protocol::Tcp(port) = parts.next()? else {
-        return None;
-    };
-    let (scheme, path) = match (parts.next()?, parts.next()) {
-        (Protocol::Ws(path), _) => ("ws", path),
-        (Protocol::Wss(path), _) | (Protocol::Tls, Some(Protocol::Ws(path))) => ("wss", path),
-        _ => return None,
-    };
-    let path = if path == "/" { "" } else { &path };
-    Some(relay_url::from_parts(scheme, &host, &port.to_string(), path))
-}
-
-fn host_of(protocol: Protocol<'_>) -> Option<String> {
-    match protocol {
-        Protocol::Ip4(ip) => Some(ip.to_string()),
-        Protocol::Ip6(ip) => Some(format!("[{ip}]")),
-        Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => Some(name.into_owned()),
-        _ => None,
-    }
-}
-
 fn parse_multiaddress(text: &str) -> Result<(Multiaddr, PeerId), String> {
     if !text.starts_with('/') {
         return Err("it is no URL; use one such as ws://192.168.1.20:9091 or wss://relay.example.org".into());
@@ -265,10 +243,6 @@ mod tests {
             let relay = one(address).unwrap();
             let peer = relay.peer.expect("it has an identity");
             assert_eq!(peer.to_string(), ID);
-            assert_eq!(
-                websocket_url(&relay.address),
-                relay_url::from_multiaddress(address.trim())
-            );
             let circuit = relay.circuit(peer).to_string();
             assert_eq!(circuit, format!("{}/p2p-circuit", address.trim().replace("ID", ID)));
         }

@@ -1,18 +1,8 @@
 //! Messages for network errors that help people to fix the problem.
-//!
-//! libp2p's own messages for these errors print multiaddresses. The caller names the address
-//! anyway, and every page would have to download a printer for some forty protocols.
 
 use std::{error::Error, io};
 
-use libp2p::{
-    TransportError,
-    core::upgrade::NegotiationError,
-    swarm::{DialError, ListenError},
-};
-
-const NO_ADDRESS: &str = "there is no address";
-const ABORTED: &str = "the attempt was aborted";
+use libp2p::{core::upgrade::NegotiationError, swarm::DialError};
 
 /// Returns whether a stream failed because the other end does not support its protocol.
 pub(crate) fn is_unsupported(error: &io::Error) -> bool {
@@ -29,9 +19,7 @@ pub(crate) fn explain_dial(error: &DialError) -> String {
         DialError::LocalPeerId { .. } => "it is the address of this node itself".into(),
         DialError::Transport(_) => format!("it cannot be reached: {}", explain_attempt(error)),
         DialError::DialPeerConditionFalse(_) => "the last connection to it is still being closed".into(),
-        DialError::NoAddresses => NO_ADDRESS.into(),
-        DialError::Aborted => ABORTED.into(),
-        DialError::Denied { cause } => root_cause(cause),
+        other => root_cause(other),
     }
 }
 
@@ -40,26 +28,8 @@ pub(crate) fn explain_attempt(error: &DialError) -> String {
     match error {
         DialError::Transport(attempts) => attempts
             .first()
-            .map_or_else(|| NO_ADDRESS.into(), |(_, error)| explain_transport(error)),
-        other => explain_dial(other),
-    }
-}
-
-/// Returns why an incoming connection failed.
-pub(crate) fn explain_incoming(error: &ListenError) -> String {
-    match error {
-        ListenError::WrongPeerId { .. } | ListenError::LocalPeerId { .. } => "another peer has answered".into(),
-        ListenError::Aborted => ABORTED.into(),
-        ListenError::Denied { cause } => root_cause(cause),
-        ListenError::Transport(error) => explain_transport(error),
-    }
-}
-
-/// Returns why a transport could not dial or listen.
-pub(crate) fn explain_transport(error: &TransportError<io::Error>) -> String {
-    match error {
-        TransportError::MultiaddrNotSupported(_) => "this kind of address is not supported here".into(),
-        TransportError::Other(error) => root_cause(error),
+            .map_or_else(|| "there is no address".into(), |(_, error)| root_cause(error)),
+        other => root_cause(other),
     }
 }
 
