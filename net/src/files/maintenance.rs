@@ -3,11 +3,7 @@
 
 use std::time::Duration;
 
-use futures::{
-    StreamExt as _,
-    future::{Either, select},
-    stream::FuturesUnordered,
-};
+use futures::future::{Either, OptionFuture, join3, select};
 use gossipstore_core::{
     files::{CONFIRMATION_LIFETIME, FileId, Update},
     ordered::OrderedSet,
@@ -15,7 +11,7 @@ use gossipstore_core::{
 };
 
 use super::Files;
-use crate::{error::StoreError, options::FileLimit, storage::Pending};
+use crate::{error::StoreError, options::FileLimit};
 
 /// The shortest time between two looks at all files.
 const SCAN_PAUSE: Duration = Duration::from_millis(250);
@@ -27,13 +23,9 @@ const FETCH_RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 impl Files {
     /// Runs all tasks. It never ends.
     pub(crate) async fn maintain(self) {
-        let mut tasks = FuturesUnordered::<Pending<()>>::new();
-        tasks.push(Box::pin(self.clone().serve()));
-        tasks.push(Box::pin(self.clone().keep_tidy()));
-        if self.store.with_files(|files, _, _| files.limit == FileLimit::All) {
-            tasks.push(Box::pin(self.fetch_all()));
-        }
-        while tasks.next().await.is_some() {}
+        let fetches_all = self.store.with_files(|files, _, _| files.limit == FileLimit::All);
+        let fetching = OptionFuture::from(fetches_all.then(|| self.clone().fetch_all()));
+        join3(self.clone().serve(), self.keep_tidy(), fetching).await;
     }
 
     /// Deletes garbage and evicts files, and stores the changes of the catalog.

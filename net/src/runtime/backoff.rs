@@ -20,13 +20,14 @@ impl Backoff {
     pub(crate) fn delay(self, failures: u32, rng: &mut impl Rng) -> Duration {
         let doublings = failures.saturating_sub(1).min(16);
         let full = self.base.saturating_mul(1 << doublings).min(self.cap);
-        jitter(full.mul_f64(0.75), 1.0 / 3.0, rng)
+        jitter(full * 3 / 4, 1.0 / 3.0, rng)
     }
 }
 
 /// Returns a random duration that differs from `base` by at most the fraction `fraction`.
 pub(crate) fn jitter(base: Duration, fraction: f64, rng: &mut impl Rng) -> Duration {
-    base.mul_f64(1.0 + fraction * (rng.random::<f64>() * 2.0 - 1.0))
+    let factor = 1.0 + fraction * (rng.random::<f64>() * 2.0 - 1.0);
+    Duration::from_micros((base.as_secs_f64() * factor * 1e6) as u64)
 }
 
 #[cfg(test)]
