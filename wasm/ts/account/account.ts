@@ -68,7 +68,9 @@ export class Account {
     const asked = checkPasskey('create', passkey);
     // Before the browser makes a passkey that would be of no use.
     if (await Account.current(pickAccountOptions(options))) throw taken();
-    const root = asked ? await createPasskey({ ...asked, name: asked.name ?? name }) : randomBytes(ROOT_BYTES);
+    const root = asked
+      ? await createPasskey({ ...asked, name: asked.name ?? name }, checkSignal('create', options.signal))
+      : randomBytes(ROOT_BYTES);
     const account = await Account.#signIn('create', checked, { root, creates: true }, options);
     return { account, phrase: toPhrase(root) };
   }
@@ -94,7 +96,9 @@ export class Account {
     if (encrypt || CREDENTIALS.some((name) => options[name])) {
       throw invalidOptions('signIn', '`link` goes with neither `encrypt` nor a phrase, a passkey or a secret');
     }
-    return Account.#signIn('signIn', checked, { membership: await receiveAccount(checked, options) }, options);
+    return receiveAccount(checked, options, (membership) =>
+      Account.#signIn('signIn', checked, { membership }, options),
+    );
   }
 
   /**
@@ -216,8 +220,9 @@ export class Account {
   }
 
   /**
-   * Signs another device in without the phrase. Resolves with `false` if `confirm` declines it, and
-   * rejects with `InvitationEnded` after ten minutes.
+   * Signs another device in without the phrase. Resolves with `true` when that device has signed
+   * in, and with `false` if `confirm` declines it. Rejects with `InvitationEnded` if it goes away or
+   * fails to sign in, and after ten minutes.
    */
   async linkDevice(options: LinkDeviceOptions): Promise<boolean> {
     if (this.#life.open.isSignedOut) throw core.toError(FAILURES['signed-out']);
@@ -228,8 +233,9 @@ export class Account {
    * Signs all other devices out, in all stores: they can no longer write, invite, or read anything
    * new. They keep the data that they have, and send their writes when they sign in again.
    *
-   * It rejects with `MailboxUnreachable` if a relay of the account does not answer. A store that
+   * It rejects with `MailboxUnreachable` if a relay of the account cannot be used. A store that
    * cannot be reached is in `failed`. The option `resume`, and each sign-in, tries those again.
+   * Where the person is an admin, it also removes the members that have left.
    */
   async signOutOthers(options: SignOutOthersOptions): Promise<SignOutOthersResult> {
     const { resume, skipSilentRelays } = checkProgress('signOutOthers', options, [
@@ -246,9 +252,13 @@ export class Account {
   async handOver(
     store: GossipStore<AnySchema>,
     member: string,
-    options: Credentials & { force?: boolean | undefined },
+    options: Credentials & { force?: boolean | undefined; signal?: AbortSignal | undefined },
   ): Promise<void> {
-    const force = checkFlag('handOver', 'force', checkOptions('handOver', options, [...CREDENTIALS, 'force']).force);
+    const force = checkFlag(
+      'handOver',
+      'force',
+      checkOptions('handOver', options, [...CREDENTIALS, 'force', 'signal']).force,
+    );
     const entry = this.#life.open.entries.find(({ part }) => this.#life.device.nameOf(part) === store?.internals?.name);
     if (!entry) throw notListed();
     const [authority] = await this.#life.open.call({
@@ -300,14 +310,16 @@ export class Account {
   /**
    * Gives this device its keys again, in all tabs: when it is `locked`, also offline, or after
    * another device has signed it out. Rejects with `NoSuchAccount` for another account's phrase.
+   * `signal` ends the prompt for a passkey.
    */
-  async unlock(credentials: Credentials): Promise<void> {
-    await this.#life.unlock(rootOf('unlock', checkOptions('unlock', credentials, CREDENTIALS)));
+  async unlock(credentials: Credentials & { signal?: AbortSignal | undefined }): Promise<void> {
+    await this.#life.unlock(rootOf('unlock', checkOptions('unlock', credentials, [...CREDENTIALS, 'signal'])));
   }
 
   /**
    * Closes the account and its stores in this page or process. The device stays signed in. If an
-   * edit to a document cannot be stored, it closes and rejects with that error.
+   * edit to a document cannot be stored, it closes and rejects with that error. About once a week
+   * it takes up to five seconds, to visit the mailboxes of stores that nobody has opened.
    */
   async close(): Promise<void> {
     await this.#life.close();

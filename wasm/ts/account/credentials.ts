@@ -1,8 +1,10 @@
 /** The three ways to the root of an account: its phrase, its passkey, or a secret of the app. */
 import { bytesOf } from '../built-in.js';
-import { invalidOptions } from '../check.js';
+import { checkSignal, invalidOptions } from '../check.js';
+import type { ProgressOptions } from './calls.js';
 import { checkPasskey, type PasskeyOptions, readPasskey } from './passkey.js';
 import { readPhrase } from './phrase.js';
+import { isPlainlyNotRandom } from './randomness.js';
 
 export const CREDENTIALS = ['phrase', 'passkey', 'secret'] as const;
 
@@ -14,19 +16,27 @@ export interface Credentials {
   phrase?: string | undefined;
   /** Asks the browser for a passkey. Call it after a click. */
   passkey?: boolean | PasskeyOptions | undefined;
-  /** 32 random bytes that the backend of your login keeps for this user. */
+  /** 32 random bytes that the backend of your login keeps for this user. A pattern is refused. */
   secret?: Uint8Array | undefined;
 }
 
 /** Returns the root. */
-export async function rootOf(method: string, { phrase, passkey, secret }: Credentials): Promise<Uint8Array> {
+export async function rootOf(
+  method: string,
+  { phrase, passkey, secret, signal }: Credentials & Pick<ProgressOptions, 'signal'>,
+): Promise<Uint8Array> {
   const asked = checkPasskey(method, passkey);
   if ([phrase, asked, secret].filter((given) => given !== undefined).length !== 1) {
     throw invalidOptions(method, 'pass exactly one of `phrase`, `passkey` and `secret`');
   }
-  if (asked) return readPasskey(asked);
+  if (asked) return readPasskey(asked, checkSignal(method, signal));
   if (phrase !== undefined) return readPhrase(method, phrase);
   const bytes = bytesOf(secret);
-  if (bytes?.length === SECRET_BYTES) return bytes.slice();
-  throw invalidOptions(method, `\`secret\` must be a Uint8Array of ${SECRET_BYTES} bytes`);
+  if (bytes?.length !== SECRET_BYTES) {
+    throw invalidOptions(method, `\`secret\` must be a Uint8Array of ${SECRET_BYTES} bytes`);
+  }
+  if (isPlainlyNotRandom(bytes)) {
+    throw invalidOptions(method, '`secret` is easy to guess; draw its bytes with `crypto.getRandomValues`');
+  }
+  return bytes.slice();
 }

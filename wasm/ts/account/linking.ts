@@ -25,7 +25,16 @@ const WORDS = 'words';
 /** The key with the membership, or with `false` if the person has declined. */
 const ANSWER = 'answer';
 
+/** The key that the new device sets when it has signed in. */
+const SIGNED_IN = 'signed-in';
+
 const LINK_TTL_MS = 10 * 60_000;
+
+/** How long the new device looks for the other one. Both have to be online at the same time. */
+const CONTACT_TIMEOUT_MS = 30_000;
+
+/** How long the new device waits until the other one has the news of its sign-in. */
+const REPORT_TIMEOUT_MS = 5_000;
 
 /** The options of `account.linkDevice`, whose link signs another device in. */
 export interface LinkDeviceOptions {
@@ -39,7 +48,7 @@ export interface LinkDeviceOptions {
   signal?: AbortSignal | undefined;
 }
 
-/** Returns whether the person has confirmed the new device. */
+/** Returns `true` when the new device has signed in, and `false` if the person has declined it. */
 export async function offerAccount(session: Session, options: LinkDeviceOptions, ended: AbortSignal): Promise<boolean> {
   const { onLink, confirm, page, signal } = checkOptions('linkDevice', options, [
     'onLink',
@@ -52,7 +61,7 @@ export async function offerAccount(session: Session, options: LinkDeviceOptions,
   const signals = [checkSignal('linkDevice', signal), ended];
   const opening = openChannel({ ...session.replicas.options, relays: session.relays });
   return withStore(opening, async (channel) => {
-    const link = await channel.link({ role: 'reader', uses: 1, ttl: LINK_TTL_MS, page });
+    const link = await channel.link({ role: 'writer', uses: 1, ttl: LINK_TTL_MS, page });
     const invitation = readField(link, 'join') as string;
     const [address] = link.split('#');
     onLink(address ? withField(address, LINK_FIELD, invitation) : `#${LINK_FIELD}=${invitation}`);
@@ -66,19 +75,26 @@ export async function offerAccount(session: Session, options: LinkDeviceOptions,
       channel.dispatchEvent(new Event('status'));
     };
     asked.then(onAnswer, onAnswer);
-    const answer = (await until(() => isConfirmed && { isConfirmed }).then(({ isConfirmed }) => isConfirmed)) === true;
+    const hasLeft = () => channel.status.peers.length === 0;
+    await until(() => isConfirmed !== undefined || hasLeft() || undefined);
+    if (hasLeft()) throw linkEnded('the new device has gone away');
+    const answer = (await isConfirmed) === true;
     await channel.set(ANSWER, answer && (await session.call('member'))[0]);
-    // The newcomer closes the store when it has the answer.
-    await until(() => channel.status.peers.length === 0 || undefined);
+    // The newcomer closes the store when it has signed in, or has failed to.
+    await until(() => hasLeft() || undefined);
+    if (answer && !(await channel.has(SIGNED_IN))) {
+      throw linkEnded('the new device may have got the keys, but has not confirmed its sign-in');
+    }
     return answer;
   });
 }
 
-/** Returns the membership that the other device sends. */
-export async function receiveAccount(
+/** Calls `signIn` with the membership that the other device sends, and reports the success to it. */
+export async function receiveAccount<T>(
   options: CheckedOptions,
   { link, onWords, signal }: SignInOptions,
-): Promise<string> {
+  signIn: (membership: string) => Promise<T>,
+): Promise<T> {
   checkFunction('signIn', 'onWords', onWords);
   const address = String(typeof link === 'string' ? link : link?.href);
   const invitation = readField(address, LINK_FIELD);
@@ -89,26 +105,36 @@ export async function receiveAccount(
     openChannel({ ...options, invitation, store, relays: options.relays ?? relays }),
     async (channel) => {
       const until = waiter(channel, [signal]);
+      const contactTimeout = AbortSignal.timeout(CONTACT_TIMEOUT_MS);
+      contactTimeout.addEventListener('abort', () => channel.dispatchEvent(new Event('status')));
       let wasLinked = false;
       const receive = (key: string) => {
         const view = channel.view<unknown>(key);
         const stop = view.subscribe(() => channel.dispatchEvent(new Event('status')));
         return until(() => {
           if (view.current !== undefined) return view.current;
-          if (accessErrors(channel.status).length > 0) throw ended('another device has used the link');
+          if (accessErrors(channel.status).length > 0) throw linkEnded('another device has used the link');
           const isLinked = channel.status.peers.some(({ role }) => role === 'admin');
-          if (wasLinked && !isLinked && view.loaded) throw ended('the other device has closed the link');
+          if (wasLinked && !isLinked && view.loaded) throw linkEnded('the other device has closed the link');
           wasLinked ||= isLinked;
+          if (!wasLinked && contactTimeout.aborted)
+            throw linkEnded('the link was used or closed, or the other device is offline');
           return undefined;
         }).finally(stop);
       };
       onWords?.([await receive(WORDS)].flat().map(String));
       const answer = await receive(ANSWER);
-      if (typeof answer === 'string') return answer;
-      throw new GossipStoreError(
-        'NotAllowed',
-        'the other device has declined; show a new code there, and compare the words',
-      );
+      if (typeof answer !== 'string') {
+        const problem = 'the other device has declined; show a new code there, and compare the words';
+        throw new GossipStoreError('NotAllowed', problem);
+      }
+      const account = await signIn(answer);
+      // This device is signed in, even if the other one never hears of it.
+      await channel
+        .set(SIGNED_IN, true)
+        .then(() => channel.synced({ peers: 1, signal: AbortSignal.timeout(REPORT_TIMEOUT_MS) }))
+        .catch(() => {});
+      return account;
     },
   );
 }
@@ -130,7 +156,7 @@ function waiter(channel: GossipStore, signals: (AbortSignal | undefined)[]) {
     try {
       for (;;) {
         for (const signal of signals) signal?.throwIfAborted();
-        if (expiry.aborted) throw ended('the link has expired');
+        if (expiry.aborted) throw linkEnded('the link has expired');
         const result = read();
         if (result !== undefined) return result;
         await new Promise<void>((resolve) => (wake = resolve));
@@ -142,6 +168,6 @@ function waiter(channel: GossipStore, signals: (AbortSignal | undefined)[]) {
   };
 }
 
-function ended(problem: string): GossipStoreError {
+function linkEnded(problem: string): GossipStoreError {
   return new GossipStoreError('InvitationEnded', `${problem}; call \`linkDevice\` again`);
 }

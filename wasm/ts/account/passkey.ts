@@ -1,8 +1,11 @@
 /** The root of an account from a passkey, by the PRF extension of WebAuthn (Level 3, 10.1.4). */
+import { unlessAborted } from '../abort.js';
+import { classOf } from '../built-in.js';
 import { checkOptions, checkText, invalidOptions } from '../check.js';
 import { GossipStoreError } from '../errors.js';
 import { randomBytes } from './calls.js';
 import { ROOT_BYTES } from './phrase.js';
+import { isPlainlyNotRandom } from './randomness.js';
 
 /** The options for creating or using a passkey. */
 export interface PasskeyOptions {
@@ -17,6 +20,14 @@ const ALGORITHMS = [-8, -7, -257];
 
 const PURPOSE = 'gossipstore 1 passkey';
 
+/** The length of a PRF's output. */
+const OUTPUT_BYTES = 32;
+
+/** The errors of a prompt that say nothing about the passkey: it was declined, or another is open. */
+const REFUSALS = ['NotAllowedError', 'OperationError', 'AbortError', 'InvalidStateError'];
+
+type Signal = AbortSignal | undefined;
+
 export function checkPasskey(method: string, passkey: unknown): PasskeyOptions | undefined {
   if (passkey === undefined || typeof passkey === 'boolean') return passkey ? {} : undefined;
   if (typeof passkey !== 'object') throw invalidOptions(method, '`passkey` must be true, or `{ name, rpId }`');
@@ -25,11 +36,12 @@ export function checkPasskey(method: string, passkey: unknown): PasskeyOptions |
 }
 
 /** Creates a passkey, and returns its root. */
-export async function createPasskey(options: PasskeyOptions): Promise<Uint8Array> {
+export async function createPasskey(options: PasskeyOptions, signal: Signal): Promise<Uint8Array> {
   const site = options.rpId ?? globalThis.location?.hostname;
   const name = options.name ?? `${site}, ${new Date().toLocaleDateString()}`;
-  const created = await ask((credentials) =>
+  const created = await ask(signal, (credentials) =>
     credentials.create({
+      ...(signal && { signal }),
       publicKey: {
         ...request(),
         rp: { name: site, id: site },
@@ -43,7 +55,7 @@ export async function createPasskey(options: PasskeyOptions): Promise<Uint8Array
   const { enabled, results } = created.getClientExtensionResults().prf ?? {};
   if (!enabled && !results) throw unsupported('this passkey cannot derive keys');
   // Some password managers answer differently when creating and when signing in.
-  const root = await readPasskey(options, created.rawId);
+  const root = await readPasskey(options, signal, created.rawId);
   if (results && String(await toRoot(results.first)) !== String(root)) {
     throw unsupported('this passkey derives another key each time');
   }
@@ -51,9 +63,10 @@ export async function createPasskey(options: PasskeyOptions): Promise<Uint8Array
 }
 
 /** Asks for a passkey, and returns its root. */
-export async function readPasskey({ rpId }: PasskeyOptions, id?: ArrayBuffer): Promise<Uint8Array> {
-  const credential = await ask((credentials) =>
+export async function readPasskey({ rpId }: PasskeyOptions, signal: Signal, id?: ArrayBuffer): Promise<Uint8Array> {
+  const credential = await ask(signal, (credentials) =>
     credentials.get({
+      ...(signal && { signal }),
       publicKey: {
         ...request(),
         ...(rpId && { rpId }),
@@ -72,20 +85,40 @@ function request() {
   return { challenge: randomBytes(32), extensions: { prf: { eval: { first: new TextEncoder().encode(PURPOSE) } } } };
 }
 
-async function ask(prompt: (credentials: CredentialsContainer) => Promise<unknown>): Promise<PublicKeyCredential> {
+async function ask(
+  signal: Signal,
+  prompt: (credentials: CredentialsContainer) => Promise<unknown>,
+): Promise<PublicKeyCredential> {
   const credentials = globalThis.navigator?.credentials;
   if (!credentials || !globalThis.PublicKeyCredential) throw unsupported('there are no passkeys here');
-  const credential = await prompt(credentials).catch((cause: Error) => {
-    if (cause.name !== 'NotAllowedError') throw unsupported(`the browser has refused (${cause.message})`, cause);
+  signal?.throwIfAborted();
+  // A password manager that replaces these functions may ignore the signal.
+  const credential = await unlessAborted(prompt(credentials), signal).catch((cause: Error) => {
+    signal?.throwIfAborted();
+    if (!REFUSALS.includes(cause.name)) throw unsupported(`the browser has refused (${cause.message})`, cause);
   });
   if (credential) return credential as PublicKeyCredential;
-  throw new GossipStoreError('NotAllowed', 'no passkey was confirmed; try again, or use the phrase');
+  const problem = 'no passkey was confirmed, or another prompt is still open';
+  throw new GossipStoreError('NotAllowed', `${problem}; try again, or use the phrase`);
 }
 
-async function toRoot(output: BufferSource): Promise<Uint8Array> {
-  const key = await crypto.subtle.importKey('raw', output, 'HKDF', false, ['deriveBits']);
+async function toRoot(output: unknown): Promise<Uint8Array> {
+  const bytes = toBytes(output);
+  // Otherwise all people with this password manager would get the same account.
+  if (bytes?.length !== OUTPUT_BYTES || isPlainlyNotRandom(bytes))
+    throw unsupported('this passkey derives no valid key');
+  const key = await crypto.subtle.importKey('raw', bytes, 'HKDF', false, ['deriveBits']);
   const hkdf = { name: 'HKDF', hash: 'SHA-256', salt: new Uint8Array(), info: new TextEncoder().encode(PURPOSE) };
   return new Uint8Array(await crypto.subtle.deriveBits(hkdf, key, ROOT_BYTES * 8));
+}
+
+/** Some password managers answer with a plain array in place of a buffer. */
+function toBytes(output: unknown): Uint8Array<ArrayBuffer> | undefined {
+  if (Array.isArray(output)) {
+    return output.every((byte) => byte === (byte & 0xff)) ? Uint8Array.from(output) : undefined;
+  }
+  if (ArrayBuffer.isView(output)) return new Uint8Array(output.buffer, output.byteOffset, output.byteLength).slice();
+  return classOf(output) === 'ArrayBuffer' ? new Uint8Array(output as ArrayBuffer) : undefined;
 }
 
 function unsupported(problem: string, cause?: unknown): GossipStoreError {

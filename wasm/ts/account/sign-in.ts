@@ -49,7 +49,7 @@ export async function signInFirst(
   const device = (await Device.findRemains(location, id)) ?? new Device(location, id, salt);
   checkEncryption(device, encrypts);
   const replicas = new Replicas(device, options, await keyOf(device, proof));
-  const membership = 'root' in proof ? await find(options, proof.root, proof.creates) : proof.membership;
+  const membership = 'root' in proof ? await find(options, proof.root, proof.creates, signal) : proof.membership;
   try {
     signal?.throwIfAborted();
     const session = await Session.start(replicas, membership);
@@ -74,8 +74,13 @@ export function checkEncryption(device: Device, encrypts: boolean): void {
 }
 
 /** Reads the account's log as a stranger, so that a wrong phrase creates nothing anywhere. */
-async function find(options: CheckedOptions, root: Uint8Array, creates: boolean): Promise<string> {
+async function find(
+  options: CheckedOptions,
+  root: Uint8Array,
+  creates: boolean,
+  signal?: AbortSignal,
+): Promise<string> {
   const { stranger } = await readRoot(root);
   const opening = core.open({ ...options, name: randomHex(), storage: 'memory', membership: stranger });
-  return withStore(opening, (store) => call(store, { find: [root, creates] }));
+  return withStore(opening, (store) => unlessAborted(call(store, { find: [root, creates] }), signal));
 }
