@@ -3,9 +3,10 @@
 //!
 //! ```text
 //! offer = count, count x id, length, operations
-//! head  = flags (1), time, digest of the log (16), [offer], [count, count x writer (16)]
+//! head  = flags (1), time, digest of the log (16), [offer], [count, count x writer (16)], [length]
 //! flags   1 the mailbox has files   2 the request is denied   4 an offer follows
 //!         8 writers under notice follow   16 the relay has no room for the offered operations
+//!         32 the length of withheld operations follows
 //! ```
 
 use alloc::vec::Vec;
@@ -14,7 +15,7 @@ pub use crate::log_offer::LogOffer;
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
     mailbox::{Request, RequestSignature},
-    members::{Identity, Log, LogBug, LogDigest, MEMBERS_MAX, OperationId, Role},
+    members::{Identity, LOG_BYTES_MAX, Log, LogBug, LogDigest, MEMBERS_MAX, OperationId, PublicKeys, Role},
 };
 
 /// By how many seconds the time of a request may differ from the relay's. That limits replays.
@@ -31,12 +32,16 @@ pub struct ListHead<'a> {
     pub time: u64,
     /// The digest of the relay's log, with names unless the request is denied.
     pub log: LogDigest,
-    /// Whether the signer may not read, or its time is wrong. No packs follow then.
+    /// Whether the signer may not read, or its time is wrong. No packs follow then, except
+    /// for a member that has left and asks for their headers.
     pub is_denied: bool,
     /// The answer to an offer.
     pub offer: Option<LogOffer<'a>>,
     /// The writers whose removal an admin has announced; up to [`MEMBERS_MAX`].
     pub under_notice: Vec<Identity>,
+    /// The length of the operations that the offer lacks because the query refuses a long log, up
+    /// to [`LOG_BYTES_MAX`]. Otherwise 0.
+    pub withheld_bytes: usize,
 }
 
 impl<'a> ListHead<'a> {
@@ -48,6 +53,7 @@ impl<'a> ListHead<'a> {
             self.offer.is_some(),
             !self.under_notice.is_empty(),
             self.lacks_room,
+            self.withheld_bytes > 0,
         ];
         let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
         out.varint(self.time);
@@ -56,6 +62,9 @@ impl<'a> ListHead<'a> {
         if !self.under_notice.is_empty() {
             out.varint(self.under_notice.len() as u64);
             self.under_notice.iter().for_each(|writer| out.put(&writer.0));
+        }
+        if self.withheld_bytes > 0 {
+            out.varint(self.withheld_bytes as u64);
         }
         out
     }
@@ -81,6 +90,10 @@ impl<'a> ListHead<'a> {
                     .map(|_| reader.array().map(OperationId))
                     .collect::<Result<_, _>>()?,
             },
+            withheld_bytes: match flags & 32 {
+                0 => 0,
+                _ => reader.length("log", LOG_BYTES_MAX)?,
+            },
         };
         Ok((head, reader.rest()))
     }
@@ -99,6 +112,16 @@ impl Log {
             Some(Role::Reader) if self.bugs.has(LogBug::RelayTakesReaders) => Some(Role::Writer),
             role => role,
         };
-        role.filter(|_| request.time.abs_diff(now) <= CLOCK_TOLERANCE && signature.is_by(&keys.signing))
+        role.filter(|_| is_signed(request, signature, &keys, now))
     }
+
+    /// Returns whether a member that has left has signed a request.
+    pub fn is_by_leaver(&self, request: &Request<'_>, signature: &RequestSignature, now: u64) -> bool {
+        let member = self.member(&request.signer);
+        member.is_some_and(|member| member.role.is_none() && is_signed(request, signature, &member.keys, now))
+    }
+}
+
+fn is_signed(request: &Request<'_>, signature: &RequestSignature, keys: &PublicKeys, now: u64) -> bool {
+    request.time.abs_diff(now) <= CLOCK_TOLERANCE && signature.is_by(&keys.signing)
 }

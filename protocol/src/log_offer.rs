@@ -25,7 +25,7 @@ impl<'a> LogOffer<'a> {
 
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let ids = read_ids(reader)?;
-        let length = reader.length("operations", LOG_BYTES_MAX + 1024)?;
+        let length = reader.length("operations", LOG_BYTES_MAX)?;
         Ok(Self {
             ids,
             operations: reader.take(length)?,

@@ -12,6 +12,7 @@ use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 
 use crate::{
+    convert,
     error::{Failure, message_of},
     promise::promise,
     wasm_store::WasmStore,
@@ -39,15 +40,16 @@ impl WasmStore {
         Ok(())
     }
 
-    /// Uploads at once. Resolves when each copy is complete or has failed.
-    #[wasm_bindgen(js_name = flushMailboxes)]
+    /// Uploads at once. Resolves when each copy is complete or has failed, with the status in which
+    /// the later writes of other devices do not count. Without mailboxes it has no result.
+    #[wasm_bindgen(js_name = flushMailboxes, unchecked_return_type = "Promise<Status | undefined>")]
     pub fn flush_mailboxes(&self) -> Promise {
         let mailboxes = self.mailboxes.get().cloned();
         promise(async move {
-            if let Some(mailboxes) = mailboxes {
-                mailboxes.flush().await;
+            match mailboxes {
+                Some(mailboxes) => convert::to_js(&mailboxes.flush().await),
+                None => Ok(JsValue::UNDEFINED),
             }
-            Ok(JsValue::UNDEFINED)
         })
     }
 

@@ -51,7 +51,9 @@ it('refuses a wrong phrase, and creates nothing', async () => {
   for (const phrase of [UNUSED_PHRASE, 'abandon', UNUSED_PHRASE.replace('about', 'zoo'), `x${UNUSED_PHRASE}`]) {
     await failure('NoSuchAccount', () => Account.signIn({ ...device, phrase }));
   }
-  await failure('NoSuchAccount', () => Account.signIn({ ...device, secret: new Uint8Array(32) }));
+  await failure('NoSuchAccount', () =>
+    Account.signIn({ ...device, secret: crypto.getRandomValues(new Uint8Array(32)) }),
+  );
   await failure('PasskeyUnsupported', () => Account.signIn({ ...device, passkey: true }));
   expect([existsSync(device.storage.directory), atRelay()]).toEqual([false, before]);
 });
@@ -125,7 +127,9 @@ it('signs others out, and takes their offline writes and stores after they sign 
 
   const progress: number[] = [];
   await failure('NoSuchAccount', () => account.signOutOthers({ phrase: UNUSED_PHRASE }));
-  expect(await account.signOutOthers({ phrase, onProgress: (done) => progress.push(done) })).toEqual({ failed: [] });
+  expect(await account.signOutOthers({ phrase, onProgress: (done) => progress.push(done) })).toMatchObject({
+    failed: [],
+  });
   expect(progress).toEqual([0, 1]);
   await here.set('secret', 2);
   await there.reconnect();
@@ -152,7 +156,7 @@ it('lists a store that a lock-out cannot reach, and resumes without signing anyb
   expect(phone.stores.current.map(({ exposed }) => exposed)).toEqual([true]);
 
   await other.start();
-  expect(await account.signOutOthers({ phrase, resume: true })).toEqual({ failed: [] });
+  expect(await account.signOutOthers({ phrase, resume: true })).toMatchObject({ failed: [] });
   await expect.poll(() => phone.stores.current.map(({ exposed }) => exposed)).toEqual([false]);
   expect(phone.status).toBe('signed-in');
 });
@@ -176,8 +180,8 @@ it.each([3, 4, 5])('completes a lock-out that another device overtakes at reques
   });
   onTestFinished(() => spy.mockRestore());
 
-  expect(await account.signOutOthers({ phrase })).toEqual({ failed: [] });
-  expect(await overtaking).toEqual({ failed: [] });
+  expect(await account.signOutOthers({ phrase })).toMatchObject({ failed: [] });
+  expect(await overtaking).toMatchObject({ failed: [] });
   await saved('far', { account, relays: [other.url] }, 'afterwards');
 });
 
@@ -201,7 +205,7 @@ it('signs others out of stores that know one relay by two addresses', async () =
   for (const name of 'abcde') await (await open({ account, relays }, name)).close();
   await account.upload();
   const phone = await signIn({ phrase });
-  expect(await phone.signOutOthers({ phrase })).toEqual({ failed: [] });
+  expect(await phone.signOutOthers({ phrase })).toMatchObject({ failed: [] });
 });
 
 it('expels no members when it signs others out after a relay has lost their store', async () => {
@@ -242,7 +246,7 @@ it('gives its stores a relay that is added later, and signs others out there, to
   await thief.close();
 
   const phone = await signIn({ phrase });
-  expect(await phone.signOutOthers({ phrase })).toEqual({ failed: [] });
+  expect(await phone.signOutOthers({ phrase })).toMatchObject({ failed: [] });
   const there = await open({ account, relays: [second.url] }, 'notes');
   await failure('SignedOut', () => there.synced());
 });
@@ -321,26 +325,6 @@ it('takes the copy on another device as no reason to sign out', async () => {
   await offline.synced({ peers: 1 });
   await failure('UnsavedWrites', () => account.signOut());
   expect(await offline.get('key')).toBe('only on devices');
-});
-
-it('visits the mailboxes of unopened stores after a month', async () => {
-  const other = await new Relay().start();
-  onTestFinished(() => other.destroy());
-  const { account, phrase } = await create();
-  await saved('far', { account, relays: [other.url] });
-  await account.signOut();
-  const now = Date.now;
-  const spies = [
-    vi.spyOn(Date, 'now').mockImplementation(() => now() + 31 * 86_400_000),
-    vi.spyOn(globalThis, 'fetch'),
-  ] as const;
-  onTestFinished(() => void spies.map((spy) => spy.mockRestore()));
-  const device = relay.device();
-  await signIn({ ...device, phrase });
-  await expect
-    .poll(() => spies[1].mock.calls.map(([url]) => url))
-    .toContain(`${other.url.replace('ws', 'http')}/mailbox`);
-  expect(readdirSync(device.storage.directory)).toHaveLength(1);
 });
 
 it('hands a store over only with the root', async () => {

@@ -18,8 +18,8 @@ pub(super) async fn watch(account: Account, listed: AccountStore, store: Handle)
     let mut reported = None;
     let mut lost_at = None;
     loop {
-        let sighting = recorded.next(&store, &listed);
-        let is_news = sighting.is_shared != recorded.is_shared || sighting.new_relays != recorded.new_relays;
+        let sighting = Sighting::of(&store, &listed);
+        let is_news = sighting != recorded;
         // After a failure, the next event tries again.
         if is_news && account.record(listed.slot, sighting.clone()).await.is_ok() {
             recorded = sighting;

@@ -168,3 +168,29 @@ fn binding(head: &[u8]) -> Binding<'_> {
         aad: head,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{account::Root, membership::Log};
+
+    #[test]
+    fn the_root_detects_an_entry_that_a_device_has_renamed() {
+        let root = Root::new(&[1; 16]);
+        let account = root.sign_in(&Log::default(), [].into_iter()).keys();
+        let membership = Membership::of_owner(Secret::new([2; 32]), "real");
+        let head = EntryHead {
+            name: "real".into(),
+            added: 0,
+            follows_account: true,
+        };
+        let sealed = Entry::seal(&head, &membership, &membership.keys(), &account, &[3; 32]).unwrap();
+        let mut note = Note::open(&sealed, &account).unwrap();
+        assert!(root.authority(&Entry::read(note.clone()).unwrap(), 1).is_some());
+
+        let at = note.contents.windows(4).position(|name| name == b"real").unwrap();
+        note.contents[at] = b'd';
+        let forged = Entry::read(note).unwrap();
+        assert_eq!((&*forged.head.name, root.authority(&forged, 1)), ("deal", None));
+    }
+}

@@ -12,7 +12,7 @@ const STORE_NAME: &str = "account";
 /// The root of an account, and the secrets that only it yields.
 #[derive(Clone, Debug)]
 pub struct Root {
-    /// The owner of the account's store.
+    /// The id and the discovery secret of the account's store.
     owner: Membership,
     keys: Keys,
     /// The seed of that owner.
@@ -25,8 +25,9 @@ impl Root {
     pub fn new(bytes: &[u8]) -> Self {
         let secret = Secret::new(derive(bytes, b"gossipstore 1 account"));
         let recovery = KeyPair::new(Secret::new(derive(bytes, b"gossipstore 1 recovery")).bytes());
-        let owner = Membership::of_owner(secret, STORE_NAME);
-        let keys = owner.keys();
+        let mut owner = Membership::of_owner(secret, STORE_NAME);
+        let keys = owner.keys().into_account(recovery.public.encryption);
+        owner.store = StoreId(keys.identity().0);
         let seed = keys.seed().expect("a secret yields its seed").clone();
         Self {
             owner,
@@ -54,7 +55,6 @@ impl Root {
     /// and each one that has sealed an authentic note there or in `rows`.
     pub fn sign_in<'a>(&self, log: &'a Log, rows: impl Iterator<Item = &'a [u8]>) -> Membership {
         let mut delegation = self.keys.delegation().clone();
-        delegation.recovery = Some(self.recovery.public.encryption);
         let notes = log.notes().chain(rows).filter_map(|note| Note::open(note, &self.keys));
         let present = log.member(&self.keys.identity());
         for generation in notes

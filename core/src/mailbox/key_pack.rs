@@ -19,7 +19,7 @@ use crate::{
     membership::{
         DecryptionKeys, EncryptionKey, KeyPair, Log, Names, Operation, OperationId, Secret,
         hpke::{self, Binding},
-        read_operations,
+        read_offer,
         secret::derive,
     },
     pack::PackCipher,
@@ -155,7 +155,7 @@ impl KeyPack {
         for _ in 0..reader.length("keys", KEYS_MAX)? {
             keys.push(PackKey(Zeroizing::new(reader.array()?)));
         }
-        let operations = read_operations(reader.rest())?;
+        let operations = read_offer(reader.rest())?;
         Ok(Some(Self { keys, operations }))
     }
 }

@@ -75,6 +75,14 @@ impl Keys {
         Self::derive(secret, &[b"gossipstore 1 owner", &discovery.0[..]].concat())
     }
 
+    /// Returns the same first owner as that of an account, whose entries are sealed to `recovery`.
+    pub(crate) fn into_account(mut self, recovery: EncryptionKey) -> Self {
+        self.delegation.recovery = Some(recovery);
+        self.root.is_account = true;
+        self.identity = self.root.id();
+        self
+    }
+
     /// Derives the first keys of any other member. They differ in each store, so that a relay
     /// cannot tell which stores a person is in.
     pub fn of_member(secret: &Secret, store: StoreId) -> Self {
@@ -87,6 +95,7 @@ impl Keys {
         let root = RootKeys {
             identity: delegation.identity_key,
             first: pair.public,
+            is_account: delegation.is_of_account(),
         };
         Self {
             pair,

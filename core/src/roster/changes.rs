@@ -36,7 +36,7 @@ pub enum Change {
     /// Gives a member of an account the keys of a later generation, which signs out each device
     /// that lacks it.
     LockOut(Authority),
-    /// Adds a note of the owner, of up to 12 KiB. Relays and former members can read it.
+    /// Adds a note to the store of an account, of up to 12 KiB. Relays and former members can read it.
     AddNote(Vec<u8>),
     /// Ends the present reports of undone removals.
     KeepReturned,
@@ -236,13 +236,15 @@ impl Roster {
         let me = self.log.member(&self.keys.identity()).filter(|me| me.role.is_some());
         let me = me.ok_or(MemberError::NotAMember)?;
         let next = self.keys.at(self.next_generation(&[], random, now)?);
-        self.rekey_to(&next.ok_or(MemberError::NeedsRoot)?, me, packs, now)
+        self.rekey_to(&next.ok_or(MemberError::NeedsRoot)?, me, &[], packs, now)
     }
 
+    /// Returns the operations of a rekey. The sheet of an admin also removes the members `removed`.
     pub(super) fn rekey_to(
         &self,
         next: &Keys,
         me: &Member,
+        removed: &[Identity],
         packs: &[PackHash],
         now: Timestamp,
     ) -> Result<Vec<Arc<Operation>>, MemberError> {
@@ -252,6 +254,9 @@ impl Roster {
         if me.granted == Role::Admin {
             let mut edit = self.edit(now);
             edit.rekey(me, next.credential());
+            if !removed.is_empty() {
+                edit.remove(removed, false);
+            }
             operations.push(
                 edit.finish(packs)
                     .ok_or(MemberError::LogFull)?

@@ -5,12 +5,13 @@ use alloc::{sync::Arc, vec, vec::Vec};
 use super::{MemberError, Roster, RosterOutput};
 use crate::{
     account::Note,
-    membership::{Authority, Delegation, KeySource, Log, Operation, PackHash, Role, keys::device_seed},
+    membership::{Authority, Delegation, KeySource, Log, Member, Operation, PackHash, Role, keys::device_seed},
     mutation::Mutation,
     time::Timestamp,
 };
 
-/// The most lost notes that a device keeps: the entries in the sheets that one key has room for.
+/// The most notes that a device keeps beside the log: the entries in the sheets that one key has
+/// room for, and those that it has added to a full log.
 const LOST_NOTES_MAX: usize = 8_192;
 
 /// No note with an entry is shorter. A thief could sign more short ones than a device keeps.
@@ -89,9 +90,27 @@ impl Roster {
         Ok(high | unless(Mutation::GenerationNotRandom, random.into()))
     }
 
-    /// Returns the notes that this device has seen, and that a rekey has dropped from the log.
+    /// Returns the notes that a rekey has dropped from the log, or for which that had no room.
     pub fn lost_notes(&self) -> &[Vec<u8>] {
         &self.record.lost_notes
+    }
+
+    /// Keeps an entry for which the log has no room. Its other copy is a key of the account's
+    /// store, which a thief can delete.
+    pub fn keep_note(&mut self, note: &[u8]) {
+        let notes = &self.record.lost_notes;
+        if note.len() >= ENTRY_NOTE_BYTES_MIN && notes.len() < LOST_NOTES_MAX && notes.iter().all(|other| other != note)
+        {
+            self.update_record(&|record| record.lost_notes.push(note.into()));
+        }
+    }
+
+    /// Returns whether a lost note has to stay after it was written again: it is an entry of the
+    /// present generation, and the log lacks it.
+    pub fn is_kept_note(&self, note: &[u8]) -> bool {
+        note.len() >= ENTRY_NOTE_BYTES_MIN
+            && note.starts_with(&self.keys.generation().to_be_bytes())
+            && !self.log.has_note(note)
     }
 
     /// Forgets lost notes, because they were written again or are forged.
@@ -135,13 +154,23 @@ impl Roster {
         }
         match self.log.member(&keys.identity()) {
             Some(me) if me.generation() == authority.generation => Ok(Vec::new()),
-            Some(me) if me.role.is_some() => self.rekey_to(&next, me, packs, now),
-            // The sheets of an admin count even after it has left. A new key takes a leave back.
-            Some(me) if me.granted == Role::Admin => {
-                Ok([self.rekey_to(&next, me, packs, now)?, self.leaves(&next, me)].concat())
+            Some(me) => {
+                // A thief can hide a second identity by letting it leave, and take that back by a
+                // rekey. So an admin removes all who have left, as far as it may.
+                let is_owner = me.identity == self.log.owner();
+                let is_hidden = |other: &&Member| {
+                    other.role.is_none() && other.identity != me.identity && (is_owner || other.granted < Role::Admin)
+                };
+                let hidden = Vec::from_iter(self.log.members().iter().filter(is_hidden).map(|other| other.identity));
+                let mut operations = self.rekey_to(&next, me, &hidden, packs, now)?;
+                // A new key takes the own leave back, too.
+                if me.role.is_none() {
+                    operations.extend(self.leaves(&next, me));
+                }
+                Ok(operations)
             }
-            // No log stores this one. It is offered with the next join.
-            _ => Ok(vec![
+            // No log stores the rekey of a removed member. It is offered with the next join.
+            None => Ok(vec![
                 next.rekey(false, &[], self.log.store()).ok_or(MemberError::NeedsRoot)?,
             ]),
         }
@@ -156,8 +185,7 @@ impl Roster {
     ) -> Result<(), MemberError> {
         let mut delegation = self.keys.delegation().clone();
         delegation.add_seed(authority.generation, authority.device_seed(authority.generation));
-        let me = self.log.member(&self.keys.identity());
-        let is_logged = me.is_some_and(|me| me.role.is_some() || me.granted == Role::Admin);
+        let is_logged = self.log.member(&self.keys.identity()).is_some();
         if !is_logged {
             delegation.rekey = operations.first().cloned();
         }

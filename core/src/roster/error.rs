@@ -60,7 +60,7 @@ impl fmt::Display for MemberError {
             }
             Self::NameTooLong => "a member's name may have up to 128 bytes of UTF-8; shorten it",
             Self::TooManyMembers => "the store has 1,000 members; remove some, or let readers use a public link",
-            Self::TooManyAdmins => "the store has 16 admins beside its owner; make one of them a writer",
+            Self::TooManyAdmins => "the store has 8 admins beside its owner; make one of them a writer",
             Self::LogFull => "this admin's part of the membership log is full; compact it, and try again",
             Self::Overruled => "an admin with modified software has blocked this change; the owner has to remove that admin",
             Self::NeedsRoot => "this needs the phrase of the account; call its `handOver`, or its `signOutOthers`, which also compacts",

@@ -36,7 +36,8 @@ impl Roster {
     /// If this member is no admin, the terms are invalid, or the store or the log is full.
     pub fn invite(&mut self, terms: Terms, nonce: [u8; 16], now: Timestamp) -> Result<Ticket, MemberError> {
         self.check_admin()?;
-        if !terms.is_valid() || terms.expires <= self.seconds(now) {
+        // By the later clock, because this device gives no key to a link that has expired by that.
+        if !terms.is_valid() || terms.expires <= self.latest_seconds(now) {
             return Err(MemberError::InvalidTerms);
         } else if !terms.is_public() && self.log.members().len() >= MEMBERS_MAX {
             return Err(MemberError::TooManyMembers);

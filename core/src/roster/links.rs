@@ -11,7 +11,7 @@ use crate::{
     id::{MemberId, Peer},
     membership::{
         Credential, LOG_BYTES_MAX, Log, LogDigest, LogError, Names, OFFER_BYTES_MAX, OperationId, Role, read_ids,
-        read_operations,
+        read_offer,
     },
     mutation::Mutation,
     replica::Input,
@@ -237,7 +237,7 @@ impl Roster {
 
     fn on_operations(&mut self, peer: Peer, message: &[u8], is_answer: bool, now: Timestamp) -> Result<(), WireError> {
         // The link to the followers of another owner is never authorized.
-        let merged = self.merge_from(&read_operations(message)?, Some(peer), now);
+        let merged = self.merge_from(&read_offer(message)?, Some(peer), now);
         if let Some(link) = self.links.get_mut(&peer).filter(|link| is_answer && link.is_asking) {
             link.is_asking = false;
             link.is_merged = merged != Err(LogError::OwnerConflict);

@@ -222,7 +222,7 @@ impl Roster {
 
     /// Returns whether an own change of a role or an invitation, or a note, has no copy elsewhere.
     pub fn has_unsent_change(&self) -> bool {
-        self.record.has_unsent_change || !self.record.lost_notes.is_empty()
+        self.record.has_unsent_change || self.lost_notes().iter().any(|note| !self.is_kept_note(note))
     }
 
     /// Returns whether a relay or a peer has shown another owner since this roster was opened.

@@ -5,7 +5,7 @@ use alloc::{sync::Arc, vec::Vec};
 use super::Roster;
 use crate::{
     mailbox::{ListHead, LogOffer},
-    membership::{LogDigest, LogError, Names, OFFER_BYTES_MAX, Operation, OperationId, Role, read_operations},
+    membership::{LogDigest, LogError, Names, OFFER_BYTES_MAX, Operation, OperationId, Role, read_offer},
     time::Timestamp,
 };
 
@@ -28,6 +28,8 @@ pub struct RelayLog {
     offered: Option<(LogDigest, Option<LogDigest>, usize)>,
     is_denied: bool,
     lacks_room: bool,
+    /// See [`ListHead::withheld_bytes`].
+    withheld_bytes: usize,
     /// The sheets of offers that did not have room for all. They are not sent again while the
     /// relay's log stays the same, so those that it refuses cannot hold up the others.
     tried: Vec<OperationId>,
@@ -57,6 +59,12 @@ impl RelayLog {
     /// Returns whether a quota has kept the last offer out.
     pub fn lacks_room(&self) -> bool {
         self.lacks_room
+    }
+
+    /// Returns the length of the operations that the last answer has only announced, and 0 from
+    /// then on.
+    pub fn take_withheld_bytes(&mut self) -> usize {
+        core::mem::take(&mut self.withheld_bytes)
     }
 
     /// Lets such an offer be made again, because there may be room now.
@@ -125,21 +133,30 @@ impl RelayLog {
         }
         if let Some(LogOffer { ids, operations }) = &head.offer {
             self.lacks_room = head.lacks_room;
+            self.withheld_bytes = head.withheld_bytes;
             self.ids = Some(ids.clone());
             let has_offered_all = self
                 .offered
                 .is_some_and(|(own, ..)| own == roster.log().digest(Names::Included));
-            roster.merge(&read_operations(operations).map_err(|_| LogError::Malformed)?, now)?;
-            // Names and waiting joins may change all the time, and the packs must not wait for
-            // them.
+            roster.merge(&read_offer(operations).map_err(|_| LogError::Malformed)?, now)?;
+            // Any member can change its name or its keys all the time, and anybody can wait. The
+            // packs must not wait until the two logs agree on those.
             let log = Arc::clone(roster.log());
+            let is_foreign_rekey = |operation: &Operation| {
+                let member = operation.draft.member;
+                operation.generation() > 0
+                    && member != roster.keys().identity()
+                    && log.role(&member) < Some(Role::Admin)
+            };
             let has_all_rights = || {
-                log.missing_in(ids).all(|operation| !log.gives_rights(operation))
+                log.missing_in(ids)
+                    .all(|operation| !log.gives_rights(operation) || is_foreign_rekey(operation))
                     && roster.application().is_empty()
                     && !self.is_denied
             };
             let state = self.state(roster);
-            self.settled = (self.offered == Some(state) || has_offered_all && has_all_rights()).then_some(state);
+            let is_settled = self.offered == Some(state) || has_offered_all && has_all_rights();
+            self.settled = (is_settled && head.withheld_bytes == 0).then_some(state);
             // The relay may never be level: it hides names from a leaver, and may differ on a seat.
             if !log
                 .missing_in(ids)
@@ -165,12 +182,15 @@ impl RelayLog {
 }
 
 /// Returns the operations for one request. The admins' joins come first, since all else needs them.
+/// The own operations follow, so that no flood of others keeps a removal or a rekey back.
 fn first_part<'a>(mut operations: Vec<&'a Arc<Operation>>, roster: &Roster) -> Vec<&'a Arc<Operation>> {
     let is_of_admin = |join: &mut &Arc<Operation>| {
         let member = roster.log().member(&join.draft.member);
         join.join().is_some() && member.is_some_and(|member| member.granted == Role::Admin)
     };
     let mut part: Vec<_> = operations.extract_if(.., is_of_admin).take(ADMIN_JOINS_MAX).collect();
+    let is_own = |operation: &mut &Arc<Operation>| operation.draft.member == roster.keys().identity();
+    part.extend(operations.extract_if(.., is_own));
     part.append(&mut operations);
     let mut bytes = 0;
     part.retain(|operation| {

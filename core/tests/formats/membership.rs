@@ -43,7 +43,6 @@ fn derived_values() -> Vectors {
     ann.merge(ben.application(), NOW).unwrap();
     record("ben joins", ann.log());
     for (step, change) in [
-        ("ann adds a note", Change::AddNote(b"note".into())),
         ("ben becomes a reader", Change::SetRole(ben.me(), Role::Reader)),
         ("ann rekeys", Change::Rekey(6)),
         ("ann hands over", Change::HandOver(ben.me())),

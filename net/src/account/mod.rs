@@ -9,7 +9,7 @@
 //! rekey/<slot>/<generation>   the rekey of a listed member, once its mailboxes have it
 //! note/<generation>/<nonce>   a note for which the log had no room
 //! relays/<slot>               further relays that have had the store, one in each line
-//! shared/<slot>               present while the store has other members
+//! shared/<slot>               present once the store has had other members
 //! ```
 
 mod error;
@@ -95,7 +95,7 @@ impl Account {
     /// # Errors
     /// Fails if there is no such account, or if a relay that might have it does not answer.
     pub async fn find(&self, root: &Root, creates: bool) -> Result<Membership, AccountError> {
-        let reading = self.handle.members().ask_for(None).await;
+        let reading = self.handle.members().merge_logs().await;
         let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
         // Any note counts, because a thief's notes can displace the markers from the log.
         if !self.is_complete() {
@@ -198,7 +198,7 @@ impl Account {
     pub async fn lock_out(&self, root: &Root, resumes: bool, options: LockOutOptions) -> Result<(), AccountError> {
         self.check_root(root)?;
         let members = self.handle.members();
-        members.ask_for(None).await.require_for(options)?;
+        members.merge_logs().await.require_for(options)?;
         self.sign_in(root).await?;
         let random = u32::from_le_bytes(members.random_bytes()?);
         let generation = match resumes {
@@ -215,6 +215,7 @@ impl Account {
             let owner = ListedMember {
                 authority: root.own_authority(generation),
                 is_shared: false,
+                account_relays: Vec::new(),
             };
             members.lock_out(&owner, options).await?;
         }
@@ -240,6 +241,7 @@ impl Account {
                 .and_then(authority)
                 .ok_or(AccountError::NoSuchEntry)?,
             is_shared: self.is_shared(slot),
+            account_relays: self.store.configured_relays(),
         })
     }
 
@@ -290,16 +292,20 @@ impl Account {
         if lost.is_empty() {
             return Ok(());
         }
-        for note in &lost {
+        let mut done = Vec::new();
+        for note in lost {
             let keys = self.keys();
-            if let Some(note) = Note::open(note, &keys).and_then(|note| Entry::renew(note, &keys)) {
-                self.publish(note).await?;
+            let renewed = Note::open(&note, &keys).and_then(|note| Entry::renew(note, &keys));
+            let is_kept = renewed.is_some() && self.store.read_roster(|roster, _| roster.is_kept_note(&note));
+            if let Some(renewed) = renewed {
+                self.publish(renewed).await?;
             }
+            done.extend((!is_kept).then_some(note));
         }
-        Ok(self.store.update_roster(|roster, _| roster.forget_lost_notes(&lost))?)
+        Ok(self.store.update_roster(|roster, _| roster.forget_lost_notes(&done))?)
     }
 
-    /// Adds a note to the log, or to the keys if a thief has filled the log.
+    /// Adds a note to the log. If that is full, it goes into the keys, and this device keeps a copy.
     async fn publish(&self, note: Vec<u8>) -> Result<(), AccountError> {
         let nonce = note.get(8..).and_then(|rest| rest.first_chunk().copied());
         let generation = u64::from_be_bytes(note.first_chunk().copied().unwrap_or_default());
@@ -308,12 +314,18 @@ impl Account {
             // The keys that have sealed it may be new.
             return Ok(self.handle.members().commit(&Change::Vouch, &[]).await?);
         }
+        if self.handle.get(&key).await?.is_some_and(|stored| *stored == *note) {
+            return Ok(());
+        }
         let added = self.handle.members().commit(&Change::AddNote(note.clone()), &[]).await;
         let is_logged = self.store.read_roster(|roster, _| roster.log().has_note(&note));
         match added {
             Ok(()) if is_logged => Ok(()),
             // A thief can also fill the room for sheets, which then takes no further one.
-            Ok(()) | Err(MembersError::Refused(MemberError::LogFull)) => self.put(key, &note).await,
+            Ok(()) | Err(MembersError::Refused(MemberError::LogFull)) => {
+                self.store.update_roster(|roster, _| roster.keep_note(&note))?;
+                self.put(key, &note).await
+            }
             Err(error) => Err(error.into()),
         }
     }

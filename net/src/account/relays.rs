@@ -3,10 +3,7 @@
 //! A thief can write any key of the account's store. So these keys may add relays, but the relays
 //! of the entry and those of the application never depend on them.
 
-use gossipstore_core::{
-    account::{Entry, Slot},
-    replica::Write,
-};
+use gossipstore_core::account::{Entry, Slot};
 
 use super::{Account, AccountError, AccountStore};
 use crate::{handle::Handle, status::MailboxState, transport::address};
@@ -22,16 +19,13 @@ const LATER_RELAYS_BYTES_MAX: usize = 2_048;
 pub struct Sighting {
     /// The relays whose mailboxes have the store, although its entry lacks them.
     pub new_relays: Vec<String>,
-    /// Whether it has other members.
+    /// Whether it has other members, or has had some.
     pub is_shared: bool,
-    /// Whether it had any at the previous sighting of the same opening.
-    pub was_shared: bool,
 }
 
 impl Sighting {
-    /// Returns the sighting that follows this one.
-    #[must_use]
-    pub fn next(&self, open: &Handle, listed: &AccountStore) -> Self {
+    /// Returns what an open store shows now.
+    pub fn of(open: &Handle, listed: &AccountStore) -> Self {
         let mailboxes = open.status().mailboxes.into_iter();
         let saved = mailboxes.filter(|mailbox| mailbox.state == MailboxState::Saved);
         let relays = saved.map(|mailbox| mailbox.relay);
@@ -39,8 +33,7 @@ impl Sighting {
             new_relays: relays
                 .filter(|relay| !listed.membership.relays.contains(relay))
                 .collect(),
-            is_shared: open.members().count() > 1,
-            was_shared: self.is_shared,
+            is_shared: open.shared().read_roster(|roster, _| roster.log().has_had_others()),
         }
     }
 }
@@ -61,22 +54,13 @@ impl Account {
             relays.truncate(LATER_RELAYS_MAX);
             self.put(format!("relays/{slot}"), relays.join("\n").as_bytes()).await?;
         }
-        match (self.is_shared(slot), sighting.is_shared) {
-            (false, true) => self.put(shared_key(slot), &[]).await,
-            // A store whose log the relays have lost has one member, too. So the mark ends only on a
-            // device that has seen the others go.
-            (true, false) if sighting.was_shared => {
-                let delete = Write::Delete {
-                    key: shared_key(slot).into(),
-                    context: None,
-                };
-                Ok(self.handle.transact(vec![delete]).await?)
-            }
-            _ => Ok(()),
+        if sighting.is_shared && !self.is_shared(slot) {
+            self.put(shared_key(slot), &[]).await?;
         }
+        Ok(())
     }
 
-    /// Returns whether any device has seen other members in a store, and has not seen them go.
+    /// Returns whether any device has seen other members in a store.
     pub(super) fn is_shared(&self, slot: Slot) -> bool {
         self.handle.read(|replica| replica.get(&shared_key(slot)).is_some())
     }

@@ -13,6 +13,10 @@ use crate::{
 /// How long a first sign-in waits after the mailboxes have failed. One more attempt fits in.
 const RETRY_TIME: Duration = Duration::from_secs(5);
 
+/// How long it waits for the keys of the account's store, once the log has brought the list. A thief
+/// may have filled the mailboxes with junk.
+const KEYS_TIME: Duration = Duration::from_secs(10);
+
 /// The proof with which a device signs in for the first time.
 #[derive(Clone, Copy, Debug)]
 pub enum FirstSignIn<'a> {
@@ -31,7 +35,9 @@ impl Account {
     /// # Errors
     /// Fails if the mailboxes cannot be used, or if the storage refuses the keys.
     pub async fn sign_in_first(&self, proof: FirstSignIn<'_>) -> Result<(), AccountError> {
-        self.store.wait_until(&is_read, None).await;
+        let has_list = |status: &Status| is_read(status) || self.is_complete();
+        self.store.wait_until(&has_list, None).await;
+        self.store.wait_until(&is_read, Some(KEYS_TIME)).await;
         let is_new = !self.is_complete();
         match proof {
             FirstSignIn::Create(root) => self.sign_in(root).await?,

@@ -1,16 +1,16 @@
 //! The first step of each visit: merges the logs, reads the key packs, and evaluates the list.
 
 use gossipstore_core::{
-    mailbox::{Action, FileId, KnownList, ListDigest, ListHead, ListQuery, Listed, LogOffer, PART_BYTES_MAX, Packs},
-    membership::LogError,
+    mailbox::{Action, FileId, KnownList, ListDigest, ListHead, ListQuery, Listed, PART_BYTES_MAX, Packs},
     mutation::Mutation,
     wire::WireError,
 };
 
-use super::{client::Client, sync_error::SyncError};
-
-/// How many requests one list may take. A newcomer needs one, and a long log one for each part.
-const ROUNDS_MAX: usize = 7;
+use super::{
+    client::Client,
+    log_exchange::{ROUNDS_MAX, Round},
+    sync_error::SyncError,
+};
 
 /// The longest pack that comes with the list. A newcomer needs all. Others may have the events
 /// already, and then it would only repeat them.
@@ -26,11 +26,6 @@ impl Client {
         let mut abridges = !is_first;
         self.visits().log.begin_visit();
         for _ in 0..ROUNDS_MAX {
-            let offer = self.with_relay_log(|log, roster, _| log.offer(roster))?;
-            let offer = offer.as_ref().map(|(ids, operations)| LogOffer {
-                ids: ids.clone(),
-                operations,
-            });
             let query = ListQuery {
                 known: known.names(),
                 abridges,
@@ -39,20 +34,15 @@ impl Client {
                     true => 0,
                     false => INCLUDED_BYTES_MAX,
                 },
+                ..ListQuery::default()
             };
-            let (signer, key) = (self.signer(), self.signer_key());
-            let response = self.request(Action::List(query, offer), 0).await?;
-            let (head, list) = ListHead::split(&response).map_err(WireError::from)?;
-            let has_time_changed = self.set_time(head.time);
-            let needs_exchange = self.with_relay_log(|log, roster, now| {
-                log.on_answer(&head, roster, now)?;
-                Ok::<_, LogError>(log.needs_exchange(roster))
-            })??;
+            let signer = self.signer();
+            let Round { answer, is_last } = self.exchange(query).await?;
+            let (head, list) = ListHead::split(&answer).map_err(WireError::from)?;
             self.visits().has_files = head.has_files;
             let is_denied = head.is_denied;
             let mut list = known.decode_next(list)?;
-            // The answer may have brought the rekey of another device of this member.
-            if needs_exchange || is_denied && (has_time_changed || key != self.signer_key()) {
+            if !is_last {
                 if !abridges && !is_denied {
                     known = list;
                 }
@@ -83,6 +73,33 @@ impl Client {
             return Ok(packs);
         }
         Err(SyncError::LogUnsettled)
+    }
+
+    /// Returns the list by its headers alone, also for a member that has left. That shows which
+    /// packs are valid, and downloads no key pack, of which a thief may have uploaded many.
+    pub(super) async fn list_headers(&self) -> Result<Packs, SyncError> {
+        self.merge_logs(None).await?;
+        let known = self.known_list().await;
+        let query = ListQuery {
+            known: known.names(),
+            is_for_rekey: true,
+            ..ListQuery::default()
+        };
+        let answer = self.request(Action::List(query, None), 0).await?;
+        let (head, items) = ListHead::split(&answer).map_err(WireError::from)?;
+        let (log, access) = self
+            .store
+            .read_roster(|roster, _| (roster.log().clone(), roster.access()));
+        if head.is_denied && log.role(&self.signer()).is_some() {
+            return Err(SyncError::Denied(access));
+        }
+        let list = known.decode_next(items)?;
+        Ok(Packs::new(
+            &list.listed(),
+            &self.visits().keyring,
+            &log,
+            self.store.mutated(),
+        ))
     }
 
     /// Lets the relay check the items that may have rotted, once for each client.

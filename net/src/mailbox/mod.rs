@@ -4,8 +4,8 @@
 //! The relays store the copies as *packs* and cannot read them. `gossipstore_core::mailbox` decides
 //! which packs to read and to upload. Here, `mailbox_sync` has a `relay_copy` for each relay. That
 //! identifies its `remote` mailbox, by the HTTP of a `route`. Its `schedule` chooses the times, and
-//! its `client` does the `listing`, `reading` and `uploading`. Merges and `files` run beside these
-//! steps, so that no small write waits for them.
+//! its `client` does the `log_exchange`, `listing`, `reading` and `uploading`. Merges and `files` run
+//! beside these steps, so that no small write waits for them.
 
 mod client;
 mod files;
@@ -13,6 +13,7 @@ mod fill;
 mod http_client;
 mod line;
 mod listing;
+mod log_exchange;
 mod mailbox_sync;
 #[cfg(not(target_arch = "wasm32"))]
 mod native_http_client;
@@ -104,10 +105,18 @@ impl Mailboxes {
 
     /// Uploads without the usual delay. Returns the status when each copy is complete or has failed,
     /// or when the store is closed. [`Self::run`] must be running.
+    ///
+    /// A copy counts as complete, also in that status, without the writes that other devices make
+    /// after the mailboxes were read.
     pub async fn flush(&self) -> Status {
         let mut events = self.store.subscribe(Some(WatchedPrefixes::default()));
+        let mut goal = None;
         loop {
-            let status = self.store.status();
+            let status = self.store.status_up_to(goal.as_ref());
+            let is_reading = |mailbox: &MailboxStatus| mailbox.state == MailboxState::Reading;
+            if goal.is_none() && !status.mailboxes.iter().any(is_reading) {
+                goal = Some(self.store.read(|replica| replica.vector().clone()));
+            }
             let has_files = status.files.pending > 0 && status.files.problem.is_none() && status.access.is_writer();
             let has_work = |mailbox: &MailboxStatus| match mailbox.state {
                 MailboxState::Reading | MailboxState::Saving => true,

@@ -13,14 +13,16 @@ use futures::{
 use gossipstore_core::{
     files::Reference,
     mailbox::{Action, Descriptor, Packs, STATUS_NO_MAILBOXES},
-    membership::OperationId,
     mutation::Mutation,
     roster::Change,
 };
 use libp2p::PeerId;
 
 use super::{HttpError, client::Client, route::Route, sync_error::SyncError};
-use crate::{replica::mailboxes::Mailbox, storage::Pending};
+use crate::{
+    replica::mailboxes::{Mailbox, Question},
+    storage::Pending,
+};
 
 /// How long a change of a role waits for the events of packs.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -142,41 +144,41 @@ impl Mailbox for RemoteMailbox {
         })
     }
 
-    fn list_packs(&self, change: Change) -> Pending<Result<Packs, String>> {
+    fn ask(&self, question: Question) -> Pending<Result<Packs, String>> {
         let mailbox = self.clone();
-        let listed = async move {
+        let answer = async move {
             let client = mailbox.connect().await?;
-            let mut listed = client.list(client.last_packs()).await?;
-            let impact = client
-                .store
-                .read_roster(|roster, now| roster.preview(&change, now))
-                .unwrap_or_default();
-            if !impact.demoted.is_empty() && !client.store.mutated().is(Mutation::RemovalWithoutNotice) {
-                client.request(Action::Notice(impact.demoted), 0).await?;
-                listed = client.list(Some(listed)).await?;
+            match question {
+                Question::Log(operation) => client.merge_logs(operation).await.map(|()| Packs::default()),
+                Question::Headers => {
+                    read_briefly(&client, client.last_packs()).await;
+                    client.list_headers().await
+                }
+                Question::Packs(change) => list_with_notice(&client, &change).await,
             }
-            // Unknown newcomers and the own former key get no notice, and may replace these packs.
-            // Then this device uploads their events again.
-            let reading = pin!(client.read_missing(Some(listed.clone())));
-            Ok(match select(reading, client.store.sleep(READ_TIMEOUT)).await {
-                Either::Left((Ok(read), _)) => read,
-                _ => listed,
-            })
         };
-        Box::pin(listed.map_err(|error: SyncError| error.to_string()))
+        Box::pin(answer.map_err(|error: SyncError| error.to_string()))
     }
+}
 
-    fn merge_logs(&self, operation: Option<OperationId>) -> Pending<Result<(), String>> {
-        let mailbox = self.clone();
-        let merged = async move {
-            let client = mailbox.connect().await?;
-            match client.list(client.last_packs()).await {
-                Ok(_) | Err(SyncError::Denied(_)) => {}
-                Err(error) => return Err(error),
-            }
-            let has_it = client.with_relay_log(|log, roster, _| operation.is_none_or(|id| log.has(&id, roster)))?;
-            has_it.then_some(()).ok_or(SyncError::OperationNotStored)
-        };
-        Box::pin(merged.map_err(|error| error.to_string()))
+async fn list_with_notice(client: &Client, change: &Change) -> Result<Packs, SyncError> {
+    let mut listed = client.list(client.last_packs()).await?;
+    let impact = client
+        .store
+        .read_roster(|roster, now| roster.preview(change, now))
+        .unwrap_or_default();
+    if !impact.demoted.is_empty() && !client.store.mutated().is(Mutation::RemovalWithoutNotice) {
+        client.request(Action::Notice(impact.demoted), 0).await?;
+        listed = client.list(Some(listed)).await?;
+    }
+    Ok(read_briefly(client, Some(listed.clone())).await.unwrap_or(listed))
+}
+
+/// Reads the packs, as far as that is quick. Unknown newcomers and the own former key get no notice,
+/// and may replace them. Then this device uploads their events again.
+async fn read_briefly(client: &Client, listed: Option<Packs>) -> Option<Packs> {
+    match select(pin!(client.read_missing(listed)), client.store.sleep(READ_TIMEOUT)).await {
+        Either::Left((read, _)) => read.ok(),
+        Either::Right(_) => None,
     }
 }

@@ -3,12 +3,16 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::{Either, select};
+use gossipstore_core::membership::LOG_BYTES_MAX;
 
 use super::{HttpClient, HttpError, line::Line};
 use crate::{replica::SharedReplica, transport::address::mailbox_url};
 
 /// The longest answer in bytes: a list with 32 summaries of the greatest length.
 const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+// The longest log fits an answer, and leaves room for the abridged list.
+const _: () = assert!(2 * LOG_BYTES_MAX < RESPONSE_BYTES_MAX);
 
 /// Sends the bytes of requests, and gives up on those that take too long.
 pub(super) struct Route {

@@ -10,7 +10,7 @@ use gossipstore_core::{
 };
 
 use super::{ChangeOptions, LockOutOptions, Members, MembersError};
-use crate::error::StoreError;
+use crate::{error::StoreError, replica::mailboxes::Question};
 
 /// A member of an account, with the power to replace its keys.
 #[derive(Clone, Debug)]
@@ -19,6 +19,9 @@ pub struct ListedMember {
     pub authority: Authority,
     /// Whether a device of the account has seen other members in its store.
     pub is_shared: bool,
+    /// The relays of the account. If the store has some of them, one of those has to confirm a
+    /// lock-out, because a thief can add other relays to a store.
+    pub account_relays: Vec<String>,
 }
 
 impl Members {
@@ -37,7 +40,7 @@ impl Members {
 
     /// Replaces this member's keys, so that all devices without the new ones are signed out.
     /// Returns the rekey when all mailboxes have it, or by the options one of them. Calling it again
-    /// with the same authority completes it.
+    /// with the same authority completes it. An admin also removes the members that have left.
     ///
     /// # Errors
     /// Fails if too few mailboxes answer, if they have lost the other members, if the member is not
@@ -49,27 +52,31 @@ impl Members {
         options: LockOutOptions,
     ) -> Result<Arc<Operation>, MembersError> {
         let authority = &member.authority;
-        let change = Change::LockOut(authority.clone());
+        let ask = |question| self.ask(question, &member.account_relays);
         let is_blind = self.store.mutated().is(Mutation::LockOutWithoutReading);
         if !is_blind {
-            self.ask_for(None).await.require_for(options)?;
+            ask(Question::Log(None)).await.require_for(options)?;
         }
         let access = self.store.update_roster(|roster, now| {
             roster.use_authority(authority, now);
             roster.access()
         })?;
-        let is_member = self.store.read_roster(|roster, _| roster.role().is_some());
-        if matches!(access, Access::Joining | Access::Waiting) && !is_blind {
+        let (log, me) = self
+            .store
+            .read_roster(|roster, _| (Arc::clone(roster.log()), roster.keys().identity()));
+        // One that has left waits, too, if the thief has asked to join in its name.
+        let is_logged = log.member(&me).is_some();
+        if !is_logged && matches!(access, Access::Joining | Access::Waiting) && !is_blind {
             // No log would store the rekey, and the old keys would count once it is accepted.
             return Err(MembersError::NotAccepted);
         }
-        if member.is_shared && self.count() == 1 && !options.skip_silent_relays {
+        if member.is_shared && is_logged && !log.has_had_others() && !options.skip_silent_relays {
             // The owner's new key would undo all invitations that its log lacks.
             return Err(MembersError::MembersLost);
         }
         let mut packs = Vec::new();
-        if is_member && !is_blind {
-            let reading = self.read_mailboxes(&change).await;
+        if is_logged && access != Access::SignedOut && !is_blind {
+            let reading = ask(Question::Headers).await;
             if let Err(error) = reading.require_for(options)
                 && !options.skip_silent_relays
                 && !self.is_overtaken(authority).await
@@ -78,29 +85,32 @@ impl Members {
             }
             packs = reading.valid_packs();
         }
-        self.commit(&change, &packs).await?;
-        self.confirm_rekey(options).await
+        self.commit(&Change::LockOut(authority.clone()), &packs).await?;
+        self.confirm_rekey(&member.account_relays, options).await
     }
 
     /// Returns whether another device has just made the same lock-out. A relay then refuses the
     /// requests that this one has signed with the former key.
     async fn is_overtaken(&self, authority: &Authority) -> bool {
-        self.ask_for(None).await;
+        self.merge_logs().await;
         let generation = self.logged_rekey().map(|rekey| rekey.generation());
         generation == Some(authority.generation)
     }
 
     /// Returns the member's last rekey when enough mailboxes have it.
-    async fn confirm_rekey(&self, options: LockOutOptions) -> Result<Arc<Operation>, MembersError> {
+    async fn confirm_rekey(&self, trusted: &[String], options: LockOutOptions) -> Result<Arc<Operation>, MembersError> {
         while let Some(rekey) = self.logged_rekey() {
-            let confirmed = self.ask_for(Some(rekey.id)).await.require_for(options);
+            let confirmed = self
+                .ask(Question::Log(Some(rekey.id)), trusted)
+                .await
+                .require_for(options);
             // Of two rekeys to one generation, the logs keep only one. That may be another device's.
             let is_replaced = |next: Arc<Operation>| next.id != rekey.id && next.generation() == rekey.generation();
             if confirmed.is_ok() || !self.logged_rekey().is_some_and(is_replaced) {
                 return confirmed.map(|()| rekey);
             }
         }
-        // No log stores the rekey of a former member.
+        // No log stores the rekey of a removed member.
         let rekey = self.store.read_roster(|roster, _| roster.last_rekey().cloned());
         rekey.ok_or(MembersError::NotAccepted)
     }
@@ -132,6 +142,6 @@ impl Members {
     /// # Errors
     /// Fails if one does not answer.
     pub async fn visit(&self) -> Result<(), MembersError> {
-        self.ask_for(None).await.require_all(None)
+        self.merge_logs().await.require_all(None)
     }
 }

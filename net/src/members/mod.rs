@@ -56,7 +56,7 @@ pub struct InviteOptions {
 pub enum MembersError {
     /// The rules do not allow it. Nothing was changed.
     Refused(MemberError),
-    /// Too few mailboxes have answered. Nothing was changed.
+    /// Too few mailboxes have answered, or have taken the change.
     MailboxUnreachable {
         /// Why the first of the others has not.
         reason: String,
@@ -96,18 +96,6 @@ impl Members {
     /// [`NodeEvent::MembersChanged`](crate::NodeEvent::MembersChanged) reports changes.
     pub fn list(&self) -> MemberList {
         self.store.read_roster(MemberList::of)
-    }
-
-    /// Returns the number of members, without those who have left.
-    pub(crate) fn count(&self) -> usize {
-        self.store.read_roster(|roster, _| {
-            roster
-                .log()
-                .members()
-                .iter()
-                .filter(|member| member.role.is_some())
-                .count()
-        })
     }
 
     /// Returns an invitation for [`Options::join`](crate::Options::join): text for the fragment of
@@ -348,7 +336,7 @@ impl fmt::Display for MembersError {
         match self {
             Self::Refused(error) => error.fmt(f),
             Self::MailboxUnreachable { reason, option } => {
-                write!(f, "a mailbox has not answered ({reason}); try again when its relay can be reached")?;
+                write!(f, "a mailbox cannot be used ({reason}); try again when that is mended")?;
                 option.map_or(Ok(()), |option| {
                     write!(f, ", or pass `{option}` and lose the writes and changes of members that only it has")
                 })

@@ -1,23 +1,25 @@
 //! Learns the state of the others before a right is taken away.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use futures::{
-    StreamExt as _,
-    future::{Either, select},
-    stream::FuturesUnordered,
+    TryFutureExt as _,
+    future::{Either, select, select_all},
 };
 use gossipstore_core::{
     mailbox::Packs,
-    membership::{OperationId, PackHash, Role},
+    membership::{PackHash, Role},
     roster::{Change, Impact, MemberError},
 };
 
 use super::{LockOutOptions, Members, MembersError};
 use crate::{
-    replica::{mailboxes::Mailbox, status::Condition},
+    replica::{
+        mailboxes::{Mailbox, Question},
+        status::Condition,
+    },
     status::Status,
-    storage::Pending,
+    transport::address::mailbox_url,
 };
 
 /// How long a change waits for the first mailbox, and then for the others. A slow relay must not
@@ -25,16 +27,22 @@ use crate::{
 const READING_TIMEOUT: Duration = Duration::from_secs(30);
 const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long it waits for the first log: the longest one, at 300 kbit/s. The request to a silent
+/// relay ends much earlier by itself.
+const LOG_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
 /// The names of the options that go on without an answer, as an application spells them.
 const FORCE: Option<&str> = Some("force");
 const SKIP_SILENT_RELAYS: Option<&str> = Some("skipSilentRelays");
 
-/// The result of asking all mailboxes, by default for their lists.
-pub(crate) struct Reading<T = Packs> {
+/// The result of asking all mailboxes.
+pub(crate) struct Reading {
     /// The number of mailboxes.
     count: usize,
     /// The answers of those that have given one.
-    pub(super) lists: Vec<T>,
+    pub(super) lists: Vec<Packs>,
+    /// Whether one of them is trusted; see [`Members::ask`].
+    has_trusted: bool,
     /// Why the first of the others has given none.
     pub(crate) reason: String,
 }
@@ -69,32 +77,43 @@ impl Members {
     /// Returns the lists of the mailboxes that answer, after merging their logs and announcing the
     /// demotions of a change.
     pub(super) async fn read_mailboxes(&self, change: &Change) -> Reading {
-        self.ask(&|mailbox| mailbox.list_packs(change.clone())).await
+        self.ask(Question::Packs(change.clone()), &[]).await
     }
 
-    /// Merges the logs of all mailboxes. One counts as an answer only if it then has the operation.
-    pub(crate) async fn ask_for(&self, operation: Option<OperationId>) -> Reading<()> {
-        let mut reading = self.ask(&|mailbox| mailbox.merge_logs(operation)).await;
-        // Relays that keep no mailboxes must not pass for relays that have all answered.
-        reading.count = reading.count.max(usize::from(!self.store.relays().is_empty()));
-        reading
+    /// Merges the logs of all mailboxes.
+    pub(crate) async fn merge_logs(&self) -> Reading {
+        self.ask(Question::Log(None), &[]).await
     }
 
-    async fn ask<T>(&self, question: &(dyn Fn(&dyn Mailbox) -> Pending<Result<T, String>> + Sync)) -> Reading<T> {
+    /// Asks all mailboxes. If some are at the relays `trusted`, the others count only beside one of
+    /// those: a thief can add a relay of its own, which answers at once and forgets everything.
+    pub(super) async fn ask(&self, question: Question, trusted: &[String]) -> Reading {
         self.store
             .wait_until(&|_: &Status| !self.store.is_awaiting_token(), None)
             .await;
         let mailboxes = self.store.mailboxes();
         // A relay that has failed earlier is tried again.
         let existing = || mailboxes.iter().filter(|mailbox| mailbox.exists());
-        let mut questions: FuturesUnordered<_> = existing().map(|mailbox| question(&**mailbox)).collect();
+        let trusted = Vec::from_iter(trusted.iter().map(|relay| mailbox_url(relay)));
+        let is_named = |mailbox: &Arc<dyn Mailbox>| trusted.iter().any(|url| url == mailbox.url());
+        let trusts_all = !existing().any(is_named);
+        let ask = |mailbox| {
+            let is_trusted = trusts_all || is_named(mailbox);
+            mailbox.ask(question.clone()).map_ok(move |list| (list, is_trusted))
+        };
+        let mut questions = Vec::from_iter(existing().map(ask));
+        let is_for_log = matches!(question, Question::Log(_));
         let mut lists = Vec::new();
+        let mut has_trusted = false;
         let mut failure = None;
-        let mut deadline = self.store.sleep(READING_TIMEOUT);
-        while let Either::Left((Some(answer), _)) = select(questions.next(), &mut deadline).await {
+        let mut deadline = self.store.sleep(if is_for_log { LOG_TIMEOUT } else { READING_TIMEOUT });
+        while !questions.is_empty()
+            && let Either::Left(((answer, _, rest), _)) = select(select_all(questions), &mut deadline).await
+        {
+            questions = rest;
             match answer {
-                Ok(list) => {
-                    if lists.is_empty() {
+                Ok((list, is_trusted)) => {
+                    if is_trusted && !std::mem::replace(&mut has_trusted, true) {
                         deadline = self.store.sleep(STRAGGLER_TIMEOUT);
                     }
                     lists.push(list);
@@ -110,8 +129,10 @@ impl Members {
             "it takes too long"
         };
         Reading {
-            count,
+            // Relays that keep no mailboxes must not pass for relays that all have the log.
+            count: count.max(usize::from(is_for_log && !self.store.relays().is_empty())),
             lists,
+            has_trusted,
             reason: failure.unwrap_or_else(|| silence.into()),
         }
     }
@@ -168,7 +189,7 @@ impl Members {
     }
 }
 
-impl<T> Reading<T> {
+impl Reading {
     /// Fails unless all mailboxes have answered. Without any, it succeeds, as do the next two.
     pub(crate) fn require_all(&self, option: Option<&'static str>) -> Result<(), MembersError> {
         (self.lists.len() >= self.count)
@@ -176,9 +197,9 @@ impl<T> Reading<T> {
             .ok_or_else(|| self.error(option))
     }
 
-    /// Fails unless a mailbox has answered.
+    /// Fails unless a trusted mailbox has answered.
     pub(super) fn require_one(&self, option: Option<&'static str>) -> Result<(), MembersError> {
-        (self.count == 0 || !self.lists.is_empty())
+        (self.count == 0 || self.has_trusted)
             .then_some(())
             .ok_or_else(|| self.error(option))
     }
@@ -198,9 +219,7 @@ impl<T> Reading<T> {
             option,
         }
     }
-}
 
-impl Reading {
     /// Returns the newest packs of each mailbox first: they also keep their parents valid.
     pub(super) fn valid_packs(&self) -> Vec<PackHash> {
         let mut lists: Vec<_> = self.lists.iter().map(Packs::hashes).collect();

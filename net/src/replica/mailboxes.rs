@@ -13,7 +13,7 @@ use gossipstore_core::{
 
 use super::{Phase, SharedReplica, State, events::NodeEvent};
 use crate::{
-    status::{MailboxState, MailboxStatus, RelayState, RelayStatus},
+    status::{MailboxState, MailboxStatus, RelayState, RelayStatus, Status},
     storage::{MaybeSend, MaybeSync, Pending},
 };
 
@@ -30,13 +30,20 @@ pub(crate) trait Mailbox: MaybeSend + MaybeSync {
     /// Returns the bytes that the mailbox has for a part, decrypted but not verified.
     fn read(&self, file: Reference, part: u32) -> Pending<Option<Vec<u8>>>;
 
-    /// Merges the logs, and returns the present list of packs. Fails with the reason.
-    /// It first announces the writers that a change will demote.
-    fn list_packs(&self, change: Change) -> Pending<Result<Packs, String>>;
+    /// Merges the logs, and answers a question. Fails with the reason.
+    fn ask(&self, question: Question) -> Pending<Result<Packs, String>>;
+}
 
-    /// Merges the logs, also if this device is no member. Fails with the reason if the relay does
-    /// not answer, or lacks the operation afterwards.
-    fn merge_logs(&self, operation: Option<OperationId>) -> Pending<Result<(), String>>;
+/// What a change of members has to know of a mailbox.
+#[derive(Clone)]
+pub(crate) enum Question {
+    /// Only its log, also if this device is no member. The answer has no packs. With an operation,
+    /// it fails unless the relay has that afterwards.
+    Log(Option<OperationId>),
+    /// Its valid packs, as far as their headers show.
+    Headers,
+    /// Its packs, after the writers that a change will demote were announced to the relay.
+    Packs(Change),
 }
 
 /// Whether the requests to a mailbox are answered.
@@ -212,6 +219,12 @@ impl SharedReplica {
         }
     }
 
+    /// Returns the status for a caller that waits for the writes of this device, and for those of
+    /// others only up to a vector. Others may go on writing for ever.
+    pub(crate) fn status_up_to(&self, goal: Option<&VersionVector>) -> Status {
+        self.lock().status_up_to(goal)
+    }
+
     /// Returns whether a writer is linked.
     pub(crate) fn has_writers(&self) -> bool {
         let state = self.lock();
@@ -220,11 +233,15 @@ impl SharedReplica {
 }
 
 impl State {
-    pub(super) fn mailbox_status(&self) -> Vec<MailboxStatus> {
-        // A long write is pending before the vector covers it.
-        let is_complete = |stored: &VersionVector| {
-            !self.roster.is_writer() || self.replica.pending() == 0 && stored.dominates(self.replica.vector())
+    /// With `goal`, a mailbox needs the events of other devices only up to that vector.
+    pub(super) fn mailbox_status(&self, goal: Option<&VersionVector>) -> Vec<MailboxStatus> {
+        let has_events = |stored: &VersionVector| match goal {
+            Some(goal) => stored.dominates(goal) && self.has_own_writes(stored),
+            None => stored.dominates(self.replica.vector()),
         };
+        // A long write is pending before the vector covers it.
+        let is_complete =
+            |stored: &VersionVector| !self.roster.is_writer() || self.replica.pending() == 0 && has_events(stored);
         let log = Some(self.roster.log().digest(Names::Included));
         let status = |mailbox: &MailboxReport| {
             let socket = self.relays.status.iter().find(|relay| relay.address == mailbox.relay);
@@ -302,15 +319,15 @@ impl State {
 
     /// Returns whether a reachable mailbox holds all events of this device.
     pub(super) fn has_mailbox_with_own_writes(&self) -> bool {
-        let own = self.replica.store().own_authors();
         let reachable = self.relays.reports_of_reachable();
-        reachable.filter_map(|mailbox| mailbox.stored.as_ref()).any(|stored| {
-            !self
-                .replica
-                .vector()
-                .beyond(stored)
-                .any(|(author, _)| own.contains(&author))
-        })
+        let mut vectors = reachable.filter_map(|mailbox| mailbox.stored.as_ref());
+        vectors.any(|stored| self.has_own_writes(stored))
+    }
+
+    fn has_own_writes(&self, stored: &VersionVector) -> bool {
+        let own = self.replica.store().own_authors();
+        let mut missing = self.replica.vector().beyond(stored);
+        !missing.any(|(author, _)| own.contains(&author))
     }
 
     /// Returns the number of this device's events that no mailbox holds. Until a mailbox has been

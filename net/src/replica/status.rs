@@ -7,6 +7,7 @@ use futures::{
     future::{Either, select},
 };
 use gossipstore_core::{
+    causality::VersionVector,
     id::Peer,
     mutation::Mutation,
     replica::{Event, Rights},
@@ -144,6 +145,11 @@ impl State {
     }
 
     pub(super) fn status(&self) -> Status {
+        self.status_up_to(None)
+    }
+
+    /// See [`Self::mailbox_status`] for `goal`.
+    pub(super) fn status_up_to(&self, goal: Option<&VersionVector>) -> Status {
         let responsive = self
             .links
             .peers()
@@ -152,7 +158,7 @@ impl State {
         let is_disconnected = self.network.settings.is_disconnected;
         let paths = responsive.map(|linked| linked.report.path);
         let relays = self.relay_status();
-        let mailboxes = self.mailbox_status();
+        let mailboxes = self.mailbox_status(goal);
         let network = status::network(is_disconnected, paths, &relays, &mailboxes);
         let files = self.files_status();
         // After a removal, all files on the device count as unsent, also those of others.

@@ -17,6 +17,11 @@ pub struct ListQuery {
     pub abridges: bool,
     /// The length up to which a pack comes with the list, in bytes.
     pub included_bytes_max: u64,
+    /// Whether the answer only names the length of the missing operations, if that is above
+    /// [`UNANNOUNCED_BYTES_MAX`](crate::members::UNANNOUNCED_BYTES_MAX).
+    pub refuses_long_log: bool,
+    /// Whether a member that has left gets the headers, too. Its rekey has to list its packs.
+    pub is_for_rekey: bool,
 }
 
 /// Stands for a pack with its parent: 8 bytes of the BLAKE3 hash of both ids.
@@ -35,15 +40,19 @@ impl ListQuery {
     pub(super) fn write(&self, out: &mut Vec<u8>) {
         out.varint(self.known.len() as u64);
         self.known.iter().for_each(|name| out.put(&name.0));
-        out.byte(self.abridges.into());
+        out.byte(u8::from(self.abridges) | u8::from(self.refuses_long_log) << 1 | u8::from(self.is_for_rekey) << 2);
         out.varint(self.included_bytes_max);
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let known = (0..reader.length("known packs", PACKS_MAX)?).map(|_| reader.array().map(PackName));
+        let known = known.collect::<Result<_, _>>()?;
+        let flags = reader.length("flags", 7)?;
         Ok(Self {
-            known: known.collect::<Result<_, _>>()?,
-            abridges: reader.length("flag", 1)? == 1,
+            known,
+            abridges: flags & 1 != 0,
+            refuses_long_log: flags & 2 != 0,
+            is_for_rekey: flags & 4 != 0,
             included_bytes_max: reader.varint()?,
         })
     }

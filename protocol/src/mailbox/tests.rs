@@ -46,6 +46,8 @@ fn requests_round_trip() {
                 known: vec![PackName::of(id, None)],
                 abridges: true,
                 included_bytes_max: 300,
+                refuses_long_log: true,
+                is_for_rekey: true,
             },
             Some(LogOffer {
                 ids: vec![OperationId([1; 16])],

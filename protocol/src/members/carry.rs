@@ -11,11 +11,11 @@ use super::{
 const PURGED_BYTES_MAX: usize = 4 * 1024;
 
 /// Two trimmed tables fit one sheet, so a removal always fits after a rekey.
-const TRIMMED_BYTES_MAX: usize = 360 * 1024;
+const TRIMMED_BYTES_MAX: usize = 100 * 1024;
 
 /// How many former keys a trimmed table names, and how many former admins.
 const TRIMMED_KEYS_MAX: usize = 128;
-const TRIMMED_TERMS_MAX: usize = 1_024;
+const TRIMMED_TERMS_MAX: usize = 256;
 
 /// No clock shows a later time. A hostile admin chooses one so that nobody can replace its row.
 const PLAUSIBLE_TIME_MAX: u64 = 1 << 40;
@@ -96,6 +96,7 @@ impl Edit<'_> {
             |seat: Seat| log.seats_of(&seat.member).contains(&seat) || log.bugs.has(LogBug::UnseenGrantCarried);
         rows.filter_map(&mut |row| match row.value {
             Value::Door | Value::Revision => None,
+            value if !value.applies_to(log.is_account()) => None,
             // Otherwise an admin could leave a seat behind, and join by it after its removal.
             value if value.role().is_some() && !is_seen(row.seat) => None,
             _ if row.time > PLAUSIBLE_TIME_MAX => Some(Row {

@@ -2,6 +2,9 @@
 //! and the offered operations: it needs no clock, and ignores who offers them.
 //!
 //! Each step depends only on the earlier ones: the owner, the admins, the table, the seats.
+//!
+//! Anybody may offer sheets, and their rows are costly. So a sheet is decoded only after its
+//! signature has been checked, and those of the handovers and the rekey that make its key count.
 
 use alloc::{sync::Arc, vec::Vec};
 
@@ -12,7 +15,8 @@ use super::{
     limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ROOM_BYTES, ROOM_SHEETS, SEATS_MAX},
 };
 
-/// Returns the log of the stored and the offered operations, if all signatures are right.
+/// Returns the log of the stored and the offered operations. The caller checks the signatures of
+/// all but the sheets.
 pub(super) fn evaluate(before: &Log, offered: &[Arc<Operation>]) -> Result<Log, LogError> {
     // The stored operations come first, so that they keep their places.
     let pool = match before.bugs.has(LogBug::OfferedFirst) {
@@ -38,11 +42,13 @@ pub(super) fn evaluate(before: &Log, offered: &[Arc<Operation>]) -> Result<Log, 
     };
     evaluation.log.bugs = before.bugs;
     evaluation.find_owner()?;
-    if evaluation.find_admins() {
+    if evaluation.find_admins()? {
         let seated = evaluation.find_seats();
         evaluation.find_members(&seated);
-        evaluation.find_waiting();
-        evaluation.log.keep_void_sheets(&pool);
+        if !evaluation.log.is_account() {
+            evaluation.find_waiting();
+            evaluation.log.keep_void_sheets(&pool, before)?;
+        }
     }
     Ok(evaluation.log.with_digests())
 }
@@ -64,11 +70,13 @@ impl<'a> Evaluation<'a> {
     fn find_owner(&mut self) -> Result<(), LogError> {
         let mut chain: Vec<Arc<Operation>> = Vec::new();
         let mut owner = self.log.store();
+        let mut handed_sheet = None;
         while chain.len() < HANDOVERS_MAX {
             let previous = chain.last().map(|last| last.id).unwrap_or_default();
             let Some((operation, handover)) = self.next_handover(owner, previous)? else {
                 break;
             };
+            self.before.check_signature(operation)?;
             chain.push(Arc::clone(operation));
             owner = handover.to.member;
             let sheet = self.by_id.first(&handover.sheet).map(|at| &self.pool[at]);
@@ -77,10 +85,11 @@ impl<'a> Evaluation<'a> {
                 && self.root_at(handover.to).is_some()
             {
                 self.log.handovers.clone_from(&chain);
-                self.log.handed_sheet = sheet.cloned();
+                handed_sheet = sheet;
                 self.log.owner = handover.to;
             }
         }
+        self.log.handed_sheet = handed_sheet.map(|sheet| self.before.open_sheet(sheet)).transpose()?;
         for operation in chain
             .iter()
             .take(self.log.handovers.len())
@@ -115,14 +124,17 @@ impl<'a> Evaluation<'a> {
     }
 
     /// Finds the admins, and the table of their sheets. Returns `false` if the owner is unknown.
-    fn find_admins(&mut self) -> bool {
+    fn find_admins(&mut self) -> Result<bool, LogError> {
         self.log.table = self.log.handed_rows();
-        self.appoint(self.log.owner);
+        self.appoint(self.log.owner)?;
         if self.admins.is_empty() {
-            return false;
+            return Ok(false);
         }
         if self.log.has_carried_handover() {
-            self.log.table = self.log.rows_of(self.log.owner());
+            self.log.table = self
+                .log
+                .rows_of(self.log.owner())
+                .filter(&|row| row.value.applies_to(false));
         }
         // Oldest first, so that a surplus appointment displaces nobody.
         let mut appointments: Vec<(u64, Seat)> = Vec::new();
@@ -132,43 +144,58 @@ impl<'a> Evaluation<'a> {
                 insert_sorted(&mut appointments, (row.time, row.seat), APPOINTMENTS_MAX);
             }
         }
-        appointments.into_iter().for_each(|(_, seat)| self.appoint(seat));
+        appointments.into_iter().try_for_each(|(_, seat)| self.appoint(seat))?;
         self.log.invitations = self.log.table.rows().iter().filter_map(Row::invitation).collect();
-        true
+        Ok(true)
     }
 
     /// Makes the member of a seat an admin, and adds its sheets to the table.
-    fn appoint(&mut self, seat: Seat) {
-        let Some(root) = self.root_at(seat) else { return };
+    fn appoint(&mut self, seat: Seat) -> Result<(), LogError> {
+        let is_owner = self.admins.is_empty();
+        let Some(root) = self.root_at(seat) else {
+            return Ok(());
+        };
         self.admin_seats.push(seat);
         if self.admins.iter().any(|admin| admin.identity == seat.member) {
-            return;
+            return Ok(());
         }
         let admin = self.new_member(root, Role::Admin);
-        let mut room = Vec::new();
-        for sheet in self
-            .by(&seat.member)
-            .filter(|sheet| self.counts(sheet, &admin))
-            .take(CANDIDATES_MAX)
-        {
-            room.retain(|_| !self.log.bugs.has(LogBug::NewestSheetWins));
-            add_to_room(&mut room, sheet);
+        if let Some(rekey) = &admin.rekey {
+            self.before.check_signature(rekey)?;
+            self.log.keep(rekey);
         }
-        admin.rekey.iter().for_each(|rekey| self.log.keep(rekey));
-        let is_owner = self.admins.is_empty();
-        let counts = |row: &Row| is_owner || !row.value.needs_owner();
-        for sheet in room {
+        let is_account = root.is_account && seat.member == self.log.store();
+        let counts = |row: &Row| row.value.applies_to(is_account) && (is_owner || !row.value.needs_owner());
+        for sheet in self.room_of(&admin)? {
             self.log.table.merge(&sheet.table().filter(&counts));
             self.log.keep(&sheet);
             self.log.sheets.push(sheet);
         }
         self.admins.push(admin);
+        Ok(())
     }
 
-    /// Returns whether an operation is a sheet by the present key and the present term of an admin.
-    fn counts(&self, sheet: &Operation, admin: &Member) -> bool {
-        let is_present_key = sheet.signer == admin.keys.signing || self.log.bugs.has(LogBug::OldKeyCounts);
-        sheet.is_sheet() && is_present_key && self.log.is_of_present_term(sheet)
+    /// Returns the sheets by the present key and the present term of an admin that fit its room.
+    fn room_of(&self, admin: &Member) -> Result<Vec<Arc<Operation>>, LogError> {
+        let bugs = self.log.bugs;
+        let is_present_key = |sheet: &Operation| sheet.signer == admin.keys.signing || bugs.has(LogBug::OldKeyCounts);
+        let mut room = Vec::new();
+        let mut candidates = 0;
+        for sheet in self
+            .by(&admin.identity)
+            .filter(|sheet| sheet.is_sheet() && is_present_key(sheet))
+        {
+            let sheet = self.before.open_sheet(sheet)?;
+            if self.log.is_of_present_term(&sheet) {
+                room.retain(|_| !bugs.has(LogBug::NewestSheetWins));
+                add_to_room(&mut room, &sheet);
+                candidates += 1;
+            }
+            if candidates == CANDIDATES_MAX {
+                break;
+            }
+        }
+        Ok(room)
     }
 
     /// Returns the joins that get a seat, with its role.

@@ -32,6 +32,9 @@ pub struct RootKeys {
     pub identity: PublicKey,
     /// Its keys of generation 0.
     pub first: PublicKeys,
+    /// Whether it owns the store of an account. That is part of the identity, and so of the store's
+    /// id: no holder of a key can change it.
+    pub is_account: bool,
 }
 
 /// A signature.
@@ -105,8 +108,12 @@ impl PublicKeys {
 impl RootKeys {
     /// Returns the identity of the member.
     pub fn id(&self) -> Identity {
+        let context = match self.is_account {
+            true => "gossipstore 1 account identity",
+            false => "gossipstore 1 identity",
+        };
         OperationId::hash(
-            "gossipstore 1 identity",
+            context,
             &[&self.identity.0, &self.first.signing.0, &self.first.encryption.0],
         )
     }

@@ -8,35 +8,37 @@ pub const NAME_BYTES_MAX: usize = 128;
 /// The number of members at which doors let nobody in.
 pub const MEMBERS_MAX: usize = 1_000;
 
-/// The most joins of others than admins. Two doors may each have filled the last places.
-pub(super) const SEATS_MAX: usize = 2 * MEMBERS_MAX;
+/// The most joins of others than admins. Two doors may each have filled the last places, and a
+/// member may have joined twice.
+pub(super) const SEATS_MAX: usize = MEMBERS_MAX + MEMBERS_MAX / 4;
 
 /// The most waiting joins that are stored. Anybody who once had an invitation can make some.
 pub const WAITING_MAX: usize = 64;
 
 /// How many admins the owner can appoint.
-pub const ADMINS_MAX: usize = 16;
+pub const ADMINS_MAX: usize = 8;
 
 /// The most appointments that count. Two devices of the owner may each have made the last ones.
-pub(super) const APPOINTMENTS_MAX: usize = ADMINS_MAX + 4;
+pub(super) const APPOINTMENTS_MAX: usize = ADMINS_MAX + 2;
 
 /// The most handovers. All stay, because each proves the next.
 pub const HANDOVERS_MAX: usize = 256;
 
 /// The longest table of a sheet, in bytes. It fits one request to a mailbox.
-pub const SHEET_BYTES_MAX: usize = 768 * KIB;
+pub const SHEET_BYTES_MAX: usize = 256 * KIB;
 
 /// Calls that give a right fail above this length, so that the removal of all members still fits.
-pub(super) const GRANT_BYTES_MAX: usize = 640 * KIB;
+pub(super) const GRANT_BYTES_MAX: usize = 208 * KIB;
 
 /// Above this length, a sheet forgets former members when it takes the rows of an ended key.
-pub const UNTRIMMED_BYTES_MAX: usize = 384 * KIB;
+pub const UNTRIMMED_BYTES_MAX: usize = 128 * KIB;
 
-/// The most bytes of notes in a sheet, so that a trimmed sheet has room for all.
-pub(super) const NOTES_BYTES_MAX: usize = 256 * KIB;
+/// The most bytes of notes in the sheet of an account: about 400 entries.
+pub(super) const NOTES_BYTES_MAX: usize = 192 * KIB;
 
-/// The room for the concurrent sheets of one admin's devices, and that for all void sheets.
-pub(super) const ROOM_BYTES: usize = 1600 * KIB;
+/// The room for the concurrent sheets of one admin's devices, and that for all void sheets. It
+/// takes two of the longest, with their lists of packs.
+pub(super) const ROOM_BYTES: usize = 560 * KIB;
 pub(super) const ROOM_SHEETS: usize = 16;
 
 /// The most sheets that compete for one room in a merge. That bounds the comparisons.
@@ -51,8 +53,15 @@ pub const REKEY_PACKS_MAX: usize = 64;
 /// The most bytes of operations in one request to a mailbox.
 pub const OFFER_BYTES_MAX: usize = 900 * KIB;
 
-/// No log is longer. It takes 21 hostile admins to come near this.
-pub const LOG_BYTES_MAX: usize = (APPOINTMENTS_MAX + 3) * ROOM_BYTES + SEATS_MAX * 3 * KIB;
+/// No log is longer: 10 MB. It takes a hostile owner to come near this.
+///
+/// The admins, the owner and the void sheets have a room each. One more covers the handovers with
+/// their sheet, and the joins that wait. A seat has at most a join, a rekey, a name and a leave.
+pub const LOG_BYTES_MAX: usize = (APPOINTMENTS_MAX + 3) * ROOM_BYTES + SEATS_MAX * 2 * KIB;
+
+/// A relay announces operations above this length before it sends them, so that a device on a slow
+/// line can allow for their time.
+pub const UNANNOUNCED_BYTES_MAX: usize = 256 * KIB;
 
 /// No log has more operations: four for each seat, and those of admins.
 pub const OPERATIONS_MAX: usize = 5 * SEATS_MAX;

@@ -4,7 +4,7 @@ use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
 
 use super::{
-    Column, Credential, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role, Seat, Table,
+    Column, Credential, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role, Row, Seat, Table,
     Value, bug::Bugs, evaluation::evaluate, groups::Groups, read_operations, row::note_id,
 };
 use crate::bytes::{DecodeError, Writer as _};
@@ -103,13 +103,17 @@ impl Log {
     /// # Errors
     /// If the bytes are malformed.
     pub fn decode(store: Identity, bytes: &[u8]) -> Result<Self, DecodeError> {
-        evaluate(&Self::new(store), &read_operations(bytes)?).map_err(|_| DecodeError::OutOfRange("handovers"))
+        let mut stored = Self::new(store);
+        read_operations(bytes)?
+            .iter()
+            .for_each(|operation| stored.keep(operation));
+        evaluate(&stored, &[]).map_err(|_| DecodeError::OutOfRange("handovers"))
     }
 
     /// Returns the log with the offered operations, or `None` if they change nothing.
     ///
     /// # Errors
-    /// If a signature is wrong, or the offer names another owner.
+    /// If a signature is wrong, a sheet is malformed, or the offer names another owner.
     pub fn merge(&self, offered: &[Arc<Operation>]) -> Result<Option<Self>, LogError> {
         if offered.iter().all(|operation| self.contains(&operation.id)) {
             return Ok(None);
@@ -118,18 +122,27 @@ impl Log {
         if merged.digests == self.digests {
             return Ok(None);
         }
-        // Only now, so that operations which nobody would store cost no verification.
-        let is_signed = |operation: &Arc<Operation>| {
-            let stored = self
-                .index
-                .first(&operation.id)
-                .or(self.index.first(&waiting_id(operation)));
-            stored.is_some_and(|at| Arc::ptr_eq(&self.operations[at], operation))
-                || self.bugs.has(LogBug::SignatureUnchecked)
-                || operation.verify(self.store)
-        };
-        let is_valid = merged.operations.iter().all(is_signed);
-        is_valid.then_some(Some(merged)).ok_or(LogError::Signature)
+        // `evaluate` has checked the sheets. The others follow only now, so that operations which
+        // nobody would store cost no verification.
+        let mut others = merged.operations.iter().filter(|operation| !operation.is_sheet());
+        others.try_for_each(|operation| self.check_signature(operation))?;
+        Ok(Some(merged))
+    }
+
+    /// Fails unless an operation is stored here, or has the right signatures.
+    pub(super) fn check_signature(&self, operation: &Arc<Operation>) -> Result<(), LogError> {
+        let stored = self.index.first(&operation.id);
+        let stored = stored.or_else(|| self.index.first(&waiting_id(operation)));
+        let is_signed = stored.is_some_and(|at| Arc::ptr_eq(&self.operations[at], operation))
+            || self.bugs.has(LogBug::SignatureUnchecked)
+            || operation.verify(self.store);
+        is_signed.then_some(()).ok_or(LogError::Signature)
+    }
+
+    /// Checks the signature of a sheet, and then decodes its rows. The caller has checked its signer.
+    pub(super) fn open_sheet(&self, sheet: &Arc<Operation>) -> Result<Arc<Operation>, LogError> {
+        self.check_signature(sheet)?;
+        sheet.with_rows().map_err(|_| LogError::Malformed)
     }
 
     /// Encodes all operations, except those in `known`. They stay in their order.
@@ -245,6 +258,17 @@ impl Log {
     /// Returns the identity of the present owner.
     pub fn owner(&self) -> Identity {
         self.owner.member
+    }
+
+    /// Returns whether this is the store of an account, which has no other member than its owner.
+    pub fn is_account(&self) -> bool {
+        self.member(&self.store).is_some_and(|owner| owner.root.is_account)
+    }
+
+    /// Returns whether anybody but the owner is a member, or has been one.
+    pub fn has_had_others(&self) -> bool {
+        let names_seat = |row: &Row| row.value == Value::Banned || row.value.column() == Column::Role;
+        self.members.len() > 1 || self.table.rows().iter().any(names_seat)
     }
 
     /// Returns the handovers that lead to the present owner.
@@ -420,7 +444,7 @@ impl Log {
         let rows = |sheet: &Arc<Operation>| {
             sheet
                 .table()
-                .filter(&|row| !matches!(row.value, Value::Open | Value::Door))
+                .filter(&|row| !matches!(row.value, Value::Open | Value::Door | Value::Note))
         };
         let counting = self.handed_sheet.as_ref().filter(|_| !self.has_carried_handover());
         counting.map(rows).unwrap_or_default()

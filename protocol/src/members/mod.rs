@@ -35,7 +35,8 @@ pub use limits::*;
 pub use log::{Log, LogDigest, LogError, Names, RevocationDigest};
 pub use member::{Member, Role, Seat};
 pub use operation::{
-    Body, Draft, Handover, Identity, Join, Operation, OperationId, PackHash, Rekey, read_ids, read_operations,
+    Body, Draft, Handover, Identity, Join, Operation, OperationId, PackHash, Rekey, read_ids, read_offer,
+    read_operations,
 };
 pub use row::{Column, Row, Value};
 pub use table::Table;

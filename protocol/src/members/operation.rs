@@ -120,6 +120,14 @@ pub struct Operation {
     bytes: Vec<u8>,
     /// The number of bytes before the first signature.
     signed_length: usize,
+    rows: Rows,
+}
+
+/// Whether [`Operation::draft`] has the rows of a sheet. Decoded rows take twelve times the memory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Rows {
+    Decoded,
+    Encoded,
 }
 
 impl Draft {
@@ -144,6 +152,7 @@ impl Draft {
             cosignatures: Vec::new(),
             bytes,
             signed_length,
+            rows: Rows::Decoded,
         })
     }
 }
@@ -198,22 +207,34 @@ impl Body {
         }
     }
 
-    fn read(reader: &mut Reader<'_>, kind: u8, signer: Credential) -> Result<Self, DecodeError> {
+    fn read(reader: &mut Reader<'_>, kind: u8, signer: Credential, rows: Rows) -> Result<Self, DecodeError> {
         Ok(match kind {
-            JOIN => Self::Join(Join {
-                root: RootKeys {
+            JOIN => {
+                let mut root = RootKeys {
                     identity: PublicKey(reader.array()?),
                     first: PublicKeys {
                         signing: signer.key,
                         encryption: EncryptionKey(reader.array()?),
                     },
-                },
-                inviter: OperationId(reader.array()?),
-                invitation: OperationId(reader.array()?),
-            }),
+                    is_account: false,
+                };
+                let inviter = OperationId(reader.array()?);
+                let invitation = OperationId(reader.array()?);
+                // Only a first owner can be an account. `fits_its_ids` checks this guess.
+                root.is_account = invitation == OperationId::default() && root.id() != signer.identity;
+                Self::Join(Join {
+                    root,
+                    inviter,
+                    invitation,
+                })
+            }
             SHEET => {
                 let length = reader.length("sheet", SHEET_BYTES_MAX)?;
-                let table = Table::decode(reader.take(length)?, signer.identity)?;
+                let bytes = reader.take(length)?;
+                let table = match rows {
+                    Rows::Decoded => Table::decode(bytes, signer.identity)?,
+                    Rows::Encoded => Table::default(),
+                };
                 Self::Sheet(table, read_hashes(reader, SHEET_PACKS_MAX)?.into())
             }
             REKEY => Self::Rekey(Rekey {
@@ -351,7 +372,15 @@ impl Operation {
         }
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+    /// Returns the same operation with its rows.
+    pub(super) fn with_rows(self: &Arc<Self>) -> Result<Arc<Self>, DecodeError> {
+        match self.rows {
+            Rows::Decoded => Ok(Arc::clone(self)),
+            Rows::Encoded => Self::read(&mut Reader::new(&self.bytes), Rows::Decoded).map(Arc::new),
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>, rows: Rows) -> Result<Self, DecodeError> {
         let start = reader.clone().rest();
         let consumed = |reader: &Reader<'_>| &start[..start.len() - reader.clone().rest().len()];
         let kind = reader.byte()?;
@@ -359,7 +388,7 @@ impl Operation {
             identity: OperationId(reader.array()?),
             key: PublicKey(reader.array()?),
         };
-        let body = Body::read(reader, kind, signer)?;
+        let body = Body::read(reader, kind, signer, rows)?;
         let signed = consumed(reader);
         reader.take(size_of::<Signature>())?;
         let mut cosignatures = Vec::new();
@@ -375,6 +404,7 @@ impl Operation {
             cosignatures,
             bytes: consumed(reader).into(),
             signed_length: signed.len(),
+            rows: if kind == SHEET { rows } else { Rows::Decoded },
         };
         operation
             .fits_its_ids()
@@ -400,6 +430,7 @@ impl Operation {
                 RootKeys {
                     identity: self.signer,
                     first,
+                    is_account: false,
                 }
                 .id()
                     == self.draft.member
@@ -447,10 +478,23 @@ impl fmt::Debug for OperationId {
 /// # Errors
 /// If one is malformed, or they are more than [`OPERATIONS_MAX`].
 pub fn read_operations(bytes: &[u8]) -> Result<Vec<Arc<Operation>>, DecodeError> {
+    read_all(bytes, Rows::Decoded)
+}
+
+/// Like [`read_operations`], for the bytes of a peer or a relay. It skips the rows of sheets:
+/// [`Log::merge`](super::Log::merge) decodes them after it has checked signer and signature.
+///
+/// # Errors
+/// As [`read_operations`].
+pub fn read_offer(bytes: &[u8]) -> Result<Vec<Arc<Operation>>, DecodeError> {
+    read_all(bytes, Rows::Encoded)
+}
+
+fn read_all(bytes: &[u8], rows: Rows) -> Result<Vec<Arc<Operation>>, DecodeError> {
     let mut reader = Reader::new(bytes);
     let mut operations = Vec::new();
     while !reader.is_empty() && operations.len() < OPERATIONS_MAX {
-        operations.push(Arc::new(Operation::read(&mut reader)?));
+        operations.push(Arc::new(Operation::read(&mut reader, rows)?));
     }
     reader.finish().map(|()| operations)
 }

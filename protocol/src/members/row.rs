@@ -28,7 +28,7 @@ pub enum Column {
     Admin,
     /// A key that an admin has or had.
     Key,
-    /// Bytes for an account. They count only from the owner.
+    /// Bytes for an account. They count only in its own store.
     Note,
     /// Orders the lists of packs of one signer.
     Revision,
@@ -117,6 +117,15 @@ impl Value {
             Self::Writer => Some(Role::Writer),
             Self::Admin => Some(Role::Admin),
             _ => None,
+        }
+    }
+
+    /// Returns whether it has any effect in the store of an account, or in any other store. An
+    /// account has notes, and no row that gives a right.
+    pub(super) fn applies_to(self, is_account: bool) -> bool {
+        match self.column() {
+            Column::Key | Column::Revision => true,
+            column => is_account == (column == Column::Note),
         }
     }
 

@@ -6,7 +6,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Column, Edit, Log, LogBug, Member, Operation, Role, Row, Seat, Table, Value,
+    Column, Edit, Log, LogBug, LogError, Member, Operation, Role, Row, Seat, Table, Value,
     evaluation::{add_to_room, insert_sorted},
     groups::Groups,
     limits::CANDIDATES_MAX,
@@ -27,7 +27,7 @@ impl Log {
     }
 
     /// Stores the void sheets that may have a lost decision.
-    pub(super) fn keep_void_sheets(&mut self, pool: &[Arc<Operation>]) {
+    pub(super) fn keep_void_sheets(&mut self, pool: &[Arc<Operation>], before: &Log) -> Result<(), LogError> {
         let mut rekeys = Groups::default();
         for (at, rekey) in pool
             .iter()
@@ -46,24 +46,19 @@ impl Log {
         let mut room: Vec<Arc<Operation>> = Vec::new();
         // The second round finds the admins whose appointments are in the void sheets of the first.
         for is_second in [false, true] {
-            let is_void = |sheet: &Operation| {
-                let signer = self.member(&sheet.draft.member);
-                let counts = self.is_of_present_term(sheet)
-                    && signer
-                        .is_some_and(|signer| signer.granted == Role::Admin && signer.keys.signing == sheet.signer);
-                let is_named = || match state_in(&self.table, sheet) {
-                    Some(state) => !is_second && state == Value::Key,
-                    None => room.iter().any(|other| state_in(other.table(), sheet).is_some()),
-                };
-                sheet.is_sheet() && !counts && !self.contains(&sheet.id) && is_named()
+            let is_named = |sheet: &Operation| match state_in(&self.table, sheet) {
+                Some(state) => !is_second && state == Value::Key,
+                None => room.iter().any(|other| state_in(other.table(), sheet).is_some()),
             };
+            let mut void = Vec::new();
+            for sheet in pool {
+                if void.len() < CANDIDATES_MAX && sheet.is_sheet() && !self.contains(&sheet.id) && is_named(sheet) {
+                    rekey_of(sheet).map_or(Ok(()), |rekey| before.check_signature(rekey))?;
+                    void.extend(Some(before.open_sheet(sheet)?).filter(|sheet| !self.counts(sheet)));
+                }
+            }
             let mut candidates = Vec::new();
-            for (at, sheet) in pool
-                .iter()
-                .enumerate()
-                .filter(|(_, sheet)| is_void(sheet))
-                .take(CANDIDATES_MAX)
-            {
+            for (at, sheet) in void.iter().enumerate() {
                 if sheet.table().rows().iter().any(|row| self.is_lost(row)) && !self.bugs.has(LogBug::VoidSheetDropped)
                 {
                     // Admins can mute only the keys that they are told of, so those come first.
@@ -80,7 +75,7 @@ impl Log {
             }
             candidates
                 .iter()
-                .for_each(|(.., at)| add_to_room(&mut room, &pool[*at]));
+                .for_each(|(.., at)| add_to_room(&mut room, &void[*at]));
         }
         for sheet in &room {
             let proof =
@@ -90,6 +85,14 @@ impl Log {
                 self.void.push(Arc::clone(operation));
             }
         }
+        Ok(())
+    }
+
+    /// Returns whether a sheet is by the present key and the present term of an admin.
+    fn counts(&self, sheet: &Operation) -> bool {
+        let signer = self.member(&sheet.draft.member);
+        signer.is_some_and(|signer| signer.granted == Role::Admin && signer.keys.signing == sheet.signer)
+            && self.is_of_present_term(sheet)
     }
 
     /// Returns whether a void row may matter. It does not look at the members: a log that had

@@ -5,7 +5,7 @@ use std::{ops::Range, sync::Arc, time::Instant};
 use gossipstore_relay_protocol::{
     list::{ListHead, LogOffer},
     mailbox::{Action, FileId, ListQuery, PackId, Request, RequestSignature},
-    members::{Log, LogError, Names, Operation, PublicKey, Role, read_operations},
+    members::{Log, LogError, Names, Operation, PublicKey, Role, UNANNOUNCED_BYTES_MAX, read_offer},
 };
 
 use super::{
@@ -246,7 +246,11 @@ impl Visit<'_> {
         if is_member {
             mailbox.record_visit();
         }
-        let operations = offer.map(|offer| log.encode(&offer.ids, Names::visible_to(is_member)));
+        let mut operations = offer.map(|offer| log.encode(&offer.ids, Names::visible_to(is_member)));
+        let withheld = operations
+            .as_mut()
+            .filter(|operations| query.refuses_long_log && operations.len() > UNANNOUNCED_BYTES_MAX);
+        let withheld_bytes = withheld.map_or(0, |operations| std::mem::take(operations).len());
         let head = ListHead {
             has_files: is_member && mailbox.files_size() > 0,
             under_notice: if is_member {
@@ -255,6 +259,7 @@ impl Visit<'_> {
                 Vec::new()
             },
             lacks_room,
+            withheld_bytes,
             time: self.now,
             log: log.digest(Names::visible_to(is_member)),
             is_denied: !is_member,
@@ -263,7 +268,8 @@ impl Visit<'_> {
                 operations,
             }),
         };
-        let packs = if is_member {
+        let asks_for_headers = query.is_for_rekey && query.included_bytes_max == 0;
+        let packs = if is_member || asks_for_headers && log.is_by_leaver(self.request, self.signature, self.now) {
             mailbox.index().packs.clone()
         } else {
             Vec::new()
@@ -279,7 +285,7 @@ impl Visit<'_> {
     /// Merges and stores offered operations. Returns whether there was room for all. If not, the
     /// request is still answered, so that members can read.
     fn take_offer(&self, mailbox: &mut Mailbox, log: &mut Arc<Log>, offered: &[u8]) -> Result<bool, Refusal> {
-        let mut offered = read_operations(offered).map_err(Refusal::MalformedLog)?;
+        let mut offered = read_offer(offered).map_err(Refusal::MalformedLog)?;
         for is_complete in [true, false] {
             let Some(merged) = self.merge(log, &offered)?.map(Arc::new) else {
                 return Ok(is_complete);

@@ -58,7 +58,9 @@ async function answersTo(thief: AccountTab, action: number, work: () => Promise<
 }
 
 async function signOutOthers(tab: AccountTab, phrase: string): Promise<void> {
-  expect(await tab.page.evaluate((phrase) => window.account.signOutOthers({ phrase }), phrase)).toEqual({ failed: [] });
+  expect(await tab.page.evaluate((phrase) => window.account.signOutOthers({ phrase }), phrase)).toMatchObject({
+    failed: [],
+  });
 }
 
 test('a stolen profile with a modified client can neither write, nor invite, nor read anything new', async ({

@@ -15,7 +15,7 @@ use wasm_bindgen::prelude::*;
 
 use super::{WasmStore, members::id_of};
 use crate::{
-    convert::{self, Bytes},
+    convert::{self, Bytes, InputBytes},
     error::Failure,
     invitation::{membership_of, secret_of},
     promise::promise,
@@ -27,28 +27,28 @@ use crate::{
 #[serde(rename_all = "camelCase")]
 enum AccountCall {
     /// The root, and whether the account need not exist. Replies with a membership.
-    Find(#[tsify(type = "Uint8Array")] Vec<u8>, bool),
+    Find(InputBytes, bool),
     /// The root, which is empty after a link, and whether the account need not exist.
-    SignInFirst(#[tsify(type = "Uint8Array")] Vec<u8>, bool),
-    SignIn(#[tsify(type = "Uint8Array")] Vec<u8>),
-    CatchUp(#[tsify(type = "Uint8Array")] Vec<u8>),
+    SignInFirst(InputBytes, bool),
+    SignIn(InputBytes),
+    CatchUp(InputBytes),
     /// Replies with [`AccountList`].
     List,
     /// The name, the relays, and an invitation or the reply to `Member`. Replies with the slot.
     Add(String, Vec<String>, Option<String>, Option<(String, String)>),
     /// A slot, and the fields of a `Sighting`.
-    Record(String, Vec<String>, bool, bool),
+    Record(String, Vec<String>, bool),
     /// The root, and whether to resume the last lock-out.
-    BeginLockOut(#[tsify(type = "Uint8Array")] Vec<u8>, bool, bool),
+    BeginLockOut(InputBytes, bool, bool),
     /// The root and a slot. Replies with the authority, and whether the store is shared.
-    Authority(#[tsify(type = "Uint8Array")] Vec<u8>, String),
+    Authority(InputBytes, String),
     /// The slot, and the reply to `LockOut`.
-    OnLockedOut(String, #[tsify(type = "Uint8Array")] Vec<u8>),
+    OnLockedOut(String, InputBytes),
     /// Replies with the membership and its generation.
     Member,
     UseKeys(String),
-    /// The reply to `Authority`. Replies with the rekey.
-    LockOut(String, bool, bool),
+    /// The reply to `Authority`, and the account's relays. Replies with the rekey.
+    LockOut(String, bool, Vec<String>, bool),
     /// The authority, the next owner, and whether to force it.
     HandOver(String, String, bool),
     Visit,
@@ -124,25 +124,21 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
     let (account, members) = (handle.account(), handle.members());
     match call {
         AccountCall::Find(root, creates) => {
-            return Ok(account.find(&Root::new(&root), creates).await?.to_text().into());
+            return Ok(account.find(&root_of(&root), creates).await?.to_text().into());
         }
-        AccountCall::SignIn(root) => account.sign_in(&Root::new(&root)).await?,
+        AccountCall::SignIn(root) => account.sign_in(&root_of(&root)).await?,
         AccountCall::SignInFirst(bytes, creates) => {
-            let root = &Root::new(&bytes);
+            let root = &root_of(&bytes);
             let proof = match creates {
-                _ if bytes.is_empty() => FirstSignIn::Link,
+                _ if bytes.0.is_empty() => FirstSignIn::Link,
                 true => FirstSignIn::Create(root),
                 false => FirstSignIn::Root(root),
             };
             account.sign_in_first(proof).await?;
         }
-        AccountCall::CatchUp(root) => account.catch_up(&Root::new(&root)).await?,
-        AccountCall::Record(slot, new_relays, is_shared, was_shared) => {
-            let sighting = Sighting {
-                new_relays,
-                is_shared,
-                was_shared,
-            };
+        AccountCall::CatchUp(root) => account.catch_up(&root_of(&root)).await?,
+        AccountCall::Record(slot, new_relays, is_shared) => {
+            let sighting = Sighting { new_relays, is_shared };
             account.record(slot_of(&slot)?, sighting).await?;
         }
         AccountCall::List => {
@@ -163,14 +159,14 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
         }
         AccountCall::BeginLockOut(root, resumes, skip_silent_relays) => {
             let options = LockOutOptions { skip_silent_relays };
-            account.lock_out(&Root::new(&root), resumes, options).await?;
+            account.lock_out(&root_of(&root), resumes, options).await?;
         }
         AccountCall::Authority(root, slot) => {
-            let member = account.member(&Root::new(&root), slot_of(&slot)?).await?;
+            let member = account.member(&root_of(&root), slot_of(&slot)?).await?;
             return Ok(Array::of2(&member.authority.to_text().into(), &member.is_shared.into()).into());
         }
         AccountCall::OnLockedOut(slot, rekey) => {
-            for rekey in read_operations(&rekey).map_err(Failure::internal)? {
+            for rekey in read_operations(&rekey.0).map_err(Failure::internal)? {
                 account.on_locked_out(slot_of(&slot)?, &rekey).await?;
             }
         }
@@ -178,9 +174,13 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             return convert::to_js(&[handle.membership().to_text(), format!("{:x}", handle.generation())]);
         }
         AccountCall::UseKeys(text) => members.use_keys(&membership_of(&text)?)?,
-        AccountCall::LockOut(authority, is_shared, skip_silent_relays) => {
+        AccountCall::LockOut(authority, is_shared, account_relays, skip_silent_relays) => {
             let authority = authority_of(&authority)?;
-            let member = ListedMember { authority, is_shared };
+            let member = ListedMember {
+                authority,
+                is_shared,
+                account_relays,
+            };
             let rekey = members.lock_out(&member, LockOutOptions { skip_silent_relays }).await?;
             return convert::to_js(&Bytes(rekey.bytes().into()));
         }
@@ -206,6 +206,10 @@ fn entry_of(store: AccountStore) -> AccountEntry {
         first_relays: store.membership.relays,
         has_moved: store.has_moved,
     }
+}
+
+fn root_of(bytes: &InputBytes) -> Root {
+    Root::new(&bytes.0)
 }
 
 fn authority_of(text: &str) -> Result<Authority, Failure> {

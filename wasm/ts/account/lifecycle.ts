@@ -166,7 +166,7 @@ export class Lifecycle {
     if (this.#state.name === 'signed-out') return;
     if (this.#state.name === 'closed') throw core.toError(FAILURES.closed);
     // First with the stores open, so that the usual refusal disturbs nobody.
-    if (uploads) await uploadAll(this.open, progress);
+    if (uploads) await Promise.all([uploadAll(this.open, progress), this.open.visits.complete()]);
     await this.#stopResuming();
     const { tabs } = this;
     await this.#inTurn(async () => {
@@ -203,6 +203,7 @@ export class Lifecycle {
   }
 
   async close(): Promise<void> {
+    await this.#session?.visits.complete();
     const stores = this.#session?.replicas.stores ?? [];
     await this.#inTurn(async () => this.status === 'closed' || this.#end('closed'));
     // They are closed by now, so this only reports their failures.

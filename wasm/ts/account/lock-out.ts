@@ -15,16 +15,27 @@ export interface SignOutOthersOptions extends Credentials, ProgressOptions {
   resume?: boolean | undefined;
   /**
    * Whether one mailbox is enough for a store, because its other relays are gone or have lost it.
-   * Writes and changes of members that only those had are lost.
+   * Writes and changes of members that only those had are lost. If such a relay comes back, the
+   * old keys work there until a member with the news visits it.
    */
   skipSilentRelays?: boolean | undefined;
 }
 
-/** The outcome of `account.signOutOthers` for the stores of the account. */
+/** The outcome of `account.signOutOthers`, for the stores that this call has worked on. */
 export interface SignOutOthersResult {
   /** The stores that other devices can still use. They stay `exposed`. */
   readonly failed: StoreFailures;
+  /**
+   * The stores with other members, or with newcomers that wait. A thief may have let one of them
+   * in, and that one has keys of its own. Let the person check them.
+   */
+  readonly shared: readonly { readonly id: string; readonly name: string }[];
+  /** The stores that the person has left. A thief may have done that. An admin can invite again. */
+  readonly left: readonly { readonly id: string; readonly name: string }[];
 }
+
+/** How long the call waits for the upload of the list. A thief may have filled its mailbox. */
+const UPLOAD_TIMEOUT_MS = 15_000;
 
 export async function lockOut(
   session: Session,
@@ -34,22 +45,34 @@ export async function lockOut(
   // Rekey the account first, so that a thief cannot read new entries.
   await session.call({ beginLockOut: [root, resume, skipSilentRelays] });
   await session.refresh();
+  const { relays } = session;
+  const shared = new Set<Listed>();
+  const left = new Set<Listed>();
   const secure = async (entry: Listed) => {
     const member = await session.call({ authority: [root, entry.slot] });
     // Include the store's former relays, because the thief can still use them.
     const opening = session.openEntry(entry, { relays: entry.relays });
-    const rekey = await withStore(opening, (store) => call(store, { lockOut: [...member, skipSilentRelays] }));
+    const rekey = await withStore(opening, async (store) => {
+      const rekey = await call(store, { lockOut: [...member, relays, skipSilentRelays] });
+      const { members, me } = store;
+      const everybody = [...members.current, ...members.left, ...members.waiting];
+      if (members.left.some(({ id }) => id === me)) left.add(entry);
+      else if (members.current.some(({ id }) => id === me) && everybody.length > 1) shared.add(entry);
+      return rekey;
+    });
     await session.call({ onLockedOut: [entry.slot, rekey] });
   };
   // A thief may have added many entries whose relays never answer. They must not delay the others.
-  const { relays } = session;
   const isForeign = (entry: Listed) => Number(!entry.relays.every((relay) => relays.includes(relay)));
   const exposed = session.entries.filter(({ isExposed }) => isExposed).sort((a, b) => isForeign(a) - isForeign(b));
   const errors = await forEach(exposed, progress, secure);
   // Without this upload, other devices only show more stores as exposed than there are.
-  await whyNotInMailbox(session.store, progress.signal);
+  const upload = unlessAborted(whyNotInMailbox(session.store, progress.signal), AbortSignal.timeout(UPLOAD_TIMEOUT_MS));
+  await upload.catch(() => progress.signal?.throwIfAborted());
   await session.refresh();
-  return { failed: toFailures(errors) };
+  const named = (entries: Set<Listed>) =>
+    exposed.filter((entry) => entries.has(entry)).map(({ id, name }) => ({ id, name }));
+  return { failed: toFailures(errors), shared: named(shared), left: named(left) };
 }
 
 /**

@@ -1,7 +1,7 @@
 /**
  * An account while it is open in this page: its own store, and the list that follows from that.
- * Beside the engine's keys, that store has `name`, `visited`, and for each store `hidden/<slot>`,
- * `left/<slot>` and `title/<slot>`.
+ * Beside the engine's keys, that store has `name`, and for each store `hidden/<slot>`,
+ * `left/<slot>`, `title/<slot>` and `visited/<slot>`.
  */
 import { invalidOptions } from '../check.js';
 import type { Failure } from '../errors.js';
@@ -10,19 +10,18 @@ import type { AccountCall } from '../gossipstore.js';
 import type { CheckedOptions } from '../options.js';
 import type { GossipStore } from '../replicated-store.js';
 import { isLabel } from '../values/label.js';
-import { call, core, forEach, withStore } from './calls.js';
+import { call, core } from './calls.js';
 import { LIST } from './device.js';
 import type { Replicas } from './replicas.js';
 import { type Listed, type ListedTitle, nameEntries, withSuffix } from './store-list.js';
 import type { Tabs } from './tabs.js';
+import { Visits } from './visits.js';
 
 const HIDDEN = 'hidden/';
 const LEFT = 'left/';
 const TITLE = 'title/';
 
 const DAY_MS = 24 * 60 * 60_000;
-/** By default a relay deletes a mailbox after 90 days without a visit. */
-const VISIT_INTERVAL_MS = 30 * DAY_MS;
 
 export class Session {
   readonly replicas: Replicas;
@@ -41,8 +40,8 @@ export class Session {
   readonly #memberships = new WeakMap<GossipStore, string>();
   #reading: Promise<unknown> = Promise.resolve();
   #nextReading: Promise<void> | undefined;
-  #lastVisitAttempt = 0;
   readonly #ended = new AbortController();
+  readonly visits: Visits = new Visits(this, this.#ended.signal);
   /** The parts of this device, and the account's generation, at the last reading. */
   #parts = new Set<string>();
   #generation = '0';
@@ -57,7 +56,8 @@ export class Session {
       const isNews = ['changed', 'members', 'reopened'].includes(event.event);
       // A failure leaves the last list standing, and the next call of the account reports it.
       if (isNews && !store.internals.host.hasEnded) this.refresh().catch(() => {});
-      if (event.event === 'status' && event.status.mailboxes.some(({ state }) => state === 'saved')) this.#visitIfDue();
+      if (event.event === 'status' && event.status.mailboxes.some(({ state }) => state === 'saved'))
+        this.visits.start();
     });
   }
 
@@ -109,6 +109,8 @@ export class Session {
     const isFree = !this.isTaken(name);
     const slot = await this.call({ add: [name, relays, invitation, adopted] });
     if (isFree) this.#reservedParts.add(slot);
+    // Without that, the store only gets an early visit.
+    await this.visits.record([slot]).catch(() => {});
     await this.refresh();
     return this.entries.find((entry) => entry.slot === slot) as Listed;
   }
@@ -255,12 +257,12 @@ export class Session {
     const record = () => {
       const saved = store.status.mailboxes.filter(({ state }) => state === 'saved').map(({ relay }) => relay);
       const relays = saved.filter((relay) => !firstRelays.includes(relay) && !last.relays.includes(relay));
-      const isShared = store.members.current.length > 1;
+      const isShared = last.isShared || store.members.current.length > 1;
       if (isShared === last.isShared && relays.length === 0) return;
       const before = last;
       last = { relays: [...last.relays, ...relays], isShared };
       // After a failure, the next change tries again.
-      this.call({ record: [slot, relays, isShared, before.isShared] }).catch(() => (last = before));
+      this.call({ record: [slot, relays, isShared] }).catch(() => (last = before));
     };
     store.addEventListener('status', record);
     store.members.subscribe(record);
@@ -281,26 +283,6 @@ export class Session {
     this.#names.set(store, name);
     // After a failure, the next change of the list or of the members tries again.
     if (me.name !== name) store.members.setName(name).catch(() => this.#names.delete(store));
-  }
-
-  #visitIfDue(): void {
-    if (Date.now() - this.#lastVisitAttempt < DAY_MS) return;
-    this.#lastVisitAttempt = Date.now();
-    // The next day or the next page tries again.
-    this.#visit().catch(() => {});
-  }
-
-  /** Visits all mailboxes once a month, so that relays keep the stores that nobody opens. */
-  async #visit(): Promise<void> {
-    await this.refresh();
-    const visited = await this.store.get('visited').catch(() => undefined);
-    if (typeof visited === 'number' && Math.abs(Date.now() - visited) < VISIT_INTERVAL_MS) return;
-    const { entries } = this;
-    const errors = await forEach(entries, { signal: this.#ended.signal }, (entry) => {
-      return withStore(this.openInPassing(entry), (store) => call(store, 'visit'));
-    });
-    // A relay that is gone for good must not cause a round at each visit.
-    if (errors.size === 0 || errors.size < entries.length) await this.store.set('visited', Date.now());
   }
 
   #checkOpen({ secret, storage, mailbox, relays }: CheckedOptions): void {

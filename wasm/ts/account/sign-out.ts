@@ -40,8 +40,12 @@ export async function uploadAll(session: Session, options: ProgressOptions): Pro
   let hasStalled = false;
   const check = async (store: GossipStore) => {
     const reason = await whyNotInMailbox(store, options.signal);
-    hasStalled ||= reason !== undefined;
-    if (reason !== undefined) throw new GossipStoreError('UnsavedWrites', reason);
+    if (reason === undefined) return;
+    hasStalled = true;
+    // No relay takes its writes any more, and it cannot tell which of them the members have kept.
+    const isRemoved = store.status.access === 'removed';
+    const remedy = 'export what it needs, and call `forget({ discard: true })` for this store alone';
+    throw new GossipStoreError('UnsavedWrites', isRemoved ? `this member was removed; ${remedy}` : reason);
   };
   // Each store would wait for the same relays in turn.
   const isOffline = () => {

@@ -6,6 +6,7 @@ import { invalidOptions } from '../check.js';
 import type { Failure } from '../errors.js';
 import { importOnServer } from '../platform/server.js';
 import {
+  DISK_FULL,
   dropOriginals,
   hasData,
   isStore,
@@ -146,6 +147,9 @@ function toRecordStore(path: string, level: Level, writeCount: number): RecordSt
 function unreadable(path: string, error: unknown): Failure {
   const { cause = error } = error as { cause?: unknown };
   const { code, message } = cause as { code?: string; message: string };
+  if (DISK_FULL.test(message)) {
+    return { code: 'QuotaExceeded', message: `${path} cannot be opened: ${message}; free some space` };
+  }
   const isDamaged = /^Corruption|does not exist|MANIFEST.*No such file/.test(message);
   const problem = isDamaged ? `its files are damaged (${message}); save the readable part with \`rescue\`` : message;
   const reason = code === 'LEVEL_LOCKED' ? LOCKED : problem;

@@ -3,6 +3,7 @@
  * invitation, so no name may lead out of the directory, or to files that are no store.
  */
 import { invalidOptions } from '../check.js';
+import { GossipStoreError } from '../errors.js';
 import { importOnServer } from '../platform/server.js';
 
 /** The parts of `node:fs/promises`, `node:os`, `node:path` and `node:crypto` that are used here. */
@@ -211,12 +212,20 @@ async function filesIn(folder: string): Promise<string[]> {
   return readdir(folder).catch((error) => (isMissing(error) ? [] : unusable(folder)(error)));
 }
 
+/** Matches the messages of Node and of LevelDB for a disk, or a user's quota, that is full. */
+export const DISK_FULL = /ENOSPC|EDQUOT|no space left|quota exceeded|not enough space/i;
+
 function isMissing({ code }: { code?: string }): boolean {
   return code === 'ENOENT';
 }
 
 function unusable(path: string): (cause: Error) => never {
   return (cause) => {
+    if (DISK_FULL.test(cause.message)) {
+      throw new GossipStoreError('QuotaExceeded', `${path} cannot be written (${cause.message}); free some space`, {
+        cause,
+      });
+    }
     const remedy = 'choose a directory that this process may write to';
     throw invalidOptions('open', `${path} cannot be used for a store (${cause.message}); ${remedy}`, { cause });
   };

@@ -8,7 +8,7 @@
  * LevelDB also drops a damaged log without an error. So the number of writes is kept both in the
  * database and in a file beside it.
  */
-import { checkRoomForLog, saveWriteCount } from './folder.js';
+import { checkRoomForLog, DISK_FULL, saveWriteCount } from './folder.js';
 
 /** The part of `classic-level` that is used here. */
 export interface Level {
@@ -22,9 +22,6 @@ export interface Level {
 
 type Range = { gt?: Uint8Array; lte?: Uint8Array; reverse?: boolean };
 type Entry = [key: Uint8Array, record: Uint8Array];
-
-/** LevelDB reports only the system's text of an error. */
-const NO_SPACE = /no space left|quota exceeded|not enough space/i;
 
 /** The key of the number of writes. It sorts before all keys of the engine. */
 const WRITE_COUNT_KEY = new Uint8Array();
@@ -84,7 +81,7 @@ export class LevelRecords {
     } catch (error) {
       this.#hasFailed = true;
       const cause = ((error as Error).cause ?? error) as Error;
-      throw NO_SPACE.test(cause.message) ? Object.assign(cause, { code: 'ENOSPC' }) : cause;
+      throw DISK_FULL.test(cause.message) ? Object.assign(cause, { code: 'ENOSPC' }) : cause;
     }
   }
 

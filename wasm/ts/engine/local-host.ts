@@ -262,6 +262,8 @@ export class LocalHost implements StoreHost {
         if (!request.disconnected) running.relays.tokens?.refresh();
         // Not throttled: the next leader takes it from the status of its tab.
         return running.status.reportNow();
+      case 'flushMailboxes':
+        return store.flushMailboxes();
       case 'fillMailboxes':
         // An event that is still throttled must not leave an earlier state standing.
         return store.fillMailboxes(request.relays).finally(() => this.#running?.status.reportNow());

@@ -1,5 +1,6 @@
 /** Waiting for the uploads of a store. */
 
+import { unlessAborted } from '../abort.js';
 import type { Status } from '../gossipstore.js';
 import { accessErrors } from '../operations/access.js';
 import { hasCopy, untilStatus } from '../operations/synced.js';
@@ -16,7 +17,8 @@ type Host = Pick<StoreHost, 'call' | 'subscribe'>;
 
 /**
  * Waits until all is saved, or until nothing has been on its way for `STALL_TIMEOUT_MS`. Returns
- * the reason if something is not saved then.
+ * the reason if something is not saved then. It does not wait for writes that other members make
+ * meanwhile.
  */
 export async function whyUnsaved(
   host: Host,
@@ -24,12 +26,20 @@ export async function whyUnsaved(
   signal: AbortSignal | undefined,
 ): Promise<string | undefined> {
   const isStalled = (status: Status) => !isSaved(status) && !isBusy(status);
-  const isAtRest = (status: Status) => signal?.throwIfAborted() ?? (isSaved(status) || !isBusy(status));
+  const isUploading = ({ mailboxes }: Status) => mailboxes.some(({ state }) => state === 'saving');
+  const isNews = (status: Status) =>
+    signal?.throwIfAborted() ?? (isSaved(status) || isUploading(status) || !isBusy(status));
   for (;;) {
-    await untilStatus(host, isAtRest, signal);
-    const timeout = AbortSignal.timeout(STALL_TIMEOUT_MS);
-    const status = await untilStatus(host, (status) => timeout.aborted || !isStalled(status), timeout);
-    if (isStalled(status)) return reasonOf(status);
+    let status = await untilStatus(host, isNews, signal);
+    // While another member keeps writing, the usual status never shows a mailbox as `saved`.
+    if (!isSaved(status) && isUploading(status)) {
+      status = (await unlessAborted(host.call({ call: 'flushMailboxes' }), signal)) ?? status;
+    }
+    if (isStalled(status)) {
+      const timeout = AbortSignal.timeout(STALL_TIMEOUT_MS);
+      status = await untilStatus(host, (status) => timeout.aborted || !isStalled(status), timeout);
+      if (isStalled(status)) return reasonOf(status);
+    }
     if (!isSaved(status)) continue;
     return (await host.call({ call: 'addingFiles' })) ? 'a file is still being added; try again later' : undefined;
   }

@@ -33,7 +33,16 @@ impl Packs {
     /// Returns whether a late pack may have events of present members that are neither in a valid
     /// pack nor in this vector.
     pub fn has_stranded(&self, vector: &VersionVector) -> bool {
-        !self.stranded(vector).is_empty()
+        !self.stranded(vector).is_empty() || self.has_abandoned_packs()
+    }
+
+    /// Returns whether valid packs have a key that no present writer is known to have: only former
+    /// writers have shared it, and a present one has since made a key pack without it.
+    ///
+    /// A removed writer may have made that key up, so no device waits for it. But it may also be
+    /// real, and with a member that is away. So the packs stay, and are reported as stranded.
+    pub(super) fn has_abandoned_packs(&self) -> bool {
+        !self.unread.is_empty() && !self.has_newer && !self.awaits_key && self.current.is_some()
     }
 
     /// Returns whether a member has events only in late packs. Its removal would give them up.

@@ -126,6 +126,8 @@ impl Packs {
         match (since, key, summary) {
             _ if is_newer || self.is_locked(&header.key) || has_unread_parent => {
                 self.has_newer |= is_newer;
+                let is_shared = |pack: &ListedKeys| pack.is_valid && pack.keys.contains(&header.key);
+                self.awaits_key |= self.key(&header.key).is_none() && self.key_packs.iter().any(is_shared);
                 self.unread.push((listed.id, listed.parent));
                 self.unread_hashes.push(hash);
             }

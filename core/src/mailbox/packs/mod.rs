@@ -57,6 +57,8 @@ pub struct Packs {
     unread: Vec<(PackId, Option<PackId>)>,
     unread_hashes: Vec<PackHash>,
     has_newer: bool,
+    /// Whether a present writer has the key of an unread pack.
+    awaits_key: bool,
     mutated: Mutated,
     /// The other writers whose packs may become void, unless this member builds on them.
     others_under_notice: Vec<Identity>,
@@ -170,7 +172,7 @@ impl Packs {
         let is_missing = |pack: &Pack| pack.is_damaged() && !vector.dominates(&pack.vector);
         if self.has_newer {
             Some(Defect::NewerVersion)
-        } else if !self.unread.is_empty() {
+        } else if !self.unread.is_empty() && !self.has_abandoned_packs() {
             Some(Defect::Locked)
         } else if self.packs.iter().any(is_missing) || self.void.len() > self.late.len() && vector.is_empty() {
             Some(Defect::Damaged)

@@ -9,8 +9,8 @@ use gossipstore_core::{
     id::{MemberId, Peer, StoreId},
     mailbox::{ListHead, LogOffer},
     membership::{
-        Body, Draft, Keys, Log, LogError, Membership, Names, OFFER_BYTES_MAX, Operation, OperationId, Role, Row,
-        SHEET_BYTES_MAX, Seat, Secret, Table, Terms, Ticket, Value, WAITING_MAX, read_operations,
+        Body, Draft, Keys, Log, LogError, Membership, Names, OFFER_BYTES_MAX, Operation, OperationId, Purpose, Role,
+        Row, SHEET_BYTES_MAX, Seat, Secret, Table, Terms, Ticket, Value, WAITING_MAX, read_offer, read_operations,
     },
     roster::{Access, Change, MemberError, RelayLog, Roster},
     time::Timestamp,
@@ -95,6 +95,7 @@ fn exchange(device: &mut Roster, known: &mut RelayLog, relay: &mut Log) -> usize
     }
     let operations = &relay.encode(&ids, Names::Included);
     let head = ListHead {
+        withheld_bytes: 0,
         under_notice: Vec::new(),
         has_files: false,
         lacks_room: false,
@@ -157,6 +158,8 @@ fn an_admin_fills_only_its_own_room_and_its_removal_frees_that() {
         .unwrap();
     assert_eq!(owner.log().bytes() / SHEET_BYTES_MAX, 2);
     appoint(&mut owner, 2).unwrap();
+    let sheets = [1, 2].map(|number| padding(&keys(2), number, SHEET_BYTES_MAX));
+    owner.merge(&sheets, NOW).unwrap();
 
     // The log reaches a relay in parts.
     let mut known = RelayLog::default();
@@ -166,18 +169,49 @@ fn an_admin_fills_only_its_own_room_and_its_removal_frees_that() {
     }
     assert!(known.is_level(&owner));
 
+    owner.apply(&Change::Purge(vec![id(2)]), &[], NOW).unwrap();
     owner.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
     assert!(owner.log().bytes() < 1_200, "{}", owner.log().bytes());
 }
 
 #[test]
-fn a_full_sheet_still_takes_removals_and_a_rekey_makes_room_and_keeps_notes() {
+fn the_rows_of_a_sheet_are_decoded_only_after_its_signer_and_its_signature_were_checked() {
+    let owner = owner();
+    // No row has the value 15. So the error shows whether the rows were decoded.
+    let merge = |signer: &Keys, is_signed: bool| {
+        let key = &signer.pair.signing;
+        let mut bytes = [&[2][..], &owner.keys().identity().0, &key.public().0, &[1, 15, 0]].concat();
+        let signature = key.sign(Purpose::Operation, owner.log().store(), &bytes).0;
+        bytes.extend(if is_signed { signature } else { [0; 64] });
+        owner
+            .log()
+            .merge(&read_offer(&bytes).unwrap())
+            .map(|merged| merged.is_some())
+    };
+    assert_eq!(merge(&keys(1), true), Ok(false));
+    assert_eq!(merge(owner.keys(), false), Err(LogError::Signature));
+    assert_eq!(merge(owner.keys(), true), Err(LogError::Malformed));
+}
+
+#[test]
+fn a_link_that_has_expired_by_the_own_clock_is_refused() {
+    let mut owner = owner();
+    let now = Timestamp(10 * HOUR_MS as u64);
+    owner.set_relay_clock(-2 * HOUR_MS, now);
+    let terms = Terms {
+        expires: owner.seconds(now) + 60 * 60,
+        ..owner.default_terms(Role::Writer, now)
+    };
+    assert_eq!(owner.invite(terms, [1; 16], now), Err(MemberError::InvalidTerms));
+}
+
+#[test]
+fn a_full_sheet_still_takes_removals_and_a_rekey_makes_room() {
     let mut owner = owner();
     let ticket = invite(&mut owner, Role::Writer, 2);
     owner.merge(&[join(&ticket, 1), join(&ticket, 2)], NOW).unwrap();
-    owner.apply(&Change::AddNote(b"note".into()), &[], NOW).unwrap();
     let old = Arc::clone(owner.log());
-    owner.merge(&[padding(owner.keys(), 1, 650 * 1024)], NOW).unwrap();
+    owner.merge(&[padding(owner.keys(), 1, 215 * 1024)], NOW).unwrap();
     assert_eq!(owner.invite_by_default([1; 16], NOW), Err(MemberError::LogFull));
     owner.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
     owner.apply(&Change::Rekey(0), &[], NOW).unwrap();
@@ -187,14 +221,13 @@ fn a_full_sheet_still_takes_removals_and_a_rekey_makes_room_and_keeps_notes() {
         [1, 2].map(|number| owner.log().role(&keys(number).identity())),
         [None, Some(Role::Writer)]
     );
-    assert!(owner.log().notes().eq([b"note"]));
 }
 
 #[test]
-fn the_owner_appoints_at_most_16_admins() {
+fn the_owner_appoints_at_most_8_admins() {
     let mut owner = owner();
-    (0..16).for_each(|number| appoint(&mut owner, number).unwrap());
-    assert_eq!(appoint(&mut owner, 16), Err(MemberError::TooManyAdmins));
+    (0..8).for_each(|number| appoint(&mut owner, number).unwrap());
+    assert_eq!(appoint(&mut owner, 8), Err(MemberError::TooManyAdmins));
 }
 
 #[test]
@@ -301,6 +334,7 @@ fn removed_admins_leave_no_hidden_seat_behind() {
 #[test]
 fn a_malformed_log_of_a_relay_is_not_called_a_wrong_signature() {
     let head = ListHead {
+        withheld_bytes: 0,
         under_notice: Vec::new(),
         has_files: false,
         lacks_room: false,

@@ -25,11 +25,11 @@ pub(super) struct Client {
     /// The nodes of the stores that it has opened.
     pub(super) parts: BTreeMap<Slot, usize>,
     pub(super) entries: Vec<AccountStore>,
-    /// What it has last seen of each open store.
-    pub(super) sightings: BTreeMap<Slot, Sighting>,
     pub(super) storage_key: Option<Secret>,
     pub(super) is_offline: bool,
     pub(super) clock_error: i64,
+    /// The speed of its downloads, if they take time.
+    pub(super) bytes_per_ms: Option<usize>,
     /// The number of lock-outs before it was last given keys.
     pub(super) signed_in_after: usize,
 }
@@ -92,6 +92,7 @@ impl World {
         let storage_key = self.clients[client].storage_key.clone();
         let mut device = self.new_device(Options { storage_key, ..options });
         device.is_online = !self.clients[client].is_offline;
+        device.line.bytes_per_ms = self.clients[client].bytes_per_ms;
         let time = self.network.now.saturating_add_signed(self.clients[client].clock_error);
         device.system.set_wall_time(Timestamp(time));
         self.add_node(device)
@@ -144,9 +145,8 @@ impl World {
                 continue;
             };
             store.members().use_keys(&entry.membership).unwrap();
-            let last = self.clients[client].sightings.entry(entry.slot).or_default();
-            *last = last.next(&store, entry);
-            let (account, slot, sighting) = (self.network.app(list).store.account(), entry.slot, last.clone());
+            let sighting = Sighting::of(&store, entry);
+            let (account, slot) = (self.network.app(list).store.account(), entry.slot);
             self.start(list, async move { drop(account.record(slot, sighting).await) })
                 .forget();
         }
@@ -163,7 +163,6 @@ impl World {
             self.network.devices[*node].disk.set_stalled(false);
         }
         self.network.update_connections();
-        self.clients[client].sightings.clear();
         self.reopen(list);
         let refreshed = self.refresh(client);
         nodes[1..].iter().for_each(|node| self.reopen(*node));
@@ -180,7 +179,6 @@ impl World {
         client.list = None;
         client.parts.clear();
         client.entries.clear();
-        client.sightings.clear();
     }
 
     pub(super) fn set_offline(&mut self, client: usize, is_offline: bool) {

@@ -8,7 +8,7 @@ use crate::{network::SECOND, seeds};
 /// For each forged sheet, the number of its notes and their length. The long ones make a lock-out
 /// trim the log, and the short ones are more than a device keeps of the trimmed ones.
 const FORGED_SHEETS: [(u32, usize); 7] = [
-    (50, 12_000),
+    (16, 12_000),
     (4_000, 8),
     (4_000, 8),
     (4_000, 8),
@@ -53,7 +53,7 @@ fn forged_notes_displace_neither_the_stores_nor_the_marker() {
 
 impl World {
     /// Fills the log of the account with notes, using the keys of a device.
-    fn flood_notes(&mut self, client: usize) -> Flow {
+    pub(super) fn flood_notes(&mut self, client: usize) -> Flow {
         let list = self.list(client)?;
         let account = self.handle(list).account();
         for length in [8_000, 1_000, 1] {

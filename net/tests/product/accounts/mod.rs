@@ -4,10 +4,12 @@
 //! `GOSSIPSTORE_SEED=42 cargo test --test product accounts::every -- --nocapture` prints the steps
 //! of one schedule.
 
+mod acts;
 mod client;
 mod floods;
 mod flows;
 mod oracle;
+mod report;
 mod schedule;
 mod stores;
 mod stories;

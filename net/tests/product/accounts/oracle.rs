@@ -19,6 +19,8 @@ const SIMULTANEOUS: u64 = 10 * SECOND;
 pub(super) enum Promise {
     /// After a lock-out, no stolen key or ticket reads, writes or changes members.
     StolenKeysEnd,
+    /// No key that a thief has taken or made works in a store that the report does not name.
+    ReportIsTrue,
     /// The greatest generation wins in all stores, and signs all other devices out.
     LastLockOutWins,
     /// At rest, roles and keys are equal everywhere, and every device can sign in again.
@@ -328,7 +330,7 @@ impl World {
         (0..self.stores.len()).filter(is_promised).collect()
     }
 
-    fn has_key(&self, node: usize, key: &str) -> bool {
+    pub(super) fn has_key(&self, node: usize, key: &str) -> bool {
         self.handle(node).read(|replica| replica.winner(key).is_some())
     }
 }

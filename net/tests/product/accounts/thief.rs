@@ -8,7 +8,7 @@ use gossipstore_core::{
     disk::Transaction,
     id::MemberId,
     mailbox::{Action, ListQuery, LogOffer, Request},
-    membership::{Log, Names, OperationId},
+    membership::{Keys, Log, Membership, Names, OperationId},
     testing::put,
 };
 use gossipstore_net::{Invitation, LeaveOptions, MemberRole, Options, RemoveOptions, Secret, storage::Storage as _};
@@ -18,7 +18,11 @@ use super::{
     client::Flow,
     oracle::{Promise, records_of},
 };
-use crate::{device::address_of, disk::Disk, network::SECOND};
+use crate::{
+    device::address_of,
+    disk::Disk,
+    network::{Relay, SECOND},
+};
 
 /// The time for which the thief stays connected.
 const ATTACK_DURATION: u64 = 4 * SECOND;
@@ -52,6 +56,35 @@ pub(super) enum Help {
     Writing,
 }
 
+/// Sends requests to the relays, as modified software would.
+pub(super) struct Signer {
+    membership: Membership,
+    pub(super) keys: Keys,
+}
+
+impl Signer {
+    pub(super) fn offer(&self, relays: &[Relay], time: u64, operations: &[u8]) {
+        let offer = LogOffer {
+            ids: Vec::new(),
+            operations,
+        };
+        self.request(relays, time, &Action::List(ListQuery::default(), Some(offer)));
+    }
+
+    pub(super) fn request(&self, relays: &[Relay], time: u64, action: &Action<'_>) {
+        for relay in relays.iter().filter(|relay| relay.is_up) {
+            let request = Request {
+                access: self.membership.discovery.mailbox_access(&relay.peer.to_bytes()),
+                store: self.membership.first_owner(),
+                signer: self.keys.identity(),
+                time,
+                action: action.clone(),
+            };
+            let _ = relay.mailboxes.respond(&request.encode(&self.keys.pair.signing), time);
+        }
+    }
+}
+
 impl World {
     /// Copies the disks of a device. If that is encrypted, it was unlocked.
     pub(super) fn steal(&mut self, client: usize) -> Flow {
@@ -80,10 +113,7 @@ impl World {
         let at = at.ok_or("not stolen")?;
         let generation = self.loot[at].generation;
         let (is_at_nodes, is_at_relays) = self.spread_of_lock_out(store, generation);
-        let mut device = self.new_device(self.loot[at].options.clone());
-        device.disk = copy_of(&self.loot[at].disk);
-        device.is_online = false;
-        let thief = self.add_node(device);
+        let thief = self.open_loot(store)?;
         self.offer_log(thief);
         let key = format!("stolen {}", self.random.next_u64());
         let _ = self.call(thief, self.handle(thief).transact(vec![put(&key, "stolen")]));
@@ -120,6 +150,16 @@ impl World {
                 .for_each(|invitation| self.try_to_join(invitation));
         }
         Ok(())
+    }
+
+    /// Opens a new copy of a stolen disk, which is offline.
+    pub(super) fn open_loot(&mut self, store: usize) -> Flow<usize> {
+        let loot = self.loot.iter().find(|loot| loot.store == store).ok_or("not stolen")?;
+        let (options, disk) = (loot.options.clone(), copy_of(&loot.disk));
+        let mut device = self.new_device(options);
+        device.disk = disk;
+        device.is_online = false;
+        Ok(self.add_node(device))
     }
 
     /// Returns whether all honest nodes of a store, and whether all relays, have later keys.
@@ -192,23 +232,14 @@ impl World {
 
     /// Offers the relays operations, with the keys of a node.
     pub(super) fn offer(&self, thief: usize, operations: &[u8]) {
-        let membership = self.handle(thief).membership();
-        let keys = self.network.app(thief).node.read_roster(|roster| roster.keys().clone());
-        for relay in self.network.relays.iter().filter(|relay| relay.is_up) {
-            let offer = LogOffer {
-                ids: Vec::new(),
-                operations,
-            };
-            let request = Request {
-                access: membership.discovery.mailbox_access(&relay.peer.to_bytes()),
-                store: membership.first_owner(),
-                signer: keys.identity(),
-                time: self.network.now / SECOND,
-                action: Action::List(ListQuery::default(), Some(offer)),
-            };
-            let _ = relay
-                .mailboxes
-                .respond(&request.encode(&keys.pair.signing), request.time);
+        self.signer_of(thief)
+            .offer(&self.network.relays, self.network.now / SECOND, operations);
+    }
+
+    pub(super) fn signer_of(&self, node: usize) -> Signer {
+        Signer {
+            membership: self.handle(node).membership(),
+            keys: self.network.app(node).node.read_roster(|roster| roster.keys().clone()),
         }
     }
 

@@ -211,7 +211,7 @@ impl World {
                 for (left, key) in keys.iter().enumerate().rev() {
                     driver.set(key, &"v".repeat(if left == 0 { padding } else { 0 }));
                 }
-                record(&upload, &driver, &self.devices[0].keys(), self.store()).0
+                record_pack(&upload, &driver, &self.devices[0].keys(), self.store()).0
             };
             // The header names the length.
             let length = pack.bytes.len();
@@ -499,7 +499,7 @@ impl World {
         let upload = packs
             .plan(self.pack_id(), driver.replica.vector(), true, keys.identity())
             .unwrap();
-        let (bytes, header) = record(&upload, &driver, &keys, self.store());
+        let (bytes, header) = record_pack(&upload, &driver, &keys, self.store());
         let pack = SentPack::new(upload.id, bytes, header, Contents::Hostile(Some(key)));
         self.adversary.keys.extend(key_pack.key_ids());
 
@@ -551,7 +551,7 @@ impl World {
 }
 
 /// Returns the bytes and the signed header of a pack.
-fn record(upload: &Upload, driver: &Driver, keys: &Keys, owner: Identity) -> (Vec<u8>, Vec<u8>) {
+pub fn record_pack(upload: &Upload, driver: &Driver, keys: &Keys, owner: Identity) -> (Vec<u8>, Vec<u8>) {
     let store = driver.replica.store();
     let mut recorder = upload.record(&driver.replica);
     let recorded = std::iter::repeat_with(|| recorder.step(store, &mut Budget::unlimited()))

@@ -34,6 +34,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::Options;
 
+pub use self::adversary::record_pack;
 use self::{
     adversary::Adversary, calls::Call, intents::RemovalHistory, links::Wire, member::Member, oracle::Oracle,
     packs::SentPack, relays::Relay,

@@ -234,6 +234,7 @@ impl World {
             shown.retain(|operation| !lies.hidden.contains(&operation.id) && !known.contains(&operation.id));
             let operations = Vec::from_iter(shown.iter().map(|operation| operation.bytes())).concat();
             answer = ListHead {
+                withheld_bytes: 0,
                 under_notice: Vec::new(),
                 has_files: false,
                 lacks_room: false,

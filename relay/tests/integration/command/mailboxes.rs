@@ -453,13 +453,8 @@ async fn a_log_counts_against_the_limit_of_the_relay_with_a_reserve_for_revocati
     ));
     let closed = Row::new(open.seat, Value::Closed);
     let mut refused = Vec::new();
-    for (access, kib, row) in [
-        (1, 500, &open),
-        (2, 480, &open),
-        (2, 550, &open),
-        (2, 700, &closed),
-        (2, 550, &closed),
-    ] {
+    let others = (2..6).map(|access| (access, 220, &open));
+    for (access, kib, row) in others.chain([(1, 80, &open), (1, 150, &open), (1, 250, &closed), (1, 150, &closed)]) {
         let mut table = Table::default();
         for member in 1..kib * 1024 / 17_u128 {
             table.insert(Row::new(
@@ -481,5 +476,5 @@ async fn a_log_counts_against_the_limit_of_the_relay_with_a_reserve_for_revocati
             .unwrap();
         refused.push(ListHead::split(&answer).unwrap().0.lacks_room);
     }
-    assert_eq!(refused, [false, false, true, true, false]);
+    assert_eq!(refused, [false, false, false, false, false, true, true, false]);
 }

@@ -1,0 +1,94 @@
+/**
+ * Visits the mailboxes of all listed stores once a week, so that relays keep the stores that nobody
+ * opens. The key `visited/<slot>` of the account's store has the time of each store's last visit.
+ */
+import { unlessAborted } from '../abort.js';
+import { setTimeout } from '../platform/timers.js';
+import type { GossipStore } from '../replicated-store.js';
+import { call, forEach, withStore } from './calls.js';
+import type { Listed } from './store-list.js';
+
+const VISITED = 'visited/';
+
+const HOUR_MS = 60 * 60_000;
+
+/** A store's last visit is at most this much older than the person's. Relays wait for 90 days. */
+const INTERVAL_MS = 7 * 24 * HOUR_MS;
+
+/** How long `close` and `signOut` wait for a round. */
+const COMPLETION_TIMEOUT_MS = 5_000;
+
+/** So many visits are recorded at once. The next page continues a round that was interrupted. */
+const BATCH_STORES = 24;
+
+/** The parts of an open account that visits need. */
+interface Visitor {
+  readonly store: GossipStore;
+  readonly entries: readonly Listed[];
+  refresh(): Promise<void>;
+  openInPassing(entry: Listed): Promise<GossipStore>;
+}
+
+export class Visits {
+  readonly #account: Visitor;
+  readonly #ended: AbortSignal;
+  #round: Promise<void> = Promise.resolve();
+  #startedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(account: Visitor, ended: AbortSignal) {
+    this.#account = account;
+    this.#ended = ended;
+    this.#repeat();
+  }
+
+  /** Visits the stores that are due, at most once in an hour. A later round repeats failed ones. */
+  start(): void {
+    if (Math.abs(Date.now() - this.#startedAt) < HOUR_MS) return;
+    this.#startedAt = Date.now();
+    this.#round = this.#visitDue().catch(() => {});
+  }
+
+  /** Waits briefly for a round, so that a short use of the account counts, too. */
+  async complete(): Promise<void> {
+    this.start();
+    await unlessAborted(this.#round, AbortSignal.timeout(COMPLETION_TIMEOUT_MS)).catch(() => {});
+  }
+
+  /** Notes that stores were just visited or added. */
+  async record(slots: readonly string[]): Promise<void> {
+    await this.#account.store.transaction((tx) => {
+      for (const slot of slots) tx.set(VISITED + slot, Date.now());
+    });
+  }
+
+  /** A process may keep the account open for months. */
+  #repeat(): void {
+    const timer = setTimeout(() => {
+      this.#ended.removeEventListener('abort', stop);
+      this.start();
+      this.#repeat();
+    }, 24 * HOUR_MS);
+    const stop = () => clearTimeout(timer as number);
+    this.#ended.addEventListener('abort', stop);
+  }
+
+  async #visitDue(): Promise<void> {
+    const account = this.#account;
+    await account.refresh();
+    const { entries, store } = account;
+    const times = await Promise.all(entries.map(({ slot }) => store.get(VISITED + slot).catch(() => undefined)));
+    // A time from the future may be a thief's, or that of a wrong clock.
+    const isRecent = (time: unknown) =>
+      typeof time === 'number' && time < Date.now() + HOUR_MS && Date.now() < time + INTERVAL_MS;
+    const due = entries.filter((_, at) => !isRecent(times[at]));
+    const ownVisit = due.length > 0 && call(store, 'visit').catch(() => {});
+    for (let at = 0; at < due.length; at += BATCH_STORES) {
+      const batch = due.slice(at, at + BATCH_STORES);
+      const errors = await forEach(batch, { signal: this.#ended }, (entry) =>
+        withStore(account.openInPassing(entry), (opened) => call(opened, 'visit')),
+      );
+      await this.record(batch.filter((entry) => !errors.has(entry)).map(({ slot }) => slot));
+    }
+    await ownVisit;
+  }
+}
