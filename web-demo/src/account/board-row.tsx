@@ -14,11 +14,13 @@ interface Props {
   readonly account?: Account;
   /** Makes the row a link. */
   readonly href?: string;
+  /** Replaces the facts about the board. */
+  readonly problem?: string | undefined;
   readonly children?: ReactNode;
 }
 
 /** One board of a list. An account lists only names, so the row opens the board for its title. */
-export function BoardRow({ name, account, href, children }: Props) {
+export function BoardRow({ name, account, href, problem, children }: Props) {
   const key = `${account?.id ?? 'device'}/${name}`;
   const { data: store, error } = useStore(key, () => GossipStore.open(name, { schema, account }));
   const trip = useView(store?.collection('trips').row(TRIP));
@@ -38,7 +40,7 @@ export function BoardRow({ name, account, href, children }: Props) {
         ) : (
           <b>{title}</b>
         )}
-        <small>{[...facts, ...(isShown ? ['open now'] : [])].join(' · ')}</small>
+        <small>{problem ?? [...facts, ...(isShown ? ['open now'] : [])].join(' · ')}</small>
       </p>
       {children}
     </li>

@@ -1,3 +1,4 @@
+import type { GossipStoreError } from '@gossipstore/core';
 import type { Account, Credentials, SignOutOthersResult } from '@gossipstore/core/account';
 import { Check, ShieldAlert } from 'lucide-react';
 import { useState } from 'react';
@@ -24,9 +25,24 @@ export function SignOutOthers({ account, resumes, onDone }: Props) {
     task.run(async () => {
       setProgress(undefined);
       const onProgress = (...progress: Progress) => setProgress(progress);
-      setAttempt({ ...(await account.signOutOthers({ ...credentials, ...options, onProgress })), credentials });
+      const { failed, shared, left } = await account.signOutOthers({ ...credentials, ...options, onProgress });
+      // A second attempt reports only the boards that the first has missed.
+      setAttempt((first) => ({
+        failed,
+        shared: [...(first?.shared ?? []), ...shared],
+        left: [...(first?.left ?? []), ...left],
+        credentials,
+      }));
     });
   const status = <TaskStatus task={task} busy="Changing the keys of your boards…" progress={progress} />;
+  const list = (label: string, boards: readonly { name: string; error?: GossipStoreError }[]) =>
+    boards.length > 0 && (
+      <ul className="boards" aria-label={label}>
+        {boards.map(({ name, error }) => (
+          <BoardRow key={name} name={name} account={account} problem={error && reasonOf(error)} />
+        ))}
+      </ul>
+    );
   if (!attempt && progress && task.isBusy) {
     return (
       <Step key="busy">
@@ -58,7 +74,11 @@ export function SignOutOthers({ account, resumes, onDone }: Props) {
         <p className="banner done">
           <Check /> <span>All other devices are signed out.</span>
         </p>
-        <p>Sign in again on those that you still have. If one was stolen, check the people of each board.</p>
+        <p>Sign in again on those that you still have.</p>
+        {attempt.shared.length > 0 && <p>If one was stolen, open People on these boards, and remove any stranger.</p>}
+        {list('Shared', attempt.shared)}
+        {attempt.left.length > 0 && <p>You are no longer on these boards. If you did not leave, ask for a new link.</p>}
+        {list('Left', attempt.left)}
         <Action onClick={onDone}>Done</Action>
       </Step>
     );
@@ -72,11 +92,7 @@ export function SignOutOthers({ account, resumes, onDone }: Props) {
           signed in.
         </span>
       </p>
-      <ul className="boards" aria-label="Not reached">
-        {attempt.failed.map(({ name }) => (
-          <BoardRow key={name} name={name} account={account} />
-        ))}
-      </ul>
+      {list('Not reached', attempt.failed)}
       {status}
       <div className="actions">
         <Action onClick={onDone}>Later</Action>
@@ -98,4 +114,10 @@ export function SignOutOthers({ account, resumes, onDone }: Props) {
       </p>
     </Step>
   );
+}
+
+/** Returns the first clause of an error. The remedy after it is for developers. */
+function reasonOf({ message }: GossipStoreError): string {
+  const reason = /\((.*)\);/.exec(message)?.[1] ?? message.split(';')[0] ?? '';
+  return reason.charAt(0).toUpperCase() + reason.slice(1);
 }

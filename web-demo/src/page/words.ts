@@ -157,6 +157,9 @@ export function describeProblem(status: Status, isOnline: boolean, me = ''): Pro
     const text = 'It may be full. People get your changes while they are online with you.';
     return { kind: 'waiting', title: 'The mailbox takes no changes at the moment.', text };
   }
+  if (mailboxes.some(({ hasStrandedWrites }) => hasStrandedWrites)) {
+    return { kind: 'waiting', title: 'Some changes are held back.', text: 'They appear when their author is online.' };
+  }
   if (status.network === 'mailbox') {
     return { kind: 'waiting', title: 'This network blocks live connections.', text: 'Changes take some seconds.' };
   }

@@ -32,7 +32,8 @@ export function SyncStatus({ notebook }: { notebook: Notebook }) {
   );
 }
 
-function describe({ access, sync, network, storage, outdated }: Status): [LucideIcon, string, tone?: 'warning'] {
+function describe(status: Status): [LucideIcon, string, tone?: 'warning'] {
+  const { access, sync, network, storage, outdated, mailboxes } = status;
   if (NO_ACCESS[access]) return [TriangleAlert, NO_ACCESS[access], 'warning'];
   if (outdated) return [TriangleAlert, 'There is a newer version. Reload this tab.', 'warning'];
   if (storage.problem) return [TriangleAlert, 'This device cannot save. Free some space.', 'warning'];
@@ -41,6 +42,8 @@ function describe({ access, sync, network, storage, outdated }: Status): [Lucide
   if (sync === 'blocked') return [TriangleAlert, 'Not synced. Keep this tab open, and remove large photos.', 'warning'];
   if (sync === 'offline' || network === 'offline')
     return [CloudOff, 'Offline. Changes stay here, and sync later.', 'warning'];
+  if (mailboxes.some(({ hasStrandedWrites }) => hasStrandedWrites))
+    return [TriangleAlert, 'Some changes are held back until their author is online again.', 'warning'];
   if (sync === 'checking' || access === 'joining') return [RefreshCw, 'Connecting…'];
   if (sync === 'saving') return [RefreshCw, 'Syncing…'];
   return access === 'reader'
