@@ -31,8 +31,8 @@ use super::{
     uploading::Uploaded,
 };
 use crate::{
-    replica::mailboxes::{Mailbox as _, MailboxReport, Reach},
-    status::{RelayState, RelayStatus},
+    replica::mailboxes::{Mailbox as _, MailboxReport},
+    status::{Reach, RelayState, RelayStatus},
     storage::Pending,
     transport::address::RelayAddress,
 };

@@ -13,7 +13,7 @@ use gossipstore_core::{
 
 use super::{Phase, SharedReplica, State, events::NodeEvent};
 use crate::{
-    status::{MailboxState, MailboxStatus, RelayState, RelayStatus, Status},
+    status::{MailboxState, MailboxStatus, Reach, RelayState, RelayStatus, Status},
     storage::{MaybeSend, MaybeSync, Pending},
 };
 
@@ -44,35 +44,6 @@ pub(crate) enum Question {
     Headers,
     /// Its packs, after the writers that a change will demote were announced to the relay.
     Packs(Change),
-}
-
-/// Whether the requests to a mailbox are answered.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Reach {
-    /// The first one is under way.
-    Connecting,
-    Answering,
-    /// They were, until the relay's WebSocket ended. The next one is under way.
-    Doubted,
-    /// The last one has failed. Another follows after a pause.
-    Unreachable {
-        reason: String,
-        /// Whether the relay does not admit this device.
-        is_refused: bool,
-    },
-}
-
-impl Reach {
-    pub(crate) fn error(&self) -> Option<&String> {
-        match self {
-            Self::Unreachable { reason, .. } => Some(reason),
-            Self::Connecting | Self::Answering | Self::Doubted => None,
-        }
-    }
-
-    pub(crate) fn is_reachable(&self) -> bool {
-        matches!(self, Self::Answering | Self::Doubted)
-    }
 }
 
 /// The facts about a mailbox. The status compares them with the replica each time it is read, so it

@@ -4,17 +4,19 @@
 //! The npm package declares its `Status` from these types, with their comments.
 
 mod access;
+mod reach;
 mod refusals;
 
 use gossipstore_core::{files::Catalog, sync::Progress};
 use libp2p::PeerId;
 use serde::Serialize;
 
+pub(crate) use self::reach::Reach;
 pub use self::{
     access::{Access, InvitationRefusal},
     refusals::Refusals,
 };
-use crate::{member_list::MemberRole, replica::mailboxes::Reach};
+use crate::member_list::MemberRole;
 
 /// Where the data is stored, which members are connected, and why something does not work. All
 /// fields describe the same moment.

@@ -8,7 +8,6 @@ use std::{
     thread,
 };
 
-use gossipstore_core::mailbox::Action;
 use tempfile::TempDir;
 
 use super::{RelayProcess, command_with_data, mailboxes::Mailbox};
