@@ -36,8 +36,8 @@ pub(crate) struct Binding<'a> {
     pub(crate) aad: &'a [u8],
 }
 
-/// Returns the result of `SealBase` (section 6.1). `None` for a weak key, with which everybody could
-/// open it. `random` yields the ephemeral key, and must not be used again.
+/// Returns the result of `SealBase` (section 6.1). `None` for a weak key, with which everybody
+/// could open it. `random` yields the ephemeral key, and must not be used again.
 pub(crate) fn seal(recipient: &EncryptionKey, random: &[u8; 32], binding: Binding<'_>, text: &[u8]) -> Option<Vec<u8>> {
     // `DeriveKeyPair` (section 7.1.3).
     let ephemeral = StaticSecret::from(*expand(KEM, &extract(KEM, b"", b"dkp_prk", random), b"sk", b"", 32));
@@ -65,8 +65,8 @@ pub(super) fn open(
     Some(text)
 }
 
-/// Returns the cipher and the nonce of the first message: `ExtractAndExpand` (section 4.1), and then
-/// `KeySchedule` (section 5.1) without a pre-shared key.
+/// Returns the cipher and the nonce of the first message: `ExtractAndExpand` (section 4.1), and
+/// then `KeySchedule` (section 5.1) without a pre-shared key.
 fn key_schedule(
     dh: &SharedSecret,
     encapsulated: &[u8; 32],

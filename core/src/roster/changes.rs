@@ -36,7 +36,8 @@ pub enum Change {
     /// Gives a member of an account the keys of a later generation, which signs out each device
     /// that lacks it.
     LockOut(Authority),
-    /// Adds a note to the store of an account, of up to 12 KiB. Relays and former members can read it.
+    /// Adds a note to the store of an account, of up to 12 KiB. Relays and former members can read
+    /// it.
     AddNote(Vec<u8>),
     /// Ends the present reports of undone removals.
     KeepReturned,

@@ -305,7 +305,8 @@ impl Account {
         Ok(self.store.update_roster(|roster, _| roster.forget_lost_notes(&done))?)
     }
 
-    /// Adds a note to the log. If that is full, it goes into the keys, and this device keeps a copy.
+    /// Adds a note to the log. If that is full, it goes into the keys, and this device keeps a
+    /// copy.
     async fn publish(&self, note: Vec<u8>) -> Result<(), AccountError> {
         let nonce = note.get(8..).and_then(|rest| rest.first_chunk().copied());
         let generation = u64::from_be_bytes(note.first_chunk().copied().unwrap_or_default());

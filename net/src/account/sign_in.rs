@@ -13,8 +13,8 @@ use crate::{
 /// How long a first sign-in waits after the mailboxes have failed. One more attempt fits in.
 const RETRY_TIME: Duration = Duration::from_secs(5);
 
-/// How long it waits for the keys of the account's store, once the log has brought the list. A thief
-/// may have filled the mailboxes with junk.
+/// How long it waits for the keys of the account's store, once the log has brought the list. A
+/// thief may have filled the mailboxes with junk.
 const KEYS_TIME: Duration = Duration::from_secs(10);
 
 /// The proof with which a device signs in for the first time.

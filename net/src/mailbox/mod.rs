@@ -4,8 +4,8 @@
 //! The relays store the copies as *packs* and cannot read them. `gossipstore_core::mailbox` decides
 //! which packs to read and to upload. Here, `mailbox_sync` has a `relay_copy` for each relay. That
 //! identifies its `remote` mailbox, by the HTTP of a `route`. Its `schedule` chooses the times, and
-//! its `client` does the `log_exchange`, `listing`, `reading` and `uploading`. Merges and `files` run
-//! beside these steps, so that no small write waits for them.
+//! its `client` does the `log_exchange`, `listing`, `reading` and `uploading`. Merges and `files`
+//! run beside these steps, so that no small write waits for them.
 
 mod client;
 mod files;
@@ -103,8 +103,8 @@ impl Mailboxes {
         poll_fn(|cx| self.lock().poll(cx)).await;
     }
 
-    /// Uploads without the usual delay. Returns the status when each copy is complete or has failed,
-    /// or when the store is closed. [`Self::run`] must be running.
+    /// Uploads without the usual delay. Returns the status when each copy is complete or has
+    /// failed, or when the store is closed. [`Self::run`] must be running.
     ///
     /// A copy counts as complete, also in that status, without the writes that other devices make
     /// after the mailboxes were read.

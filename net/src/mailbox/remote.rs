@@ -174,8 +174,8 @@ async fn list_with_notice(client: &Client, change: &Change) -> Result<Packs, Syn
     Ok(read_briefly(client, Some(listed.clone())).await.unwrap_or(listed))
 }
 
-/// Reads the packs, as far as that is quick. Unknown newcomers and the own former key get no notice,
-/// and may replace them. Then this device uploads their events again.
+/// Reads the packs, as far as that is quick. Unknown newcomers and the own former key get no
+/// notice, and may replace them. Then this device uploads their events again.
 async fn read_briefly(client: &Client, listed: Option<Packs>) -> Option<Packs> {
     match select(pin!(client.read_missing(listed)), client.store.sleep(READ_TIMEOUT)).await {
         Either::Left((read, _)) => read.ok(),

@@ -39,8 +39,9 @@ impl Members {
     }
 
     /// Replaces this member's keys, so that all devices without the new ones are signed out.
-    /// Returns the rekey when all mailboxes have it, or by the options one of them. Calling it again
-    /// with the same authority completes it. An admin also removes the members that have left.
+    /// Returns the rekey when all mailboxes have it, or by the options one of them. Calling it
+    /// again with the same authority completes it. An admin also removes the members that have
+    /// left.
     ///
     /// # Errors
     /// Fails if too few mailboxes answer, if they have lost the other members, if the member is not
@@ -104,7 +105,8 @@ impl Members {
                 .ask(Question::Log(Some(rekey.id)), trusted)
                 .await
                 .require_for(options);
-            // Of two rekeys to one generation, the logs keep only one. That may be another device's.
+            // Of two rekeys to one generation, the logs keep only one. That may be another
+            // device's.
             let is_replaced = |next: Arc<Operation>| next.id != rekey.id && next.generation() == rekey.generation();
             if confirmed.is_ok() || !self.logged_rekey().is_some_and(is_replaced) {
                 return confirmed.map(|()| rekey);

@@ -3,8 +3,8 @@
 /// The options of a call that takes a right away.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ChangeOptions {
-    /// Whether to go on even if no mailbox answers, or without mailboxes no other writer. Writes and
-    /// changes of members that only they know may be lost.
+    /// Whether to go on even if no mailbox answers, or without mailboxes no other writer. Writes
+    /// and changes of members that only they know may be lost.
     pub force: bool,
 }
 

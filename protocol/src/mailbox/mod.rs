@@ -3,7 +3,8 @@
 //! A member sends each request as the body of an HTTP POST, without headers of its own. So browsers
 //! send no preflight request, and can send one more request while a tab closes.
 //! The member signs each request, and the relay each answer. So neither a flipped bit, nor the page
-//! of a proxy, nor the answer of another relay passes for one. `core/PROTOCOL.md`, section 7, defines the bytes.
+//! of a proxy, nor the answer of another relay passes for one. `core/PROTOCOL.md`, section 7,
+//! defines the bytes.
 
 mod answer;
 mod descriptor;

@@ -139,7 +139,8 @@ impl Log {
         is_signed.then_some(()).ok_or(LogError::Signature)
     }
 
-    /// Checks the signature of a sheet, and then decodes its rows. The caller has checked its signer.
+    /// Checks the signature of a sheet, and then decodes its rows. The caller has checked its
+    /// signer.
     pub(super) fn open_sheet(&self, sheet: &Arc<Operation>) -> Result<Arc<Operation>, LogError> {
         self.check_signature(sheet)?;
         sheet.with_rows().map_err(|_| LogError::Malformed)

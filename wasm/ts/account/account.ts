@@ -221,8 +221,8 @@ export class Account {
 
   /**
    * Signs another device in without the phrase. Resolves with `true` when that device has signed
-   * in, and with `false` if `confirm` declines it. Rejects with `InvitationEnded` if it goes away or
-   * fails to sign in, and after ten minutes.
+   * in, and with `false` if `confirm` declines it. Rejects with `InvitationEnded` if it goes away
+   * or fails to sign in, and after ten minutes.
    */
   async linkDevice(options: LinkDeviceOptions): Promise<boolean> {
     if (this.#life.open.isSignedOut) throw core.toError(FAILURES['signed-out']);
@@ -280,8 +280,8 @@ export class Account {
    * are at one of them, also those that this device lacks. So to move an account, name the old and
    * the new relay, and call this; see `store.fillMailboxes`.
    *
-   * Rejects with `MailboxUnreachable` if the list of stores cannot be copied. A store that cannot is
-   * in `failed`, as is one where the person is a reader.
+   * Rejects with `MailboxUnreachable` if the list of stores cannot be copied. A store that cannot
+   * is in `failed`, as is one where the person is a reader.
    */
   async fillMailboxes(options?: ProgressOptions): Promise<FillMailboxesResult> {
     return fillAll(this.#life.open, checkProgress('fillMailboxes', options, []));

@@ -26,8 +26,8 @@ import type { Order, Tabs } from './tabs.js';
 export type AccountStatus = 'signed-in' | 'locked' | 'signed-out' | 'closed';
 
 /**
- * The states without an open account. `locked`: it waits for the key of the disk. `paused`: a tab is
- * signing out, which may still fail. The other two are final.
+ * The states without an open account. `locked`: it waits for the key of the disk. `paused`: a tab
+ * is signing out, which may still fail. The other two are final.
  */
 type Inactive = 'locked' | 'paused' | 'signed-out' | 'closed';
 

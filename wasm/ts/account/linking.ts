@@ -89,7 +89,9 @@ export async function offerAccount(session: Session, options: LinkDeviceOptions,
   });
 }
 
-/** Calls `signIn` with the membership that the other device sends, and reports the success to it. */
+/**
+ * Calls `signIn` with the membership that the other device sends, and reports the success to it.
+ */
 export async function receiveAccount<T>(
   options: CheckedOptions,
   { link, onWords, signal }: SignInOptions,

@@ -30,7 +30,9 @@ interface DeviceOptions extends AccountOptions {
    * `unlock` is called in one tab. It is chosen once, when the device signs in. Default: `false`.
    */
   encrypt?: boolean | undefined;
-  /** Aborting it ends a prompt, or the wait for relays or the other device, and throws its reason. */
+  /**
+   * Aborting it ends a prompt, or the wait for relays or the other device, and throws its reason.
+   */
   signal?: AbortSignal | undefined;
 }
 

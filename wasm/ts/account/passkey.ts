@@ -23,7 +23,9 @@ const PURPOSE = 'gossipstore 1 passkey';
 /** The length of a PRF's output. */
 const OUTPUT_BYTES = 32;
 
-/** The errors of a prompt that say nothing about the passkey: it was declined, or another is open. */
+/**
+ * The errors of a prompt that say nothing about the passkey: it was declined, or another is open.
+ */
 const REFUSALS = ['NotAllowedError', 'OperationError', 'AbortError', 'InvalidStateError'];
 
 type Signal = AbortSignal | undefined;

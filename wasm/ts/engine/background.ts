@@ -1,7 +1,7 @@
 /**
  * Replacements for global classes and functions in the bindings of the engine (see `load.ts`).
- * With them the engine also runs in Node, and lets an idle process end. `platform/keep-alive.ts` keeps a
- * busy process running.
+ * With them the engine also runs in Node, and lets an idle process end. `platform/keep-alive.ts`
+ * keeps a busy process running.
  */
 
 import { importOnServer, isServer } from '../platform/server.js';

@@ -1,7 +1,7 @@
 /**
  * The interface between the facade and the engine: requests, replies and events. All are plain
- * values that structured clone can copy, so the engine may run in this thread (`engine/local-host.ts`), in
- * another tab or in a worker.
+ * values that structured clone can copy, so the engine may run in this thread
+ * (`engine/local-host.ts`), in another tab or in a worker.
  *
  * Values are bytes here. The facade encodes and decodes them, so each tab does that work for its
  * own calls.

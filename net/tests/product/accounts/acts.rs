@@ -113,7 +113,8 @@ impl World {
         self.call(node, async move { members.leave(LeaveOptions { discard: true }).await })
     }
 
-    /// Appoints more admins than count, and offers more of the longest sheets than each has room for.
+    /// Appoints more admins than count, and offers more of the longest sheets than each has room
+    /// for.
     fn fill_log(&mut self, thief: &mut Thief) -> Flow {
         let signer = self.signer_of(thief.node);
         let invitation = self.invite(thief.node, MemberRole::Writer)?;
