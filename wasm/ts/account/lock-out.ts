@@ -1,5 +1,6 @@
 /** A lock-out: gives the account and each of its stores keys that no other device has. */
 import { unlessAborted } from '../abort.js';
+import { GossipStoreError } from '../errors.js';
 import { call, forEach, type ProgressOptions, type StoreFailures, toFailures, withStore } from './calls.js';
 import type { Credentials } from './credentials.js';
 import type { Session } from './session.js';
@@ -37,6 +38,9 @@ export interface SignOutOthersResult {
 /** How long the call waits for the upload of the list. A thief may have filled its mailbox. */
 const UPLOAD_TIMEOUT_MS = 15_000;
 
+/** The keys of the entries for which the log has no room (PROTOCOL.md, section 13). */
+const NOTE_PREFIX = 'note/';
+
 export async function lockOut(
   session: Session,
   root: Uint8Array,
@@ -66,13 +70,24 @@ export async function lockOut(
   const isForeign = (entry: Listed) => Number(!entry.relays.every((relay) => relays.includes(relay)));
   const exposed = session.entries.filter(({ isExposed }) => isExposed).sort((a, b) => isForeign(a) - isForeign(b));
   const errors = await forEach(exposed, progress, secure);
-  // Without this upload, other devices only show more stores as exposed than there are.
-  const upload = unlessAborted(whyNotInMailbox(session.store, progress.signal), AbortSignal.timeout(UPLOAD_TIMEOUT_MS));
-  await upload.catch(() => progress.signal?.throwIfAborted());
+  await uploadList(session, progress.signal);
   await session.refresh();
   const named = (entries: Set<Listed>) =>
     exposed.filter((entry) => entries.has(entry)).map(({ id, name }) => ({ id, name }));
   return { failed: toFailures(errors), shared: named(shared), left: named(left) };
+}
+
+/**
+ * Uploads the account's own store. If that fails, other devices usually only show more stores as
+ * exposed than there are. But the rekey of a full log has moved entries into the keys of that
+ * store, and other devices would miss those stores, in their lists and in their lock-outs.
+ */
+async function uploadList({ store }: Session, signal: AbortSignal | undefined): Promise<void> {
+  const upload = unlessAborted(whyNotInMailbox(store, signal), AbortSignal.timeout(UPLOAD_TIMEOUT_MS));
+  const reason = await upload.catch(() => signal?.throwIfAborted() ?? 'the upload takes too long');
+  if (reason === undefined || (await store.keys({ prefix: NOTE_PREFIX }).next()).done) return;
+  const remedy = 'keep this device, and sign others out on it again when the relay takes the list';
+  throw new GossipStoreError('MailboxUnreachable', `only this device lists some stores (${reason}); ${remedy}`);
 }
 
 /**

@@ -36,6 +36,7 @@ export async function whyUnsaved(
       status = (await unlessAborted(host.call({ call: 'flushMailboxes' }), signal)) ?? status;
     }
     if (isStalled(status)) {
+      if (status.relays.length === 0) return reasonOf(status);
       const timeout = AbortSignal.timeout(STALL_TIMEOUT_MS);
       status = await untilStatus(host, (status) => timeout.aborted || !isStalled(status), timeout);
       if (isStalled(status)) return reasonOf(status);
