@@ -431,7 +431,7 @@ it('advises no option of a lock-out if no mailbox answers, and names the reason'
   await gone.stop();
   for (const skipSilentRelays of [false, true]) {
     const { message } = await failure('MailboxUnreachable', () => account.signOutOthers({ phrase, skipSilentRelays }));
-    expect(message).toMatch(/\(the request to .* failed .*\); try again when its relay can be reached$/);
+    expect(message).toMatch(/\(the request to .* failed .*\); try again when that is mended$/);
   }
 });
 

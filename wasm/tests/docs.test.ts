@@ -17,8 +17,8 @@ import { emptyTab } from './tabs.js';
 
 /** A longer line makes its block scroll sideways on the site. */
 const COLUMNS_MAX = 80;
-/** Code that needs a page's globals or its IndexedDB. */
-const BROWSER_API = /\b(document\.|location|localStorage|GossipStore\.list)\b/;
+/** Code that needs a page's globals or its IndexedDB, as it does to open a closed store again. */
+const BROWSER_API = /\b(document\.|location|localStorage|GossipStore\.list|close\(\);.*GossipStore\.open)\b/s;
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'gossipstore-docs-'));
@@ -59,7 +59,7 @@ const examples = pages.flatMap(({ page, text }) =>
   programs(text).map(({ line, path, code, files, output }) => {
     const root = join(folder, page, String(line));
     for (const [name, source] of Object.entries({ ...files, [path]: code })) writeModule(join(root, name), source);
-    const needsPage = path.endsWith('.tsx') || BROWSER_API.test(code);
+    const needsPage = path.endsWith('.tsx') || (BROWSER_API.test(code) && !code.includes("from 'node:"));
     return { name: `${page}:${line}`, page, root, file: join(root, path), output, needsPage };
   }),
 );

@@ -21,7 +21,7 @@ const HASHES: Record<number, string> = {
   24: 'a9f8ef98e509cbba',
   25: '80ef75149ac412cd',
   26: 'fc96a76ca84ef381',
-  27: '0518f5ad4b2f9265',
+  27: '471b6c672e204db9',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -233,9 +233,10 @@ export class Account {
    * Signs all other devices out, in all stores: they can no longer write, invite, or read anything
    * new. They keep the data that they have, and send their writes when they sign in again.
    *
-   * It rejects with `MailboxUnreachable` if a relay of the account cannot be used. A store that
-   * cannot be reached is in `failed`. The option `resume`, and each sign-in, tries those again.
-   * Where the person is an admin, it also removes the members that have left.
+   * It rejects with `MailboxUnreachable` if a relay of the account cannot be used, or does not take
+   * a part of the list that only this device has. A store that cannot be reached is in `failed`.
+   * The option `resume`, and each sign-in, tries those again. Where the person is an admin, it also
+   * removes the members that have left.
    */
   async signOutOthers(options: SignOutOthersOptions): Promise<SignOutOthersResult> {
     const { resume, skipSilentRelays } = checkProgress('signOutOthers', options, [

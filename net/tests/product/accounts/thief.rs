@@ -115,6 +115,9 @@ impl World {
         let (is_at_nodes, is_at_relays) = self.spread_of_lock_out(store, generation);
         let thief = self.open_loot(store)?;
         self.offer_log(thief);
+        // Checked at once, because the next honest visitor would repair the relay's log.
+        let has_stayed = !is_at_relays || self.spread_of_lock_out(store, generation).1;
+        self.check(has_stayed, Promise::LastLockOutWins, "old keys return at a relay");
         let key = format!("stolen {}", self.random.next_u64());
         let _ = self.call(thief, self.handle(thief).transact(vec![put(&key, "stolen")]));
         let invitation = self.invite(thief, MemberRole::Writer).ok();
