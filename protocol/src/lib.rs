@@ -8,6 +8,7 @@
 //! * [`relay_url`]: conversion between the URL of a relay and its multiaddress.
 //! * `rendezvous`: libp2p's rendezvous messages, with the feature of that name.
 //! * [`bytes`]: the primitive encodings, which the replica's formats use, too.
+//! * [`ordered`]: sorted maps and sets, for the log and for the replica.
 
 #![no_std]
 
@@ -19,6 +20,7 @@ pub mod list;
 mod log_offer;
 pub mod mailbox;
 pub mod members;
+pub mod ordered;
 pub mod relay_url;
 #[cfg(feature = "rendezvous")]
 pub mod rendezvous;

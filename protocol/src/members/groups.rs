@@ -1,12 +1,13 @@
 //! Positions in a list, grouped by an id.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::vec::Vec;
 
 use super::OperationId;
+use crate::ordered::OrderedMap;
 
 /// A multimap. All lookups of the log use this one type, so that its code is downloaded once.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Groups(BTreeMap<OperationId, Vec<usize>>);
+pub(super) struct Groups(OrderedMap<OperationId, Vec<usize>>);
 
 impl Groups {
     pub(super) fn add(&mut self, id: OperationId, position: usize) {
