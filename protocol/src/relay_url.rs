@@ -21,7 +21,8 @@ const PRINTED_CHARS_MAX: usize = 240;
 /// # Errors
 /// If no relay can be reached at this URL, returns the reason and a remedy.
 pub fn to_multiaddress(url: &str) -> Option<Result<String, String>> {
-    let (scheme, rest) = url.split_once("://")?;
+    let (scheme, rest) = url.split_once(':')?;
+    let rest = rest.strip_prefix("//")?;
     Some(match scheme.to_ascii_lowercase().as_str() {
         "ws" => parse_after_scheme(rest, "ws", 80),
         "wss" => parse_after_scheme(rest, "wss", 443),

@@ -35,12 +35,13 @@ pub(crate) struct Candidates {
 impl Candidates {
     /// Adds a text that contains a candidate (RFC 8839, section 5.1).
     pub(crate) fn add(&mut self, candidate: &str) {
-        let Some((before, kind)) = candidate.split_once(" typ ") else {
+        let fields: Vec<&str> = candidate.split(' ').collect();
+        let Some(&[address, _port, _, kind]) = fields.windows(4).find(|fields| fields[2] == "typ") else {
             return;
         };
         self.has_turn |= kind.starts_with("relay");
         if kind.starts_with("srflx") {
-            self.public.extend(before.rsplit(' ').nth(1).map(Into::into));
+            self.public.push(address.into());
         }
     }
 }

@@ -72,7 +72,7 @@ pub struct Backup {
 
 impl Export {
     /// Takes the snapshot. `value` returns the values that are not in memory.
-    pub fn new(id: StoreId, store: &Store, mut value: impl FnMut(&ValueRef) -> Option<Value>) -> Self {
+    pub fn new(id: StoreId, store: &Store, value: &mut dyn FnMut(&ValueRef) -> Option<Value>) -> Self {
         let entries = store.entries(&Scan::default()).take_while(|_| !store.is_fully_loaded());
         let evicted =
             entries.filter_map(|entry| Some((entry.dot, value(&ValueRef::of(entry.dot, entry.key, entry.value)?)?)));

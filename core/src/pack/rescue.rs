@@ -115,7 +115,7 @@ impl Rescue {
             }
         };
         Some(Rescued {
-            file: Export::new(self.store, &store, |_| None).finish(),
+            file: Export::new(self.store, &store, &mut |_| None).finish(),
             values: store.entries(&Scan::default()).count(),
             skipped,
         })

@@ -20,7 +20,7 @@ use crate::{
 };
 
 fn export(replica: &Replica) -> Vec<u8> {
-    Export::new(store(), replica.store(), |_| None).finish()
+    Export::new(store(), replica.store(), &mut |_| None).finish()
 }
 
 fn import(file: &[u8]) -> Result<Replica, BackupError> {
@@ -78,7 +78,7 @@ fn a_file_has_the_evicted_values_or_is_refused() {
         stored.settle();
         let replica = &stored.driver.replica;
         assert!(!replica.store().is_fully_loaded());
-        let copy = import(&Export::new(store(), replica.store(), |_| Some(value.clone())).finish()).unwrap();
+        let copy = import(&Export::new(store(), replica.store(), &mut |_| Some(value.clone())).finish()).unwrap();
         assert_eq!((copy.len(), copy.get("many/0")), (count, Some(&value.into())));
         assert_eq!(import(&export(replica)).err(), Some(BackupError::Damaged));
     }
@@ -88,7 +88,7 @@ fn a_file_has_the_evicted_values_or_is_refused() {
 fn a_file_is_exported_in_steps() {
     let mut driver = Driver::new(1);
     driver.transact([put("large", vec![7; 3_000_000])]).unwrap();
-    let mut export = Export::new(store(), driver.replica.store(), |_| None);
+    let mut export = Export::new(store(), driver.replica.store(), &mut |_| None);
     let steps = iter::repeat_with(|| export.step()).take_while(Option::is_none).count();
     assert!((23..30).contains(&steps), "{steps}");
 }

@@ -82,7 +82,7 @@ impl Handle {
     fn snapshot(&self) -> Read<Result<(Export, Vec<Value>), StoreError>> {
         self.read_values(|replica, values| {
             let mut lost = None;
-            let snapshot = Export::new(replica.id(), replica.store(), |value_ref| {
+            let snapshot = Export::new(replica.id(), replica.store(), &mut |value_ref| {
                 let value = values.get_by_ref(value_ref);
                 if value.is_none() {
                     let key = value_ref.key.clone();

@@ -166,12 +166,12 @@ fn parse_multiaddress(text: &str) -> Result<(Multiaddr, PeerId), String> {
     if !text.starts_with('/') {
         return Err("it is no URL; use one such as ws://192.168.1.20:9091 or wss://relay.example.org".into());
     }
-    if text.contains("/p2p-circuit") {
+    if text.split('/').any(|part| part == "p2p-circuit") {
         return Err("it leads through another relay; give the address of the relay itself".into());
     }
-    let split = text.rsplit_once("/p2p/");
-    let (location, peer) = split
-        .and_then(|(location, peer)| Some((location, peer.parse().ok()?)))
+    let (location, peer) = text
+        .rsplit_once('/')
+        .and_then(|(head, peer)| Some((head.strip_suffix("/p2p")?, peer.parse().ok()?)))
         .ok_or(
             "it does not end in the relay's identity, /p2p/12D3KooW…; the relay prints its full address when it starts",
         )?;

@@ -108,7 +108,7 @@ pub struct Draft {
 }
 
 /// A signed operation. The signatures may be wrong, unless a log holds it.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Eq, Debug)]
 pub struct Operation {
     /// Its id.
     pub id: OperationId,
@@ -121,6 +121,13 @@ pub struct Operation {
     /// The number of bytes before the first signature.
     signed_length: usize,
     rows: Rows,
+}
+
+/// All other fields follow from the bytes.
+impl PartialEq for Operation {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes == other.bytes
+    }
 }
 
 /// Whether [`Operation::draft`] has the rows of a sheet. Decoded rows take twelve times the memory.

@@ -30,7 +30,7 @@ fn a_pack_that_is_recorded_between_two_slices_has_the_visible_entries() {
 #[test]
 fn an_export_between_two_slices_has_the_visible_entries() {
     let copy: MakeCopy = |Member { driver, .. }, _| {
-        let file = Export::new(driver.replica.id(), driver.replica.store(), |_| None).finish();
+        let file = Export::new(driver.replica.id(), driver.replica.store(), &mut |_| None).finish();
         let mut copy = Driver::new(2);
         copy.import(&file).ok()?;
         Some(dots(&copy.replica))

@@ -237,7 +237,7 @@ async fn a_member_with_a_stored_list_replaces_a_header_that_a_newcomer_has_found
     for seed in 0..=u8::MAX {
         let mut other = Driver::new(seed);
         other.set(&seed.to_string(), "value");
-        let backup = Export::new(other.replica.id(), other.replica.store(), |_| None).finish();
+        let backup = Export::new(other.replica.id(), other.replica.store(), &mut |_| None).finish();
         author.handle.import(backup).await.unwrap();
     }
     spawn_sync(&author).flush().await;
