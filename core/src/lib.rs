@@ -46,9 +46,9 @@ pub mod limits;
 pub mod mailbox;
 pub mod membership;
 pub mod mutation;
-pub mod ordered;
 pub mod pack;
 pub mod presence;
+pub mod rate_meter;
 pub mod replica;
 pub mod roster;
 pub mod rows;
@@ -60,3 +60,5 @@ pub mod sync;
 pub mod testing;
 pub mod time;
 pub mod wire;
+
+pub use gossipstore_relay_protocol::ordered;

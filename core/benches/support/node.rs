@@ -151,6 +151,7 @@ fn name(input: &Input) -> &'static str {
         Input::Persisted { .. }
         | Input::PersistFailed { .. }
         | Input::StorageRecovered
+        | Input::FinishStep
         | Input::ValuesPersisted { .. }
         | Input::Loaded { .. } => "storage",
         Input::SetPresence { .. } | Input::RestorePresences { .. } => "presence",

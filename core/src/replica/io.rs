@@ -200,6 +200,9 @@ pub enum Input {
     /// Storage works again, although no batch has become durable by that. Commands are accepted
     /// again.
     StorageRecovered,
+    /// Completes the merge and the command in progress at once, and starts nothing. For a replica
+    /// that gets no more ticks, if its storage waits for the end of the step.
+    FinishStep,
     /// The values of these entries can be read from the disk. They may be evicted from memory.
     ValuesPersisted {
         /// The events that wrote the entries.

@@ -182,13 +182,17 @@ impl Replica {
                         merge.delta.forks.iter().for_each(|fork| edit.record_fork(*fork));
                         let (batch, changes) = edit.publish();
                         merge.phase = Phase::Clean;
+                        let source = match merge.kind {
+                            MergeKind::Session(peer, _) | MergeKind::Cut(peer) => Some(peer),
+                            MergeKind::Gossip | MergeKind::Replay { .. } => None,
+                        };
                         // The peer may have had nothing new.
                         if !batch.is_empty() || has_new_tip {
                             self.notify_forks(&batch.forks);
                             self.on_values_restored(&batch, now);
                             self.commit(batch, changes, now);
                             self.expect_values(new_events, now);
-                            self.on_step_received(now);
+                            self.on_step_received(source, now);
                         }
                         budget.spend(self.vector_cost());
                     }

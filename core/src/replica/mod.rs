@@ -222,8 +222,9 @@ impl Replica {
             Input::StoreRoster(record) => self.store_roster(record),
             Input::DeclineBacklogs { until } => self.sessions.replaying_until = until,
             Input::StorageRecovered => self.durability.on_recovered(),
+            Input::FinishStep => self.finish_step(now),
             Input::Mailbox { is_reachable } => self.inbox.has_mailbox = is_reachable,
-            Input::ValuesPersisted { dots } => self.on_values_persisted(&dots, now),
+            Input::ValuesPersisted { dots } => self.on_values_persisted(&dots),
             Input::AwaitValues { dots } => self.await_values(&dots, now),
             Input::Loaded { peer, values } => self.on_loaded(peer, values, now),
             Input::SetPresence { id, value } => self.set_presence(id, value, now),
@@ -235,10 +236,9 @@ impl Replica {
             Input::Tick if self.has_work() => self.run_turn(now),
             input => {
                 self.inbox.push(input);
-                // Too much input is queued: complete the merge and the command in progress now.
+                // The queue waits for the step, and must not grow without bound.
                 if self.inbox.bytes() > INPUT_BYTES_MAX {
-                    self.advance_merge(&mut Budget::unlimited(), now);
-                    self.advance_write(&mut Budget::unlimited(), now);
+                    self.finish_step(now);
                 }
                 self.run_turn(now);
             }
@@ -247,6 +247,11 @@ impl Replica {
         if self.merge.is_none() {
             self.end_complete_backlog();
         }
+    }
+
+    fn finish_step(&mut self, now: Timestamp) {
+        self.advance_merge(&mut Budget::unlimited(), now);
+        self.advance_write(&mut Budget::unlimited(), now);
     }
 
     /// Does one turn of work: a slice of the merge or command in progress, then queued work until
@@ -311,6 +316,7 @@ impl Replica {
                 | Input::StoreRoster(_)
                 | Input::DeclineBacklogs { .. }
                 | Input::StorageRecovered
+                | Input::FinishStep
                 | Input::Mailbox { .. }
                 | Input::ValuesPersisted { .. }
                 | Input::AwaitValues { .. }

@@ -53,12 +53,9 @@ impl Replica {
     }
 
     pub(super) fn on_persisted(&mut self, id: BatchId, now: Timestamp) {
-        let was_storing = self.is_storing_step(now);
         self.durability.on_persisted(id, &mut self.outputs);
-        if was_storing && !self.is_storing_step(now) {
-            self.fetcher.retry_at = self.fetcher.retry_at.map(|_| now);
-        }
         self.grant_credit();
+        self.resume_fetch(now);
         if self.links.is_empty() || !self.is_stored() {
             return;
         }
@@ -75,13 +72,11 @@ impl Replica {
         }
     }
 
-    pub(super) fn on_values_persisted(&mut self, dots: &[Dot], now: Timestamp) {
+    pub(super) fn on_values_persisted(&mut self, dots: &[Dot]) {
         for dot in dots {
             self.store.mark_persisted(dot);
         }
         self.store.evict(&mut Budget::unlimited());
-        self.resume_fetch(now);
-        self.advance_next_cuts(now);
     }
 
     /// Takes values that were read from the disk. `None` marks a value that the disk has lost.

@@ -36,10 +36,6 @@ const SCAN_KEYS_MAX: usize = 10_000;
 /// The first pause after no peer had any of the values.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// How many bytes of values may wait for the disk in addition to a window: as many as the journal
-/// may hold.
-const JOURNAL_BYTES: u64 = 8 * 1024 * 1024;
-
 /// How long to wait for a disk that does not confirm any write.
 pub(super) const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -63,8 +59,6 @@ pub(super) struct ValueFetcher {
     /// When to continue, and how many times in a row no peer had any values.
     pub(super) retry_at: Option<Timestamp>,
     failed_rounds: u32,
-    /// When the disk last confirmed values.
-    persisted_at: Option<Timestamp>,
     /// The total number of events of the sessions so far, to report the progress.
     total_events: u64,
 }
@@ -171,7 +165,6 @@ impl Replica {
         if !self.has_sources() || self.store.deferred_count() == 0 && !is_urgent {
             self.fetcher = ValueFetcher {
                 lost: core::mem::take(&mut self.fetcher.lost),
-                persisted_at: self.fetcher.persisted_at,
                 ..ValueFetcher::default()
             };
             return;
@@ -239,19 +232,10 @@ impl Replica {
         best.map(|(peer, _)| *peer)
     }
 
-    /// Whether the disk is still writing and too many values wait for it.
-    pub(super) fn is_disk_behind(&self, now: Timestamp) -> bool {
-        let is_writing = self.fetcher.persisted_at.is_some_and(|at| at + DISK_TIMEOUT > now);
-        let window = (self.config.value_bytes_max / WINDOWS) as u64;
-        self.is_storing_step(now) || is_writing && self.store.pinned_bytes() > JOURNAL_BYTES + window
-    }
-
-    /// Continues after the disk has stored values.
+    /// Continues with the next tick if fetching has waited for the disk, and that has caught up.
     pub(super) fn resume_fetch(&mut self, now: Timestamp) {
-        self.fetcher.persisted_at = Some(now);
-        let is_paused = self.fetcher.retry_at.is_some() && self.fetcher.failed_rounds == 0;
-        if is_paused {
-            self.fetch(now);
+        if self.fetcher.failed_rounds == 0 && !self.is_disk_behind(now) {
+            self.fetcher.retry_at = self.fetcher.retry_at.map(|_| now);
         }
     }
 
@@ -313,7 +297,7 @@ impl Replica {
         self.report_changes(changes);
         self.persist(batch);
         self.durability.mark_changed();
-        self.on_step_received(now);
+        self.on_step_received(Some(peer), now);
         let remaining = self.store.deferred_count() as u64;
         // A reopened replica has not counted the events. Use the number of keys.
         let expected = match self.fetcher.total_events {

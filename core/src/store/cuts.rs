@@ -25,6 +25,9 @@ use crate::{
 /// receiver's disk, so a larger store is better sent as keys first, and values in their order.
 const INTERVALS_MAX: u64 = 128;
 
+/// With more new entries in one step, the receiver would build its indexes anew.
+const SESSION_ENTRIES_MAX: u64 = 16_000;
+
 /// Divides the frontier limit for cuts. That leaves headroom, because the writer of a pack does not
 /// know the tips of its readers.
 const FRONTIER_PARTS: usize = 4;
@@ -76,17 +79,15 @@ impl Store {
     }
 
     /// Returns the cut to send to a replica with this vector, unless the present state is near. It
-    /// is up to `intervals_max` ahead, but adds at most half of what that replica has.
+    /// is up to `intervals_max` ahead, but at most doubles the store of that replica, so that the
+    /// first rows are shown early.
     pub fn next_cut(&self, since: &VersionVector, intervals_max: u64) -> Option<Cut> {
         let Cuts { steps, interval, .. } = &self.cuts;
         let first = steps.iter().position(|step| !since.dominates(&step.counts))?;
-        let known = steps[..first].last().map_or(0, |step| step.size);
-        let size_max = known + (known / 2).min(intervals_max * interval);
-        let last = first
-            + steps[first + 1..]
-                .iter()
-                .take_while(|step| step.size <= size_max)
-                .count();
+        let (known_size, known_entries) = steps[..first].last().map_or((0, 0), |step| (step.size, step.entries));
+        let size_max = known_size + known_size.min(intervals_max * interval);
+        let fits = |step: &&Step| step.size <= size_max && step.entries <= known_entries + SESSION_ENTRIES_MAX;
+        let last = first + steps[first + 1..].iter().take_while(fits).count();
         let cut = (steps[last].size + interval / 2 <= self.size()).then(|| Cut {
             vector: vector_of(&steps[..=last]).into(),
             frontier: steps[last].frontier.clone(),

@@ -314,11 +314,13 @@ fn large_values_are_declined_and_then_fetched_one_at_a_time() {
     assert!(first < 10_000, "{first} bytes");
     assert_eq!((b.replica.len(), deferred(&b)), (40, 40));
     let mut most_bodies = 0;
+    b.advance_time(Duration::ZERO);
     while !a.sent.is_empty() || !b.sent.is_empty() {
         let bodies = a.sent.iter();
         let bodies = bodies.filter(|(_, frame)| matches!(Frame::parse(frame), Ok(Frame::Body { .. })));
         most_bodies = most_bodies.max(bodies.count());
         deliver(&mut a, &mut b);
+        b.advance_time(Duration::ZERO);
         deliver(&mut b, &mut a);
     }
     assert_eq!((b.replica.len(), deferred(&b), most_bodies), (40, 0, 1));
@@ -340,17 +342,17 @@ fn fetching_pauses_until_a_slow_disk_has_caught_up() {
     let mut b = StoredReplica::with(config(2), Sizes::default());
     connect(&mut a, &mut b.driver);
     until_keys(&mut a, &mut b.driver);
-    // After a first completed write, the replica expects more of them and waits for the disk.
-    while b.bytes_written == 0 {
-        b.flush(false);
-    }
+    b.settle();
+    b.driver.auto_persist = false;
     settle(&mut a, &mut b.driver);
     let pinned = b.driver.replica.store().pinned_bytes();
     assert!(deferred(&b.driver) > 0, "fetching pauses");
-    assert!(pinned < 10_000_000, "{pinned} bytes wait for the disk");
+    assert!(pinned < 1_000_000, "{pinned} bytes wait for the disk");
     while deferred(&b.driver) > 0 {
         let before = deferred(&b.driver);
         b.settle();
+        b.driver.persist();
+        b.driver.feed(Input::Tick);
         settle(&mut a, &mut b.driver);
         assert!(
             deferred(&b.driver) < before,

@@ -8,6 +8,7 @@
 //! run beside these steps, so that no small write waits for them.
 
 mod client;
+mod downloads;
 mod files;
 mod fill;
 mod http_client;

@@ -1,23 +1,29 @@
 //! Reads packs: downloads the chunks that the replica lacks, and replays them.
 //!
-//! An interruption loses the span that is being downloaded, the one that is being stored, and the
-//! beginning of a short segment. These are at most 7 times the length of a bundle: 896 KiB.
+//! An interruption loses the window, that is, the spans that are being downloaded or stored, and
+//! the beginning of a short segment. On a slow line these are at most 7 times the length of a
+//! bundle: 896 KiB. On a fast one, the window is the bytes of one second.
 
 use std::{ops::Range, sync::Arc};
 
-use futures::future::{OptionFuture, join};
+use futures::future::OptionFuture;
 use gossipstore_core::{
     mailbox::{Action, PART_BYTES_MAX, Pack, PackId, Packs},
     pack::{Chunk, PackReader, Span},
+    rate_meter::RateMeter,
     replica::{Input, Replay, Replica},
     sync::SessionError,
 };
 
-use super::{client::Client, sync_error::SyncError};
+use super::{client::Client, downloads::Downloads, sync_error::SyncError};
 use crate::{replica::replays::Lease, runtime::yield_now::YieldNow};
 
 /// How often a pack is read whose stage is discarded before its end, as after a failed session.
 const ATTEMPTS_MAX: usize = 3;
+
+/// The largest window. It keeps four requests under way, and leaves two of a browser's six
+/// connections to uploads and files.
+const WINDOW_BYTES_MAX: u64 = 5 * PART_BYTES_MAX as u64;
 
 /// The reading of one list. Readers wait for its values until this is dropped.
 struct Reading<'a> {
@@ -26,8 +32,9 @@ struct Reading<'a> {
     lease: Option<Lease<'a>>,
     /// The `Roster::revocations` with which the packs are valid.
     revocations: u64,
-    /// The length of one request, and that of a segment whose bundles are not stored.
-    span_bytes: u64,
+    /// The window at first, and on a slow line.
+    window_bytes_min: u64,
+    /// The length of a segment whose bundles are not stored.
     short_bytes: u64,
 }
 
@@ -36,9 +43,10 @@ impl Client {
     pub(super) async fn read_missing(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
         let mut packs = self.list(previous).await?;
         let reading = Reading::begin(self, &packs)?;
+        let mut meter = RateMeter::default();
         self.store.stored_stage_settled().await;
         while let Some(pack) = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned()) {
-            match reading.read(&packs, &pack).await {
+            match reading.read(&packs, &pack, &mut meter).await {
                 // The signature of the answers has shown that the relay stores these very bytes.
                 Err(SyncError::Invalid(_) | SyncError::Refused(_)) => packs.mark_damaged(pack.id),
                 Ok(()) if !self.store.read(|replica| replica.vector().dominates(&pack.vector)) => {
@@ -49,7 +57,7 @@ impl Client {
         }
         // The disk had no room for their bundles, or the member that deferred them has left.
         while let Some(pack) = self.next_with_values(&packs) {
-            match reading.read(&packs, &pack).await {
+            match reading.read(&packs, &pack, &mut meter).await {
                 Err(SyncError::Invalid(_) | SyncError::Refused(_)) => packs.mark_damaged(pack.id),
                 read => read?,
             }
@@ -114,16 +122,16 @@ impl<'a> Reading<'a> {
             client,
             lease: is_long.then(|| store.lease()),
             revocations: store.read_roster(|roster, _| roster.revocations()),
-            span_bytes: 5 * bundle_bytes / 2,
+            window_bytes_min: 5 * bundle_bytes,
             short_bytes: 2 * bundle_bytes,
         })
     }
 
-    async fn read(&self, packs: &Packs, pack: &Pack) -> Result<(), SyncError> {
+    async fn read(&self, packs: &Packs, pack: &Pack, meter: &mut RateMeter) -> Result<(), SyncError> {
         let mut reader = packs.reader(pack)?;
         reader.read_index(&self.download(pack, reader.index_range()).await?)?;
         for _ in 0..ATTEMPTS_MAX {
-            match self.read_spans(pack, reader.clone()).await {
+            match self.read_spans(pack, reader.clone(), meter).await {
                 Err(SyncError::Refused(SessionError::NotStaged)) => {}
                 read => return read,
             }
@@ -131,19 +139,27 @@ impl<'a> Reading<'a> {
         Err(SyncError::Refused(SessionError::NotStaged))
     }
 
-    /// Replays each span while the next one is being downloaded.
-    async fn read_spans(&self, pack: &Pack, mut reader: PackReader) -> Result<(), SyncError> {
+    /// Replays each span while the next ones are being downloaded.
+    async fn read_spans(&self, pack: &Pack, mut reader: PackReader, meter: &mut RateMeter) -> Result<(), SyncError> {
         let store = &self.client.store;
-        let mut last: Option<(Span, Vec<u8>)> = None;
+        let mut downloads = Downloads::new(store, meter);
+        let mut arrived: Option<(Span, Vec<u8>)> = None;
         loop {
-            let next = store.read(|replica| reader.next_span(Some(replica), self.span_bytes));
-            let download = next.as_ref().map(|span| self.download(pack, span.bytes.clone()));
-            let replay = last.as_ref().map(|(span, bytes)| self.replay(&reader, span, bytes));
-            let (bytes, replayed) = join(OptionFuture::from(download), OptionFuture::from(replay)).await;
-            replayed.transpose()?;
-            last = next.zip(bytes.transpose()?);
-            if last.is_none() {
-                return Ok(());
+            // One span of the window is being stored, and the others are being downloaded.
+            let window = downloads.meter().window(self.window_bytes_min..=WINDOW_BYTES_MAX);
+            let span_bytes = (window / 2).min(PART_BYTES_MAX as u64);
+            while (downloads.len() as u64 + 2) * span_bytes <= window
+                && let Some(span) = store.read(|replica| reader.next_span(Some(replica), span_bytes))
+            {
+                let bytes = Box::pin(self.download(pack, span.bytes.clone()));
+                downloads.push(span, bytes);
+            }
+            if let Some((span, bytes)) = arrived.take() {
+                downloads.during(self.replay(&reader, &span, &bytes)).await?;
+            }
+            match downloads.next().await {
+                Some(next) => arrived = Some(next?),
+                None => return Ok(()),
             }
         }
     }

@@ -6,7 +6,7 @@ use futures::channel::oneshot;
 use gossipstore_core::{
     id::Peer,
     ordered::OrderedMap,
-    replica::{Input, Replay, Replica},
+    replica::{Input, Replay},
     sync::SessionError,
     time::Timestamp,
 };
@@ -16,9 +16,6 @@ use crate::error::StoreError;
 
 /// How long other sources wait for one that has stalled.
 const LEASE_TIME: Duration = Duration::from_secs(8);
-
-/// How many bytes of values may wait for the disk before more are replayed.
-const UNSAVED_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// Whether a replay has made events visible, or why it was refused.
 pub(crate) type Replayed = Result<bool, SessionError>;
@@ -68,15 +65,11 @@ impl SharedReplica {
         replayed.await.map_err(|_| StoreError::Closed)
     }
 
-    /// Waits until the replayed events are durable. A device whose disk fails can still read.
+    /// Waits until the replayed events are durable (backpressure). A device whose disk fails can
+    /// still read.
     pub(crate) async fn wait_for_disk(&self) {
         if let Some(durable) = self.durable() {
             let _ = durable.await;
-        }
-        // Values stay in memory until they have left the journal.
-        let has_room = |replica: &Replica| replica.store().pinned_bytes() <= UNSAVED_BYTES_MAX;
-        if self.has_storage() && !self.read(has_room) {
-            futures::future::select(Box::pin(self.until_stored(has_room)), self.sleep(LEASE_TIME / 2)).await;
         }
     }
 

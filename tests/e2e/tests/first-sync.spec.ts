@@ -1,6 +1,6 @@
 // A new device reads a mailbox: without a WebSocket, and in steps that survive a reload.
 import type { GossipStore } from '@gossipstore/core';
-import type { Page } from '@playwright/test';
+import type { Page, Route } from '@playwright/test';
 import { startHttpProxy } from '../http-proxy.ts';
 import { get, set, status, synced } from '../store.ts';
 import { chromiumOnly, expect, RELAY_NOT_REACHED, test } from '../world.ts';
@@ -77,14 +77,16 @@ test('a first sync shows a part, says so after a reload, and resumes', async ({ 
 
   let downloaded = 0;
   let limit = 2_000_000;
-  const setUp = async (page: Page) => {
-    await page.route('**/mailbox', async (route) => {
-      if (downloaded > limit) return route.abort();
-      const response = await route.fetch();
-      downloaded += (await response.body()).length;
-      await route.fulfill({ response });
-    });
+  const forward = async (route: Route) => {
+    if (downloaded > limit) return route.abort();
+    const response = await route.fetch();
+    downloaded += (await response.body()).length;
+    await route.fulfill({ response });
   };
+  // One after the other, as on a line. Otherwise all requests could start below the limit.
+  let line = Promise.resolve();
+  const setUp = async (page: Page) =>
+    void (await page.route('**/mailbox', (route) => (line = line.catch(() => {}).then(() => forward(route)))));
   const { page } = await join('Ben', { setUp, expectedErrors: [RELAY_NOT_REACHED, /ERR_FAILED/] });
   await page.waitForFunction(() => window.gossipstore?.store.status.mailboxes[0]?.error);
   await page.reload();

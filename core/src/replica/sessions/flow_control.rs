@@ -1,13 +1,22 @@
 //! Credit-based flow control: a receiver grants more bytes when its disk has the earlier ones
 //! (PROTOCOL.md, "Interrupted sessions").
 
-use super::super::{Output, Replica, credit::Grant, value_fetcher::DISK_TIMEOUT};
+use super::super::{BatchId, Output, Replica, credit::Writes, value_fetcher::DISK_TIMEOUT};
 use crate::{
     id::Peer,
     mutation::Mutation,
     time::Timestamp,
     wire::{Frame, Tag},
 };
+
+/// The last batch that a long transfer has brought.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ReceivedStep {
+    source: Option<Peer>,
+    batch: BatchId,
+    /// Until when the next session may wait for it.
+    deadline: Timestamp,
+}
 
 impl Replica {
     /// Handles [`Input::SpillEnded`](super::super::Input::SpillEnded).
@@ -16,22 +25,38 @@ impl Replica {
         self.grant_credit();
     }
 
-    /// Notes that the last batch has received data. During a long transfer, the next session waits
-    /// for it, because each session begins with new credit.
-    pub(in crate::replica) fn on_step_received(&mut self, now: Timestamp) {
-        if self.config.spills && self.backlog().is_some() {
-            self.sessions.last_step = self.last_change().map(|batch| (batch, now + DISK_TIMEOUT));
+    /// Notes that the last batch has received data. During a long transfer, further credit waits
+    /// for it.
+    pub(in crate::replica) fn on_step_received(&mut self, source: Option<Peer>, now: Timestamp) {
+        let Some(batch) = self.last_change().filter(|_| self.backlog().is_some()) else {
+            return;
+        };
+        self.sessions.last_step = Some(ReceivedStep {
+            source,
+            batch,
+            deadline: now + DISK_TIMEOUT,
+        });
+        if let Some(link) = source.and_then(|peer| self.links.get_mut(&peer)) {
+            link.receive_window.wait_for(Writes {
+                spills: self.sessions.started_spills,
+                batch: Some(batch),
+            });
         }
     }
 
-    /// Returns whether the next session of a long transfer has to wait for the disk.
-    pub(in crate::replica) fn is_storing_step(&self, now: Timestamp) -> bool {
-        let is_pending = |(batch, deadline)| now < deadline && !self.has_persisted(batch);
-        self.durability.failure().is_none() && self.sessions.last_step.is_some_and(is_pending)
+    /// Returns whether the next session of a long transfer has to wait for the disk (backpressure).
+    /// Each session begins with new credit, so it waits unless the window has room for that.
+    pub(in crate::replica) fn is_disk_behind(&self, now: Timestamp) -> bool {
+        let is_blocking = |step: ReceivedStep| {
+            let link = step.source.and_then(|peer| self.links.get(&peer));
+            let has_room = link.is_some_and(|link| link.receive_window.has_room());
+            now < step.deadline && !self.has_persisted(step.batch) && !has_room
+        };
+        self.durability.failure().is_none() && self.sessions.last_step.is_some_and(is_blocking)
     }
 
     /// Counts a frame of the answer with this tag, after it was processed.
-    pub(super) fn count_received(&mut self, peer: Peer, tag: Option<Tag>, frame: &[u8]) {
+    pub(super) fn count_received(&mut self, peer: Peer, tag: Option<Tag>, frame: &[u8], now: Timestamp) {
         let last_change = self.last_change();
         if let Some(link) = self.links.get_mut(&peer)
             && link
@@ -39,24 +64,27 @@ impl Replica {
                 .as_ref()
                 .is_some_and(|incoming| Some(incoming.tag()) == tag)
         {
-            let grant = Grant {
+            let writes = Writes {
                 spills: self.sessions.started_spills,
+                // Fetched values are not staged, but go into batches at once.
                 batch: last_change.filter(|_| link.values_requested > 0),
             };
-            link.receive_window.on_received(frame, grant);
+            link.receive_window.on_received(frame, writes, now);
             self.grant_credit();
         }
     }
 
-    /// Sends the grants whose bytes are stored. A failing disk does not stop a session.
+    /// Sends the credit that the disk has made room for. A failing disk does not stop a session.
     pub(in crate::replica) fn grant_credit(&mut self) {
         let skips_disk = self.durability.failure().is_some() || self.config.mutated.is(Mutation::CreditBeforeDisk);
-        let is_due = |grant: &Grant| {
-            skips_disk || grant.spills <= self.sessions.ended_spills && self.durability.is_durable(grant.batch)
+        let is_done = |writes: &Writes| {
+            skips_disk || writes.spills <= self.sessions.ended_spills && self.durability.is_durable(writes.batch)
         };
+        let is_long = self.upkeep.backlog.is_some();
         for (peer, link) in &mut self.links {
+            link.receive_window.advance(is_done);
             while let Some(incoming) = &link.incoming
-                && link.receive_window.pop_grant(is_due)
+                && link.receive_window.take_grant(is_long)
             {
                 let frame = Frame::Credit(incoming.tag()).encode();
                 self.outputs.push_back(Output::Send { peer: *peer, frame });

@@ -14,9 +14,9 @@ use crate::{
     wire::{AuthorTable, BundleContents, Frame, Tag},
 };
 
-/// Each cut costs a round trip, so the later sessions take up to this many at once. More rows
-/// in one step would make the receiver build its indexes anew.
-const CUTS_PER_SESSION_MAX: u64 = 2;
+/// Each cut that is sent costs a round trip, so the later sessions take up to this many at once:
+/// 4 MiB. That is half the limit of the receiver's journal.
+const CUTS_PER_SESSION_MAX: u64 = 8;
 
 /// After this time without a frame, another member may send the backlog too.
 const STALL_TIME: Duration = Duration::from_secs(5);
@@ -68,7 +68,7 @@ impl Replica {
     pub(super) fn has_backlog_source(&self, now: Timestamp) -> bool {
         let is_source =
             |link: &Link| link.incoming.is_some() && !link.declines_backlog && now < link.active_at + STALL_TIME;
-        self.is_storing_step(now) || now < self.sessions.replaying_until || self.links.values().any(is_source)
+        self.is_disk_behind(now) || now < self.sessions.replaying_until || self.links.values().any(is_source)
     }
 
     /// Lets a peer with a backlog wait for another source. Returns whether it has to.
@@ -94,9 +94,9 @@ impl Replica {
         }
     }
 
-    /// Opens the session for the next cut once the disk has the last one (backpressure).
+    /// Opens the session for the next cut as soon as the disk allows it.
     pub(in crate::replica) fn request_next_cut(&mut self, peer: Peer, now: Timestamp) {
-        let has_room = self.has_stored_cut(now);
+        let has_room = !self.is_disk_behind(now);
         if let Some(link) = self.links.get_mut(&peer) {
             link.audit.on_interrupted();
             link.backlog_due_at = Some(now + DISK_TIMEOUT);
@@ -108,7 +108,7 @@ impl Replica {
     /// Asks for the next cuts, if the disk has caught up.
     pub(in crate::replica) fn advance_next_cuts(&mut self, now: Timestamp) {
         let is_waiting = |link: &Link| link.backlog_due_at.is_some();
-        if self.has_stored_cut(now) && self.links.values().any(is_waiting) {
+        if !self.is_disk_behind(now) && self.links.values().any(is_waiting) {
             // The digests of a HELLO are not valid during a step. A tick follows it.
             let is_idle = self.merge.is_none() && self.commands.job.is_none();
             for link in self.links.values_mut().filter(|link| is_waiting(link)) {
@@ -139,9 +139,5 @@ impl Replica {
             .into_iter()
             .map(|(bytes, contents)| Event::Spilled(bytes, contents));
         self.outputs.extend(events.map(Output::Emit));
-    }
-
-    fn has_stored_cut(&self, now: Timestamp) -> bool {
-        self.is_stored() && !self.is_disk_behind(now)
     }
 }

@@ -10,9 +10,9 @@ mod stages;
 use alloc::{collections::VecDeque, vec::Vec};
 
 pub(super) use self::stages::FREED_PER_UNIT;
-use self::stages::Stages;
+use self::{flow_control::ReceivedStep, stages::Stages};
 use super::{
-    BatchId, Config, Event, Output, Replica, Rights,
+    Config, Event, Output, Replica, Rights,
     known_vectors::KnownVectors,
     link::{Link, PeerKind},
     random::Random,
@@ -45,8 +45,7 @@ pub(super) struct Sessions {
     ready_to_send: VecDeque<Peer>,
     /// See [`Input::DeclineBacklogs`](super::Input::DeclineBacklogs).
     pub(super) replaying_until: Timestamp,
-    /// The last batch of a long transfer, and until when the next session waits for it.
-    last_step: Option<(BatchId, Timestamp)>,
+    last_step: Option<ReceivedStep>,
     pub(super) stages: Stages,
     /// The numbers of `Event::Spilled` and of `Input::SpillEnded` so far.
     started_spills: u64,
@@ -208,8 +207,7 @@ impl Replica {
                 self.continue_answer(peer, outcome)
             }
             Ok(Frame::Credit(tag)) => {
-                if link.outgoing.as_ref().is_some_and(|outgoing| outgoing.tag() == tag) {
-                    link.send_window.on_credit();
+                if link.send_window.on_credit(tag) && link.outgoing.is_some() {
                     self.schedule_answer(peer);
                 }
                 Ok(())
@@ -217,7 +215,7 @@ impl Replica {
             Ok(parsed) => {
                 let tag = parsed.tag();
                 self.on_answer_frame(peer, parsed, now)
-                    .map(|()| self.count_received(peer, tag, frame))
+                    .map(|()| self.count_received(peer, tag, frame, now))
             }
             Err(error) => Err(error.into()),
         };

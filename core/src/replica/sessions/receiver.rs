@@ -3,7 +3,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    super::{Replica, acceptance::Arrival, credit::ReceiveWindow, merge::Merge},
+    super::{Replica, acceptance::Arrival, merge::Merge},
     send_outputs,
 };
 use crate::{
@@ -85,7 +85,7 @@ impl Replica {
         link.declines_backlog = declines_backlog;
         link.backlog_due_at = None;
         link.incoming = Some(incoming);
-        link.receive_window = ReceiveWindow::default();
+        link.receive_window.open(now);
         (link.values_requested, link.values_fetched) = (requested, 0);
         link.our_hello = Some((tag, vector));
         link.wants_session = false;
@@ -96,6 +96,7 @@ impl Replica {
         link.has_full_keys = core::mem::take(&mut link.wants_full_keys);
         link.active_at = now;
         link.last_digest_sent = Some((digest, announced_digest));
+        self.grant_credit();
     }
 
     /// Ends our session after NOTHING (the peer has no events that we lack) or EQUAL (the peer has

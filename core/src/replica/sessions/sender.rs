@@ -67,6 +67,7 @@ impl Replica {
         };
         link.outgoing = None;
         link.vector_query = None;
+        link.send_window = SendWindow::new(request.tag);
         if let Some(vector) = request.vector.take() {
             return self.answer(peer, &request, vector, now);
         }
@@ -125,7 +126,6 @@ impl Replica {
         };
         let (backlog, cut) = long.map(|LongAnswer { frame, cut }| (frame, cut)).unzip();
         link.cut = cut.flatten();
-        link.send_window = SendWindow::default();
         let (announced, peer_dots) = (Arc::clone(&vector), (request.have.clone(), request.lost.clone()));
         link.outgoing = Some(
             Outgoing::new(

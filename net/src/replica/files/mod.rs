@@ -193,11 +193,6 @@ impl SharedReplica {
         Box::pin(async move { Ok(last.await?.filter(|(found, _)| *found == key).map(|(_, bytes)| bytes)) })
     }
 
-    /// Returns whether parts and long packs are kept outside the memory.
-    pub(crate) fn has_storage(&self) -> bool {
-        self.lock().disk.has_storage()
-    }
-
     /// Returns the sources in the order in which they are asked: members with a direct connection,
     /// mailboxes, and the other members. `None` if none can appear.
     pub(crate) fn file_sources(&self, id: FileId) -> Option<Vec<Source>> {
