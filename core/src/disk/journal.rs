@@ -2,10 +2,7 @@
 
 use alloc::{collections::VecDeque, vec::Vec};
 
-use super::{
-    Sizes,
-    record::{CHECKSUM_BYTES, FIRST_COMMIT, Key, Transaction},
-};
+use super::record::{CHECKSUM_BYTES, FIRST_COMMIT, Key, Transaction};
 
 /// The maximum number of fences that are kept. Each blocks one process that lost the disk and may
 /// still try to write. A fence is dropped after this many further takeovers, and no process is
@@ -18,8 +15,6 @@ pub(super) struct Journal {
     /// The number and the length in bytes of each commit.
     commits: VecDeque<(u64, usize)>,
     bytes: usize,
-    /// How many bytes the journal has grown by since pages were last written.
-    grown_bytes: usize,
     next: u64,
     /// The numbers of the fences that are on the disk but no longer in the journal.
     fences: VecDeque<u64>,
@@ -36,7 +31,6 @@ impl Journal {
         Self {
             bytes: commits.iter().map(|(_, length)| length).sum(),
             commits,
-            grown_bytes: 0,
             next,
             fences,
         }
@@ -61,38 +55,20 @@ impl Journal {
         let length = record.len() - CHECKSUM_BYTES;
         self.commits.push_back((self.next, length));
         self.bytes += length;
-        self.grown_bytes += length;
         transaction.put_sealed(Key::Commit(self.next), record);
         self.next += 1;
     }
 
-    /// Returns how many bytes of pages the next checkpoint writes. Usually they are few, so that no
-    /// write waits long. Once the journal exceeds twice its limit, they are enough to write all
-    /// dirty pages before the journal has grown by that limit again.
-    pub(super) fn checkpoint_bytes(&self, dirty_pages: usize, sizes: &Sizes) -> usize {
-        if self.bytes <= 2 * sizes.journal_bytes_max {
-            return sizes.checkpoint_bytes;
-        }
-        let dirty = dirty_pages.saturating_mul(sizes.page_bytes);
-        let due = self.grown_bytes.saturating_mul(dirty) / sizes.journal_bytes_max.max(1);
-        due.max(2 * self.grown_bytes)
-            .min(sizes.checkpoint_bytes_max)
-            .max(sizes.checkpoint_bytes)
+    /// Returns whether a cut before the commit with the number `needed` would remove at least half
+    /// of the commits.
+    pub(super) fn is_half_obsolete(&self, needed: u64) -> bool {
+        self.commits_before(needed) * 2 >= self.commits.len()
     }
 
-    /// Notes that pages were written.
-    pub(super) fn on_checkpoint(&mut self) {
-        self.grown_bytes = 0;
-    }
-
-    /// Cuts the journal before the commit with the number `needed`. Returns whether it did.
+    /// Cuts the journal before the commit with the number `needed`. Returns whether it had any
+    /// earlier commit.
     pub(super) fn cut(&mut self, needed: u64, transaction: &mut Transaction) -> bool {
-        let obsolete = self.commits.iter().take_while(|(number, _)| *number < needed).count();
-        // Each cut writes the version vector and a segment of the ring. It is worth that if it
-        // removes half of the journal.
-        if obsolete == 0 || obsolete * 2 < self.commits.len() {
-            return false;
-        }
+        let obsolete = self.commits_before(needed);
         for (number, length) in self.commits.drain(..obsolete) {
             self.bytes -= length;
             // An empty commit is a fence and stays on the disk.
@@ -107,6 +83,10 @@ impl Journal {
         {
             transaction.delete(Key::Commit(number));
         }
-        true
+        obsolete > 0
+    }
+
+    fn commits_before(&self, end: u64) -> usize {
+        self.commits.iter().take_while(|(number, _)| *number < end).count()
     }
 }

@@ -31,6 +31,9 @@
 //! disk holds little more than the live entries, and dead entries leave nothing behind, however
 //! many there were.
 //!
+//! Each opening holds the journal in memory, so its length is bounded: see
+//! [`Sizes::journal_bytes_max`].
+//!
 //! # Fencing
 //!
 //! A process can be considered dead and still be alive, like a frozen tab. When another process has
@@ -61,6 +64,7 @@
 //! Events are encoded as in a session (`wire::events`), but with another limit for inline values:
 //! [`INLINE_BYTES_MAX`]. Numbers in keys are big-endian, so that the keys sort by number.
 
+mod backpressure;
 mod cipher;
 mod commit;
 mod error;
@@ -87,7 +91,7 @@ pub use planner::{Maintenance, StoragePlanner};
 pub use point_reader::{PointRead, PointReader};
 pub use preview::{Preview, PreviewStamp};
 pub use reader::{DiskContents, DiskEntry, DiskReader};
-pub use record::{Outcome, Transaction};
+pub use record::{CHECKSUM_BYTES, Outcome, Transaction};
 pub use value_ref::values;
 
 use crate::{cache::Limits, causality::StoredValue};
@@ -113,12 +117,11 @@ pub struct Sizes {
     /// commits have to be applied at each opening, which takes some ten milliseconds for this
     /// length.
     pub journal_bytes_soft_max: usize,
-    /// The maximum number of bytes of pages in one transaction, once the journal has outgrown its
-    /// limit.
+    /// How many bytes of pages one turn writes while batches wait for them.
     pub checkpoint_bytes_max: usize,
-    /// Beyond this length in bytes, the journal is checkpointed along with the waiting writes.
-    /// Beyond twice this length, it is checkpointed faster than new commits arrive. Otherwise it
-    /// would grow without limit as long as writes never pause.
+    /// The limit of the journal in bytes, unless an eighth of all pages is more. Beyond the limit,
+    /// writers are slowed down. No transaction leaves the journal above twice the limit, as long
+    /// as the disk can be read.
     pub journal_bytes_max: usize,
 }
 
@@ -130,7 +133,7 @@ impl Sizes {
         let bytes = usize::try_from(values.max_bytes()).unwrap_or(usize::MAX);
         Self {
             journal_bytes_soft_max: defaults.journal_bytes_soft_max.min(bytes / 16),
-            journal_bytes_max: defaults.journal_bytes_max.min(bytes / 8),
+            journal_bytes_max: defaults.journal_bytes_max.min(bytes / 4),
             ..defaults
         }
     }
@@ -144,9 +147,9 @@ impl Default for Sizes {
             commit_bytes: 256 * 1024,
             prepared_bytes: 1024 * 1024,
             checkpoint_bytes: 128 * 1024,
-            checkpoint_bytes_max: 4 * 1024 * 1024,
+            checkpoint_bytes_max: 1024 * 1024,
             journal_bytes_soft_max: 512 * 1024,
-            journal_bytes_max: 4 * 1024 * 1024,
+            journal_bytes_max: 8 * 1024 * 1024,
         }
     }
 }

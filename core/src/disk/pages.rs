@@ -19,10 +19,11 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(super) struct Pages {
     sizes: Sizes,
-    /// The pages by their first key. The value is the first commit that changed a page since the
-    /// page was written, or `None` if the page is clean. The first page has the empty key. It is
-    /// the only page that may have no record yet.
-    by_first_key: OrderedMap<Key, Option<u64>>,
+    /// The pages by their first key. The first page has the empty key. It is the only page that may
+    /// have no record yet.
+    by_first_key: OrderedMap<Key, Page>,
+    /// The length of all their records.
+    bytes: usize,
     /// The dirty pages, sorted by the first commit that changed them.
     dirty: OrderedSet<(u64, Key)>,
     /// Values of dirty pages that are not in memory and have to be read before the pages can be
@@ -30,6 +31,14 @@ pub(super) struct Pages {
     pending_loads: Vec<ValueRef>,
     is_loading: bool,
     loaded: OrderedMap<Dot, StoredValue>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Page {
+    /// The length of its record, without the checksum.
+    bytes: usize,
+    /// The first commit that has changed the page since it was written. `None` if it is clean.
+    dirty_since: Option<u64>,
 }
 
 /// Dirty pages that are being written with one transaction.
@@ -45,27 +54,36 @@ struct Checkpoint<'a> {
 }
 
 impl Pages {
-    /// Creates the pages with these first keys, all of them clean.
-    pub(super) fn new(first_keys: Vec<Key>, sizes: Sizes) -> Self {
-        let first_keys = [Key::new()].into_iter().chain(first_keys);
-        Self {
+    /// Creates the pages with these first keys and lengths, all of them clean.
+    pub(super) fn new(stored: Vec<(Key, usize)>, sizes: Sizes) -> Self {
+        let mut pages = Self {
             sizes,
-            by_first_key: first_keys.map(|first| (first, None)).collect(),
+            by_first_key: OrderedMap::new(),
+            bytes: 0,
             dirty: OrderedSet::new(),
             pending_loads: Vec::new(),
             is_loading: false,
             loaded: OrderedMap::new(),
+        };
+        pages.set_clean(Key::new(), 0);
+        for (first, bytes) in stored {
+            pages.set_clean(first, bytes);
         }
+        pages
     }
 
-    /// Marks the page of a key as dirty since this commit, unless it is dirty already.
+    /// Marks the page of a key as dirty since this commit, unless an earlier one has changed it.
     pub(super) fn mark_dirty(&mut self, key: &Key, commit: u64) {
         let page = self.by_first_key.range::<Key>(..=key).next_back();
-        let (first, since) = page.expect("the first page has the empty key");
-        if since.is_none() {
+        let (first, &page) = page.expect("the first page has the empty key");
+        if page.dirty_since.is_none_or(|since| commit < since) {
             let first = first.clone();
+            if let Some(since) = page.dirty_since {
+                self.dirty.remove(&(since, first.clone()));
+            }
             self.dirty.insert((commit, first.clone()));
-            self.by_first_key.insert(first, Some(commit));
+            let dirty_since = Some(commit);
+            self.by_first_key.insert(first, Page { dirty_since, ..page });
         }
     }
 
@@ -73,9 +91,9 @@ impl Pages {
         self.by_first_key.keys()
     }
 
-    /// Returns the number of dirty pages.
-    pub(super) fn dirty_count(&self) -> usize {
-        self.dirty.len()
+    /// Returns the length of all pages in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Returns the first commit with changes that are not in the pages yet.
@@ -106,15 +124,15 @@ impl Pages {
     }
 
     /// Writes dirty pages of about `bytes` bytes, those that were changed first. `persisted`
-    /// collects the entries whose values were not on the disk before. Returns whether any page was
-    /// written.
+    /// collects the entries whose values were not on the disk before. Returns about how many bytes
+    /// were written.
     pub(super) fn write(
         &mut self,
         store: &Store,
         bytes: usize,
         transaction: &mut Transaction,
         persisted: &mut Vec<Dot>,
-    ) -> bool {
+    ) -> usize {
         let loaded = mem::take(&mut self.loaded);
         let mut checkpoint = Checkpoint {
             store,
@@ -130,8 +148,8 @@ impl Pages {
         {
             is_readable = self.write_page(first, since, &mut checkpoint);
         }
-        let is_written = checkpoint.budget.remaining() < bytes;
-        if !is_written {
+        let written = bytes - checkpoint.budget.remaining();
+        if written == 0 {
             // Keep the values that were read, because others may be evicted while the rest is read.
             self.loaded = loaded;
         }
@@ -139,7 +157,7 @@ impl Pages {
             self.pending_loads = self.values_to_load(store, Budget::of(bytes));
             self.is_loading = true;
         }
-        is_written
+        written
     }
 
     /// Writes the entries of a page that is dirty since the commit `since`. Returns `false` if it
@@ -201,13 +219,22 @@ impl Pages {
         let persisted = entries.filter(|entry| !entry.persisted && is_inline(entry.value));
         checkpoint.persisted.extend(persisted.map(|entry| entry.dot));
         let payload = page::encode(next.as_deref(), chunk.entries.iter().cloned());
+        let bytes = payload.len();
         checkpoint.transaction.put(RecordKey::Page(&first), payload);
-        self.by_first_key.insert(first, None);
+        self.set_clean(first, bytes);
+    }
+
+    fn set_clean(&mut self, first: Key, bytes: usize) {
+        let dirty_since = None;
+        let before = self.by_first_key.insert(first, Page { bytes, dirty_since });
+        self.bytes = self.bytes + bytes - before.unwrap_or_default().bytes;
     }
 
     fn remove(&mut self, first: &Key, transaction: &mut Transaction) {
         transaction.delete(RecordKey::Page(first));
-        if let Some(since) = self.by_first_key.remove(first).flatten() {
+        let page = self.by_first_key.remove(first).unwrap_or_default();
+        self.bytes -= page.bytes;
+        if let Some(since) = page.dirty_since {
             self.dirty.remove(&(since, first.clone()));
         }
     }

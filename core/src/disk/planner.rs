@@ -6,6 +6,7 @@ use core::mem;
 
 use super::{
     INLINE_BYTES_MAX, Preview, Sizes,
+    backpressure::{Backpressure, Fill},
     journal::Journal,
     page,
     pages::Pages,
@@ -41,23 +42,31 @@ pub struct StoragePlanner {
     dead_bodies: Vec<Dot>,
     /// Entries whose values are on the disk once the current transaction is done.
     unconfirmed: Vec<Dot>,
+    backpressure: Backpressure,
+    /// The last batch that is in a transaction, and was not returned with one yet.
+    unreported: Option<BatchId>,
+    /// Whether the values for a checkpoint could not be read. No batch waits for pages then.
+    is_unreadable: bool,
     has_state: bool,
     /// The preview that is not written yet.
     preview: Option<Preview>,
     relay_ahead_ms: Option<i64>,
-    /// Changes that the next transaction begins with: a reset, and the records beside the data.
-    first: Transaction,
+    /// The changes of the next transaction so far: a reset, and the records beside the data. It has
+    /// a guard if it is a whole transaction that is held back.
+    draft: Transaction,
+    /// Like `unconfirmed`, for the draft.
+    draft_values: Vec<Dot>,
 }
 
 /// The records that [`super::DiskReader`] found on a disk.
 #[derive(Debug, Default)]
 pub(super) struct Layout {
-    /// The first keys of the pages.
-    pub(super) pages: Vec<Key>,
-    /// Of each commit in the journal: its number, its length in bytes and the keys that it changes.
-    pub(super) journal: Vec<(u64, usize, Vec<Key>)>,
-    /// Keys from whose pages the journal removes entries, without telling in which commit.
-    pub(super) outdated: Vec<Key>,
+    /// The first key and the length in bytes of each page.
+    pub(super) pages: Vec<(Key, usize)>,
+    /// The number and the length in bytes of each commit in the journal.
+    pub(super) journal: VecDeque<(u64, usize)>,
+    /// Keys whose pages lack a change, each with the commit of that change.
+    pub(super) outdated: Vec<(Key, u64)>,
     pub(super) next_commit: u64,
     pub(super) fences: VecDeque<u64>,
     pub(super) segments: Vec<u64>,
@@ -73,6 +82,9 @@ pub enum Maintenance {
     OnRetry,
     /// The storage is idle, so there is time for a checkpoint.
     Full,
+    /// The store is being closed. Batches wait only for the pages that keep the journal within its
+    /// bound.
+    Closing,
 }
 
 impl StoragePlanner {
@@ -93,39 +105,38 @@ impl StoragePlanner {
             removed_bodies: Vec::new(),
             dead_bodies: Vec::new(),
             unconfirmed: Vec::new(),
+            backpressure: Backpressure::default(),
+            unreported: None,
+            is_unreadable: false,
             has_state: false,
             preview: None,
             relay_ahead_ms: None,
-            first: Transaction::default(),
+            draft: Transaction::default(),
+            draft_values: Vec::new(),
         }
     }
 
     pub(super) fn restore(store: StoreId, sizes: Sizes, layout: Layout) -> Self {
-        let has_first_page = layout.pages.first().is_some_and(|first_commit| first_commit.is_empty());
+        let has_first_page = layout.pages.first().is_some_and(|(first, _)| first.is_empty());
         let mut pages = Pages::new(layout.pages, sizes);
-        // The commit that changed the outdated keys is unknown, so assume the first.
-        let first_commit = layout
-            .journal
-            .first()
-            .map_or(layout.next_commit, |(number, ..)| *number);
-        for key in &layout.outdated {
-            pages.mark_dirty(key, first_commit);
-        }
         if !has_first_page {
-            pages.mark_dirty(&Key::new(), first_commit);
+            pages.mark_dirty(&Key::new(), FIRST_COMMIT);
         }
-        for (number, _, keys) in &layout.journal {
-            keys.iter().for_each(|key| pages.mark_dirty(key, *number));
+        // Pages that an earlier opening has brought up to date stay clean. So a long checkpoint
+        // continues where it was, however short the visits are.
+        for (key, commit) in &layout.outdated {
+            pages.mark_dirty(key, *commit);
         }
-        let commits = layout.journal.iter().map(|(number, length, _)| (*number, *length));
-        Self {
+        let mut planner = Self {
             pages,
-            journal: Journal::restore(commits.collect(), layout.next_commit, layout.fences),
+            journal: Journal::restore(layout.journal, layout.next_commit, layout.fences),
             segments: Segments::restore(layout.segments),
             dead_bodies: layout.dead_bodies,
             has_state: true,
             ..Self::new(store, sizes)
-        }
+        };
+        planner.backpressure.on_stored(planner.fill());
+        planner
     }
 
     /// Adds a batch that the replica wants stored. [`Self::next_transaction`] puts it into a
@@ -133,11 +144,11 @@ impl StoragePlanner {
     pub fn push(&mut self, id: BatchId, mut batch: Batch) {
         self.relay_ahead_ms = batch.relay_ahead_ms.or(self.relay_ahead_ms);
         if let Some(record) = batch.cuts.take() {
-            self.first.put(RecordKey::Cuts, record);
+            self.draft.put(RecordKey::Cuts, record);
         }
         match (batch.roster.take(), batch.backlog.take()) {
-            (Some(record), _) => self.first.put(RecordKey::Roster, record),
-            (_, Some(record)) => self.first.put(RecordKey::Backlog, record),
+            (Some(record), _) => self.draft.put(RecordKey::Roster, record),
+            (_, Some(record)) => self.draft.put(RecordKey::Backlog, record),
             _ if batch.is_reset => self.reset(&batch),
             _ => return self.pending.push(id, batch),
         }
@@ -150,7 +161,8 @@ impl StoragePlanner {
     /// Call it when the previous transaction is done and all outputs of the replica have been
     /// taken. Call [`Self::on_committed`] once the returned transaction is executed, or join the
     /// transaction of another call to it before. A long batch is encoded in several turns, and each
-    /// call is one of them. The method returns `None` until the batch is ready.
+    /// call is one of them. The method returns `None` until the batch is ready. While the journal
+    /// is beyond its limit, a batch may be returned with a later transaction than its own.
     pub fn next_transaction(
         &mut self,
         store: &Store,
@@ -161,7 +173,7 @@ impl StoragePlanner {
         }
         let mut transaction = Transaction {
             guard: Some(self.guard()),
-            ..mem::take(&mut self.first)
+            ..mem::take(&mut self.draft)
         };
         let (last, commits) = self.pending.take(self.journal.next());
         // Deleting the records of removed values is not urgent. It goes along with a write, a retry
@@ -183,18 +195,32 @@ impl StoragePlanner {
         if last.is_some() {
             self.commit(commits, &mut transaction);
         }
+        let fill = self.fill();
         let is_checkpoint_due = match last {
             // Encoding and writing a long batch has taken enough time already.
             Some(_) if is_long => false,
-            Some(_) => self.journal.bytes() > self.sizes.journal_bytes_max,
-            None => maintenance == Maintenance::Full || self.journal.bytes() > self.sizes.journal_bytes_soft_max,
+            Some(_) => fill.bytes > fill.limit / 2,
+            None => maintenance == Maintenance::Full || fill.bytes > self.sizes.journal_bytes_soft_max.min(fill.limit),
         };
         // Pages must match the state that is durable with them, so none is written while a step is
         // under way.
-        if is_checkpoint_due && self.has_state && !self.pages.is_loading() && store.is_idle() {
+        if is_checkpoint_due && self.has_state && self.can_write_pages(store) {
             self.checkpoint(store, &mut transaction);
         }
-        (!transaction.is_empty()).then_some((last, transaction))
+        self.unreported = last.or(self.unreported);
+        self.release(transaction, maintenance == Maintenance::Closing)
+    }
+
+    /// Returns whether another call of [`Self::next_transaction`] would bring a waiting batch
+    /// further. If not, that needs values to be read, or the end of the replica's step.
+    pub fn can_continue(&self, store: &Store) -> bool {
+        self.has_pending() && self.can_write_pages(store)
+    }
+
+    /// Returns whether a batch waits for pages, which wait for the end of the replica's step.
+    pub fn waits_for_step(&self, store: &Store) -> bool {
+        let is_waiting = self.unreported.is_some() || self.draft.guard.is_some();
+        is_waiting && !store.is_idle()
     }
 
     /// Returns whether a preview waits for the next transaction.
@@ -223,18 +249,27 @@ impl StoragePlanner {
     /// Takes the values that were read, with `None` for those that could not be read. The page then
     /// contains the hash and length of such a value as long as its entry is live.
     pub fn supply(&mut self, values: impl IntoIterator<Item = (ValueRef, Option<Value>)>) {
+        self.is_unreadable = false;
         self.pages.supply(values);
+    }
+
+    /// Notes that the disk could not be read. Until [`Self::supply`], the journal grows beyond its
+    /// bound, because writes would otherwise wait for ever.
+    pub fn on_load_failed(&mut self) {
+        self.is_unreadable = self.pages.is_loading();
     }
 
     /// Returns the guard of the next transaction. A process that takes the disk over uses this
     /// number up, by a commit or by a fence.
     pub fn guard(&self) -> Vec<u8> {
-        RecordKey::Commit(self.journal.next()).bytes()
+        // The commits of a transaction that is held back are not on the disk.
+        let held = self.draft.guard.clone();
+        held.unwrap_or_else(|| RecordKey::Commit(self.journal.next()).bytes())
     }
 
-    /// Returns whether a batch is waiting to be written.
+    /// Returns whether a batch is waiting to be written or reported.
     pub fn has_pending(&self) -> bool {
-        !self.pending.is_empty()
+        !self.pending.is_empty() || self.unreported.is_some() || self.draft.guard.is_some()
     }
 
     /// Returns whether there is work for an idle storage: a journal to cut, or dead values to
@@ -276,34 +311,35 @@ impl StoragePlanner {
     /// Deletes all records of the data. The numbers of commits continue, because they fence.
     fn reset(&mut self, batch: &Batch) {
         while !self.prepare() {}
-        let (mut first, next) = (mem::take(&mut self.first), self.journal.next());
+        let mut draft = mem::take(&mut self.draft);
+        let next = self.journal.next();
         let large = batch.removed.iter().filter(|removed| removed.bytes > INLINE_BYTES_MAX);
         let dead = self.removed_bodies.iter().chain(&self.dead_bodies).copied();
         large
             .map(|removed| removed.dot)
             .chain(dead)
-            .for_each(|dot| first.delete(RecordKey::Body(dot)));
+            .for_each(|dot| draft.delete(RecordKey::Body(dot)));
         self.pages
             .first_keys()
-            .for_each(|key| first.delete(RecordKey::Page(key)));
-        self.segments.delete_all(&mut first);
-        self.journal.cut(next, &mut first);
+            .for_each(|key| draft.delete(RecordKey::Page(key)));
+        self.segments.delete_all(&mut draft);
+        self.journal.cut(next, &mut draft);
         for key in [
             RecordKey::Preview,
             RecordKey::PreviewPatch,
             RecordKey::Cuts,
             RecordKey::Backlog,
         ] {
-            first.delete(key);
+            draft.delete(key);
         }
         let state = State {
             first_commit: next,
             next_commit: next,
             ..State::empty(self.store)
         };
-        first.put(RecordKey::State, state.encode());
+        draft.put(RecordKey::State, state.encode());
         // A reader expects the first page once the journal has been cut.
-        first.put(RecordKey::Page(""), page::encode(None, core::iter::empty()));
+        draft.put(RecordKey::Page(""), page::encode(None, core::iter::empty()));
         let mut pages = Pages::new(Vec::new(), self.sizes);
         pages.mark_dirty(&Key::new(), next);
         *self = Self {
@@ -311,7 +347,7 @@ impl StoragePlanner {
             journal: self.journal.clone(),
             has_state: true,
             relay_ahead_ms: self.relay_ahead_ms,
-            first,
+            draft,
             ..Self::new(self.store, self.sizes)
         };
     }
@@ -326,23 +362,64 @@ impl StoragePlanner {
         }
         for (dot, record) in mem::take(&mut self.bodies) {
             transaction.put_sealed(RecordKey::Body(dot), record);
-            self.unconfirmed.push(dot);
+            self.draft_values.push(dot);
         }
         self.dead_bodies.append(&mut self.removed_bodies);
+        let before = self.journal.bytes();
         for record in commits {
             self.journal.append(record, transaction);
         }
+        self.backpressure
+            .on_appended(self.journal.bytes() - before, self.fill());
     }
 
-    /// Writes some dirty pages, and cuts the journal before the first commit that is still needed.
-    fn checkpoint(&mut self, store: &Store, transaction: &mut Transaction) {
-        let bytes = self.journal.checkpoint_bytes(self.pages.dirty_count(), &self.sizes);
-        if self.pages.write(store, bytes, transaction, &mut self.unconfirmed) {
-            self.journal.on_checkpoint();
+    /// Returns a transaction with the batch that it reports, unless it is held back or has no
+    /// effect.
+    fn release(&mut self, transaction: Transaction, is_closing: bool) -> Option<(Option<BatchId>, Transaction)> {
+        let expects_pages = !self.is_unreadable;
+        if expects_pages && self.backpressure.holds_transaction(self.fill()) {
+            self.draft = transaction;
+            return None;
         }
+        self.backpressure.on_stored(self.fill());
+        self.unconfirmed.append(&mut self.draft_values);
+        let is_delayed = expects_pages && !is_closing && self.backpressure.delays_reports(&self.sizes);
+        let last = self.unreported.take_if(|_| !is_delayed);
+        (last.is_some() || !transaction.is_empty()).then_some((last, transaction))
+    }
+
+    fn fill(&self) -> Fill {
+        Fill {
+            bytes: self.journal.bytes(),
+            limit: self.sizes.journal_limit(self.pages.bytes()),
+        }
+    }
+
+    fn can_write_pages(&self, store: &Store) -> bool {
+        !self.pages.is_loading() && store.is_idle()
+    }
+
+    /// Writes some dirty pages, and cuts the journal if they allow it.
+    fn checkpoint(&mut self, store: &Store, transaction: &mut Transaction) {
+        // Usually few pages are written, so that the next write does not wait long behind them.
+        let is_awaited =
+            self.backpressure.delays_reports(&self.sizes) || self.backpressure.holds_transaction(self.fill());
+        let bytes = match is_awaited {
+            true => self.sizes.checkpoint_bytes_max,
+            false => self.sizes.checkpoint_bytes,
+        };
+        let written = self.pages.write(store, bytes, transaction, &mut self.draft_values);
+        self.cut_journal(store, transaction);
+        self.backpressure.on_checkpoint(written, self.fill());
+    }
+
+    /// Cuts the journal before the first commit that is still needed.
+    fn cut_journal(&mut self, store: &Store, transaction: &mut Transaction) {
         let next_commit = self.journal.next();
         let first_commit = self.pages.dirty_since().unwrap_or(next_commit);
-        if !self.journal.cut(first_commit, transaction) {
+        // Each cut writes the version vector and a segment of the ring, so small cuts are avoided.
+        let is_worthwhile = self.journal.is_half_obsolete(first_commit) || self.fill().excess() > 0;
+        if !is_worthwhile || !self.journal.cut(first_commit, transaction) {
             return;
         }
         self.segments.write(store, next_commit, transaction);

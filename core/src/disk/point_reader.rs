@@ -11,15 +11,16 @@ use crate::{
     causality::{Entry, Key, Value, ValueRef},
     id::Dot,
     mutation::Mutated,
-    ordered::{OrderedMap, OrderedSet},
+    ordered::OrderedSet,
     store::{BLOCK_DOTS_MAX, Origin, Store},
 };
 
-/// Reads single keys: holds the changes of the journal, by key. Together with the page of a key,
+/// Reads single keys: holds the changes of the journal. Together with the page of a key,
 /// they give its value.
 #[derive(Clone, Debug)]
 pub struct PointReader {
-    added: OrderedMap<Key, Vec<Entry>>,
+    /// In no order. Few keys are read, so a search for each is cheaper than sorting.
+    added: Vec<Entry>,
     removed: OrderedSet<Dot>,
 }
 
@@ -35,12 +36,8 @@ pub enum PointRead {
 }
 
 impl PointReader {
-    pub(super) fn new<'a>(added: impl Iterator<Item = &'a Entry>, removed: OrderedSet<Dot>) -> Self {
-        let mut by_key: OrderedMap<Key, Vec<Entry>> = OrderedMap::new();
-        for entry in added {
-            by_key.entry(entry.key.clone()).or_default().push(entry.clone());
-        }
-        Self { added: by_key, removed }
+    pub(super) fn new(added: Vec<Entry>, removed: OrderedSet<Dot>) -> Self {
+        Self { added, removed }
     }
 
     /// Returns the key under which to look for the page of `key`. The page is the last record at or
@@ -60,7 +57,7 @@ impl PointReader {
         };
         // Add the entries of the journal. If an entry is in both, its value may have arrived after
         // the page was written.
-        for entry in self.added.get(key).into_iter().flatten() {
+        for entry in self.added.iter().filter(|entry| entry.key == *key) {
             match entries.iter_mut().find(|other| other.dot == entry.dot) {
                 None => entries.push(entry.clone()),
                 Some(on_page) if !entry.deferred => *on_page = entry.clone(),

@@ -14,7 +14,7 @@ use crate::{
     causality::{Dots, Entry, Equivocation, Frontier, Key, Value, VersionVector},
     files::Catalog,
     id::{Dot, StoreId},
-    ordered::{OrderedMap, OrderedSet},
+    ordered::OrderedMap,
     store::{IdempotencyLog, OwnAuthors, Totals},
 };
 
@@ -34,11 +34,11 @@ pub struct DiskReader {
     forks: Vec<Equivocation>,
     own_authors: OwnAuthors,
     idempotency_log: IdempotencyLog,
-    /// The events that the journal removed.
-    removed: OrderedSet<Dot>,
-    /// The entries that the journal added and did not remove again. If an entry is in a page as
-    /// well, it is taken from there.
-    added: OrderedMap<Dot, Entry>,
+    /// The events that the journal removed, each with the first commit that did.
+    removed: OrderedMap<Dot, u64>,
+    /// The entries that the journal added and did not remove again, each with its commit. If an
+    /// entry is in a page as well, it is taken from there.
+    added: OrderedMap<Dot, (Entry, u64)>,
     /// The size of the store, if the version that wrote last recorded it.
     totals: Option<Totals>,
     /// Records of removals that the caller has not taken yet, the oldest first.
@@ -51,9 +51,8 @@ pub struct DiskReader {
     relay_ahead_ms: i64,
     cuts: Vec<u8>,
     backlog: Vec<u8>,
-    /// The last page, with its first key. Its entries wait here until the first key of the next
-    /// page is known.
-    page: Option<(Key, Vec<Entry>)>,
+    /// The entries of the last page. They wait here until the first key of the next page is known.
+    page: Vec<Entry>,
     /// The first key of the next page, as the last page names it; `Some(None)` if that was the last
     /// one. `None` before the first page.
     next_page: Option<Option<Key>>,
@@ -116,7 +115,7 @@ impl DiskReader {
             forks: Vec::new(),
             own_authors: OwnAuthors::default(),
             idempotency_log: IdempotencyLog::default(),
-            removed: OrderedSet::new(),
+            removed: OrderedMap::new(),
             added: OrderedMap::new(),
             totals: None,
             records: VecDeque::new(),
@@ -126,7 +125,7 @@ impl DiskReader {
             relay_ahead_ms: 0,
             cuts: Vec::new(),
             backlog: Vec::new(),
-            page: None,
+            page: Vec::new(),
             next_page: None,
             past_commits: false,
             past_pages: false,
@@ -195,7 +194,7 @@ impl DiskReader {
                     self.close_page(Some(&Key::from(first)));
                     self.next_page = Some(None);
                 }
-                RecordKey::Commit(number) => self.layout.journal.push((number, 0, Vec::new())),
+                RecordKey::Commit(number) => self.layout.journal.push_back((number, 0)),
                 _ => {}
             }
             self.skip_or_fail(error)
@@ -229,7 +228,8 @@ impl DiskReader {
                 self.expect_page(Some(&first))?;
                 let (next, entries) = page::decode(payload).map_err(damaged)?;
                 self.next_page = Some(next);
-                self.page = Some((first, entries));
+                self.page = entries;
+                self.layout.pages.push((first, payload.len()));
             }
             RecordKey::Body(dot) => {
                 self.end_pages()?;
@@ -269,7 +269,8 @@ impl DiskReader {
     /// Returns a reader for single keys. Call this once all commits are read, and before anything
     /// else is taken.
     pub fn point_reader(&self) -> PointReader {
-        PointReader::new(self.added.values(), self.removed.clone())
+        let added = self.added.values().map(|(entry, _)| entry.clone());
+        PointReader::new(added.collect(), self.removed.keys().copied().collect())
     }
 
     /// Returns the next entry that was read.
@@ -316,7 +317,7 @@ impl DiskReader {
 
     fn next_commit(&self) -> Option<u64> {
         let first = self.state.as_ref()?.first_commit;
-        Some(self.layout.journal.last().map_or(first, |(number, ..)| number + 1))
+        Some(self.layout.journal.back().map_or(first, |(number, _)| number + 1))
     }
 
     /// Ends the pages, after which the entries that are only in the journal can be taken. Call this
@@ -335,8 +336,8 @@ impl DiskReader {
         self.expect_page(None)?;
         self.past_pages = true;
         self.close_page(None);
-        for entry in mem::take(&mut self.added).into_values() {
-            self.add(entry, false);
+        for (entry, commit) in mem::take(&mut self.added).into_values() {
+            self.add_from_journal(entry, commit);
         }
         Ok(())
     }
@@ -392,7 +393,6 @@ impl DiskReader {
         if number != expected {
             self.skip_or_fail(DiskError::CommitMissing(expected))?;
         }
-        let mut keys = Vec::new();
         commit::decode(payload, |batch| {
             self.vector.advance_all(&batch.vector);
             self.frontier = batch.frontier;
@@ -403,45 +403,44 @@ impl DiskReader {
                 self.idempotency_log.insert(request);
             }
             for entry in batch.entries {
-                keys.push(entry.key.clone());
-                self.added.insert(entry.dot, entry);
+                self.added.insert(entry.dot, (entry, number));
             }
             self.records.extend(batch.records);
-            for dot in &batch.removed {
-                if let Some(entry) = self.added.remove(dot) {
+            for dot in batch.removed {
+                if let Some((entry, _)) = self.added.remove(&dot) {
                     record_removal(entry, &mut self.records, &mut self.layout.dead_bodies);
                 }
+                self.removed.entry(dot).or_insert(number);
             }
-            self.removed.extend(batch.removed);
         })
         .map_err(|error| key.damaged(error))?;
-        self.layout.journal.push((number, payload.len(), keys));
+        self.layout.journal.push_back((number, payload.len()));
         Ok(())
     }
 
     /// Takes the entries of the last page up to the first key of the next one. Entries with later
     /// keys are outdated.
     fn close_page(&mut self, next: Option<&Key>) {
-        let Some((first, entries)) = self.page.take() else {
-            return;
-        };
-        for entry in entries {
+        for entry in mem::take(&mut self.page) {
             if next.is_some_and(|next| entry.key >= *next) {
+                // A split has moved the entry, and was interrupted before it rewrote this page.
+                let first = self.layout.pages.last().map(|(first, _)| (first.clone(), FIRST_COMMIT));
+                self.layout.outdated.extend(first);
                 continue;
             }
             let in_journal = self.added.remove(&entry.dot);
-            if self.removed.contains(&entry.dot) {
-                // The commit that removed it is unknown, but the page is certainly outdated.
-                self.layout.outdated.push(entry.key.clone());
+            if let Some(commit) = self.removed.get(&entry.dot) {
+                self.layout.outdated.push((entry.key.clone(), *commit));
                 record_removal(entry, &mut self.records, &mut self.layout.dead_bodies);
-            } else if let Some(restored) = in_journal.filter(|restored| entry.deferred && !restored.deferred) {
+            } else if let Some((restored, commit)) =
+                in_journal.filter(|(restored, _)| entry.deferred && !restored.deferred)
+            {
                 // The value arrived after the page was written.
-                self.add(restored, false);
+                self.add_from_journal(restored, commit);
             } else {
                 self.add(entry, true);
             }
         }
-        self.layout.pages.push(first);
     }
 
     /// Checks that no page is missing before the page `layout`, or before the end if that is
@@ -466,6 +465,12 @@ impl DiskReader {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Adds an entry that its page lacks.
+    fn add_from_journal(&mut self, entry: Entry, commit: u64) {
+        self.layout.outdated.push((entry.key.clone(), commit));
+        self.add(entry, false);
     }
 
     fn add(&mut self, entry: Entry, in_page: bool) {

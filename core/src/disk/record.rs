@@ -237,7 +237,7 @@ impl<'a> Key<'a> {
 /// The length of a checksum, in bytes. It is the beginning of a BLAKE3 hash of key and payload, and
 /// detects records that are damaged or under the wrong key. It need not resist forgery: disks fail,
 /// but they do not forge.
-pub(super) const CHECKSUM_BYTES: usize = 8;
+pub const CHECKSUM_BYTES: usize = 8;
 
 fn checksum(key: &[u8], payload: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut hasher = blake3::Hasher::new();

@@ -43,7 +43,8 @@ impl ValueRef {
         (ContentId::of(&value) == self.content_id).then_some(value)
     }
 
-    fn is_large(&self) -> bool {
+    /// Returns whether the value has a record of its own, and is in no page.
+    pub fn is_large(&self) -> bool {
         self.content_id.length as usize > INLINE_BYTES_MAX
     }
 }

@@ -7,7 +7,7 @@ use core::mem;
 use super::{oracle::Failure, profile::store};
 use crate::{
     causality::{Value, ValueRef},
-    disk::{self, DiskReader, Maintenance, Transaction},
+    disk::{self, CHECKSUM_BYTES, DiskReader, Maintenance, Transaction},
     id::Dot,
     ordered::OrderedMap,
     replica::{BatchId, Config, Opened, Opener, Replica},
@@ -15,13 +15,15 @@ use crate::{
     time::Timestamp,
 };
 
-/// The first byte of the record keys of large values.
+/// The first byte of the record keys of commits, and of large values.
+const COMMIT: u8 = 1;
 const BODY: u8 = 4;
 
 /// A disk with its [`disk::StoragePlanner`].
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
     planner: disk::StoragePlanner,
+    sizes: disk::Sizes,
     flushed: Vec<Transaction>,
     /// The records on the disk.
     records: OrderedMap<Vec<u8>, Vec<u8>>,
@@ -34,6 +36,7 @@ impl Disk {
     pub(super) fn new(sizes: disk::Sizes) -> Self {
         Self {
             planner: disk::StoragePlanner::new(store(), sizes),
+            sizes,
             flushed: Vec::new(),
             records: OrderedMap::new(),
             pending_loads: Vec::new(),
@@ -48,6 +51,11 @@ impl Disk {
     /// Returns whether something waits to be flushed.
     pub(super) fn has_pending(&self) -> bool {
         self.in_flight.is_some() || self.planner.has_pending() || !self.pending_loads.is_empty()
+    }
+
+    /// See [`disk::StoragePlanner::waits_for_step`].
+    pub(super) fn waits_for_step(&self, store: &Store) -> bool {
+        self.planner.waits_for_step(store)
     }
 
     /// Returns whether a transaction is on its way to the disk.
@@ -82,6 +90,19 @@ impl Disk {
     fn push(&mut self, transaction: Transaction) {
         transaction.clone().apply(&mut self.records);
         self.flushed.push(transaction);
+    }
+
+    /// Checks the promise of [`disk::Sizes::journal_bytes_max`].
+    pub(super) fn check_journal(&self) -> Result<(), Failure> {
+        let bytes_of = |kind: u8| {
+            let records = self.records.range(Vec::from([kind])..Vec::from([kind + 1]));
+            records.map(|(_, record)| record.len() - CHECKSUM_BYTES).sum::<usize>()
+        };
+        let limit = self.sizes.journal_limit(bytes_of(disk::PAGE_KIND));
+        match bytes_of(COMMIT) {
+            bytes if bytes > 2 * limit => Err(format!("the journal has {bytes} bytes, and a limit of {limit}").into()),
+            _ => Ok(()),
+        }
     }
 
     /// Reads a value that is not in memory.
@@ -142,6 +163,7 @@ impl Disk {
     pub(super) fn image(&self, transactions: usize) -> Self {
         let mut image = Self {
             planner: self.planner.clone(),
+            sizes: self.sizes,
             flushed: Vec::new(),
             records: OrderedMap::new(),
             pending_loads: Vec::new(),

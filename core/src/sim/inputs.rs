@@ -92,6 +92,7 @@ impl World<'_> {
         let idle = self.random.chance(30);
         let node = &mut self.nodes[at];
         let (last, dots) = node.disk.flush(node.replica.store(), idle);
+        node.disk.check_journal()?;
         if !dots.is_empty() {
             self.feed(at, Input::ValuesPersisted { dots })?;
         }

@@ -59,9 +59,9 @@ impl Node {
         }
     }
 
-    /// Returns whether reads or writes are outstanding.
+    /// Returns whether reads or writes are outstanding that the disk can bring further.
     pub(super) fn is_waiting_for_disk(&self) -> bool {
-        self.disk.has_pending() || !self.loads.is_empty()
+        self.disk.has_pending() && !self.disk.waits_for_step(self.replica.store()) || !self.loads.is_empty()
     }
 
     /// Iterates over the visible values of keys and rows that are not in memory.

@@ -175,7 +175,7 @@ impl Profile {
                 checkpoint_bytes: random.pick(&[1, 60, 128 * 1024]),
                 checkpoint_bytes_max: random.pick(&[100, 4 * 1024 * 1024]),
                 journal_bytes_soft_max: random.pick(&[0, 200, 512 * 1024]),
-                journal_bytes_max: random.pick(&[0, 400, 4 * 1024 * 1024]),
+                journal_bytes_max: random.pick(&[100, 400, 4 * 1024 * 1024]),
             },
             loss_percent: random.pick(&[0, 20, 60, 100]),
             duplicate_percent: random.pick(&[0, 20]),

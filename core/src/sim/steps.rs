@@ -241,6 +241,10 @@ impl World<'_> {
     pub(super) fn hand_over(&mut self, at: usize) -> Result<(), Failure> {
         while self.nodes[at].disk.has_pending() {
             self.flush(at)?;
+            let node = &self.nodes[at];
+            if node.disk.waits_for_step(node.replica.store()) {
+                self.feed(at, Input::FinishStep)?;
+            }
         }
         let replica = &self.nodes[at].replica;
         // A command that waits for a merge is not executed. Its client retries it.

@@ -2,7 +2,10 @@
 
 use std::future::poll_fn;
 
-use gossipstore_core::{replica::Replica, time::Timestamp};
+use gossipstore_core::{
+    replica::{Input, Replica},
+    time::Timestamp,
+};
 
 use super::Node;
 use crate::storage::{
@@ -40,6 +43,7 @@ impl Node {
     /// fails.
     pub(super) async fn flush_storage(&mut self) {
         self.replica.flush_catalog();
+        self.writer.iter_mut().for_each(StorageWriter::begin_closing);
         // A preview may wait although all writes are durable.
         self.persist(self.replica.now());
         loop {
@@ -55,7 +59,13 @@ impl Node {
                 self.yield_now.wait().await;
                 continue;
             }
-            let Some(writer) = self.writer.as_mut().filter(|writer| writer.is_writing()) else {
+            let waits_for_step =
+                |writer: &StorageWriter| self.replica.read(|replica| writer.waits_for_step(replica.store()));
+            if self.writer.as_ref().is_some_and(waits_for_step) {
+                self.replica.feed(Input::FinishStep);
+                continue;
+            }
+            let Some(writer) = self.writer.as_mut().filter(|writer| writer.is_busy()) else {
                 return;
             };
             let event = poll_fn(|cx| writer.poll(cx, || self.replica.now())).await;

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use futures::{FutureExt as _, TryFutureExt as _};
+use futures::{FutureExt as _, TryFutureExt as _, future::OptionFuture};
 use gossipstore_core::{
     disk::{Maintenance, Outcome, Preview, StoragePlanner, Transaction},
     id::Dot,
@@ -20,7 +20,7 @@ use gossipstore_core::{
 
 use crate::runtime::environment::Environment;
 use crate::storage::{
-    Pending, Storage, StorageError, StorageReader,
+    Pending, Storage, StorageError,
     reads::{self, Loaded},
 };
 
@@ -51,8 +51,16 @@ pub(crate) struct StorageWriter {
     /// A transaction of files. It is not retried, and the current one waits for it.
     files: Option<Pending<Result<(), StorageError>>>,
     /// Reads the values that the next checkpoint needs.
-    reading: Option<Pending<Vec<Loaded>>>,
+    reading: Option<Reading>,
     written_at: Timestamp,
+    is_closing: bool,
+}
+
+/// A read of values that is retried until it succeeds.
+struct Reading {
+    needed: Vec<ValueRef>,
+    result: Pending<Result<Vec<Loaded>, StorageError>>,
+    failures: u32,
 }
 
 /// A transaction that has not succeeded yet.
@@ -85,7 +93,7 @@ pub(crate) enum StorageEvent {
         /// The entries whose values can be read from the storage since then.
         values: Vec<Dot>,
     },
-    /// The values for a checkpoint were read. The storage does not have those of these entries.
+    /// A read for a checkpoint has ended. The storage does not have the values of these entries.
     Read { missing: Vec<Dot> },
     /// A transaction of files has ended.
     Files(Result<(), StorageError>),
@@ -114,6 +122,7 @@ impl StorageWriter {
             files: None,
             reading: None,
             written_at: Timestamp::default(),
+            is_closing: false,
         }
     }
 
@@ -141,6 +150,21 @@ impl StorageWriter {
         self.files.is_some() || self.current.as_ref().is_some_and(|current| !is_failed(current))
     }
 
+    /// Notes that the store is being closed, so that batches are no longer slowed down.
+    pub(crate) fn begin_closing(&mut self) {
+        self.is_closing = true;
+    }
+
+    /// Returns whether [`Self::poll`] is going to bring a batch further.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.is_writing() || self.is_free() && self.reading.is_some() && self.planner.has_pending()
+    }
+
+    /// Returns whether a batch cannot go further until the replica's step has ended.
+    pub(crate) fn waits_for_step(&self, store: &Store) -> bool {
+        self.is_free() && self.planner.waits_for_step(store)
+    }
+
     /// Returns whether a transaction of files can start. It may pass a failed transaction, because
     /// deleting files can make room for that.
     pub(crate) fn takes_files(&self) -> bool {
@@ -166,7 +190,7 @@ impl StorageWriter {
     /// transaction if none is running: a retry that is due, a write, or a checkpoint. `store` must
     /// contain the changes of exactly the batches taken so far.
     ///
-    /// Returns `false` if the batches are so long that encoding them takes another turn.
+    /// Returns `false` if encoding the batches, or the pages that they need, takes another turn.
     pub(crate) fn plan(&mut self, batches: Vec<(BatchId, Batch)>, store: &Store, now: Timestamp) -> bool {
         for (id, batch) in batches {
             self.planner.push(id, batch);
@@ -176,8 +200,11 @@ impl StorageWriter {
         }
         match &mut self.current {
             None => {
-                let is_idle = self.written_at + IDLE_AFTER <= now;
-                let maintenance = if is_idle { Maintenance::Full } else { Maintenance::None };
+                let maintenance = match self.written_at + IDLE_AFTER <= now {
+                    _ if self.is_closing => Maintenance::Closing,
+                    true => Maintenance::Full,
+                    false => Maintenance::None,
+                };
                 if let Some((last, transaction)) = self.planner.next_transaction(store, maintenance) {
                     if last.is_some() {
                         self.written_at = now;
@@ -200,13 +227,43 @@ impl StorageWriter {
         }
         let needed = self.planner.take_loads();
         if !needed.is_empty() {
-            self.reading = Some(Box::pin(read(
-                self.storage.reader().into(),
-                needed,
-                self.environment.clone(),
-            )));
+            self.start_reading(needed, 0);
         }
-        true
+        !(self.is_free() && self.planner.can_continue(store))
+    }
+
+    /// Reads the values that a checkpoint needs, after the pause that earlier failures call for.
+    fn start_reading(&mut self, needed: Vec<ValueRef>, failures: u32) {
+        let pause = failures.checked_sub(1).map(retry_delay);
+        let pause = OptionFuture::from(pause.map(|pause| self.environment.sleep(pause)));
+        let load = reads::load(Some(self.storage.reader().into()), needed.clone());
+        let result = Box::pin(async move {
+            pause.await;
+            load.await
+        });
+        self.reading = Some(Reading {
+            needed,
+            result,
+            failures,
+        });
+    }
+
+    /// Passes the result of a read to the planner. Returns the entries that the storage lacks.
+    fn on_read(&mut self, reading: Reading, result: Result<Vec<Loaded>, StorageError>) -> Vec<Dot> {
+        match result {
+            Ok(read) => {
+                let missing = read.iter().filter(|(_, value)| value.is_none());
+                let missing = missing.map(|(value_ref, _)| value_ref.dot).collect();
+                self.planner.supply(read);
+                missing
+            }
+            Err(error) => {
+                tracing::warn!(%error, "values for a checkpoint could not be read");
+                self.planner.on_load_failed();
+                self.start_reading(reading.needed, reading.failures + 1);
+                Vec::new()
+            }
+        }
     }
 
     /// Returns when [`Self::plan`] has to be called next if no batch comes before: to retry a
@@ -237,14 +294,14 @@ impl StorageWriter {
                 return Poll::Ready(current.fail(error, now()));
             }
         }
-        if let Some(reading) = &mut self.reading
-            && let Poll::Ready(read) = reading.poll_unpin(cx)
-        {
-            self.reading = None;
-            let missing = read.iter().filter(|(_, value)| value.is_none());
-            let missing = missing.map(|(value_ref, _)| value_ref.dot).collect();
-            self.planner.supply(read);
-            return Poll::Ready(StorageEvent::Read { missing });
+        if let Some(mut reading) = self.reading.take() {
+            match reading.result.poll_unpin(cx) {
+                Poll::Ready(result) => {
+                    let missing = self.on_read(reading, result);
+                    return Poll::Ready(StorageEvent::Read { missing });
+                }
+                Poll::Pending => self.reading = Some(reading),
+            }
         }
         if let Some(files) = &mut self.files {
             let result = ready!(files.poll_unpin(cx));
@@ -328,20 +385,6 @@ impl CurrentTransaction {
             Step::Failed(retry_at) => retry_at,
             Step::Planned | Step::Running(_) => None,
         }
-    }
-}
-
-/// Reads the values that a checkpoint needs. Tries again until it succeeds; the journal grows until
-/// then.
-async fn read(reader: Arc<dyn StorageReader>, needed: Vec<ValueRef>, environment: Environment) -> Vec<Loaded> {
-    let mut failures = 0;
-    loop {
-        match reads::load(Some(Arc::clone(&reader)), needed.clone()).await {
-            Ok(loaded) => return loaded,
-            Err(error) => tracing::warn!(%error, "values for a checkpoint could not be read"),
-        }
-        environment.sleep(retry_delay(failures)).await;
-        failures += 1;
     }
 }
 

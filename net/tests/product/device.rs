@@ -46,6 +46,8 @@ pub struct Line {
     pub bytes_left: Option<usize>,
     /// The speed of downloads, if they take time.
     pub bytes_per_ms: Option<usize>,
+    /// Until when earlier downloads occupy the line, in microseconds since 1970.
+    pub busy_until: u64,
     /// Whether only members can be reached, and no mailbox.
     pub blocks_requests: bool,
     /// Whether only mailboxes can be reached, and no member.

@@ -6,11 +6,14 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use gossipstore_core::disk::Transaction;
+use gossipstore_core::disk::{CHECKSUM_BYTES, PAGE_KIND, Sizes, Transaction};
 use gossipstore_net::{
     StorageKind,
     storage::{MemoryStorage, Pending, Record, Storage, StorageError, StorageReader},
 };
+
+/// The first byte of the keys of commits.
+const COMMIT_KIND: u8 = 1;
 
 /// Clones share their records and their quota.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +27,8 @@ struct Usage {
     lengths: BTreeMap<Vec<u8>, usize>,
     quota: Option<usize>,
     is_stalled: bool,
+    /// Those of the device, if its journal is to be checked after each transaction.
+    sizes: Option<Sizes>,
 }
 
 impl Disk {
@@ -36,6 +41,11 @@ impl Disk {
     /// While it is stalled, a write never ends.
     pub fn set_stalled(&self, is_stalled: bool) {
         self.usage.lock().unwrap().is_stalled = is_stalled;
+    }
+
+    /// Makes each transaction check the bound of the journal. The records must not be encrypted.
+    pub fn check_journal(&self, sizes: Sizes) {
+        self.usage.lock().unwrap().sizes = Some(sizes);
     }
 
     pub fn has_quota(&self) -> bool {
@@ -69,6 +79,17 @@ impl Storage for Disk {
                 used: None,
                 quota: None,
             })));
+        }
+        if let Some(sizes) = usage.sizes {
+            let bytes_of = |kind: u8| -> usize {
+                let records = lengths.range(vec![kind]..vec![kind + 1]);
+                records.map(|(_, length)| length - CHECKSUM_BYTES).sum()
+            };
+            let limit = sizes.journal_limit(bytes_of(PAGE_KIND));
+            assert!(
+                bytes_of(COMMIT_KIND) <= 2 * limit,
+                "the journal exceeds twice {limit} bytes"
+            );
         }
         usage.lengths = lengths;
         self.records.write(transaction)

@@ -46,17 +46,21 @@ const BUGS: [(Mutation, Promise, u64); 17] = [
         136 + (1 << 32),
     ),
     (Mutation::SavedWithoutFiles, Promise::MailboxHasFiles, 13),
-    (Mutation::FilesNotCopied, Promise::Progress, 50 + (3 << 32)),
+    (Mutation::FilesNotCopied, Promise::Progress, 50 + (4 << 32)),
     (Mutation::DamagedFileUnreported, Promise::MailboxHasFiles, 15),
     (Mutation::GarbageAgedByUse, Promise::UndoKeepsFiles, 115),
-    (Mutation::UnconfirmedFileEvicted, Promise::FilesKept, 0),
+    (Mutation::UnconfirmedFileEvicted, Promise::FilesKept, 2),
     (Mutation::GarbageKept, Promise::GarbageCollected, 0),
-    (Mutation::UnsentFilesIgnored, Promise::NothingPending, 63 + (1 << 32)),
+    (Mutation::UnsentFilesIgnored, Promise::NothingPending, 63 + (2 << 32)),
     (Mutation::StrandedPackReplaced, Promise::MissedRemovalKeepsWrites, 8),
-    (Mutation::RemovalWithoutNotice, Promise::RemovalKeepsWrites, 1606),
+    (
+        Mutation::RemovalWithoutNotice,
+        Promise::RemovalKeepsWrites,
+        1606 + (2 << 32),
+    ),
     (Mutation::RestoreCopiesSubtotals, Promise::Counts, 19 + (2 << 32)),
     (Mutation::RestoreBeforeMerge, Promise::Counts, 82),
-    (Mutation::UndoIgnoresAssignment, Promise::Undo, 650),
+    (Mutation::UndoIgnoresAssignment, Promise::Undo, 650 + (1 << 32)),
     (Mutation::RowExpiresInPart, Promise::RowExpiry, 92),
     (Mutation::FormerWriterKeepsSaving, Promise::Progress, 210),
     (Mutation::ClockKeepsJump, Promise::Values, 54),
@@ -107,7 +111,7 @@ fn the_simulation_finds_the_bug_that_repeats_foreign_packs() {
     find(
         |world| world.has_stranded.get(),
         Mutation::ForeignPacksRepeated,
-        400 + (12 << 32),
+        400 + (13 << 32),
     );
 }
 

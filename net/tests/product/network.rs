@@ -34,6 +34,8 @@ pub struct Network {
     pub traffic: blake3::Hasher,
     /// Answers the requests to a hostile relay in place of its mailboxes.
     pub adversary: Option<Box<Adversary>>,
+    /// The delay of all messages in milliseconds. Without it, each link and request draws one.
+    pub delay: Option<u64>,
     random: Random,
     /// The delay from one device to another, while they are linked.
     links: BTreeMap<(usize, usize), u64>,
@@ -93,6 +95,7 @@ impl Network {
             has_links: true,
             traffic: blake3::Hasher::new(),
             adversary: None,
+            delay: None,
             random: Random::new(seed),
             links: BTreeMap::new(),
             messages: Vec::new(),
@@ -206,7 +209,10 @@ impl Network {
                 app.tasks.run_until_stalled();
                 for request in app.requests.try_iter() {
                     if device.is_online && !device.line.blocks_requests && self.relays[request.relay].is_up {
-                        sent.push((delay(&mut self.random), Message::Request(from, request)));
+                        sent.push((
+                            self.delay.unwrap_or_else(|| delay(&mut self.random)),
+                            Message::Request(from, request),
+                        ));
                     }
                 }
                 for (&(_, to), delay) in self.links.range((from, 0)..(from + 1, 0)) {
@@ -232,7 +238,8 @@ impl Network {
             && (0..self.relays.len()).any(is_shared)
             && self.app(from).store.store() == self.app(to).store.store();
         if is_linked && !self.links.contains_key(&(from, to)) {
-            self.links.insert((from, to), delay(&mut self.random));
+            self.links
+                .insert((from, to), self.delay.unwrap_or_else(|| delay(&mut self.random)));
             self.app(from)
                 .node
                 .link(Peer(to as u64), self.app(to).node.credential())
@@ -245,7 +252,19 @@ impl Network {
         }
     }
 
-    fn send(&mut self, delay: u64, message: Message) {
+    fn send(&mut self, mut delay: u64, message: Message) {
+        let download = match &message {
+            Message::Answer(to, _, Ok(bytes)) | Message::Frame { to, bytes, .. } => Some((*to, bytes.len())),
+            Message::Answer(..) | Message::Request(..) => None,
+        };
+        // The downloads of a device pass its line one after the other.
+        if let Some((to, length)) = download
+            && let line = &mut self.devices[to].line
+            && let Some(speed) = line.bytes_per_ms
+        {
+            line.busy_until = line.busy_until.max(1_000 * self.now) + (1_000 * length / speed) as u64;
+            delay += line.busy_until / 1_000 - self.now;
+        }
         let position = self.messages.partition_point(|(at, _)| *at <= self.now + delay);
         self.messages.insert(position, (self.now + delay, message));
     }
@@ -305,8 +324,7 @@ impl Network {
                     .as_mut()
                     .and_then(|lie| lie(&request, &self.relays, seconds));
                 let answer = lie.unwrap_or_else(|| relay.respond(&request, seconds));
-                let speed = self.devices[device].line.bytes_per_ms.unwrap_or(usize::MAX);
-                let delay = delay(&mut self.random) + (answer.as_ref().map_or(0, Vec::len) / speed) as u64;
+                let delay = self.delay.unwrap_or_else(|| delay(&mut self.random));
                 self.send(delay + relay.lag, Message::Answer(device, request, answer));
             }
             Message::Answer(_, request, answer) => {

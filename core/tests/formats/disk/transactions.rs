@@ -20,6 +20,7 @@ fn a_long_batch_is_prepared_over_several_turns_and_written_in_one_transaction() 
     let sizes = Sizes {
         commit_bytes: 1_000,
         prepared_bytes: 10_000,
+        journal_bytes_max: 100_000,
         ..SMALL
     };
     let mut stored = StoredReplica::new(sizes);

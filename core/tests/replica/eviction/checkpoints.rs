@@ -1,12 +1,81 @@
 //! Tests of checkpoints, which write pages and delete large values while most values are evicted.
 
 use gossipstore_core::{
-    disk::{Maintenance, Sizes},
-    replica::{BatchId, Value, ValueRef},
+    disk::{CHECKSUM_BYTES, Maintenance, PAGE_KIND, Sizes},
+    replica::{BatchId, Value, ValueRef, Write},
 };
 
 use super::{MEMORY_BYTES, evicted_values, filled, length, low_memory, read, value};
 use crate::support::stored::{SMALL, StoredReplica, delete, opened, put};
+
+const COMMIT: u8 = 1;
+
+fn bytes_of(stored: &StoredReplica, kind: u8) -> usize {
+    let records = stored.records.iter().filter(|(key, _)| key[0] == kind);
+    records.map(|(_, record)| record.len() - CHECKSUM_BYTES).sum()
+}
+
+fn limit(stored: &StoredReplica, sizes: Sizes) -> usize {
+    sizes.journal_limit(bytes_of(stored, PAGE_KIND))
+}
+
+/// Returns writes of keys that are spread over the whole store.
+fn scattered(numbers: std::ops::Range<usize>) -> impl Iterator<Item = Write> {
+    numbers.map(|n| put(format!("key/{:05}", n * 7_919 % 100_000), value(n, 100)))
+}
+
+/// Without pauses, an import that waits for its batches must not depend on the last resort: a
+/// transaction with most pages of the store.
+#[test]
+fn a_scattered_import_is_slowed_down_and_needs_no_long_transaction() {
+    let sizes = Sizes {
+        checkpoint_bytes_max: 4_000,
+        ..SMALL
+    };
+    let mut stored = StoredReplica::with(low_memory(), sizes);
+    for first in (0..2_000).step_by(5) {
+        stored.transact(scattered(first..first + 5));
+        stored.flush(false);
+        while stored.planner.has_pending() {
+            stored.flush(false);
+        }
+        assert!(bytes_of(&stored, COMMIT) <= 2 * limit(&stored, sizes));
+    }
+    assert!(stored.largest_transaction < 10_000, "{}", stored.largest_transaction);
+}
+
+#[test]
+fn a_batch_above_the_bound_is_stored_with_its_pages_or_not_at_all() {
+    let mut stored = StoredReplica::with(low_memory(), SMALL);
+    stored.transact(scattered(0..50));
+    stored.settle();
+    stored.transact(scattered(50..1_000));
+    while stored.flush(false) {
+        assert!(bytes_of(&stored, COMMIT) <= 2 * limit(&stored, SMALL));
+        let keys = read(&opened(&stored.records, low_memory(), SMALL)).len();
+        assert!(keys == 50 || keys == 1_000, "{keys}");
+    }
+    assert_eq!(read(&opened(&stored.records, low_memory(), SMALL)), read(&stored));
+}
+
+#[test]
+fn short_visits_add_up_until_the_journal_is_cut() {
+    let mut stored = StoredReplica::with(low_memory(), SMALL);
+    stored.transact(scattered(0..500));
+    stored.settle();
+    stored.transact(scattered(500..550));
+    stored.flush(false);
+    let expected = read(&stored);
+    let mut visits = 0;
+    while bytes_of(&stored, COMMIT) > 0 {
+        visits += 1;
+        assert!(visits < 50, "each visit starts again");
+        stored = opened(&stored.records, low_memory(), SMALL);
+        assert_eq!(read(&stored), expected);
+        (0..6).for_each(|_| _ = stored.flush(true));
+    }
+    assert!(visits > 3, "{visits}");
+}
 
 #[test]
 fn rewritten_pages_keep_evicted_values() {
@@ -48,12 +117,11 @@ fn the_journal_stays_bounded_while_evicted_values_are_overwritten() {
         // Each transaction writes four keys that are far apart.
         stored.transact((0..4).map(|k| put(format!("key/{:04}", (n * 4 + k) * 787 % 2_000), value(n, 150))));
         stored.flush(false);
-        let journal = stored.records.iter().filter(|(key, _)| key[0] == 1);
-        longest = longest.max(journal.map(|(_, record)| record.len()).sum::<usize>());
+        longest = longest.max(bytes_of(&stored, COMMIT));
     }
-    assert!(longest < 4 * sizes.journal_bytes_max, "{longest}");
+    assert!(longest < 2 * limit(&stored, sizes), "{longest}");
     let resident = stored.driver.replica.store().resident_bytes();
-    assert!(resident < 4 * sizes.journal_bytes_max as u64, "{resident}");
+    assert!(resident < 2 * limit(&stored, sizes) as u64, "{resident}");
 }
 
 #[test]

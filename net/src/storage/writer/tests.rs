@@ -10,7 +10,7 @@ use gossipstore_core::{
 use super::*;
 use crate::{
     status::StorageKind,
-    storage::{MemoryStorage, Record},
+    storage::{MemoryStorage, Record, StorageReader},
 };
 
 /// A storage whose writes give these results.

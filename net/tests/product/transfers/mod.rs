@@ -1,13 +1,15 @@
 //! Long transfers with the real sizes, cut at random bytes. Each schedule runs twice: undisturbed,
-//! and with interruptions, of which each may cost one more megabyte.
+//! and with interruptions, of which each may cost one more megabyte, or two seconds of the line.
 
 mod model;
+mod round_trips;
 
 use std::collections::BTreeMap;
 
 use gossipstore_core::{
     cache::Limits,
     causality::{Key, Value, VersionVector},
+    disk::Sizes,
     mutation::{Mutated, Mutation},
     sim::Random,
     testing::{noise, put},
@@ -23,6 +25,7 @@ use crate::{
 };
 
 const REPEATED_BYTES_MAX: usize = 1_000_000;
+const REPEATED_MS_MAX: usize = 2_000;
 const STORE_BYTES: usize = 4_000_000;
 
 /// The devices. The last one makes the transfer.
@@ -32,7 +35,7 @@ const PHONE: usize = 2;
 
 /// Each deliberate bug, and the seed that has found it last.
 const BUGS: [(Mutation, u64); 5] = [
-    (Mutation::CreditBeforeDisk, 31),
+    (Mutation::CreditBeforeDisk, 66),
     (Mutation::KnownBundlesRead, 17),
     (Mutation::StageNotStored, 5),
     (Mutation::UploadNeedsItsParent, 3),
@@ -61,6 +64,8 @@ struct Profile {
     edits: usize,
     /// Whether the values of the store exceed the phone's cache.
     has_small_cache: bool,
+    /// The speed of the phone's downloads.
+    bytes_per_ms: usize,
 }
 
 struct World {
@@ -78,7 +83,7 @@ struct World {
 }
 
 #[test]
-fn an_interruption_repeats_at_most_a_megabyte() {
+fn an_interruption_repeats_at_most_a_megabyte_or_two_seconds() {
     let seeds = seeds(10);
     let most = sweep(&seeds, |seed| run(seed, None)).into_iter().max().unwrap();
     report(&format!(
@@ -135,9 +140,13 @@ fn run(seed: u64, bug: Option<Mutation>) -> Checked<usize> {
     let used = (0..cuts)
         .try_for_each(|_| world.interrupt(needed / cuts))
         .and_then(|()| world.finish());
+    let repeated_max = match world.is_upload() {
+        true => REPEATED_BYTES_MAX,
+        false => REPEATED_BYTES_MAX.max(REPEATED_MS_MAX * world.profile.bytes_per_ms),
+    };
     match used.map_err(|error| explain(&world, error))?.saturating_sub(needed) / cuts {
         _ if needed > STORE_BYTES * 3 / 2 => Err(explain(&world, format!("{needed} bytes without a cut"))),
-        repeated @ ..=REPEATED_BYTES_MAX => Ok(repeated),
+        repeated if repeated <= repeated_max => Ok(repeated),
         repeated => Err(explain(&world, format!("{repeated} of {needed} bytes are repeated"))),
     }
 }
@@ -154,6 +163,7 @@ impl World {
             value_bytes,
             edits: random.pick(&[0, 10, 100]),
             has_small_cache: random.chance(30),
+            bytes_per_ms: random.pick(&[50, 500, 500, 1_000]),
         };
         let mut world = Self {
             random,
@@ -172,7 +182,9 @@ impl World {
             if device == PHONE && profile.has_small_cache {
                 options.cache = Limits::new(None, Some(1 << 20)).unwrap();
             }
+            let sizes = Sizes::for_limits(&options.cache);
             world.network.add_member(options);
+            world.network.devices[device].disk.check_journal(sizes);
             world.network.open(device);
             world.network.wait(5 * SECOND);
         }
@@ -180,7 +192,7 @@ impl World {
         world.transferred = world.model.len();
         world.network.has_links = matches!(profile.transfer, FromMember | FromBoth);
         world.network.devices[PHONE].line = Line {
-            bytes_per_ms: Some(if profile.transfer == FromMailbox { 50 } else { 1_000 }),
+            bytes_per_ms: Some(profile.bytes_per_ms),
             blocks_requests: profile.transfer == FromMember,
             ..Line::default()
         };
