@@ -3,13 +3,15 @@
 //! An index is a cache in memory. A change only marks its row as dirty, and the next query reads
 //! the dirty rows again. So an index that nobody asks costs next to no time.
 
-use alloc::{string::ToString as _, sync::Arc, vec::Vec};
-use core::{borrow::Borrow, cmp::Ordering, ops::Bound, time::Duration};
+use alloc::{string::ToString as _, vec::Vec};
+use core::time::Duration;
 
 use super::{
     Column, Fields, Page, Place, Query, RowKey, Selection, Unreadable, ValueSource, cbor, collection_prefix,
     entries::{STORED_BYTES_MAX, load, rows_in},
-    entries_of, stored_size, write_sort_key,
+    entries_of,
+    packed_map::PackedMap,
+    stored_size, write_sort_key,
 };
 use crate::{
     causality::{Entry, Key, counter, is_reserved},
@@ -17,6 +19,7 @@ use crate::{
     ordered::{OrderedMap, OrderedSet},
     store::{Change, Scan, Store},
     time::Timestamp,
+    wire::bytes::{Reader, Writer as _},
 };
 
 /// About how many bytes of rows are indexed in one step. That takes some milliseconds.
@@ -29,7 +32,7 @@ const DIRTY_ROWS_MAX: usize = 20_000;
 /// An index that is not declared, and was not used for this long, is dropped when another is built.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The most indexes. Each takes about 100 bytes for a row.
+/// The most indexes. Each takes about 40 bytes for a row with a short id.
 const INDEXES_MAX: usize = 64;
 
 /// How many unreadable rows of an index a page names.
@@ -104,9 +107,10 @@ struct Index {
 
 #[derive(Debug, Default)]
 struct IndexedRows {
-    /// The positions, each with the offset of its id.
-    by_position: OrderedMap<Arc<[u8]>, u32>,
-    by_id: OrderedSet<ById>,
+    /// The positions. The value is the offset of the id in the position, as a varint.
+    by_position: PackedMap,
+    /// The sort keys of each id, by which the position of a changed row is found.
+    by_id: PackedMap,
     unreadable: OrderedMap<RowKey, Unreadable>,
     dirty: OrderedSet<RowKey>,
     progress: Progress,
@@ -192,40 +196,42 @@ impl Index {
         let id = row.id().as_bytes();
         rows.dirty.remove(row);
         rows.unreadable.remove(row);
-        if let Some(old) = rows.by_id.take(id) {
-            rows.by_position.remove(&old.position);
+        let sort_keys = row
+            .exists(entries, store.mutated())
+            .then(|| sort_keys(store, &self.columns, row, entries));
+        let sort_keys = sort_keys.transpose().unwrap_or_else(|problem| {
+            rows.unreadable.insert(row.clone(), problem);
+            None
+        });
+        if let Some(former) = rows.by_id.set(id, sort_keys.as_deref()) {
+            rows.by_position.set(&[&former, id].concat(), None);
         }
-        if !row.exists(entries, store.mutated()) {
-            return;
-        }
-        match sort_keys(store, &self.columns, row, entries) {
-            Ok(mut position) => {
-                let id_offset = position.len() as u32;
-                position.extend_from_slice(id);
-                let position = Arc::<[u8]>::from(position);
-                rows.by_position.insert(Arc::clone(&position), id_offset);
-                rows.by_id.insert(ById { position, id_offset });
-            }
-            Err(problem) => drop(rows.unreadable.insert(row.clone(), problem)),
+        if let Some(sort_keys) = sort_keys {
+            let mut id_offset = Vec::new();
+            id_offset.varint(sort_keys.len() as u64);
+            rows.by_position.set(&[&sort_keys, id].concat(), Some(&id_offset));
         }
     }
 
     fn page(&self, store: &Store, query: &Query, source: ValueSource<'_>) -> Option<Page> {
-        let bounds = (Bound::Included(&query.from[..]), Bound::Excluded(&query.until[..]));
-        let mut range = self.rows.by_position.range::<[u8]>(bounds);
+        let by_position = &self.rows.by_position;
         if query.selection == Selection::Count {
-            let count = range.count();
+            let count = by_position
+                .rank(&query.until)
+                .saturating_sub(by_position.rank(&query.from));
             return Some(Page {
                 count,
                 ..Page::default()
             });
         }
+        let mut range = by_position.range(&query.from, &query.until);
         let positions = core::iter::from_fn(|| if query.reverse { range.next_back() } else { range.next() });
         let mut rows = positions.filter_map(|(position, id_offset)| {
-            let id = str::from_utf8(&position[*id_offset as usize..]).ok()?;
+            let id_offset = Reader::new(&id_offset).varint().ok()?;
+            let id = str::from_utf8(&position[id_offset as usize..]).ok()?;
             let row = RowKey::new(&self.collection, id)?;
             let entries = entries_of(store, &row);
-            Some((row, entries, position.to_vec()))
+            Some((row, entries, position))
         });
         let mut page = query.read_page(store, &mut rows, source)?;
         let unreadable = self.rows.unreadable.iter().take(UNREADABLE_REPORTED_MAX);
@@ -281,36 +287,3 @@ fn sort_keys(store: &Store, columns: &[Column], row: &RowKey, entries: &[Entry])
     }
     Ok(keys)
 }
-
-/// A position that is compared by its id.
-#[derive(Debug)]
-struct ById {
-    position: Arc<[u8]>,
-    id_offset: u32,
-}
-
-impl Borrow<[u8]> for ById {
-    fn borrow(&self) -> &[u8] {
-        &self.position[self.id_offset as usize..]
-    }
-}
-
-impl Ord for ById {
-    fn cmp(&self, other: &Self) -> Ordering {
-        <[u8]>::cmp(self.borrow(), other.borrow())
-    }
-}
-
-impl PartialOrd for ById {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for ById {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for ById {}

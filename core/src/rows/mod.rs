@@ -14,6 +14,7 @@ mod field;
 mod index;
 mod key;
 mod lifetime;
+mod packed_map;
 mod query;
 mod row;
 mod sort_key;

@@ -174,6 +174,7 @@ impl Handle {
     /// sync, and so show a part of a transaction.
     pub fn query(&self, query: Query) -> Read<Result<(Page, u64), StoreError>> {
         let (handle, query) = (self.clone(), Arc::new(query));
+        let replica = Arc::clone(&self.replica);
         let step = move || {
             let (query, now) = (Arc::clone(&query), handle.replica.now());
             handle.read_values(move |replica, values| {
@@ -197,14 +198,16 @@ impl Handle {
         };
         match step() {
             Read::Now(Some(page)) => Read::Now(page),
-            mut read => Read::Later(Box::pin(async move {
+            _ => Read::Later(Box::pin(async move {
                 let mut yield_now = YieldNow::default();
                 loop {
-                    if let Some(page) = read.resolve().await? {
+                    // Queries that build the same index would each read the values of every step.
+                    let turn = replica.query_turn.lock().await;
+                    if let Some(page) = step().resolve().await? {
                         return Ok(page);
                     }
+                    drop(turn);
                     yield_now.wait().await;
-                    read = step();
                 }
             })),
         }

@@ -78,6 +78,8 @@ pub(crate) struct SharedReplica {
     /// The same for the driver. The flag tells the endpoint which of its drivers was meant.
     driver: AtomicWaker,
     is_driver_woken: AtomicBool,
+    /// Held by the query that is doing a step.
+    pub(crate) query_turn: futures::lock::Mutex<()>,
 }
 
 #[derive(Debug)]
@@ -137,6 +139,7 @@ impl SharedReplica {
             node: AtomicWaker::new(),
             driver: AtomicWaker::new(),
             is_driver_woken: AtomicBool::new(false),
+            query_turn: futures::lock::Mutex::new(()),
         };
         shared.lock().drain_roster();
         if !has_relays {

@@ -55,6 +55,12 @@ pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
             Ok(expected),
             "the last record at or before {upto:?}"
         );
+        let last = reader.last(upto).await.expect("records can be read");
+        let following = model.iter().filter(|(key, _)| key[..] > *upto && key[..] <= b"new"[..]);
+        let following = following.take(2).map(|(key, record)| (key.clone(), record.clone()));
+        let expected: Vec<Record> = last.iter().cloned().chain(following).collect();
+        let read = reader.read_ahead(upto, b"new", 2).await.expect("records can be read");
+        assert!(read == expected || read == Vec::from_iter(last), "ahead of {upto:?}");
     }
     drop(reader);
 

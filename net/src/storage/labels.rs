@@ -43,11 +43,71 @@ impl Labels {
         let [low, high] = self
             .around(key)
             .map(|label| label.map_or_else(Vec::new, |label| numbers(label)));
-        let mut label = vec![PAGE_KIND];
-        label.extend(between(&low, &high).into_iter().flat_map(u32::to_be_bytes));
+        let label = encode(&between(&low, &high));
         self.insert(key.into(), label.clone());
         label
     }
+}
+
+/// Finds the page of a key without any known label, by reading a few pages.
+///
+/// Labels form a tree: `5.7` is a child of `5`, and lies between `5` and `6`. A probe reads the
+/// last page of a subtree, and the caller says whether that page is beyond the key. At each depth,
+/// the search finds the first subtree that ends beyond the key, and descends into it. Numbers of
+/// siblings are adjacent, so it gallops down from the greatest and then bisects. The result is the
+/// last page that was not beyond the key.
+#[derive(Debug, Default)]
+pub(super) struct Search {
+    /// The least label known to be beyond the key.
+    beyond: Vec<u32>,
+    depth: usize,
+    /// At this depth: the number of the last probe, the greatest number whose subtree is within the
+    /// key, and how often the search has galloped.
+    probe: u32,
+    within: Option<u32>,
+    gallops: u32,
+}
+
+impl Search {
+    /// Notes that the last read has found a page beyond the key. Returns the stored key up to which
+    /// to read next, or `None` at the end.
+    pub(super) fn on_beyond(&mut self, label: &[u8]) -> Option<Vec<u8>> {
+        let label = numbers(label);
+        // Each probe is below the last such page, unless the storage has malformed labels.
+        if !self.beyond.is_empty() && label >= self.beyond {
+            return None;
+        }
+        self.beyond = label;
+        self.next_probe()
+    }
+
+    /// Like [`Self::on_beyond`], for any other result.
+    pub(super) fn on_within(&mut self) -> Option<Vec<u8>> {
+        self.within = Some(self.probe);
+        self.next_probe()
+    }
+
+    fn next_probe(&mut self) -> Option<Vec<u8>> {
+        let high = *self.beyond.get(self.depth)?;
+        self.probe = match self.within {
+            None => high.saturating_sub(8_u32.saturating_pow(self.gallops)),
+            Some(low) if high.saturating_sub(low) > 1 => low + (high - low) / 2,
+            Some(_) => {
+                self.depth += 1;
+                self.within = None;
+                self.gallops = 0;
+                return self.next_probe();
+            }
+        };
+        self.gallops += 1;
+        Some(encode(&[&self.beyond[..self.depth], &[self.probe, u32::MAX]].concat()))
+    }
+}
+
+fn encode(numbers: &[u32]) -> Vec<u8> {
+    let mut label = vec![PAGE_KIND];
+    label.extend(numbers.iter().flat_map(|number| number.to_be_bytes()));
+    label
 }
 
 fn numbers(label: &[u8]) -> Vec<u32> {
@@ -84,6 +144,39 @@ mod tests {
         }
         assert!(labels.0.values().is_sorted_by(|one, next| one < next));
         labels.0.values().map(Vec::len).max().unwrap()
+    }
+
+    /// Returns the mean number of reads that find a page, after the keys were added in this order.
+    fn mean_reads(keys: impl Iterator<Item = u64>) -> usize {
+        let mut labels = Labels::default();
+        keys.for_each(|key| drop(labels.assign(&key.to_be_bytes())));
+        let sorted: Vec<&Vec<u8>> = labels.0.values().collect();
+        let mut reads = 0;
+        for wanted in 0..sorted.len() {
+            let mut search = Search::default();
+            let mut bound = Some(vec![PAGE_KIND + 1]);
+            let mut found = None;
+            while let Some(upto) = bound {
+                reads += 1;
+                bound = match sorted.partition_point(|label| **label <= upto).checked_sub(1) {
+                    Some(at) if at > wanted => search.on_beyond(sorted[at]),
+                    at => {
+                        found = at;
+                        search.on_within()
+                    }
+                };
+            }
+            assert_eq!(found, Some(wanted));
+        }
+        reads / sorted.len()
+    }
+
+    #[test]
+    fn a_search_finds_each_of_500_pages_with_few_reads() {
+        let mut random = Random::new(1);
+        let scattered = (0..500).map(|_| random.below(1 << 30) as u64);
+        let reads = [mean_reads(0..500), mean_reads((0..500).rev()), mean_reads(scattered)];
+        assert_eq!(reads, [13, 13, 21]);
     }
 
     #[test]

@@ -19,6 +19,7 @@ mod sealed;
 
 use std::{fmt, future::pending, sync::Arc};
 
+use futures::TryFutureExt as _;
 use gossipstore_core::disk::Transaction;
 pub use memory::MemoryStorage;
 pub use sealed::SealedStorage;
@@ -29,11 +30,14 @@ pub use crate::error::StorageError;
 use crate::status::StorageKind;
 
 /// A future of a storage operation. It makes progress without other futures being polled.
+pub type Pending<T> = PendingFor<'static, T>;
+
+/// A boxed future that may borrow. It is `Send` on platforms with threads.
 #[cfg(not(target_arch = "wasm32"))]
-pub type Pending<T> = futures::future::BoxFuture<'static, T>;
-/// A future of a storage operation. It makes progress without other futures being polled.
+pub type PendingFor<'a, T> = futures::future::BoxFuture<'a, T>;
+/// A boxed future that may borrow. It is `Send` on platforms with threads.
 #[cfg(target_arch = "wasm32")]
-pub type Pending<T> = futures::future::LocalBoxFuture<'static, T>;
+pub type PendingFor<'a, T> = futures::future::LocalBoxFuture<'a, T>;
 
 /// A record: its key and its bytes.
 pub type Record = (Vec<u8>, Vec<u8>);
@@ -77,6 +81,14 @@ pub trait Storage: fmt::Debug + MaybeSend + 'static {
 pub trait StorageReader: fmt::Debug + MaybeSend + MaybeSync + 'static {
     /// Returns the last record whose key is equal to or less than `upto`.
     fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>>;
+
+    /// Returns [`Self::last`] of `first`, and then at most `count` of the following records whose
+    /// keys are at most `upto`. All are from one moment. A storage whose reads are cheap need not
+    /// read ahead.
+    fn read_ahead(&self, first: &[u8], upto: &[u8], count: usize) -> Pending<Result<Vec<Record>, StorageError>> {
+        let _ = (upto, count);
+        Box::pin(self.last(first).map_ok(Vec::from_iter))
+    }
 }
 
 /// `Send` on platforms with threads.

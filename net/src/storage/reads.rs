@@ -24,16 +24,17 @@ use crate::storage::{Pending, StorageError, StorageReader};
 /// A requested value. `None` if the storage does not have it.
 pub(crate) type Loaded = (ValueRef, Option<Value>);
 
-/// How many records are read at the same time.
+/// How many large values are read at the same time.
 const READ_CONCURRENCY: usize = 8;
 
-/// A lane is a group of values that are read one after the other. It has at least this many values,
-/// or this many bytes, which is about one page. With smaller lanes several of them would read the
-/// same page.
-const LANE_VALUES_MIN: usize = 32;
-const LANE_BYTES: usize = 32 * 1024;
+/// A page that is half full has about so many bytes of values, or so many short values.
+const HALF_PAGE_BYTES: usize = 16 * 1024;
+const HALF_PAGE_VALUES: usize = 128;
 
-/// Reads values from the storage.
+/// The most pages that are read ahead: about a megabyte.
+const PAGES_AHEAD_MAX: usize = 32;
+
+/// Reads values from the storage, in any order.
 pub(crate) async fn load(
     reader: Option<Arc<dyn StorageReader>>,
     refs: Vec<ValueRef>,
@@ -44,48 +45,49 @@ pub(crate) async fn load(
     let read = lanes(refs)
         .into_iter()
         .map(|lane| load_in_order(Arc::clone(&reader), lane));
-    stream::iter(read).buffered(READ_CONCURRENCY).try_concat().await
+    stream::iter(read).buffer_unordered(READ_CONCURRENCY).try_concat().await
 }
 
 fn all_missing(refs: Vec<ValueRef>) -> Vec<Loaded> {
     refs.into_iter().map(|value_ref| (value_ref, None)).collect()
 }
 
-/// Splits values, sorted by their place in the storage, into lanes that are each read in order.
+/// Splits values into lanes, each of which is read in order. The values in pages share the first,
+/// so that no page is read twice. Each large value has its own.
 fn lanes(refs: Vec<ValueRef>) -> Vec<Vec<ValueRef>> {
-    let mut refs: Vec<_> = refs
-        .into_iter()
-        .map(|value_ref| (value_ref.record_key(), value_ref))
-        .collect();
-    ordered::sort_by(&mut refs, |(one, _), (other, _)| one < other);
-    let count = refs.len().div_ceil(READ_CONCURRENCY).max(LANE_VALUES_MIN);
-    let (mut lanes, mut lane, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for (_, value_ref) in refs {
-        bytes += value_ref.content_id.length as usize;
-        lane.push(value_ref);
-        if lane.len() >= count || bytes >= LANE_BYTES {
-            lanes.push(std::mem::take(&mut lane));
-            bytes = 0;
+    let mut lanes = vec![Vec::new()];
+    for value_ref in refs {
+        match value_ref.is_large() {
+            true => lanes.push(vec![value_ref]),
+            false => lanes[0].push(value_ref),
         }
     }
-    lanes.push(lane);
+    ordered::sort_by(&mut lanes[0], |one, other| one.key < other.key);
     lanes
 }
 
-/// Reads values in order. Values in the same page are found by reading it once.
+/// Reads sorted values. Those of an index or a scan fill adjacent pages, which are read together.
 async fn load_in_order(reader: Arc<dyn StorageReader>, refs: Vec<ValueRef>) -> Result<Vec<Loaded>, StorageError> {
-    let (mut loaded, mut page) = (Vec::with_capacity(refs.len()), OrderedMap::new());
+    let bytes: usize = refs.iter().map(|value_ref| value_ref.content_id.length as usize).sum();
+    let mut ahead = (bytes / HALF_PAGE_BYTES + refs.len() / HALF_PAGE_VALUES).min(PAGES_AHEAD_MAX);
+    let upto = refs.last().map(ValueRef::record_key).unwrap_or_default();
+    let mut loaded = Vec::with_capacity(refs.len());
+    let mut values = OrderedMap::new();
+    let mut count = 0;
     for value_ref in refs {
-        if !page.contains_key(&value_ref.dot)
-            && let Some((record_key, record)) = reader.last(&value_ref.record_key()).await?
-        {
-            // A damaged record counts as missing.
-            page = disk::values(&record_key, &record)
-                .unwrap_or_default()
-                .into_iter()
-                .collect();
+        if !values.contains_key(&value_ref.dot) {
+            // If most values of the last pages were not wanted, the wanted ones are scattered.
+            if values.len() > count / 2 {
+                ahead = 0;
+            }
+            values.clear();
+            for (record_key, record) in reader.read_ahead(&value_ref.record_key(), &upto, ahead).await? {
+                // A damaged record counts as missing.
+                values.extend(disk::values(&record_key, &record).unwrap_or_default());
+            }
+            count = values.len();
         }
-        let value = page.remove(&value_ref.dot).and_then(|value| value_ref.verify(value));
+        let value = values.remove(&value_ref.dot).and_then(|value| value_ref.verify(value));
         loaded.push((value_ref, value));
     }
     Ok(loaded)

@@ -7,7 +7,8 @@
 //! page = length of its key (4), key, record
 //! ```
 //!
-//! Opening a store reads all pages before it writes one, which yields their labels.
+//! Opening a store reads all pages before it writes one, which yields their labels. Until then, the
+//! page of a key is found by [a search](super::labels::Search).
 
 use std::{
     future::ready,
@@ -19,7 +20,10 @@ use gossipstore_core::{
     membership::Secret,
 };
 
-use super::{Pending, Record, Storage, StorageError, StorageReader, labels::Labels};
+use super::{
+    Pending, Record, Storage, StorageError, StorageReader,
+    labels::{Labels, Search},
+};
 use crate::{runtime::environment::Environment, status::StorageKind};
 
 /// A storage whose records are encrypted. The number and the sizes of the records stay visible.
@@ -31,7 +35,7 @@ pub struct SealedStorage {
 
 #[derive(Debug)]
 struct SealedReader {
-    inner: Box<dyn StorageReader>,
+    inner: Arc<dyn StorageReader>,
     sealer: Arc<Sealer>,
 }
 
@@ -94,7 +98,7 @@ impl Storage for SealedStorage {
 
     fn reader(&self) -> Box<dyn StorageReader> {
         Box::new(SealedReader {
-            inner: self.inner.reader(),
+            inner: self.inner.reader().into(),
             sealer: Arc::clone(&self.sealer),
         })
     }
@@ -106,25 +110,52 @@ impl Storage for SealedStorage {
 
 impl StorageReader for SealedReader {
     fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>> {
-        let stored_upto = match self.sealer.labels().around(upto) {
-            _ if !is_page(upto) => upto.into(),
-            [before, Some(_)] => before.cloned().unwrap_or(vec![PAGE_KIND]),
-            // Pages that are not read yet may follow. The last one of the storage shows that.
-            [_, None] => vec![PAGE_KIND + 1],
-        };
-        let (last, sealer, upto) = (self.inner.last(&stored_upto), Arc::clone(&self.sealer), upto.to_vec());
+        let mut read = self.inner.last(&self.sealer.stored_bound(upto));
+        let (inner, sealer, upto) = (Arc::clone(&self.inner), Arc::clone(&self.sealer), upto.to_vec());
         Box::pin(async move {
-            match last.await?.map(|(key, sealed)| sealer.open(&key, sealed)) {
-                Some((key, _)) if key > upto => Err(StorageError::Failed {
-                    reason: "an encrypted page cannot be found before the earlier ones are loaded".into(),
-                }),
-                found => Ok(found),
+            let mut search = Search::default();
+            let mut found = None;
+            loop {
+                let opened = read.await?.map(|(label, sealed)| (sealer.open(&label, sealed), label));
+                let next = match opened {
+                    // The page is damaged, and its key is unknown. The caller reports that.
+                    Some((damaged, label)) if is_page(&label) && damaged.1.is_empty() => return Ok(Some(damaged)),
+                    Some(((key, _), label)) if key > upto => search.on_beyond(&label),
+                    opened => {
+                        found = opened.map(|(record, _)| record);
+                        search.on_within()
+                    }
+                };
+                match next {
+                    Some(bound) => read = inner.last(&bound),
+                    None => return Ok(found),
+                }
             }
+        })
+    }
+
+    fn read_ahead(&self, first: &[u8], upto: &[u8], count: usize) -> Pending<Result<Vec<Record>, StorageError>> {
+        let [first, upto] = [first, upto].map(|key| self.sealer.stored_bound(key));
+        let (read, sealer) = (self.inner.read_ahead(&first, &upto, count), Arc::clone(&self.sealer));
+        Box::pin(async move {
+            let records = read.await?.into_iter();
+            Ok(records.map(|(label, sealed)| sealer.open(&label, sealed)).collect())
         })
     }
 }
 
 impl Sealer {
+    /// Returns the stored key that takes the place of `upto` as the end of a range. It is exact
+    /// once all pages are known.
+    fn stored_bound(&self, upto: &[u8]) -> Vec<u8> {
+        match self.labels().around(upto) {
+            _ if !is_page(upto) => upto.into(),
+            [before, Some(_)] => before.cloned().unwrap_or(vec![PAGE_KIND]),
+            // Pages that are not read yet may follow. The last one of the storage shows that.
+            [_, None] => vec![PAGE_KIND + 1],
+        }
+    }
+
     fn seal(&self, transaction: &Transaction) -> Result<Transaction, StorageError> {
         let mut sealed = Transaction {
             guard: transaction.guard.clone(),
@@ -193,6 +224,11 @@ mod tests {
         }
     }
 
+    fn last_of(model: &OrderedMap<Vec<u8>, Vec<u8>>, upto: &[u8]) -> Option<Record> {
+        let last = model.range(..=upto.to_vec()).next_back();
+        last.map(|(key, record)| (key.clone(), record.clone()))
+    }
+
     fn random_key(random: &mut Random) -> Vec<u8> {
         let [number, ..] = random.bytes();
         match random.pick(&[1, PAGE_KIND, PAGE_KIND, PAGE_KIND, 4]) {
@@ -206,6 +242,11 @@ mod tests {
         let (mut random, mut plain, mut model) = (Random::new(7), MemoryStorage::default(), OrderedMap::new());
         for _ in 0..20 {
             let mut sealed = wrap(&plain, 1);
+            // No label is known before the pages are read.
+            for _ in 0..50 {
+                let upto = random_key(&mut random);
+                assert_eq!(block_on(sealed.reader().last(&upto)), Ok(last_of(&model, &upto)));
+            }
             assert_eq!(read_all(&mut *sealed), Vec::from_iter(model.clone()));
             for _ in 0..10 {
                 let mut transaction = Transaction::default();
@@ -217,9 +258,7 @@ mod tests {
                 transaction.clone().apply(&mut model);
                 block_on(sealed.write(Arc::new(transaction))).unwrap();
                 let upto = random_key(&mut random);
-                let expected = model.range(..=upto.clone()).next_back();
-                let expected = expected.map(|(key, record)| (key.clone(), record.clone()));
-                assert_eq!(block_on(sealed.reader().last(&upto)), Ok(expected));
+                assert_eq!(block_on(sealed.reader().last(&upto)), Ok(last_of(&model, &upto)));
             }
         }
         for (key, record) in read_all(&mut plain) {
@@ -233,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_to_guess_a_page_before_loading_and_shows_nothing_to_another_key() {
+    fn shows_nothing_to_another_key() {
         let plain = MemoryStorage::default();
         let changes = [1, 2].map(|number| (vec![PAGE_KIND, number], Some(CANARY.to_vec())));
         let transaction = Transaction {
@@ -241,7 +280,6 @@ mod tests {
             guard: None,
         };
         block_on(wrap(&plain, 1).write(Arc::new(transaction))).unwrap();
-        assert!(block_on(wrap(&plain, 1).reader().last(&[PAGE_KIND, 1])).is_err());
         assert!(
             read_all(&mut *wrap(&plain, 2))
                 .iter()

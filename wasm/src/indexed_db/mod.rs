@@ -21,7 +21,7 @@ use std::{
     sync::Arc,
 };
 
-use futures::{channel::oneshot, future::try_join};
+use futures::{TryFutureExt as _, channel::oneshot};
 use gossipstore_core::disk::{FIRST_PART_KEY, Transaction};
 use gossipstore_net::{
     StorageKind,
@@ -154,19 +154,29 @@ impl IndexedDb {
     }
 }
 
-/// Requests the next records after a key.
-fn request_next(records: &IdbObjectStore, after: Option<&[u8]>, count: usize) -> Result<[IdbRequest; 2], JsValue> {
-    let count = u32::try_from(count).unwrap_or(u32::MAX);
+/// Returns the range of the records after a key.
+fn range_after(after: Option<&[u8]>) -> Result<IdbKeyRange, JsValue> {
     // One call could otherwise read hundreds of parts of files.
     let end = bytes_to_js(&FIRST_PART_KEY);
-    let range = match after {
-        Some(key) => IdbKeyRange::bound_with_lower_open_and_upper_open(&bytes_to_js(key), &end, true, true)?,
-        None => IdbKeyRange::upper_bound_with_open(&end, true)?,
-    };
-    Ok([
-        records.get_all_keys_with_key_and_limit(&range, count)?,
-        records.get_all_with_key_and_limit(&range, count)?,
-    ])
+    match after {
+        Some(key) => IdbKeyRange::bound_with_lower_open_and_upper_open(&bytes_to_js(key), &end, true, true),
+        None => IdbKeyRange::upper_bound_with_open(&end, true),
+    }
+}
+
+/// Requests the first `count` records of a range.
+fn request_range(
+    records: &IdbObjectStore,
+    range: &IdbKeyRange,
+    count: usize,
+) -> Result<Pending<Result<Vec<Record>, StorageError>>, JsValue> {
+    let count = u32::try_from(count).unwrap_or(u32::MAX);
+    let keys = request_result(records.get_all_keys_with_key_and_limit(range, count)?);
+    let values = request_result(records.get_all_with_key_and_limit(range, count)?);
+    Ok(Box::pin(async move {
+        let records = Array::from(&keys.await?).into_iter().zip(Array::from(&values.await?));
+        Ok(records.map(|(key, value)| (bytes_of(&key), bytes_of(&value))).collect())
+    }))
 }
 
 /// Requests the last record at or before a key.
@@ -205,14 +215,11 @@ impl Storage for IndexedDb {
     fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
         let (after, count) = (after.map(<[u8]>::to_vec), Rc::clone(&self.count));
         let read = self.database.read(&self.read_mode, move |records| {
-            let [keys, values] = request_next(records, after.as_deref(), count.get())?;
-            Ok(try_join(request_result(keys), request_result(values)))
+            request_range(records, &range_after(after.as_deref())?, count.get())
         });
         let count = Rc::clone(&self.count);
         Box::pin(async move {
-            let (keys, values) = read.await?;
-            let records = Array::from(&keys).into_iter().zip(Array::from(&values));
-            let records: Vec<Record> = records.map(|(key, value)| (bytes_of(&key), bytes_of(&value))).collect();
+            let records = read.await?;
             // Adapts the number of records so that the next call reads about `READ_BYTES`. It at
             // most doubles, because short records may be followed by long ones.
             let read: usize = records.iter().map(|(key, record)| key.len() + record.len()).sum();
@@ -267,13 +274,29 @@ impl StorageReader for Reader {
         let read = self.database.read(&self.read_mode, move |records| {
             request_last(records, &upto).map(request_result)
         });
-        Box::pin(async move {
-            // The cursor is null if there is no record.
-            let cursor = read.await?.dyn_into::<IdbCursorWithValue>().ok();
-            let record = cursor.map(|cursor| Ok((bytes_of(&cursor.key()?), bytes_of(&cursor.value()?))));
-            record.transpose().map_err(|error: JsValue| storage_error(&error))
+        Box::pin(async move { record_at(read.await?) })
+    }
+
+    fn read_ahead(&self, first: &[u8], upto: &[u8], count: usize) -> Pending<Result<Vec<Record>, StorageError>> {
+        // IndexedDB takes a count of 0 for no limit, and refuses an empty range.
+        if count == 0 || first >= upto {
+            return Box::pin(self.last(first).map_ok(Vec::from_iter));
+        }
+        let (first, upto) = (first.to_vec(), upto.to_vec());
+        self.database.read(&self.read_mode, move |records| {
+            let last = request_result(request_last(records, &first)?);
+            let range = IdbKeyRange::bound_with_lower_open(&bytes_to_js(&first), &bytes_to_js(&upto), true)?;
+            let following = request_range(records, &range, count)?;
+            Ok(async move { Ok(record_at(last.await?)?.into_iter().chain(following.await?).collect()) })
         })
     }
+}
+
+/// Returns the record of a cursor, which is null if there is none.
+fn record_at(cursor: JsValue) -> Result<Option<Record>, StorageError> {
+    let cursor = cursor.dyn_into::<IdbCursorWithValue>().ok();
+    let record = cursor.map(|cursor| Ok((bytes_of(&cursor.key()?), bytes_of(&cursor.value()?))));
+    record.transpose().map_err(|error: JsValue| storage_error(&error))
 }
 
 fn factory() -> Result<IdbFactory, StorageError> {
