@@ -74,6 +74,8 @@ impl Loading {
     /// Loads the rest. Returns `None` if the storage is empty.
     pub(crate) async fn finish(mut self, storage: &mut dyn Storage) -> Result<Option<Opened>, OpenError> {
         let mut yield_now = YieldNow::default();
+        // Yield first: the caller may have read the first rows, and is about to show them.
+        yield_now.wait().await;
         let mut loaded = 0;
         // Large values are not loaded here. They are read on demand.
         while !self.opening.is_complete()

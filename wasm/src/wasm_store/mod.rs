@@ -69,6 +69,8 @@ pub struct WasmStore {
 struct Loading {
     /// Reads single keys. `None` when the store is loaded.
     partial: Rc<RefCell<Option<Rc<PartialStore>>>>,
+    /// See [`WasmStore::preview`].
+    preview: Promise,
     /// Resolves when the store is loaded.
     done: Promise,
     /// Whether another tab has taken the store over during loading.
@@ -119,14 +121,20 @@ impl WasmStore {
     ) -> Self {
         let handle = Rc::new(OnceCell::new());
         let watched = WatchedPrefixes::default();
-        let partial = Rc::new(RefCell::new(Some(Rc::new(partial))));
+        let partial = Rc::new(partial);
+        let preview = promise(read_preview(Rc::clone(&partial)));
+        let partial = Rc::new(RefCell::new(Some(partial)));
         let is_superseded = Rc::new(Cell::new(false));
         let done = promise({
             let handle = Rc::clone(&handle);
             let watched = watched.clone();
             let partial = Rc::clone(&partial);
             let is_superseded = Rc::clone(&is_superseded);
+            let preview = wasm_bindgen_futures::JsFuture::from(preview.clone());
             async move {
+                // The first rows come before the other data, and so before the network. If the
+                // storage cannot be read, loading reports that.
+                let _ = preview.await;
                 let (node, loaded) = opening.finish().await?;
                 if !is_superseded.get() {
                     forward_events(&loaded, &watched, listener);
@@ -142,6 +150,7 @@ impl WasmStore {
             handle,
             loading: Some(Loading {
                 partial,
+                preview,
                 done,
                 is_superseded,
             }),
@@ -193,22 +202,11 @@ impl WasmStore {
         }))
     }
 
-    /// Reads the bytes of [`WasmStore::save_preview`] while the store is loading. `undefined` if
-    /// there are none for the stored data, or if the store is loaded.
-    #[wasm_bindgen(unchecked_return_type = "Promise<Bytes[] | undefined>")]
-    pub fn preview(&self) -> Promise {
-        let partial = self.partial();
-        promise(async move {
-            let Some(partial) = partial else {
-                return Ok(JsValue::UNDEFINED);
-            };
-            convert::to_js(
-                &partial
-                    .preview()
-                    .await?
-                    .map(|records| Vec::from(records.map(|bytes| Bytes(bytes.into())))),
-            )
-        })
+    /// Resolves to the bytes of [`WasmStore::save_preview`], if there are any for the stored data.
+    /// `undefined` if the store was loaded from the beginning.
+    #[wasm_bindgen(unchecked_return_type = "Promise<Bytes[] | undefined> | undefined")]
+    pub fn preview(&self) -> Option<Promise> {
+        self.loading.as_ref().map(|loading| loading.preview.clone())
     }
 
     /// Stores bytes for the next opening, which gets them unless a key under `prefixes` changes.
@@ -366,4 +364,10 @@ fn poll_unwatched(events: &Events, yield_now: &mut YieldNow, cx: &mut Context<'_
         revision: events.take_unwatched().unwrap_or_default(),
         changes: Vec::new(),
     })
+}
+
+#[cfg(target_arch = "wasm32")]
+async fn read_preview(partial: Rc<PartialStore>) -> Result<JsValue, Failure> {
+    let records = partial.preview().await?;
+    convert::to_js(&records.map(|records| Vec::from(records.map(|bytes| Bytes(bytes.into())))))
 }

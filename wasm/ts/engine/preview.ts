@@ -9,9 +9,6 @@ import { type AnyPage, keyOf, type PageRequest, readPage, StoredPages } from './
 
 const QUERIES_MAX = 16;
 
-/** A store with less data, in bytes, loads faster than anybody notices. */
-const STORE_BYTES_MIN = 1024 * 1024;
-
 /** How long after the last change the pages are read again. */
 const IDLE_MS = 1_000;
 
@@ -41,7 +38,7 @@ export class Preview {
 
   static async open(store: WasmStore, onError: (error: unknown) => void): Promise<Preview> {
     // If the storage cannot be read, loading fails and reports that.
-    const records = store.loaded && (await store.preview().catch(() => undefined));
+    const records = await store.preview()?.catch(() => undefined);
     return new Preview(store, records && StoredPages.decode(records), onError);
   }
 
@@ -111,10 +108,6 @@ export class Preview {
   #rewrite(): void {
     const store = this.#store;
     if (this.#phase !== 'open' || this.#requests.size === 0) return;
-    if (store.status().storage.usedBytes < STORE_BYTES_MIN) {
-      this.#burstBytesLeft = 0;
-      return;
-    }
     const requests = [...this.#requests.values()];
     const pages = requests.map((request) => readPage(store, request));
     const onRead = (read: readonly AnyPage[]) => {

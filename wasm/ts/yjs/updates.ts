@@ -45,7 +45,8 @@ export function applyAll(doc: Doc, updates: readonly Uint8Array[], origin: unkno
   return { waiting, malformed };
 }
 
-export function load(updates: readonly Uint8Array[], doc = new Doc()): Doc {
+/** A temporary document gets no `guid`, because drawing one takes as long as reading a note. */
+export function load(updates: readonly Uint8Array[], doc = new Doc({ guid: '' })): Doc {
   applyAll(doc, updates);
   return doc;
 }
