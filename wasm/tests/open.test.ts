@@ -230,6 +230,14 @@ it('completes calls made before `close`', async () => {
   await written;
 });
 
+it('completes a transaction of many turns before `close`, and the write behind it', async () => {
+  const store = await open();
+  const inserted = store.transaction((tx) => {
+    for (let n = 0; n < 20_000; n += 1) tx.collection('rows').insert({ n });
+  });
+  await Promise.all([inserted, store.set('k', 1), store.close()]);
+});
+
 it('closes at the end of an `await using` block', async () => {
   const opened = await open({}, 'scoped');
   {

@@ -1,6 +1,8 @@
 /** Stores in a Node process: when the process ends. */
 import { execFile } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
@@ -52,6 +54,27 @@ it('outlives closing a store while it waits for a relay', async () => {
     await store.close();
     console.log('closed');`;
   expect(await run(script)).toBe('closed');
+});
+
+it('ends after `close` although the relay has stalled', async () => {
+  const server = createHttpServer().on('upgrade', ({ headers }, socket) => {
+    // RFC 6455, section 4.2.2.
+    const key = `${headers['sec-websocket-key']}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`;
+    const accept = `Sec-WebSocket-Accept: ${createHash('sha1').update(key).digest('base64')}`;
+    socket.on('error', () => {});
+    socket.write(`HTTP/1.1 101 OK\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n${accept}\r\n\r\n`);
+  });
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const script = `
+    import { subscribe } from 'node:diagnostics_channel';
+    const upgraded = new Promise((resolve) => subscribe('net.client.socket', ({ socket }) => socket.once('data', resolve)));
+    const relays = ['ws://127.0.0.1:${(server.address() as AddressInfo).port}'];
+    const store = await GossipStore.open('x', { relays, storage: 'memory', mailbox: false });
+    await upgraded;
+    await store.close();
+    setTimeout(() => console.log('still running'), 20_000).unref();`;
+  expect(await run(script)).toBe('');
 });
 
 it('reports a trap that no caller sees, with the functions of its stack', async () => {

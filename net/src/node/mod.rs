@@ -148,6 +148,7 @@ impl Node {
             }
             self.tick();
         }
+        self.finish_commands().await;
         if self.replica.phase() == Phase::Superseded {
             return;
         }
@@ -218,6 +219,15 @@ impl Node {
         self.loads.start(self.replica.take_loads());
         self.replica.sign_due(now);
         self.replica.hand_over();
+    }
+
+    /// Executes the commands that were submitted before closing. A long one takes several turns.
+    async fn finish_commands(&mut self) {
+        while self.replica.phase() == Phase::Closing && self.replica.read(|replica| replica.is_executing()) {
+            self.replica.tick();
+            self.drain_outputs();
+            self.yield_now.wait().await;
+        }
     }
 
     /// Continues the work in progress, without starting anything new, until the driver has sent the

@@ -26,14 +26,22 @@ class MissingSocket {
   }
 }
 
+/** How long a relay that does not answer the closing of a socket may keep the process alive. */
+const CLOSE_TIMEOUT_MS = 1_000;
+
 /** Loads a class for connections to relays, if this is a server process without one. */
 export async function provideWebSocket(): Promise<void> {
   if (Socket !== undefined || !isServer()) return;
-  const imported = importOnServer<{ WebSocket: typeof Socket }>('ws');
-  Socket = await imported.then(
-    ({ WebSocket }) => WebSocket,
-    () => MissingSocket as unknown as typeof Socket,
-  );
+  const imported = importOnServer<{ WebSocket: new (url: string, options: object) => object }>('ws');
+  Socket = (await imported.then(
+    ({ WebSocket }) =>
+      class extends WebSocket {
+        constructor(url: string) {
+          super(url, { closeTimeout: CLOSE_TIMEOUT_MS });
+        }
+      },
+    () => MissingSocket,
+  )) as unknown as typeof Socket;
 }
 
 /** The bindings call this with `new`, which yields the returned object. */

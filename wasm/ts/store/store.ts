@@ -561,8 +561,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   }
 
   /**
-   * Closes the store: disconnects it from the network and frees its memory. If this page has opened
-   * the store more than once, only this opening and its `changes` end. Calling it again is
+   * Completes the earlier writes, disconnects the store and frees its memory. If this page has
+   * opened it more than once, only this opening and its `changes` end. Calling it again is
    * harmless. If an edit to a document cannot be stored, it closes and rejects with that error.
    */
   close(): Promise<void> {
