@@ -19,6 +19,7 @@ const PAGE = join(ROOT, 'docs', 'performance.md');
  */
 const NAMES = [
   'visit',
+  'return',
   'sync',
   'api',
   'rows',
@@ -30,6 +31,7 @@ const NAMES = [
   'members',
   'accounts',
   'networks',
+  'transfers',
   'engine',
   'frames',
   'joining',

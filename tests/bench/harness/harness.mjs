@@ -15,6 +15,7 @@ import { serve } from '../../../scripts/serve.mjs';
 import { packagesOf } from '../rivals.mjs';
 import { rivalsIn } from './report.mjs';
 import { runRounds } from './statistics.mjs';
+import { measureSlowdown } from './yardstick.mjs';
 
 /** The time limit of one call into a page. Only a failure takes so long. */
 const CALL_TIMEOUT_MS = 300_000;
@@ -41,7 +42,10 @@ export class Harness {
     // Also after an interruption: browser profiles take hundreds of megabytes.
     process.once('exit', () => rmSync(harness.folder, { recursive: true, force: true, maxRetries: 5 }));
     try {
-      const rows = await suite.measure(harness);
+      const before = measureSlowdown();
+      const measured = await suite.measure(harness);
+      const slowdown = Number(((before + measureSlowdown()) / 2).toFixed(2));
+      const rows = measured.map((row) => (row.guard?.followsProcessor ? { ...row, slowdown } : row));
       const machine = `${cpus()[0].model.trim()}, ${cpus().length} cores`;
       const versions = [...harness.versions, ...rivalsIn(rows).flatMap(packagesOf)];
       return { date: new Date().toISOString().slice(0, 10), machine, versions, rows };

@@ -15,12 +15,14 @@ export const NOISE_MARGIN = 1.5;
  * @property {Record<string, number | null>} values By contender. `null` means a timeout.
  * @property {Guard} [guard]
  * @property {number} [baseline] The best recorded ratio to the guard's rival, if this one is worse.
+ * @property {number} [slowdown] That of the run, if the guard's limit follows the processor.
  * @property {string} [reason] Why a result that broke the guard was recorded.
  *
  * @typedef {object} Guard One of:
  * @property {true} [exact] A count that is the same in every run. It is no worse than recorded.
  * @property {string} [rival] A timing. Its ratio to this rival is no worse than recorded.
  * @property {number} [limit] A figure without a rival. It is no worse than this number.
+ * @property {true} [followsProcessor] With `limit`: it is scaled as `yardstick.mjs` describes.
  */
 
 /**
@@ -37,6 +39,9 @@ export const lower = (what, unit, samples, guard) => ({
 
 /** Returns a row in which higher values are better; see `lower`. */
 export const higher = (...args) => ({ ...lower(...args), better: 'higher' });
+
+/** Returns the guard of a time or a rate that depends on the processor, and has no rival. */
+export const processorLimit = (limit) => ({ limit, followsProcessor: true });
 
 /** Returns a message for each row that breaks its guard, or whose guard cannot be checked. */
 export function findRegressions(rows, recordedRows = []) {
@@ -65,12 +70,15 @@ export function toRecord(rows, recordedRows = [], reason = undefined) {
   return { rows: rows.map(toRow), refusals };
 }
 
-function findRegression({ what, unit, better, values, guard }, recorded) {
+function findRegression({ what, unit, better, values, guard, slowdown = 1 }, recorded) {
   if (!guard) return undefined;
   const value = values[OURS];
   if (value === null) return `${what}: timed out`;
   if (!Number.isFinite(value)) return `${what}: was not measured`;
-  const limit = guard.limit ?? (recorded && recordedLimit(guard, better, values, recorded));
+  const limit =
+    guard.limit === undefined
+      ? recorded && recordedLimit(guard, better, values, recorded)
+      : guard.limit * (better === 'lower' ? slowdown : 1 / slowdown);
   if (!Number.isFinite(limit)) {
     const isRivalMissing = guard.rival && !values[guard.rival];
     const reason = isRivalMissing ? `${guard.rival} has no result` : 'no result was recorded with --write';

@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatResult } from './report.mjs';
-import { findRegressions, lower, OURS, toRecord } from './rows.mjs';
+import { findRegressions, higher, lower, OURS, processorLimit, toRecord } from './rows.mjs';
 
 const timing = (values) => lower('write', 'ms', values, { rival: 'Yjs' });
 const USUAL = timing({ [OURS]: 10, Yjs: 20 });
 
+const scaled = (row, value, slowdown) => ({ ...row('step', '', value, processorLimit(10)), slowdown });
+
 const CASES = [
+  ['accepts a longer time on a slower processor', scaled(lower, 19, 2), [], /^$/],
+  ['reports the same time on a faster processor', scaled(lower, 9, 0.5), [], /limit is 5/],
+  ['divides the limit of a rate', scaled(higher, 4, 2), [], /limit is 5/],
   ['accepts the recorded ratio on a slower machine', timing({ [OURS]: 30, Yjs: 60 }), [USUAL], /^$/],
   ['accepts a fixed limit without a recorded row', lower('write', 'ms', 1, { limit: 2 }), [], /^$/],
   ['reports a worse ratio', timing({ [OURS]: 16, Yjs: 20 }), [USUAL], /limit is 15/],

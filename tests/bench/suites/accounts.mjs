@@ -1,7 +1,7 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { lower } from '../harness/rows.mjs';
+import { lower, processorLimit } from '../harness/rows.mjs';
 import { median } from '../harness/statistics.mjs';
 
 export const title = 'Accounts';
@@ -33,8 +33,8 @@ async function measureStores(harness, url) {
     return { signIn, lockOut: await tab.call('timeToSignOutOthers', phrase, count).finally(tab.close) };
   });
   return [
-    lower('signing in, until the list of stores is shown', 'ms', times.signIn[PLAIN], { limit: 2_000 }),
-    lower('signing others out of all stores', 'ms', times.lockOut[PLAIN], { limit: 10_000 }),
+    lower('signing in, until the list of stores is shown', 'ms', times.signIn[PLAIN], processorLimit(2_000)),
+    lower('signing others out of all stores', 'ms', times.lockOut[PLAIN], processorLimit(10_000)),
   ];
 }
 

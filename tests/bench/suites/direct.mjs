@@ -1,4 +1,4 @@
-import { higher, lower, OURS } from '../harness/rows.mjs';
+import { higher, lower, OURS, processorLimit } from '../harness/rows.mjs';
 import { percentile } from '../harness/statistics.mjs';
 
 export const title = 'Members on one machine';
@@ -72,7 +72,7 @@ async function transfer(harness, { newStore, withPair }) {
   });
   return [
     higher('50 MB to an empty tab, from the direct connection on', 'MB/s', rate, { rival: 'RTCDataChannel' }),
-    lower('longest task of either tab meanwhile', 'ms', longestTask, { limit: 50 }),
+    lower('longest task of either tab meanwhile', 'ms', longestTask, processorLimit(50)),
   ];
 }
 
@@ -91,8 +91,8 @@ async function opening(harness, { newStore }) {
     lower('from navigation until the store is open', 'ms', open),
     lower('… until other members can find the tab', 'ms', relay),
     lower('… until data is exchanged through the relay', 'ms', peer),
-    lower('… until the connection is direct', 'ms', direct, { limit: 1_000 }),
-    lower('… the same, 95th percentile', 'ms', percentile(direct[OURS], 95), { limit: 1_500 }),
+    lower('… until the connection is direct', 'ms', direct, processorLimit(1_000)),
+    lower('… the same, 95th percentile', 'ms', percentile(direct[OURS], 95), processorLimit(1_500)),
   ];
 }
 
@@ -104,7 +104,7 @@ async function upgrade(harness, { newStore }) {
     await closeAll([reader, writer]);
     return { delay };
   });
-  return [lower('slowest write while the path becomes direct', 'ms', Math.max(...delay[OURS]), { limit: 1_000 })];
+  return [lower('slowest write while the path becomes direct', 'ms', Math.max(...delay[OURS]), processorLimit(1_000))];
 }
 
 async function newMember(harness, { newStore }) {
@@ -119,7 +119,7 @@ async function newMember(harness, { newStore }) {
   await first.close();
   return [
     lower('a new member receives 100,000 entries by 20 authors', 'ms', time),
-    lower('… the same, slowest of 30', 'ms', Math.max(...time[OURS]), { limit: 2_000 }),
+    lower('… the same, slowest of 30', 'ms', Math.max(...time[OURS]), processorLimit(2_000)),
   ];
 }
 
@@ -134,7 +134,7 @@ async function group(harness, { newStore }) {
   }
   const links = await Promise.all(tabs.map((tab) => tab.call('peerCount')));
   return [
-    lower('slowest write to all of 12 tabs', 'ms', Math.max(...delays), { limit: 1_000 }),
+    lower('slowest write to all of 12 tabs', 'ms', Math.max(...delays), processorLimit(1_000)),
     lower('most links of one of these tabs', 'links', Math.max(...links), { limit: 12 }),
   ];
 }

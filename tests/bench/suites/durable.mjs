@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { folderBytes } from '../harness/folder-bytes.mjs';
 import { heapBytes } from '../harness/heap.mjs';
-import { higher, lower, OURS } from '../harness/rows.mjs';
+import { higher, lower, OURS, processorLimit } from '../harness/rows.mjs';
 
 export const title = 'Durable storage';
 export const description = `100,000 entries with keys of 12 bytes and values of 50 bytes as JSON. Each library has
@@ -80,7 +80,7 @@ export async function measure(harness) {
 
   return [
     lower('from navigation to the first read', 'ms', opened.firstRead, { rival: 'IndexedDB' }),
-    lower('longest task until 2 s after that', 'ms', opened.longestTask, { limit: 50 }),
+    lower('longest task until 2 s after that', 'ms', opened.longestTask, processorLimit(50)),
     lower('from navigation until all values are read', 'ms', batched.readAll, { rival: 'Yjs' }),
     lower('memory of JavaScript', 'MB', opened.heap),
     lower('memory of wasm', 'MB', opened.wasm),

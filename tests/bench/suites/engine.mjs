@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { higher, lower, OURS } from '../harness/rows.mjs';
+import { higher, lower, OURS, processorLimit } from '../harness/rows.mjs';
 import { measureMerge, measureSession } from './engine/rivals.mjs';
 
 export const title = 'The engine';
@@ -14,7 +14,7 @@ export const parts = [];
 const RIVALS = ['Yjs', 'Loro'];
 const EXACT = { exact: true };
 /** A page draws a frame every 16 ms. */
-const STEP_GUARD = { limit: 16 };
+const STEP_GUARD = processorLimit(16);
 
 /** By criterion's name of a bench in `rates.rs`: what it measures, and the limit of its guard. */
 const RATES = {
@@ -41,7 +41,7 @@ export async function measure(harness) {
   return [
     ...(await sessionRows(harness, figures)),
     ...rateRows(harness),
-    lower('a fresh replica receives a million keys', 'ms', figures.steps[0].totalMillis, { limit: 3_000 }),
+    lower('a fresh replica receives a million keys', 'ms', figures.steps[0].totalMillis, processorLimit(3_000)),
     ...figures.steps.map(({ work, longestMillis }) => lower(`longest step: ${work}`, 'ms', longestMillis, STEP_GUARD)),
     lower('memory of a written key, besides key and value', 'bytes', memory.keys.index, { limit: 120 }),
     lower('memory of a received key, besides key and value', 'bytes', memory.keys.takenInIndex, { limit: 120 }),
@@ -82,6 +82,6 @@ function rateRows(harness) {
   return Object.entries(RATES).map(([name, [what, limit]]) => {
     const read = (file) => JSON.parse(readFileSync(join(harness.folder, 'criterion', name, 'new', file), 'utf8'));
     const rate = (read('benchmark.json').throughput.Elements * 1e9) / read('estimates.json').median.point_estimate;
-    return higher(what, 'keys/s', rate, limit && { limit });
+    return higher(what, 'keys/s', rate, limit && processorLimit(limit));
   });
 }

@@ -1,4 +1,4 @@
-import { lower } from '../harness/rows.mjs';
+import { lower, processorLimit } from '../harness/rows.mjs';
 
 export const title = 'The most expensive inputs from a peer';
 export const description = `The processor time of the longest call of the engine, as native code, for the most
@@ -14,6 +14,6 @@ export async function measure(harness) {
   const cases = await harness.cargoBench('core', 'frames', harness.scale([], ['--only', 'another one each time']));
   return cases.map(({ frame, what, longestMillis }) => {
     const label = `${frame}: ${what}`;
-    return lower(label, 'ms', longestMillis, { limit: SLOW_CASES.test(label) ? SLOW_LIMIT_MS : LIMIT_MS });
+    return lower(label, 'ms', longestMillis, processorLimit(SLOW_CASES.test(label) ? SLOW_LIMIT_MS : LIMIT_MS));
   });
 }

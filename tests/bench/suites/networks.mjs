@@ -1,9 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
-import { Failure } from '../../../scripts/console.mjs';
-import { hasNamespaces } from '../../e2e/netlab/host.mjs';
-import { LINE } from '../../e2e/netlab/people.mjs';
 import { higher, lower, OURS } from '../harness/rows.mjs';
-import { inLaboratory } from './networks/laboratory.mjs';
+import { inLaboratory, lossyLines, requireNamespaces, TIMEOUT_MS, WARMUP_MS } from './networks/laboratory.mjs';
 import { countDocumentedPaths } from './networks/paths.mjs';
 
 export const title = 'Real networks';
@@ -13,12 +10,8 @@ needs root on Linux) with NAT, TLS and coturn. Lines carry 6 MB a second. The ro
 works again until writes arrive in both directions. TCP uses BBR; senders with CUBIC are slower on lossy lines.`;
 export const parts = ['package', 'relay'];
 
-/** The time for a browser's own work after its start. */
-const WARMUP_MS = 2_500;
-const TIMEOUT_MS = 40_000;
 const SYMMETRIC = [{ kind: 'symmetric' }, { kind: 'symmetric' }];
 
-const lossyLines = (lossPercent) => Array(2).fill({ line: { ...LINE, lossPercent: lossPercent / 2 } });
 const renumber = ({ router, computer }) => router.renumber(computer);
 const restart = (seconds) => async (scene) => {
   scene.router.disconnect();
@@ -36,17 +29,13 @@ const ROWS = [
   ['silence after a new address, relayed', 's', 3, (lab) => recovery(lab, renumber, SYMMETRIC)],
   ['silence after a router was away for 5 s, direct', 's', 2, (lab) => recovery(lab, restart(5))],
   ['silence after a router was away for 20 s, relayed', 's', 2, (lab) => recovery(lab, restart(20), SYMMETRIC)],
-  // The line would allow 4 s. A resumable sync waits for the receiver's disk after 576 KiB.
-  ['20 MB to an empty tab', 's', 13, (lab) => firstSync(lab, lossyLines(0))],
-  ['the same at 1 % loss', 's', 20, (lab) => firstSync(lab, lossyLines(1))],
   ['20 MB written while connected directly, at 1 % loss', 's', undefined, largeWrite],
   ['idle traffic of a member at the server, direct', 'KB/min', 10, (lab) => idleTraffic(lab)],
   ['idle traffic of a member at the server, relayed', 'KB/min', 10, (lab) => idleTraffic(lab, SYMMETRIC)],
 ];
 
 export async function measure(harness) {
-  if (!hasNamespaces())
-    throw new Failure('cannot make network namespaces', 'run `npm run setup` and this as root on Linux');
+  requireNamespaces();
   const pause = (ms) => setTimeout(harness.scale(ms, ms / 50));
   // Each value has 10,000 bytes.
   const valueCount = harness.scale(2_000, 10);
@@ -112,13 +101,6 @@ async function recovery({ connect, pause }, changeNetwork, routers) {
   // Earlier arrivals were on their way before the change.
   const arrivals = await Promise.all(tabs.map((tab) => tab.waitForArrival(changedAt + 300, TIMEOUT_MS)));
   return (Math.max(...arrivals) - changedAt) / 1_000;
-}
-
-/** Returns the seconds from the first peer until an empty tab has all values. */
-async function firstSync({ connect, pause, valueCount }, routers) {
-  const { ben } = await connect({ routers, before: (ada) => ada.fill(valueCount).then(() => pause(WARMUP_MS)) });
-  const doneAt = await ben.waitForEntries(valueCount, TIMEOUT_MS);
-  return (doneAt - (await ben.statuses()).find(({ peers }) => peers.length > 0).at) / 1_000;
 }
 
 async function largeWrite({ connect, pause, valueCount }) {

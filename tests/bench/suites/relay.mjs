@@ -1,4 +1,4 @@
-import { higher, lower } from '../harness/rows.mjs';
+import { higher, lower, processorLimit } from '../harness/rows.mjs';
 
 export const title = 'The relay under load';
 export const description = `One run on Linux, over loopback and without TLS. The relay shares the machine with its
@@ -18,6 +18,6 @@ export async function measure(harness) {
     lower('a newcomer connects', 'ms', load.connectMillis.p50),
     lower('a newcomer connects, 99th percentile', 'ms', load.connectMillis.p99),
     lower('a newcomer gets its reservation', 'ms', load.reserveMillis.p50),
-    lower('a newcomer gets its reservation, 99th percentile', 'ms', load.reserveMillis.p99, { limit: 50 }),
+    lower('a newcomer gets its reservation, 99th percentile', 'ms', load.reserveMillis.p99, processorLimit(50)),
   ];
 }

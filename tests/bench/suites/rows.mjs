@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises';
 import { serve } from '../../../scripts/serve.mjs';
 import { loadCities } from '../harness/cities.mjs';
 import { heapBytes } from '../harness/heap.mjs';
-import { lower, OURS } from '../harness/rows.mjs';
+import { lower, OURS, processorLimit } from '../harness/rows.mjs';
 
 export const title = 'Rows and queries';
 export const description = `100,000 cities of GeoNames, each a row of 10 fields. A view shows the 50 largest of one
@@ -55,19 +55,19 @@ export async function measure(harness) {
     return { ...first, known: (await visit(name, profile, (tab) => tab.call('measureOpening', 0))).firstRows };
   });
   return [
-    lower('one edit until it is shown', 'ms', opened.edit, { limit: 3 }),
+    lower('one edit until it is shown', 'ms', opened.edit, { rival: 'Dexie' }),
     lower('open to first rows, a known query', 'ms', opened.known, { rival: 'Dexie' }),
     lower('open to first rows, a new query', 'ms', opened.firstRows, { rival: 'TinyBase' }),
     lower('another query of the same fields', 'ms', opened.query, { rival: 'Dexie' }),
-    lower('longest task in opening', 'ms', opened.longestTask, { limit: 50 }),
+    lower('longest task in opening', 'ms', opened.longestTask, processorLimit(50)),
     lower('import', 'ms', imported.duration, { rival: 'Dexie' }),
     lower('longest task in the import', 'ms', imported.longestTask),
     lower('memory of JavaScript', 'MB', opened.heap, { limit: 5 }),
     lower('memory of wasm', 'MB', opened.wasm, { limit: 60 }),
-    lower('a million rows: one edit until it is shown', 'ms', million.edit, { limit: 3 }),
+    lower('a million rows: one edit until it is shown', 'ms', million.edit, processorLimit(3)),
     lower('a million rows: open to first rows, a known query', 'ms', million.known),
     lower('a million rows: open to first rows, a new query', 'ms', million.firstRows),
-    lower('a million rows: memory of wasm', 'MB', million.wasm),
+    lower('a million rows: memory of wasm', 'MB', million.wasm, { limit: 350 }),
   ];
 }
 

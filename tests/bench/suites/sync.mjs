@@ -2,7 +2,7 @@ import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { openLine } from '../harness/line.mjs';
-import { lower, OURS } from '../harness/rows.mjs';
+import { lower, OURS, processorLimit } from '../harness/rows.mjs';
 import { addressOf, CONTENDERS, originOf, serveRows, serveSites } from './start/sites.mjs';
 
 export const title = 'The first sync, and the next opening';
@@ -107,7 +107,7 @@ export async function measure(harness) {
     lower('100,000 rows: processor', 'ms', small.processor, { rival: 'Yjs' }),
     lower('300,000 rows: processor', 'ms', large.processor, { rival: 'Yjs' }),
     lower('300,000 rows: first rows', 'ms', large.shownAt, { rival: 'Yjs' }),
-    lower('300,000 rows: longest task', 'ms', large.longest, { limit: 100 }),
+    lower('300,000 rows: longest task', 'ms', large.longest, processorLimit(100)),
     lower('300,000 rows: open to a known view', 'ms', large.known, { rival: 'Dexie' }),
     lower('the same after an edit and closing', 'ms', large.afterEdit, { rival: 'Dexie' }),
     lower('the same with a write before the view', 'ms', large.afterWrite, { rival: 'Dexie' }),

@@ -39,7 +39,7 @@ export async function measure(harness) {
     return { keystroke: total / count };
   });
   return [
-    lower('a keystroke in a text of 100 KB', 'ms', keystroke, { limit: 5 }),
+    lower('a keystroke in a text of 100 KB', 'ms', keystroke, { rival: 'Yjs' }),
     lower('a list of 5,000 notes of 2 KB', 'ms', list),
     lower('… and the plain text of all', 'ms', texts),
   ];

@@ -1,11 +1,26 @@
 /** Runs a contender in a new laboratory of network namespaces. */
 
 import { errors } from '@playwright/test';
+import { Failure } from '../../../../scripts/console.mjs';
 import { npmBin, PACKAGE_DIST } from '../../../../scripts/paths.mjs';
 import { DOMAIN, INTERNET } from '../../../e2e/netlab/addresses.mjs';
+import { hasNamespaces } from '../../../e2e/netlab/host.mjs';
 import { Network } from '../../../e2e/netlab/network.mjs';
-import { openPair } from '../../../e2e/netlab/people.mjs';
+import { LINE, openPair } from '../../../e2e/netlab/people.mjs';
 import { OURS } from '../../harness/rows.mjs';
+
+/** The time for a browser's own work after its start. */
+export const WARMUP_MS = 2_500;
+export const TIMEOUT_MS = 40_000;
+
+/** Returns the routers of two homes whose lines together lose so many packets. */
+export const lossyLines = (lossPercent) => Array(2).fill({ line: { ...LINE, lossPercent: lossPercent / 2 } });
+
+/** Throws unless this process can make a laboratory. */
+export function requireNamespaces() {
+  if (hasNamespaces()) return;
+  throw new Failure('cannot make network namespaces', 'run `npm run setup` and this as root on Linux');
+}
 
 /** Ends TLS in front of the signalling server, as in a real deployment. */
 const TLS_PROXY = `tls.createServer({ key: fs.readFileSync('privkey.pem'), cert: fs.readFileSync('fullchain.pem'), noDelay: true },

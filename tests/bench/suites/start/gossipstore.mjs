@@ -21,7 +21,9 @@ start({
   },
   async open({ source, relays, writesFirst }, show, showTitle) {
     if (source && GossipStore.previewLink(source)?.title) showTitle();
-    store = await (source ? GossipStore.join(source, { name: 'bench', relays }) : GossipStore.open('bench'));
+    store = await (source
+      ? GossipStore.join(source, { name: 'bench', relays })
+      : GossipStore.open('bench', { relays }));
     if (writesFirst) void store.set('last opened', Date.now());
     placesOf(store)
       .view({ where: { isVisited: false }, orderBy: 'name', limit: LIMIT })
