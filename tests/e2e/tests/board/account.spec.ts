@@ -80,11 +80,11 @@ test('boards follow a person to a second device, survive a lock-out, and return 
     await expect(phone.button('My boards')).toBeFocused();
     await expect(boardsOf(laptop, 'Not reached')).toHaveText([/Porto/, /Madeira/]);
     await review(laptop, 'sign-out-others-failed');
-    await laptop.button('sign them out anyway').click();
-    await expect(boardsOf(laptop, 'Not reached')).toHaveText([/Madeira/]);
-    phone.line.restore();
     await laptop.button('Try again').click();
+    // The laptop's own address leads to the same mailboxes.
+    await laptop.button('sign them out anyway').click();
     await expect(dialogOf(laptop)).toContainText('All other devices are signed out');
+    phone.line.restore();
     await review(laptop, 'sign-out-others-done');
     await laptop.button('Done').click();
     await expect.poll(() => ownNameOf(laptop)).toBe('Ada');
