@@ -118,6 +118,6 @@ export function SignOutOthers({ account, resumes, onDone }: Props) {
 
 /** Returns the first clause of an error. The remedy after it is for developers. */
 function reasonOf({ message }: GossipStoreError): string {
-  const reason = /\((.*)\);/.exec(message)?.[1] ?? message.split(';')[0] ?? '';
+  const reason = (/\((.*)\);/.exec(message)?.[1] ?? message).split(/;| \(/)[0] ?? '';
   return reason.charAt(0).toUpperCase() + reason.slice(1);
 }
