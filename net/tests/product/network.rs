@@ -20,6 +20,9 @@ pub const SECOND: u64 = 1_000;
 pub const MINUTE: u64 = 60 * SECOND;
 pub const DAY: u64 = 24 * 60 * MINUTE;
 
+/// The most connections that share a line: a browser's six to one host.
+const CONNECTIONS_MAX: u64 = 6;
+
 /// After this time, a call counts as endless.
 const CALL_TIMEOUT: u64 = 10 * MINUTE;
 
@@ -257,13 +260,19 @@ impl Network {
             Message::Answer(to, _, Ok(bytes)) | Message::Frame { to, bytes, .. } => Some((*to, bytes.len())),
             Message::Answer(..) | Message::Request(..) => None,
         };
-        // The downloads of a device pass its line one after the other.
+        // The downloads of a device pass its line one after the other. But an answer has a
+        // connection of its own, which gets its share of the line beside the longer ones.
         if let Some((to, length)) = download
             && let line = &mut self.devices[to].line
             && let Some(speed) = line.bytes_per_ms
         {
-            line.busy_until = line.busy_until.max(1_000 * self.now) + (1_000 * length / speed) as u64;
-            delay += line.busy_until / 1_000 - self.now;
+            let micros = (1_000 * length / speed) as u64;
+            line.busy_until = line.busy_until.max(1_000 * self.now) + micros;
+            let queued = line.busy_until / 1_000 - self.now;
+            delay += match message {
+                Message::Answer(..) => queued.min(CONNECTIONS_MAX * micros / 1_000),
+                _ => queued,
+            };
         }
         let position = self.messages.partition_point(|(at, _)| *at <= self.now + delay);
         self.messages.insert(position, (self.now + delay, message));

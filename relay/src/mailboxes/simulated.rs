@@ -44,8 +44,16 @@ impl SimulatedMailboxes {
     /// # Errors
     /// Returns the HTTP status and the text of a refusal.
     pub fn respond(&self, request: &[u8], now: u64) -> Result<Vec<u8>, (u16, String)> {
+        self.respond_to("", request, now)
+    }
+
+    /// Like [`Self::respond`], for a client with rate limits of its own.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn respond_to(&self, client: &str, request: &[u8], now: u64) -> Result<Vec<u8>, (u16, String)> {
         let payer = Payer {
-            source: Source::subject(""),
+            source: Source::subject(client),
             subject: Arc::default(),
             is_guest: false,
         };

@@ -80,7 +80,9 @@ impl Signer {
                 time,
                 action: action.clone(),
             };
-            let _ = relay.mailboxes.respond(&request.encode(&self.keys.pair.signing), time);
+            let _ = relay
+                .mailboxes
+                .respond_to("thief", &request.encode(&self.keys.pair.signing), time);
         }
     }
 }
