@@ -61,7 +61,8 @@ pub const LOG_BYTES_MAX: usize = (APPOINTMENTS_MAX + 3) * ROOM_BYTES + SEATS_MAX
 
 /// A relay announces operations above this length before it sends them, so that a device on a slow
 /// line can allow for their time.
-pub const UNANNOUNCED_BYTES_MAX: usize = 256 * KIB;
+/// They must arrive within the timeout of a short request, also on a slow line that is shared.
+pub const UNANNOUNCED_BYTES_MAX: usize = 32 * KIB;
 
 /// No log has more operations: four for each seat, and those of admins.
 pub const OPERATIONS_MAX: usize = 5 * SEATS_MAX;
