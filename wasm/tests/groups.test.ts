@@ -87,6 +87,7 @@ it('leaves in one call, and joins again', async () => {
   const again = await GossipStore.join(link, { account: bens });
   await again.synced();
   expect([again.status.access, bens.stores.current]).toMatchObject(['writer', [{ left: false, hidden: false }]]);
+  await expect.poll(() => ada.members.current.length).toBe(2);
   await failure('NotAllowed', () => ada.leave());
   expect(adas.stores.current).toMatchObject([{ left: false }]);
 });
