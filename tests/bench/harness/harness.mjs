@@ -44,7 +44,8 @@ export class Harness {
     try {
       const before = measureSlowdown();
       const measured = await suite.measure(harness);
-      const slowdown = Number(((before + measureSlowdown()) / 2).toFixed(2));
+      // A guard only gets stricter, so a slower machine keeps the stated limits.
+      const slowdown = Math.min(1, Number(((before + measureSlowdown()) / 2).toFixed(2)));
       const rows = measured.map((row) => (row.guard?.followsProcessor ? { ...row, slowdown } : row));
       const machine = `${cpus()[0].model.trim()}, ${cpus().length} cores`;
       const versions = [...harness.versions, ...rivalsIn(rows).flatMap(packagesOf)];

@@ -14,7 +14,7 @@ one machine, in which the contenders take turns. They are medians unless the row
 \`npm run bench -- <suite>\` measures a section again, and fails if a row breaks its guard against
 regression. *Exact*: the value is no worse than on this page. *The name of a rival*: the ratio to that
 rival is at most ${NOISE_MARGIN} times worse than the best recorded one. *A number*: a fixed limit. *A number with a factor*: the
-limit on the reference machine, and how much slower a fixed workload was in this run.
+limit on the reference machine, which is lowered by that factor on a faster one.
 \`--write\` records the run. It refuses one that breaks or loosens a guard, unless \`--reason\` says why. The reason stands beside the figure.`;
 
 /** Formats the page of all results. */

@@ -1,11 +1,11 @@
 /**
  * Measures the speed of the processor, for guards of time that have no rival. Such a guard states
- * its limit for the reference machine, and the limit is multiplied by the slowdown of the run.
+ * its limit for the reference machine, and the limit is lowered on a faster one.
  */
 
 import { median } from './statistics.mjs';
 
-/** The time of the workload on the reference machine, on which the limits were chosen. */
+/** The time of the workload on the reference machine, an AMD EPYC with two cores. */
 const REFERENCE_MS = 100;
 
 const ROUNDS = 9;
