@@ -2,16 +2,13 @@ import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { lower, OURS } from '../harness/rows.mjs';
-import { addressOf, CONTENDERS, originOf, serveRows, serveSites } from './start/sites.mjs';
+import { addressOf, CONTENDERS, IDLE_MS, originOf, serveRows, serveSites } from './start/sites.mjs';
 
 export const title = 'A return visit';
 export const description = `The page of [the first visit](#the-first-visit) is opened again, and shows 50 rows from the
 disk. The time counts from the navigation. The processor is throttled four times, the scripts are in the browser's cache, and
 GossipStore connects to a relay.`;
 export const parts = ['package', 'relay'];
-
-/** Longer than a page takes to store its rows and its first pages. */
-const IDLE_MS = 3_000;
 
 export async function measure(harness) {
   const sites = await serveSites(harness);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { openLine } from '../harness/line.mjs';
 import { lower, OURS, processorLimit } from '../harness/rows.mjs';
-import { addressOf, CONTENDERS, originOf, serveRows, serveSites } from './start/sites.mjs';
+import { addressOf, CONTENDERS, IDLE_MS, originOf, serveRows, serveSites } from './start/sites.mjs';
 
 export const title = 'The first sync, and the next opening';
 export const description = `A new device gets cities of GeoNames from the mailbox, and shows the first 50 by name. Bytes
@@ -13,9 +13,6 @@ export const parts = ['package', 'relay'];
 
 const SHORT_VISITS = 4;
 const SHORT_VISIT_MS = 2_000;
-
-/** Longer than a page takes to store its rows and its first pages. */
-const IDLE_MS = 3_000;
 
 export async function measure(harness) {
   const sites = await serveSites(harness);

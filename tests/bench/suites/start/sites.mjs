@@ -1,4 +1,4 @@
-/** Builds and serves the pages and the rows for the suites `visit` and `sync`. */
+/** Builds and serves the pages and the rows for the suites `visit`, `return` and `sync`. */
 import { once } from 'node:events';
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -14,6 +14,9 @@ const TYPES = { '.html': 'text/html', '.js': 'text/javascript', '.wasm': 'applic
 
 /** The quality of Brotli with which servers compress data as they send it. */
 const DATA_QUALITY = 4;
+
+/** Longer than a page takes to store its rows and its first pages. */
+export const IDLE_MS = 3_000;
 
 export const CONTENDERS = Object.keys(MODULES);
 export const originOf = (port) => `http://127.0.0.1:${port}`;
