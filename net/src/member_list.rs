@@ -22,7 +22,7 @@ pub struct MemberList {
     pub invitations: Vec<InvitationInfo>,
     /// Whether a relay or a peer follows another owner.
     pub has_owner_conflict: bool,
-    /// Whether the log has a removal, so that rows may name a former member.
+    /// Whether the log has a removal, so that statements may name a former member.
     pub has_removals: bool,
 }
 
@@ -119,7 +119,7 @@ impl MemberList {
                 invitation: join.map(|join| join.invitation.to_string()),
                 invited_by: join.map(|join| MemberId::of(&join.inviter).to_string()),
                 can_change: roster.check_above(&member.identity).is_ok(),
-                returned: log.undone_sheets(member).next().is_some(),
+                returned: log.undone_policies(member).next().is_some(),
             }
         };
         let invitation = |invitation: &LoggedInvitation| InvitationInfo {

@@ -171,23 +171,23 @@ impl Keys {
     }
 
     /// Signs the rekey to this generation. `None` without the member's seed.
-    pub fn rekey(&self, has_sheet: bool, packs: &[PackHash], store: Identity) -> Option<Arc<Operation>> {
+    pub fn rekey(&self, has_policy: bool, packs: &[PackHash], store: Identity) -> Option<Arc<Operation>> {
         let rekey = Rekey {
             generation: self.generation,
             keys: self.pair.public,
-            has_sheet,
+            has_policy,
             packs: packs[..packs.len().min(REKEY_PACKS_MAX)].into(),
         };
         Some(Draft::new(self.identity, Body::Rekey(rekey)).sign(&identity_key(self.seed()?), store))
     }
 
     /// Signs the handover that follows those of a log. `None` without the member's seed.
-    pub fn handover(&self, to: Seat, sheet: OperationId, log: &Log) -> Option<Arc<Operation>> {
+    pub fn handover(&self, to: Seat, policy: OperationId, log: &Log) -> Option<Arc<Operation>> {
         let handover = Handover {
             first: self.root.first,
             previous: log.handovers().last().map(|last| last.id).unwrap_or_default(),
             to,
-            sheet,
+            policy,
         };
         Some(Draft::new(self.identity, Body::Handover(handover)).sign(&identity_key(self.seed()?), log.store()))
     }

@@ -170,8 +170,8 @@ impl Roster {
         }
     }
 
-    /// Lets this member wait where admins see it, if the sheet that had accepted it is void. A join
-    /// by a closed invitation waits only with a stamp, which may be anybody's.
+    /// Lets this member wait where admins see it, if the policy that had accepted it is void. A
+    /// join by a closed invitation waits only with a stamp, which may be anybody's.
     pub(super) fn ask_again(&mut self, before: &Log, now: Timestamp) {
         let me = self.keys.identity();
         let had = before

@@ -90,11 +90,11 @@ impl Roster {
                 .removed
                 .extend(loses(Role::Reader).then(|| MemberId::of(&member.identity)));
         }
-        // The sheet of a handover may grant seats that only one mailbox has.
-        impact.ends_key |= self.log.table().rows().iter().any(|row| {
-            row.value.role().is_some()
-                && after.table().get(row.seat, row.value.column()).is_none()
-                && !after.table().removes(row.seat)
+        // The policy of a handover may grant seats that only one mailbox has.
+        impact.ends_key |= self.log.table().statements().iter().any(|statement| {
+            statement.value.role().is_some()
+                && after.table().get(statement.seat, statement.value.column()).is_none()
+                && !after.table().removes(statement.seat)
         });
         impact.takes_right |= impact.ends_key;
         if is_overruled {
@@ -142,7 +142,7 @@ impl Roster {
         self.log.edit(self.keys.identity(), self.earliest_seconds(now))
     }
 
-    pub(super) fn sign_sheet(&self, edit: Edit<'_>, packs: &[PackHash]) -> Result<Arc<Operation>, MemberError> {
+    pub(super) fn sign_policy(&self, edit: Edit<'_>, packs: &[PackHash]) -> Result<Arc<Operation>, MemberError> {
         let draft = edit.finish(packs).ok_or(MemberError::LogFull)?;
         Ok(draft.sign(&self.keys.pair.signing, self.log.store()))
     }
@@ -192,7 +192,7 @@ impl Roster {
         }
         let is_needed = edit.has_effect() || !packs.is_empty();
         Ok(Vec::from_iter(
-            is_needed.then(|| self.sign_sheet(edit, packs)).transpose()?,
+            is_needed.then(|| self.sign_policy(edit, packs)).transpose()?,
         ))
     }
 
@@ -240,7 +240,8 @@ impl Roster {
         self.rekey_to(&next.ok_or(MemberError::NeedsRoot)?, me, &[], packs, now)
     }
 
-    /// Returns the operations of a rekey. The sheet of an admin also removes the members `removed`.
+    /// Returns the operations of a rekey. The policy of an admin also removes the members
+    /// `removed`.
     pub(super) fn rekey_to(
         &self,
         next: &Keys,
@@ -289,9 +290,9 @@ impl Roster {
         }
         let mut edit = self.edit(now);
         edit.hand_over(self.log.member(&self.log.owner()).ok_or(MemberError::NotAMember)?, heir);
-        let sheet = self.sign_sheet(edit, packs)?;
-        let handover = keys.handover(seat, sheet.id, &self.log);
-        Ok(vec![handover.ok_or(MemberError::NeedsRoot)?, sheet])
+        let policy = self.sign_policy(edit, packs)?;
+        let handover = keys.handover(seat, policy.id, &self.log);
+        Ok(vec![handover.ok_or(MemberError::NeedsRoot)?, policy])
     }
 
     /// Returns the identity of a present, waiting or removed member that this one may change.

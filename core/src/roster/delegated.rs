@@ -10,7 +10,7 @@ use crate::{
     time::Timestamp,
 };
 
-/// The most notes that a device keeps beside the log: the entries in the sheets that one key has
+/// The most notes that a device keeps beside the log: the entries in the policies that one key has
 /// room for, and those that it has added to a full log.
 const LOST_NOTES_MAX: usize = 8_192;
 

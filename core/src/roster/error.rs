@@ -30,7 +30,7 @@ pub enum MemberError {
     TooManyAdmins,
     /// This admin's room in the log is full.
     LogFull,
-    /// Modified software has written a row with a time that no later one can exceed.
+    /// Modified software has written a statement with a time that no later one can exceed.
     Overruled,
     /// Another admin has removed this member, which takes effect when it is no admin any more.
     RemovalPending,

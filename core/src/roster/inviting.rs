@@ -13,8 +13,8 @@ use crate::{
 const DEFAULT_USES: u32 = 10;
 const DEFAULT_SECONDS: u64 = 7 * 24 * 60 * 60;
 
-/// The inviter, and two rows for each of 16 relays. A hostile one could show a new key at each
-/// visit.
+/// The inviter, and two statements for each of 16 relays. A hostile one could show a new key at
+/// each visit.
 const DOORS_MAX: usize = 33;
 
 /// How many writers become doors in a store without mailboxes.
@@ -49,7 +49,7 @@ impl Roster {
         if !terms.is_public() {
             self.add_doors(&mut edit, invitation.id);
         }
-        self.decide(&[self.sign_sheet(edit, &[])?], now)?;
+        self.decide(&[self.sign_policy(edit, &[])?], now)?;
         Ok(ticket)
     }
 
@@ -110,8 +110,8 @@ impl Roster {
         }
     }
 
-    /// Signs the only rows that need no call. They change no role by themselves, and they let an
-    /// invitation work that was made offline.
+    /// Signs the only statements that need no call. They change no role by themselves, and they let
+    /// an invitation work that was made offline.
     pub(super) fn update_doors(&mut self, now: Timestamp) {
         if self.check_admin().is_err() {
             return;
@@ -132,11 +132,11 @@ impl Roster {
                 edit.confirm_seats(invitation.id);
             }
         }
-        // With a full sheet, newcomers wait until an admin accepts them.
+        // With a full policy, newcomers wait until an admin accepts them.
         if edit.has_effect()
-            && let Ok(sheet) = self.sign_sheet(edit, &[])
+            && let Ok(policy) = self.sign_policy(edit, &[])
         {
-            let _ = self.merge(&[sheet], now);
+            let _ = self.merge(&[policy], now);
         }
     }
 
@@ -146,7 +146,7 @@ impl Roster {
             .table()
             .under(invitation)
             .iter()
-            .filter(|row| row.value == Value::Door)
+            .filter(|statement| statement.value == Value::Door)
             .count();
         let writers = self
             .log

@@ -298,7 +298,8 @@ impl Roster {
         self.update_access(now);
     }
 
-    /// New invitations and rows are dated by this time, so that a relay cannot make them last.
+    /// New invitations and statements are dated by this time, so that a relay cannot make them
+    /// last.
     fn earliest_seconds(&self, now: Timestamp) -> u64 {
         self.seconds(now).min(now.0 / 1_000)
     }

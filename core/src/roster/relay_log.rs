@@ -12,7 +12,7 @@ use crate::{
 /// A log of up to this many bytes is sent without asking first what the relay lacks.
 const UNASKED_BYTES_MAX: usize = 4 * 1024;
 
-/// So many joins leave room for all handovers and the longest sheet in one request.
+/// So many joins leave room for all handovers and the longest policy in one request.
 const ADMIN_JOINS_MAX: usize = 100;
 
 /// What a device knows about the log of a relay.
@@ -30,7 +30,7 @@ pub struct RelayLog {
     lacks_room: bool,
     /// See [`ListHead::withheld_bytes`].
     withheld_bytes: usize,
-    /// The sheets of offers that did not have room for all. They are not sent again while the
+    /// The policies of offers that did not have room for all. They are not sent again while the
     /// relay's log stays the same, so those that it refuses cannot hold up the others.
     tried: Vec<OperationId>,
 }
@@ -107,9 +107,15 @@ impl RelayLog {
             let mut offered: Vec<_> = missing.chain(roster.application()).collect();
             if offered.iter().map(|operation| operation.bytes().len()).sum::<usize>() > OFFER_BYTES_MAX {
                 offered = first_part(offered, roster);
-                self.tried
-                    .extend(offered.iter().filter(|sheet| sheet.is_sheet()).map(|sheet| sheet.id));
-                self.offered = self.offered.filter(|_| !offered.iter().any(|sheet| sheet.is_sheet()));
+                self.tried.extend(
+                    offered
+                        .iter()
+                        .filter(|policy| policy.is_policy())
+                        .map(|policy| policy.id),
+                );
+                self.offered = self
+                    .offered
+                    .filter(|_| !offered.iter().any(|policy| policy.is_policy()));
             }
             let mut operations = Vec::new();
             offered

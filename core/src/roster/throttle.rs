@@ -17,7 +17,7 @@ pub(super) struct Throttle {
     /// The member of each new name and each rekey since the period began, in ascending order. They
     /// count separately, so that a thief's names cannot hold up a rekey.
     changes: [Vec<Identity>; 2],
-    /// The merges that have brought only waiting joins or void sheets, which former members can
+    /// The merges that have brought only waiting joins or void policies, which former members can
     /// make.
     reports: usize,
     period_ends_at: Timestamp,

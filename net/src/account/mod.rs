@@ -322,7 +322,7 @@ impl Account {
         let is_logged = self.store.read_roster(|roster, _| roster.log().has_note(&note));
         match added {
             Ok(()) if is_logged => Ok(()),
-            // A thief can also fill the room for sheets, which then takes no further one.
+            // A thief can also fill the room for policies, which then takes no further one.
             Ok(()) | Err(MembersError::Refused(MemberError::LogFull)) => {
                 self.store.update_roster(|roster, _| roster.keep_note(&note))?;
                 self.put(key, &note).await

@@ -187,7 +187,7 @@ impl Members {
         self.apply(Change::HandOver(member), options.force).await
     }
 
-    /// Replaces this member's keys, and revokes its invitations. If its sheet is more than half
+    /// Replaces this member's keys, and revokes its invitations. If its policy is more than half
     /// full, the new one forgets former members. Other devices with its secret follow.
     ///
     /// # Errors

@@ -10,10 +10,10 @@ use super::Log;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[allow(missing_docs, reason = "each name states its bug")]
 pub enum LogBug {
-    // Sheets.
-    NewestSheetWins,
-    VoidSheetDropped,
-    // Rows.
+    // Policies.
+    NewestPolicyWins,
+    VoidPolicyDropped,
+    // Statements.
     CounterAsTime,
     RemovedStayStored,
     StaleRemovalSparesAdmin,
@@ -33,10 +33,10 @@ pub enum LogBug {
     OldKeyCounts,
     OldKeyLeaves,
     LastRekeyWins,
-    RekeyWithoutSheet,
-    HandoverWithoutSheet,
+    RekeyWithoutPolicy,
+    HandoverWithoutPolicy,
     LaterHandoverWins,
-    HandedSheetStays,
+    HandedPolicyStays,
     FormerTermCounts,
     UnseenGrantCarried,
     UnseenKeyUnreported,

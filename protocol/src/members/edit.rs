@@ -1,23 +1,23 @@
-//! The rows that each call of an admin writes (`core/PROTOCOL.md`, "Calls").
+//! The statements that each call of an admin writes (`core/PROTOCOL.md`, "Calls").
 
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Body, Column, Credential, Draft, Identity, Invitation, Log, LogBug, Member, Operation, OperationId, PackHash,
-    PublicKey, Role, Row, SHEET_BYTES_MAX, Seat, Table, Value,
+    Body, Column, Credential, Draft, Identity, Invitation, Log, LogBug, Member, Operation, OperationId,
+    POLICY_BYTES_MAX, PackHash, PublicKey, Role, Seat, Statement, Table, Value,
     groups::Groups,
-    limits::{GRANT_BYTES_MAX, NOTES_BYTES_MAX, SHEET_PACKS_MAX},
-    row::{DATA_BYTES_MAX, note_id},
+    limits::{GRANT_BYTES_MAX, NOTES_BYTES_MAX, POLICY_PACKS_MAX},
+    statement::{DATA_BYTES_MAX, note_id},
 };
 
-/// The next sheet of an admin. The caller checks that the admin has the right for each change.
+/// The next policy of an admin. The caller checks that the admin has the right for each change.
 #[derive(Debug)]
 pub struct Edit<'a> {
     pub(super) log: &'a Log,
     pub(super) admin: Identity,
     /// In seconds since 1970.
     pub(super) now: u64,
-    /// The rows and the packs that the admin has signed before, and the new rows.
+    /// The statements and the packs that the admin has signed before, and the new statements.
     pub(super) signed: Table,
     pub(super) packs: Vec<PackHash>,
     pub(super) added: Table,
@@ -25,26 +25,30 @@ pub struct Edit<'a> {
 }
 
 impl Log {
-    /// Begins the next sheet of an admin, at a time in seconds since 1970.
+    /// Begins the next policy of an admin, at a time in seconds since 1970.
     pub fn edit(&self, admin: Identity, now: u64) -> Edit<'_> {
         Edit {
             log: self,
             admin,
             now,
-            signed: self.rows_of(admin),
-            packs: self.sheets_of(admin).flat_map(|sheet| sheet.packs()).copied().collect(),
+            signed: self.statements_of(admin),
+            packs: self
+                .policies_of(admin)
+                .flat_map(|policy| policy.packs())
+                .copied()
+                .collect(),
             added: Table::default(),
-            bytes_max: SHEET_BYTES_MAX,
+            bytes_max: POLICY_BYTES_MAX,
         }
     }
 
     /// Iterates over the seats that were removed one by one, and that no trimming has forgotten.
     pub fn removed_seats(&self) -> impl Iterator<Item = Seat> {
         self.table
-            .rows()
+            .statements()
             .iter()
-            .filter(|row| row.value == Value::Removed)
-            .map(|row| row.seat)
+            .filter(|statement| statement.value == Value::Removed)
+            .map(|statement| statement.seat)
     }
 
     /// Iterates over the stored joins by an invitation, seated or waiting.
@@ -67,22 +71,22 @@ impl Log {
 impl Edit<'_> {
     /// Opens an invitation.
     pub fn invite(&mut self, invitation: &Invitation) {
-        self.grant(Row::open(invitation));
+        self.grant(Statement::open(invitation));
     }
 
     /// Lets a key stamp the joins by an invitation.
     pub fn add_door(&mut self, invitation: OperationId, key: PublicKey) {
-        self.grant(Row::new(Seat::new(invitation, key.id()), Value::Door));
+        self.grant(Statement::new(Seat::new(invitation, key.id()), Value::Door));
     }
 
     /// Closes an open invitation. Its known members stay, and the others will wait.
     pub fn close(&mut self, invitation: OperationId) {
-        // Also if another admin has closed it, whose sheet may become void.
+        // Also if another admin has closed it, whose policy may become void.
         let is_open = self
             .log
-            .sheets
+            .policies
             .iter()
-            .any(|sheet| sheet.table().state(invitation) == Some(Value::Open));
+            .any(|policy| policy.table().state(invitation) == Some(Value::Open));
         if is_open && self.added.state(invitation).is_none() {
             self.set(Seat::of_invitation(invitation), Value::Closed);
             if !self.log.bugs.has(LogBug::ClosingKeepsNobody) {
@@ -113,7 +117,7 @@ impl Edit<'_> {
         for member in members {
             let mut seats = self.log.seats_of(member);
             if seats.is_empty() {
-                // Another admin was faster, but its sheet may become void.
+                // Another admin was faster, but its policy may become void.
                 seats.extend(self.log.removed_seats().filter(|seat| seat.member == *member));
                 seats.iter().for_each(|seat| self.close(seat.invitation));
             }
@@ -123,7 +127,7 @@ impl Edit<'_> {
         let admins = members.iter().filter_map(|member| self.log.member(member));
         let admins: Vec<_> = admins.filter(|member| member.granted == Role::Admin).collect();
         if purges {
-            // Also those of a former admin, whose other rows have become the owner's.
+            // Also those of a former admin, whose other statements have become the owner's.
             let used = self.log.used_invitations(&|inviter| members.contains(&inviter));
             used.iter().for_each(|(invitation, _)| self.ban(*invitation));
         }
@@ -159,29 +163,30 @@ impl Edit<'_> {
         match (member, seats.first()) {
             (Some(member), Some(seat)) if role == Role::Admin => self.appoint(*seat, member),
             (Some(member), _) if member.granted == Role::Admin => self.carry(&[member], false),
-            _ if Some(role) < before => self.end_handed_sheet(),
+            _ if Some(role) < before => self.end_handed_policy(),
             _ => {}
         }
     }
 
-    /// Makes this the sheet of a handover: it has all rows of the owner, who becomes an admin.
+    /// Makes this the policy of a handover: it has all statements of the owner, who becomes an
+    /// admin.
     pub fn hand_over(&mut self, owner: &Member, heir: &Member) {
-        // The sheets of a former owner may have appointments that came too late, and would count.
+        // The policies of a former owner may have appointments that came too late, and would count.
         let was_owner = self.log.handovers.iter().any(|past| past.draft.member == heir.identity);
         self.carry((was_owner && is_admin(Some(heir))).then_some(heir).as_slice(), false);
-        // A thief may have written this row, which had no effect on an owner.
+        // A thief may have written this statement, which had no effect on an owner.
         self.signed = self
             .signed
-            .filter(&|row| *row != Row::new(self.log.owner, Value::NeverAdmin));
+            .filter(&|statement| *statement != Statement::new(self.log.owner, Value::NeverAdmin));
         self.appoint(self.log.owner, owner);
         self.name_keys(heir);
     }
 
     /// Adds a note.
     pub fn add_note(&mut self, note: &[u8]) {
-        self.grant(Row {
+        self.grant(Statement {
             data: note.into(),
-            ..Row::new(Seat::uninvited(note_id(note)), Value::Note)
+            ..Statement::new(Seat::uninvited(note_id(note)), Value::Note)
         });
         let all_bytes: usize = self.log.notes().chain([note]).map(note_bytes).sum();
         if note.len() > DATA_BYTES_MAX || all_bytes > NOTES_BYTES_MAX {
@@ -194,26 +199,26 @@ impl Edit<'_> {
     pub fn confirm_seats(&mut self, invitation: OperationId) {
         let log = self.log;
         for join in log.joins_by(invitation).filter(|join| log.contains(&join.id)) {
-            if let Some(role) = log.sheets.iter().find_map(|sheet| sheet.table().stamped_role(join)) {
+            if let Some(role) = log.policies.iter().find_map(|policy| policy.table().stamped_role(join)) {
                 self.set(join.seat(), role.into());
             }
         }
     }
 
-    /// Returns whether it has a row that the admin has not signed before.
+    /// Returns whether it has a statement that the admin has not signed before.
     pub fn has_effect(&self) -> bool {
         !self.signed.covers(&self.added)
     }
 
-    /// Returns the sheet, or `None` if it is too long. `packs` are to stay valid. So do those of
-    /// the earlier sheets, while there is room: a mailbox may not have answered this time.
+    /// Returns the policy, or `None` if it is too long. `packs` are to stay valid. So do those of
+    /// the earlier policies, while there is room: a mailbox may not have answered this time.
     pub fn finish(mut self, packs: &[PackHash]) -> Option<Draft> {
         if !packs.is_empty() {
             self.set_dated(Seat::default(), Value::Revision);
         }
         let mut listed = Vec::new();
         for pack in packs.iter().chain(&self.packs) {
-            if listed.len() < SHEET_PACKS_MAX && !listed.contains(pack) {
+            if listed.len() < POLICY_PACKS_MAX && !listed.contains(pack) {
                 listed.push(*pack);
             }
         }
@@ -221,11 +226,12 @@ impl Edit<'_> {
             self.added.insert(term.clone());
         }
         self.signed.merge(&self.added);
-        (self.signed.encode().len() <= self.bytes_max).then(|| Draft::new(self.admin, Body::Sheet(self.signed, listed)))
+        (self.signed.encode().len() <= self.bytes_max)
+            .then(|| Draft::new(self.admin, Body::Policy(self.signed, listed)))
     }
 
     pub(super) fn set(&mut self, seat: Seat, value: Value) {
-        self.added.insert(Row::new(seat, value));
+        self.added.insert(Statement::new(seat, value));
     }
 
     pub(super) fn set_key(&mut self, key: Credential, value: Value) {
@@ -237,7 +243,7 @@ impl Edit<'_> {
         self.name_keys(admin);
     }
 
-    /// Lets the sheets of a new admin be reported, if its appointment becomes void.
+    /// Lets the policies of a new admin be reported, if its appointment becomes void.
     fn name_keys(&mut self, admin: &Member) {
         let key = Seat::uninvited(admin.credential().id());
         let table = &self.log.table;
@@ -246,7 +252,7 @@ impl Edit<'_> {
             // Its last appointment became void, and a person has decided against its acts.
             self.set_dated(Seat::uninvited(admin.identity), Value::Term);
         }
-        // Without a time, so that the sheets of an earlier term stay muted.
+        // Without a time, so that the policies of an earlier term stay muted.
         self.set(key, Value::Key);
         self.set_key(admin.root_credential(), Value::Key);
     }
@@ -288,36 +294,37 @@ impl Edit<'_> {
         }
     }
 
-    fn grant(&mut self, row: Row) {
+    fn grant(&mut self, statement: Statement) {
         self.bytes_max = self.bytes_max.min(GRANT_BYTES_MAX);
-        self.added.insert(row);
+        self.added.insert(statement);
     }
 
     pub(super) fn set_dated(&mut self, seat: Seat, value: Value) {
         self.added.insert(self.dated(seat, value));
     }
 
-    /// Returns a row with the present time, or with one above that of the row that it replaces.
-    fn dated(&self, seat: Seat, value: Value) -> Row {
+    /// Returns a statement with the present time, or with one above that of the statement that it
+    /// replaces.
+    fn dated(&self, seat: Seat, value: Value) -> Statement {
         let base = if value == Value::Revision {
             &self.signed
         } else {
             &self.log.table
         };
-        let replaced = base.get(seat, value.column()).map_or(0, |row| row.time);
+        let replaced = base.get(seat, value.column()).map_or(0, |statement| statement.time);
         let now = if self.log.bugs.has(LogBug::CounterAsTime) {
             0
         } else {
             self.now
         };
-        Row {
+        Statement {
             time: now.max(replaced.saturating_add(1)),
-            ..Row::new(seat, value)
+            ..Statement::new(seat, value)
         }
     }
 }
 
-/// Returns the length of a note's row.
+/// Returns the length of a note's statement.
 pub(super) fn note_bytes(note: &[u8]) -> usize {
     note.len() + 20
 }

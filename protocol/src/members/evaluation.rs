@@ -3,20 +3,21 @@
 //!
 //! Each step depends only on the earlier ones: the owner, the admins, the table, the seats.
 //!
-//! Anybody may offer sheets, and their rows are costly. So a sheet is decoded only after its
-//! signature has been checked, and those of the handovers and the rekey that make its key count.
+//! Anybody may offer policies, and their statements are costly. So a policy is decoded only after
+//! its signature has been checked, and those of the handovers and the rekey that make its key
+//! count.
 
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
     Body, Column, HANDOVERS_MAX, Handover, Identity, Log, LogBug, LogError, Member, Operation, OperationId, Role,
-    RootKeys, Row, Seat, Value, WAITING_MAX,
+    RootKeys, Seat, Statement, Value, WAITING_MAX,
     groups::Groups,
-    limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ROOM_BYTES, ROOM_SHEETS, SEATS_MAX},
+    limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ROOM_BYTES, ROOM_POLICIES, SEATS_MAX},
 };
 
 /// Returns the log of the stored and the offered operations. The caller checks the signatures of
-/// all but the sheets.
+/// all but the policies.
 pub(super) fn evaluate(before: &Log, offered: &[Arc<Operation>]) -> Result<Log, LogError> {
     // The stored operations come first, so that they keep their places.
     let pool = match before.bugs.has(LogBug::OfferedFirst) {
@@ -47,7 +48,7 @@ pub(super) fn evaluate(before: &Log, offered: &[Arc<Operation>]) -> Result<Log, 
         evaluation.find_members(&seated);
         if !evaluation.log.is_account() {
             evaluation.find_waiting();
-            evaluation.log.keep_void_sheets(&pool, before)?;
+            evaluation.log.keep_void_policies(&pool, before)?;
         }
     }
     Ok(evaluation.log.with_digests())
@@ -66,11 +67,11 @@ struct Evaluation<'a> {
 }
 
 impl<'a> Evaluation<'a> {
-    /// Follows the handovers up to the last that has come with its sheet and its member.
+    /// Follows the handovers up to the last that has come with its policy and its member.
     fn find_owner(&mut self) -> Result<(), LogError> {
         let mut chain: Vec<Arc<Operation>> = Vec::new();
         let mut owner = self.log.store();
-        let mut handed_sheet = None;
+        let mut handed_policy = None;
         while chain.len() < HANDOVERS_MAX {
             let previous = chain.last().map(|last| last.id).unwrap_or_default();
             let Some((operation, handover)) = self.next_handover(owner, previous)? else {
@@ -79,21 +80,23 @@ impl<'a> Evaluation<'a> {
             self.before.check_signature(operation)?;
             chain.push(Arc::clone(operation));
             owner = handover.to.member;
-            let sheet = self.by_id.first(&handover.sheet).map(|at| &self.pool[at]);
-            let sheet = sheet.filter(|sheet| sheet.is_sheet());
-            if (sheet.is_some() || self.log.bugs.has(LogBug::HandoverWithoutSheet))
+            let policy = self.by_id.first(&handover.policy).map(|at| &self.pool[at]);
+            let policy = policy.filter(|policy| policy.is_policy());
+            if (policy.is_some() || self.log.bugs.has(LogBug::HandoverWithoutPolicy))
                 && self.root_at(handover.to).is_some()
             {
                 self.log.handovers.clone_from(&chain);
-                handed_sheet = sheet;
+                handed_policy = policy;
                 self.log.owner = handover.to;
             }
         }
-        self.log.handed_sheet = handed_sheet.map(|sheet| self.before.open_sheet(sheet)).transpose()?;
+        self.log.handed_policy = handed_policy
+            .map(|policy| self.before.open_policy(policy))
+            .transpose()?;
         for operation in chain
             .iter()
             .take(self.log.handovers.len())
-            .chain(&self.log.handed_sheet.clone())
+            .chain(&self.log.handed_policy.clone())
         {
             self.log.keep(operation);
         }
@@ -123,9 +126,9 @@ impl<'a> Evaluation<'a> {
         Ok(all.pop())
     }
 
-    /// Finds the admins, and the table of their sheets. Returns `false` if the owner is unknown.
+    /// Finds the admins, and the table of their policies. Returns `false` if the owner is unknown.
     fn find_admins(&mut self) -> Result<bool, LogError> {
-        self.log.table = self.log.handed_rows();
+        self.log.table = self.log.handed_statements();
         self.appoint(self.log.owner)?;
         if self.admins.is_empty() {
             return Ok(false);
@@ -133,23 +136,29 @@ impl<'a> Evaluation<'a> {
         if self.log.has_carried_handover() {
             self.log.table = self
                 .log
-                .rows_of(self.log.owner())
-                .filter(&|row| row.value.applies_to(false));
+                .statements_of(self.log.owner())
+                .filter(&|statement| statement.value.applies_to(false));
         }
         // Oldest first, so that a surplus appointment displaces nobody.
         let mut appointments: Vec<(u64, Seat)> = Vec::new();
         for join in self.joins() {
-            let row = self.log.table.get(join.seat(), Column::Admin);
-            if let Some(row) = row.filter(|row| row.value == Value::Admin) {
-                insert_sorted(&mut appointments, (row.time, row.seat), APPOINTMENTS_MAX);
+            let statement = self.log.table.get(join.seat(), Column::Admin);
+            if let Some(statement) = statement.filter(|statement| statement.value == Value::Admin) {
+                insert_sorted(&mut appointments, (statement.time, statement.seat), APPOINTMENTS_MAX);
             }
         }
         appointments.into_iter().try_for_each(|(_, seat)| self.appoint(seat))?;
-        self.log.invitations = self.log.table.rows().iter().filter_map(Row::invitation).collect();
+        self.log.invitations = self
+            .log
+            .table
+            .statements()
+            .iter()
+            .filter_map(Statement::invitation)
+            .collect();
         Ok(true)
     }
 
-    /// Makes the member of a seat an admin, and adds its sheets to the table.
+    /// Makes the member of a seat an admin, and adds its policies to the table.
     fn appoint(&mut self, seat: Seat) -> Result<(), LogError> {
         let is_owner = self.admins.is_empty();
         let Some(root) = self.root_at(seat) else {
@@ -165,30 +174,32 @@ impl<'a> Evaluation<'a> {
             self.log.keep(rekey);
         }
         let is_account = root.is_account && seat.member == self.log.store();
-        let counts = |row: &Row| row.value.applies_to(is_account) && (is_owner || !row.value.needs_owner());
-        for sheet in self.room_of(&admin)? {
-            self.log.table.merge(&sheet.table().filter(&counts));
-            self.log.keep(&sheet);
-            self.log.sheets.push(sheet);
+        let counts = |statement: &Statement| {
+            statement.value.applies_to(is_account) && (is_owner || !statement.value.needs_owner())
+        };
+        for policy in self.room_of(&admin)? {
+            self.log.table.merge(&policy.table().filter(&counts));
+            self.log.keep(&policy);
+            self.log.policies.push(policy);
         }
         self.admins.push(admin);
         Ok(())
     }
 
-    /// Returns the sheets by the present key and the present term of an admin that fit its room.
+    /// Returns the policies by the present key and the present term of an admin that fit its room.
     fn room_of(&self, admin: &Member) -> Result<Vec<Arc<Operation>>, LogError> {
         let bugs = self.log.bugs;
-        let is_present_key = |sheet: &Operation| sheet.signer == admin.keys.signing || bugs.has(LogBug::OldKeyCounts);
+        let is_present_key = |policy: &Operation| policy.signer == admin.keys.signing || bugs.has(LogBug::OldKeyCounts);
         let mut room = Vec::new();
         let mut candidates = 0;
-        for sheet in self
+        for policy in self
             .by(&admin.identity)
-            .filter(|sheet| sheet.is_sheet() && is_present_key(sheet))
+            .filter(|policy| policy.is_policy() && is_present_key(policy))
         {
-            let sheet = self.before.open_sheet(sheet)?;
-            if self.log.is_of_present_term(&sheet) {
-                room.retain(|_| !bugs.has(LogBug::NewestSheetWins));
-                add_to_room(&mut room, &sheet);
+            let policy = self.before.open_policy(policy)?;
+            if self.log.is_of_present_term(&policy) {
+                room.retain(|_| !bugs.has(LogBug::NewestPolicyWins));
+                add_to_room(&mut room, &policy);
                 candidates += 1;
             }
             if candidates == CANDIDATES_MAX {
@@ -269,7 +280,7 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    /// Returns the role of a join by its row, or else by its stamp while a use is left.
+    /// Returns the role of a join by its statement, or else by its stamp while a use is left.
     fn role_of(&self, join: &Operation) -> Option<Role> {
         let Log { table, bugs, .. } = &self.log;
         table.role(join.seat()).or_else(|| {
@@ -344,19 +355,19 @@ impl<'a> Evaluation<'a> {
             rekey: None,
             name: None,
         };
-        // A relay must not be able to void an admin's rows by withholding their new sheet.
-        let has_rows = granted == Role::Admin && self.before.sheets_of(identity).next().is_some();
+        // A relay must not be able to void an admin's statements by withholding their new policy.
+        let has_statements = granted == Role::Admin && self.before.policies_of(identity).next().is_some();
         let mut signers = Groups::default();
         self.by(&identity)
-            .filter(|sheet| has_rows && sheet.is_sheet())
-            .for_each(|sheet| signers.add(sheet.credential().id(), 0));
+            .filter(|policy| has_statements && policy.is_policy())
+            .for_each(|policy| signers.add(policy.credential().id(), 0));
         let mut greatest = (1, OperationId::default());
         for operation in self.by(&identity).filter(|operation| operation.signer == root.identity) {
             let (Body::Rekey(rekey), Some(next)) = (&operation.draft.body, operation.next_credential()) else {
                 continue;
             };
             let key = next.id();
-            let is_complete = !(has_rows && rekey.has_sheet) || signers.contains(&key) || self.names_key(key);
+            let is_complete = !(has_statements && rekey.has_policy) || signers.contains(&key) || self.names_key(key);
             if is_complete && (greatest < (rekey.generation, operation.id) || bugs.has(LogBug::LastRekeyWins)) {
                 greatest = (rekey.generation, operation.id);
                 member.keys = rekey.keys;
@@ -366,9 +377,9 @@ impl<'a> Evaluation<'a> {
         member
     }
 
-    /// Returns whether the table names a key, whose sheet was therefore seen by another admin.
+    /// Returns whether the table names a key, whose policy was therefore seen by another admin.
     fn names_key(&self, key: OperationId) -> bool {
-        self.log.table.get(Seat::uninvited(key), Column::Key).is_some() || self.log.bugs.has(LogBug::RekeyWithoutSheet)
+        self.log.table.get(Seat::uninvited(key), Column::Key).is_some() || self.log.bugs.has(LogBug::RekeyWithoutPolicy)
     }
 
     /// Returns the first copy of a join with the stamp of a door, or else with any stamp.
@@ -402,20 +413,20 @@ impl<'a> Evaluation<'a> {
     }
 }
 
-/// Adds a sheet in place of those of its signer that it covers, unless it is covered or too long.
-pub(super) fn add_to_room(room: &mut Vec<Arc<Operation>>, sheet: &Arc<Operation>) {
+/// Adds a policy in place of those of its signer that it covers, unless it is covered or too long.
+pub(super) fn add_to_room(room: &mut Vec<Arc<Operation>>, policy: &Arc<Operation>) {
     let replaces = |one: &Operation, other: &Operation| {
         one.signer == other.signer
             && one.table().covers(other.table())
             && (one.id <= other.id || !other.table().covers(one.table()))
     };
-    if room.iter().any(|other| replaces(other, sheet)) {
+    if room.iter().any(|other| replaces(other, policy)) {
         return;
     }
     let mut next = room.clone();
-    next.retain(|other| !replaces(sheet, other));
-    next.push(Arc::clone(sheet));
-    if next.len() <= ROOM_SHEETS && next.iter().map(|sheet| sheet.bytes().len()).sum::<usize>() <= ROOM_BYTES {
+    next.retain(|other| !replaces(policy, other));
+    next.push(Arc::clone(policy));
+    if next.len() <= ROOM_POLICIES && next.iter().map(|policy| policy.bytes().len()).sum::<usize>() <= ROOM_BYTES {
         *room = next;
     }
 }

@@ -24,28 +24,28 @@ pub(super) const APPOINTMENTS_MAX: usize = ADMINS_MAX + 2;
 /// The most handovers. All stay, because each proves the next.
 pub const HANDOVERS_MAX: usize = 256;
 
-/// The longest table of a sheet, in bytes. It fits one request to a mailbox.
-pub const SHEET_BYTES_MAX: usize = 256 * KIB;
+/// The longest table of a policy, in bytes. It fits one request to a mailbox.
+pub const POLICY_BYTES_MAX: usize = 256 * KIB;
 
 /// Calls that give a right fail above this length, so that the removal of all members still fits.
 pub(super) const GRANT_BYTES_MAX: usize = 208 * KIB;
 
-/// Above this length, a sheet forgets former members when it takes the rows of an ended key.
+/// Above this length, a policy forgets former members when it takes the statements of an ended key.
 pub const UNTRIMMED_BYTES_MAX: usize = 128 * KIB;
 
-/// The most bytes of notes in the sheet of an account: about 400 entries.
+/// The most bytes of notes in the policy of an account: about 400 entries.
 pub(super) const NOTES_BYTES_MAX: usize = 192 * KIB;
 
-/// The room for the concurrent sheets of one admin's devices, and that for all void sheets. It
+/// The room for the concurrent policies of one admin's devices, and that for all void policies. It
 /// takes two of the longest, with their lists of packs.
 pub(super) const ROOM_BYTES: usize = 560 * KIB;
-pub(super) const ROOM_SHEETS: usize = 16;
+pub(super) const ROOM_POLICIES: usize = 16;
 
-/// The most sheets that compete for one room in a merge. That bounds the comparisons.
-pub(super) const CANDIDATES_MAX: usize = 4 * ROOM_SHEETS;
+/// The most policies that compete for one room in a merge. That bounds the comparisons.
+pub(super) const CANDIDATES_MAX: usize = 4 * ROOM_POLICIES;
 
-/// The most packs that a sheet lists: those of four full mailboxes.
-pub(super) const SHEET_PACKS_MAX: usize = 1_024;
+/// The most packs that a policy lists: those of four full mailboxes.
+pub(super) const POLICY_PACKS_MAX: usize = 1_024;
 
 /// The most packs that a rekey lists. Every member may store one, so it has to be short.
 pub const REKEY_PACKS_MAX: usize = 64;
@@ -55,8 +55,8 @@ pub const OFFER_BYTES_MAX: usize = 900 * KIB;
 
 /// No log is longer: 10 MB. It takes a hostile owner to come near this.
 ///
-/// The admins, the owner and the void sheets have a room each. One more covers the handovers with
-/// their sheet, and the joins that wait. A seat has at most a join, a rekey, a name and a leave.
+/// The admins, the owner and the void policies have a room each. One more covers the handovers with
+/// their policy, and the joins that wait. A seat has at most a join, a rekey, a name and a leave.
 pub const LOG_BYTES_MAX: usize = (APPOINTMENTS_MAX + 3) * ROOM_BYTES + SEATS_MAX * 2 * KIB;
 
 /// A relay announces operations above this length before it sends them, so that a device on a slow

@@ -4,8 +4,8 @@ use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
 
 use super::{
-    Column, Credential, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role, Row, Seat, Table,
-    Value, bug::Bugs, evaluation::evaluate, groups::Groups, read_operations, row::note_id,
+    Column, Credential, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role, Seat, Statement,
+    Table, Value, bug::Bugs, evaluation::evaluate, groups::Groups, read_operations, statement::note_id,
 };
 use crate::bytes::{DecodeError, Writer as _};
 
@@ -49,12 +49,12 @@ pub struct Log {
     digests: [LogDigest; 4],
     pub(super) owner: Seat,
     pub(super) handovers: Vec<Arc<Operation>>,
-    /// The sheet of the last handover.
-    pub(super) handed_sheet: Option<Arc<Operation>>,
-    /// The sheets that count, and their union.
-    pub(super) sheets: Vec<Arc<Operation>>,
+    /// The policy of the last handover.
+    pub(super) handed_policy: Option<Arc<Operation>>,
+    /// The policies that count, and their union.
+    pub(super) policies: Vec<Arc<Operation>>,
     pub(super) table: Table,
-    /// The void sheets, and the rekeys that are stored only to prove their keys.
+    /// The void policies, and the rekeys that are stored only to prove their keys.
     pub(super) void: Vec<Arc<Operation>>,
     /// Both in the order of their ids.
     pub(super) members: Vec<Member>,
@@ -66,7 +66,7 @@ pub struct Log {
 /// How much an operation matters.
 #[derive(Clone, Copy)]
 enum Tier {
-    /// A sheet, a rekey, a handover or a leave.
+    /// A policy, a rekey, a handover or a leave.
     Decision,
     /// A join that has a seat.
     Seat,
@@ -113,7 +113,7 @@ impl Log {
     /// Returns the log with the offered operations, or `None` if they change nothing.
     ///
     /// # Errors
-    /// If a signature is wrong, a sheet is malformed, or the offer names another owner.
+    /// If a signature is wrong, a policy is malformed, or the offer names another owner.
     pub fn merge(&self, offered: &[Arc<Operation>]) -> Result<Option<Self>, LogError> {
         if offered.iter().all(|operation| self.contains(&operation.id)) {
             return Ok(None);
@@ -122,9 +122,9 @@ impl Log {
         if merged.digests == self.digests {
             return Ok(None);
         }
-        // `evaluate` has checked the sheets. The others follow only now, so that operations which
+        // `evaluate` has checked the policies. The others follow only now, so that operations which
         // nobody would store cost no verification.
-        let mut others = merged.operations.iter().filter(|operation| !operation.is_sheet());
+        let mut others = merged.operations.iter().filter(|operation| !operation.is_policy());
         others.try_for_each(|operation| self.check_signature(operation))?;
         Ok(Some(merged))
     }
@@ -139,11 +139,11 @@ impl Log {
         is_signed.then_some(()).ok_or(LogError::Signature)
     }
 
-    /// Checks the signature of a sheet, and then decodes its rows. The caller has checked its
-    /// signer.
-    pub(super) fn open_sheet(&self, sheet: &Arc<Operation>) -> Result<Arc<Operation>, LogError> {
-        self.check_signature(sheet)?;
-        sheet.with_rows().map_err(|_| LogError::Malformed)
+    /// Checks the signature of a policy, and then decodes its statements. The caller has checked
+    /// its signer.
+    pub(super) fn open_policy(&self, policy: &Arc<Operation>) -> Result<Arc<Operation>, LogError> {
+        self.check_signature(policy)?;
+        policy.with_statements().map_err(|_| LogError::Malformed)
     }
 
     /// Encodes all operations, except those in `known`. They stay in their order.
@@ -268,8 +268,9 @@ impl Log {
 
     /// Returns whether anybody but the owner is a member, or has been one.
     pub fn has_had_others(&self) -> bool {
-        let names_seat = |row: &Row| row.value == Value::Banned || row.value.column() == Column::Role;
-        self.members.len() > 1 || self.table.rows().iter().any(names_seat)
+        let names_seat =
+            |statement: &Statement| statement.value == Value::Banned || statement.value.column() == Column::Role;
+        self.members.len() > 1 || self.table.statements().iter().any(names_seat)
     }
 
     /// Returns the handovers that lead to the present owner.
@@ -277,7 +278,7 @@ impl Log {
         &self.handovers
     }
 
-    /// Returns the union of the rows that count.
+    /// Returns the union of the statements that count.
     pub fn table(&self) -> &Table {
         &self.table
     }
@@ -346,8 +347,10 @@ impl Log {
 
     /// Iterates over the owner's notes.
     pub fn notes(&self) -> impl Iterator<Item = &[u8]> {
-        let rows = self.table.under(OperationId::default()).iter();
-        rows.filter(|row| row.value == Value::Note).map(|row| &row.data[..])
+        let statements = self.table.under(OperationId::default()).iter();
+        statements
+            .filter(|statement| statement.value == Value::Note)
+            .map(|statement| &statement.data[..])
     }
 
     /// Returns whether [`Self::notes`] has a note.
@@ -355,11 +358,11 @@ impl Log {
         self.table.get(Seat::uninvited(note_id(note)), Column::Note).is_some()
     }
 
-    /// Returns whether an admin's sheet or a writer's rekey lists a pack.
+    /// Returns whether an admin's policy or a writer's rekey lists a pack.
     pub fn vouches_for(&self, pack: &PackHash) -> bool {
         let writers = self.members.iter().filter(|member| member.granted >= Role::Writer);
         let mut lists = self
-            .sheets
+            .policies
             .iter()
             .chain(writers.filter_map(|member| member.rekey.as_ref()));
         !self.bugs.has(LogBug::PacksIgnored) && lists.any(|operation| operation.packs().contains(pack))
@@ -392,13 +395,16 @@ impl Log {
     /// a new invitation, or with a join that leaves its invitation usable.
     pub fn revocation_digest(&self, now: u64) -> RevocationDigest {
         let mut text = Vec::new();
-        for row in self.table.rows() {
+        for statement in self.table.statements() {
             // An admin's invitations end with its office.
-            let is_of_office = matches!(row.value.column(), Column::Admin | Column::Term);
-            if is_of_office || matches!(row.value, Value::Closed | Value::Banned) || self.table.removes(row.seat) {
-                text.put([row.seat.invitation.0, row.seat.member.0].as_flattened());
-                text.byte(row.value as u8);
-                text.varint(row.time);
+            let is_of_office = matches!(statement.value.column(), Column::Admin | Column::Term);
+            if is_of_office
+                || matches!(statement.value, Value::Closed | Value::Banned)
+                || self.table.removes(statement.seat)
+            {
+                text.put([statement.seat.invitation.0, statement.seat.member.0].as_flattened());
+                text.byte(statement.value as u8);
+                text.varint(statement.time);
             }
         }
         for member in self.members() {
@@ -417,7 +423,7 @@ impl Log {
     /// Returns whether an admin has decided on a member since an earlier state of the log, even if
     /// its role is the same again.
     pub fn has_decided_on(&self, member: &Identity, before: &Self) -> bool {
-        let time = |log: &Self, seat| log.table.get(seat, Column::Role).map_or(0, |row| row.time);
+        let time = |log: &Self, seat| log.table.get(seat, Column::Role).map_or(0, |statement| statement.time);
         let seats = before.seats_of(member);
         seats
             .into_iter()
@@ -428,43 +434,44 @@ impl Log {
         self.invitation_position(id).map(|at| &mut self.invitations[at])
     }
 
-    pub(super) fn sheets_of(&self, admin: Identity) -> impl Iterator<Item = &Arc<Operation>> {
-        self.sheets.iter().filter(move |sheet| sheet.draft.member == admin)
+    pub(super) fn policies_of(&self, admin: Identity) -> impl Iterator<Item = &Arc<Operation>> {
+        self.policies.iter().filter(move |policy| policy.draft.member == admin)
     }
 
-    /// Returns the union of an admin's sheets.
-    pub(super) fn rows_of(&self, admin: Identity) -> Table {
-        let mut rows = Table::default();
-        self.sheets_of(admin).for_each(|sheet| rows.merge(sheet.table()));
-        rows
+    /// Returns the union of an admin's policies.
+    pub(super) fn statements_of(&self, admin: Identity) -> Table {
+        let mut statements = Table::default();
+        self.policies_of(admin)
+            .for_each(|policy| statements.merge(policy.table()));
+        statements
     }
 
-    /// Returns the rows that the last handover has made the owner's. Invitations stay their
+    /// Returns the statements that the last handover has made the owner's. Invitations stay their
     /// maker's.
-    pub(super) fn handed_rows(&self) -> Table {
-        let rows = |sheet: &Arc<Operation>| {
-            sheet
+    pub(super) fn handed_statements(&self) -> Table {
+        let statements = |policy: &Arc<Operation>| {
+            policy
                 .table()
-                .filter(&|row| !matches!(row.value, Value::Open | Value::Door | Value::Note))
+                .filter(&|statement| !matches!(statement.value, Value::Open | Value::Door | Value::Note))
         };
-        let counting = self.handed_sheet.as_ref().filter(|_| !self.has_carried_handover());
-        counting.map(rows).unwrap_or_default()
+        let counting = self.handed_policy.as_ref().filter(|_| !self.has_carried_handover());
+        counting.map(statements).unwrap_or_default()
     }
 
-    /// Returns whether the owner has taken the rows of the last handover into its own sheet.
+    /// Returns whether the owner has taken the statements of the last handover into its own policy.
     pub(super) fn has_carried_handover(&self) -> bool {
-        let mut sheets = self.sheets_of(self.owner());
-        !self.bugs.has(LogBug::HandedSheetStays)
+        let mut policies = self.policies_of(self.owner());
+        !self.bugs.has(LogBug::HandedPolicyStays)
             && self
                 .handovers
                 .last()
-                .is_some_and(|last| sheets.any(|sheet| sheet.table().term(last.id).is_some()))
+                .is_some_and(|last| policies.any(|policy| policy.table().term(last.id).is_some()))
     }
 
-    /// Returns whether the signer of a sheet knew of the last end of its rights as an admin.
-    pub(super) fn is_of_present_term(&self, sheet: &Operation) -> bool {
-        let admin = sheet.draft.member;
-        sheet.table().term(admin) >= self.table.term(admin) || self.bugs.has(LogBug::FormerTermCounts)
+    /// Returns whether the signer of a policy knew of the last end of its rights as an admin.
+    pub(super) fn is_of_present_term(&self, policy: &Operation) -> bool {
+        let admin = policy.draft.member;
+        policy.table().term(admin) >= self.table.term(admin) || self.bugs.has(LogBug::FormerTermCounts)
     }
 
     fn invitation_position(&self, id: &OperationId) -> Option<usize> {

@@ -63,7 +63,7 @@ impl Seat {
         Self { invitation, member }
     }
 
-    /// Returns the address of the row about an invitation itself.
+    /// Returns the address of the statement about an invitation itself.
     pub fn of_invitation(invitation: OperationId) -> Self {
         Self::new(invitation, Identity::default())
     }

@@ -1,14 +1,14 @@
 //! The membership log: signed operations that say who may read, write and administer a store
 //! (`core/PROTOCOL.md`, section 10). Members and relays evaluate it with this code.
 //!
-//! Each admin signs a *sheet* with all its rows. The sheets of the present admins form one *table*,
-//! in which the greatest value of each row counts.
+//! Each admin signs a *policy* with all its statements. The policies of the present admins form one
+//! *table*, in which the greatest value of each statement counts.
 //!
-//! * `keys`, `operation`, `row` and `invitation`: the values, and their bytes.
-//! * `table`: sorted rows, and their union.
+//! * `keys`, `operation`, `statement` and `invitation`: the values, and their bytes.
+//! * `table`: sorted statements, and their union.
 //! * `evaluation`: decides which operations count, as a pure function.
 //! * `log`: its result. `door` lets newcomers in, and `undone` reports lost decisions.
-//! * `edit`: the rows for each call of an admin. `carry` saves those of a key that ends.
+//! * `edit`: the statements for each call of an admin. `carry` saves those of a key that ends.
 
 mod bug;
 mod carry;
@@ -22,7 +22,7 @@ mod limits;
 mod log;
 mod member;
 mod operation;
-mod row;
+mod statement;
 mod table;
 mod undone;
 
@@ -38,5 +38,5 @@ pub use operation::{
     Body, Draft, Handover, Identity, Join, Operation, OperationId, PackHash, Rekey, read_ids, read_offer,
     read_operations,
 };
-pub use row::{Column, Row, Value};
+pub use statement::{Column, Statement, Value};
 pub use table::Table;

@@ -4,9 +4,9 @@
 //! operation = kind (1), member (16), signer's key (32), body, signature (64)
 //! join      1   identity key (32), encryption key (32), inviter (16), invitation (16)
 //!               after the signature: count, count x (key (32), signature (64))
-//! sheet     2   length, rows, count, count x pack (16)
-//! rekey     3   generation, two keys (64), has a sheet (1), count, count x pack (16)
-//! handover  4   the first two keys (64), previous (16), invitation (16), member (16), sheet (16)
+//! policy     2   length, statements, count, count x pack (16)
+//! rekey     3   generation, two keys (64), has a policy (1), count, count x pack (16)
+//! handover  4   the first two keys (64), previous (16), invitation (16), member (16), policy (16)
 //! leave     5   invitation (16)
 //! name      6   counter, length, sealed name
 //! ```
@@ -15,9 +15,8 @@ use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
 
 use super::{
-    Credential, EncryptionKey, Invitation, NAME_BYTES_MAX, OPERATIONS_MAX, PublicKey, PublicKeys, Purpose,
-    REKEY_PACKS_MAX, RootKeys, SHEET_BYTES_MAX, Seat, Signature, SigningKey, Table, limits::SHEET_PACKS_MAX,
-    table::EMPTY,
+    Credential, EncryptionKey, Invitation, NAME_BYTES_MAX, OPERATIONS_MAX, POLICY_BYTES_MAX, PublicKey, PublicKeys,
+    Purpose, REKEY_PACKS_MAX, RootKeys, Seat, Signature, SigningKey, Table, limits::POLICY_PACKS_MAX, table::EMPTY,
 };
 use crate::bytes::{DecodeError, Reader, Writer as _};
 
@@ -25,7 +24,7 @@ use crate::bytes::{DecodeError, Reader, Writer as _};
 const SEALED_NAME_BYTES_MAX: usize = NAME_BYTES_MAX + 12 + 16;
 
 const JOIN: u8 = 1;
-const SHEET: u8 = 2;
+const POLICY: u8 = 2;
 const REKEY: u8 = 3;
 const HANDOVER: u8 = 4;
 const LEAVE: u8 = 5;
@@ -49,8 +48,8 @@ pub type PackHash = [u8; 16];
 pub enum Body {
     /// Asks for a seat. The member's first key signs it, then the invitation's key, then a door.
     Join(Join),
-    /// All rows of an admin, and packs that stay valid although their signers may not write.
-    Sheet(Table, Vec<PackHash>),
+    /// All statements of an admin, and packs that stay valid although their signers may not write.
+    Policy(Table, Vec<PackHash>),
     /// Replaces the member's keys. Its identity key signs it.
     Rekey(Rekey),
     /// Names the next owner. The owner's identity key signs it.
@@ -79,8 +78,8 @@ pub struct Rekey {
     pub generation: u64,
     /// The new keys.
     pub keys: PublicKeys,
-    /// Whether a sheet by the new key comes with it, which has the rows of the old key.
-    pub has_sheet: bool,
+    /// Whether a policy by the new key comes with it, which has the statements of the old key.
+    pub has_policy: bool,
     /// Packs that stay valid although the old key may have signed them.
     pub packs: Vec<PackHash>,
 }
@@ -94,8 +93,8 @@ pub struct Handover {
     pub previous: OperationId,
     /// The next owner.
     pub to: Seat,
-    /// A sheet that counts as the next owner's.
-    pub sheet: OperationId,
+    /// A policy that counts as the next owner's.
+    pub policy: OperationId,
 }
 
 /// An operation without its signature.
@@ -120,7 +119,7 @@ pub struct Operation {
     bytes: Vec<u8>,
     /// The number of bytes before the first signature.
     signed_length: usize,
-    rows: Rows,
+    statements: Statements,
 }
 
 /// All other fields follow from the bytes.
@@ -130,9 +129,10 @@ impl PartialEq for Operation {
     }
 }
 
-/// Whether [`Operation::draft`] has the rows of a sheet. Decoded rows take twelve times the memory.
+/// Whether [`Operation::draft`] has the statements of a policy. Decoded statements take twelve
+/// times the memory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Rows {
+enum Statements {
     Decoded,
     Encoded,
 }
@@ -159,7 +159,7 @@ impl Draft {
             cosignatures: Vec::new(),
             bytes,
             signed_length,
-            rows: Rows::Decoded,
+            statements: Statements::Decoded,
         })
     }
 }
@@ -172,11 +172,11 @@ impl Body {
             out.put(bytes);
         };
         match self {
-            Self::Sheet(table, packs) => {
-                let rows = table.encode();
-                write_counted(rows.len(), &rows);
+            Self::Policy(table, packs) => {
+                let statements = table.encode();
+                write_counted(statements.len(), &statements);
                 write_counted(packs.len(), packs.as_flattened());
-                SHEET
+                POLICY
             }
             Self::Join(join) => {
                 out.put([join.root.identity.0, join.root.first.encryption.0].as_flattened());
@@ -186,7 +186,7 @@ impl Body {
             Self::Rekey(rekey) => {
                 out.varint(rekey.generation);
                 rekey.keys.write(out);
-                out.byte(rekey.has_sheet.into());
+                out.byte(rekey.has_policy.into());
                 out.varint(rekey.packs.len() as u64);
                 out.put(rekey.packs.as_flattened());
                 REKEY
@@ -195,10 +195,10 @@ impl Body {
                 first,
                 previous,
                 to,
-                sheet,
+                policy,
             }) => {
                 first.write(out);
-                out.put([previous.0, to.invitation.0, to.member.0, sheet.0].as_flattened());
+                out.put([previous.0, to.invitation.0, to.member.0, policy.0].as_flattened());
                 HANDOVER
             }
             Self::Leave(invitation) => {
@@ -214,7 +214,12 @@ impl Body {
         }
     }
 
-    fn read(reader: &mut Reader<'_>, kind: u8, signer: Credential, rows: Rows) -> Result<Self, DecodeError> {
+    fn read(
+        reader: &mut Reader<'_>,
+        kind: u8,
+        signer: Credential,
+        statements: Statements,
+    ) -> Result<Self, DecodeError> {
         Ok(match kind {
             JOIN => {
                 let mut root = RootKeys {
@@ -235,26 +240,26 @@ impl Body {
                     invitation,
                 })
             }
-            SHEET => {
-                let length = reader.length("sheet", SHEET_BYTES_MAX)?;
+            POLICY => {
+                let length = reader.length("policy", POLICY_BYTES_MAX)?;
                 let bytes = reader.take(length)?;
-                let table = match rows {
-                    Rows::Decoded => Table::decode(bytes, signer.identity)?,
-                    Rows::Encoded => Table::default(),
+                let table = match statements {
+                    Statements::Decoded => Table::decode(bytes, signer.identity)?,
+                    Statements::Encoded => Table::default(),
                 };
-                Self::Sheet(table, read_hashes(reader, SHEET_PACKS_MAX)?.into())
+                Self::Policy(table, read_hashes(reader, POLICY_PACKS_MAX)?.into())
             }
             REKEY => Self::Rekey(Rekey {
                 generation: reader.varint()?,
                 keys: PublicKeys::read(reader)?,
-                has_sheet: reader.length("flag", 1)? == 1,
+                has_policy: reader.length("flag", 1)? == 1,
                 packs: read_hashes(reader, REKEY_PACKS_MAX)?.into(),
             }),
             HANDOVER => Self::Handover(Handover {
                 first: PublicKeys::read(reader)?,
                 previous: OperationId(reader.array()?),
                 to: Seat::new(OperationId(reader.array()?), OperationId(reader.array()?)),
-                sheet: OperationId(reader.array()?),
+                policy: OperationId(reader.array()?),
             }),
             LEAVE => Self::Leave(OperationId(reader.array()?)),
             NAME => {
@@ -310,9 +315,9 @@ impl Operation {
         matches!(self.draft.body, Body::Name(..))
     }
 
-    /// Returns whether it is a sheet.
-    pub fn is_sheet(&self) -> bool {
-        matches!(self.draft.body, Body::Sheet(..))
+    /// Returns whether it is a policy.
+    pub fn is_policy(&self) -> bool {
+        matches!(self.draft.body, Body::Policy(..))
     }
 
     /// Returns the body of a join.
@@ -336,10 +341,10 @@ impl Operation {
         Some(self.cosignatures.get(1)?.0)
     }
 
-    /// Returns the rows of a sheet. Other operations have none.
+    /// Returns the statements of a policy. Other operations have none.
     pub fn table(&self) -> &Table {
         match &self.draft.body {
-            Body::Sheet(table, _) => table,
+            Body::Policy(table, _) => table,
             _ => &EMPTY,
         }
     }
@@ -366,7 +371,7 @@ impl Operation {
     /// Returns the packs that it lists.
     pub fn packs(&self) -> &[PackHash] {
         match &self.draft.body {
-            Body::Sheet(_, packs) | Body::Rekey(Rekey { packs, .. }) => packs,
+            Body::Policy(_, packs) | Body::Rekey(Rekey { packs, .. }) => packs,
             _ => &[],
         }
     }
@@ -379,15 +384,15 @@ impl Operation {
         }
     }
 
-    /// Returns the same operation with its rows.
-    pub(super) fn with_rows(self: &Arc<Self>) -> Result<Arc<Self>, DecodeError> {
-        match self.rows {
-            Rows::Decoded => Ok(Arc::clone(self)),
-            Rows::Encoded => Self::read(&mut Reader::new(&self.bytes), Rows::Decoded).map(Arc::new),
+    /// Returns the same operation with its statements.
+    pub(super) fn with_statements(self: &Arc<Self>) -> Result<Arc<Self>, DecodeError> {
+        match self.statements {
+            Statements::Decoded => Ok(Arc::clone(self)),
+            Statements::Encoded => Self::read(&mut Reader::new(&self.bytes), Statements::Decoded).map(Arc::new),
         }
     }
 
-    fn read(reader: &mut Reader<'_>, rows: Rows) -> Result<Self, DecodeError> {
+    fn read(reader: &mut Reader<'_>, statements: Statements) -> Result<Self, DecodeError> {
         let start = reader.clone().rest();
         let consumed = |reader: &Reader<'_>| &start[..start.len() - reader.clone().rest().len()];
         let kind = reader.byte()?;
@@ -395,7 +400,7 @@ impl Operation {
             identity: OperationId(reader.array()?),
             key: PublicKey(reader.array()?),
         };
-        let body = Body::read(reader, kind, signer, rows)?;
+        let body = Body::read(reader, kind, signer, statements)?;
         let signed = consumed(reader);
         reader.take(size_of::<Signature>())?;
         let mut cosignatures = Vec::new();
@@ -411,7 +416,11 @@ impl Operation {
             cosignatures,
             bytes: consumed(reader).into(),
             signed_length: signed.len(),
-            rows: if kind == SHEET { rows } else { Rows::Decoded },
+            statements: if kind == POLICY {
+                statements
+            } else {
+                Statements::Decoded
+            },
         };
         operation
             .fits_its_ids()
@@ -485,23 +494,24 @@ impl fmt::Debug for OperationId {
 /// # Errors
 /// If one is malformed, or they are more than [`OPERATIONS_MAX`].
 pub fn read_operations(bytes: &[u8]) -> Result<Vec<Arc<Operation>>, DecodeError> {
-    read_all(bytes, Rows::Decoded)
+    read_all(bytes, Statements::Decoded)
 }
 
-/// Like [`read_operations`], for the bytes of a peer or a relay. It skips the rows of sheets:
-/// [`Log::merge`](super::Log::merge) decodes them after it has checked signer and signature.
+/// Like [`read_operations`], for the bytes of a peer or a relay. It skips the statements of
+/// policies: [`Log::merge`](super::Log::merge) decodes them after it has checked signer and
+/// signature.
 ///
 /// # Errors
 /// As [`read_operations`].
 pub fn read_offer(bytes: &[u8]) -> Result<Vec<Arc<Operation>>, DecodeError> {
-    read_all(bytes, Rows::Encoded)
+    read_all(bytes, Statements::Encoded)
 }
 
-fn read_all(bytes: &[u8], rows: Rows) -> Result<Vec<Arc<Operation>>, DecodeError> {
+fn read_all(bytes: &[u8], statements: Statements) -> Result<Vec<Arc<Operation>>, DecodeError> {
     let mut reader = Reader::new(bytes);
     let mut operations = Vec::new();
     while !reader.is_empty() && operations.len() < OPERATIONS_MAX {
-        operations.push(Arc::new(Operation::read(&mut reader, rows)?));
+        operations.push(Arc::new(Operation::read(&mut reader, statements)?));
     }
     reader.finish().map(|()| operations)
 }

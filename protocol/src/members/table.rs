@@ -1,26 +1,26 @@
-//! Sorted rows. Their union is commutative, associative and idempotent.
+//! Sorted statements. Their union is commutative, associative and idempotent.
 
 use alloc::vec::Vec;
 
-use super::{Column, Identity, Operation, OperationId, Role, Row, Seat, Value};
+use super::{Column, Identity, Operation, OperationId, Role, Seat, Statement, Value};
 use crate::bytes::{DecodeError, Reader};
 
-/// The rows of a sheet, or of several.
+/// The statements of a policy, or of several.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Table(Vec<Row>);
+pub struct Table(Vec<Statement>);
 
 impl Table {
-    /// Returns the rows, in the order of their addresses and columns.
-    pub fn rows(&self) -> &[Row] {
+    /// Returns the statements, in the order of their addresses and columns.
+    pub fn statements(&self) -> &[Statement] {
         &self.0
     }
 
-    /// Returns a row.
-    pub fn get(&self, seat: Seat, column: Column) -> Option<&Row> {
+    /// Returns a statement.
+    pub fn get(&self, seat: Seat, column: Column) -> Option<&Statement> {
         self.0.get(self.position((seat, column)).ok()?)
     }
 
-    /// Returns the value of a row.
+    /// Returns the value of a statement.
     pub fn value(&self, seat: Seat, column: Column) -> Option<Value> {
         Some(self.get(seat, column)?.value)
     }
@@ -30,10 +30,12 @@ impl Table {
         self.value(Seat::of_invitation(invitation), Column::Invitation)
     }
 
-    /// Returns the rows under an invitation.
-    pub fn under(&self, invitation: OperationId) -> &[Row] {
-        let rest = &self.0[self.0.partition_point(|row| row.seat.invitation < invitation)..];
-        &rest[..rest.partition_point(|row| row.seat.invitation == invitation)]
+    /// Returns the statements under an invitation.
+    pub fn under(&self, invitation: OperationId) -> &[Statement] {
+        let rest = &self.0[self
+            .0
+            .partition_point(|statement| statement.seat.invitation < invitation)..];
+        &rest[..rest.partition_point(|statement| statement.seat.invitation == invitation)]
     }
 
     /// Returns whether a seat is removed, or its invitation banned.
@@ -41,49 +43,49 @@ impl Table {
         self.value(seat, Column::Role) == Some(Value::Removed) || self.state(seat.invitation) == Some(Value::Banned)
     }
 
-    /// Adds a row, unless a greater one is there.
-    pub fn insert(&mut self, row: Row) {
-        match self.position(row.key()) {
-            Ok(at) if self.0[at].rank() < row.rank() => self.0[at] = row,
+    /// Adds a statement, unless a greater one is there.
+    pub fn insert(&mut self, statement: Statement) {
+        match self.position(statement.key()) {
+            Ok(at) if self.0[at].rank() < statement.rank() => self.0[at] = statement,
             Ok(_) => {}
-            Err(at) => self.0.insert(at, row),
+            Err(at) => self.0.insert(at, statement),
         }
     }
 
-    /// Adds all rows of another table, and drops those that can never matter again.
+    /// Adds all statements of another table, and drops those that can never matter again.
     pub fn merge(&mut self, other: &Self) {
         let mut own = core::mem::take(&mut self.0).into_iter().peekable();
-        for row in &other.0 {
+        for statement in &other.0 {
             self.0
-                .extend(core::iter::from_fn(|| own.next_if(|next| next.key() < row.key())));
-            let rival = own.next_if(|next| next.key() == row.key());
+                .extend(core::iter::from_fn(|| own.next_if(|next| next.key() < statement.key())));
+            let rival = own.next_if(|next| next.key() == statement.key());
             self.0.push(
                 rival
-                    .filter(|rival| rival.rank() >= row.rank())
-                    .unwrap_or_else(|| row.clone()),
+                    .filter(|rival| rival.rank() >= statement.rank())
+                    .unwrap_or_else(|| statement.clone()),
             );
         }
         self.0.extend(own);
         let mut state = (OperationId::default(), Value::Open);
-        self.0.retain(|row| {
-            if row.value.column() == Column::Invitation {
-                state = (row.seat.invitation, row.value);
+        self.0.retain(|statement| {
+            if statement.value.column() == Column::Invitation {
+                state = (statement.seat.invitation, statement.value);
             }
-            state.0 != row.seat.invitation || !supersedes(state.1, row)
+            state.0 != statement.seat.invitation || !supersedes(state.1, statement)
         });
     }
 
-    /// Returns whether adding a row would change nothing.
-    pub(super) fn implies(&self, row: &Row) -> bool {
-        self.get(row.seat, row.value.column())
-            .is_some_and(|own| own.rank() >= row.rank())
+    /// Returns whether adding a statement would change nothing.
+    pub(super) fn implies(&self, statement: &Statement) -> bool {
+        self.get(statement.seat, statement.value.column())
+            .is_some_and(|own| own.rank() >= statement.rank())
             || self
-                .state(row.seat.invitation)
-                .is_some_and(|state| supersedes(state, row))
+                .state(statement.seat.invitation)
+                .is_some_and(|state| supersedes(state, statement))
     }
 
     pub(super) fn covers(&self, other: &Self) -> bool {
-        other.0.iter().all(|row| self.implies(row))
+        other.0.iter().all(|statement| self.implies(statement))
     }
 
     /// Returns the time at which the last term of an admin has ended.
@@ -108,49 +110,49 @@ impl Table {
     }
 
     /// Returns a table with the results of a function, which must not change the keys.
-    pub(super) fn filter_map(&self, map: &mut dyn FnMut(&Row) -> Option<Row>) -> Self {
+    pub(super) fn filter_map(&self, map: &mut dyn FnMut(&Statement) -> Option<Statement>) -> Self {
         Self(self.0.iter().filter_map(map).collect())
     }
 
-    pub(super) fn filter(&self, keeps: &dyn Fn(&Row) -> bool) -> Self {
-        self.filter_map(&mut |row| keeps(row).then(|| row.clone()))
+    pub(super) fn filter(&self, keeps: &dyn Fn(&Statement) -> bool) -> Self {
+        self.filter_map(&mut |statement| keeps(statement).then(|| statement.clone()))
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         let mut previous = Seat::default();
-        for row in &self.0 {
-            row.write(previous, &mut out);
-            previous = row.seat;
+        for statement in &self.0 {
+            statement.write(previous, &mut out);
+            previous = statement.seat;
         }
         out
     }
 
     pub(super) fn decode(bytes: &[u8], signer: Identity) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
-        let mut rows: Vec<Row> = Vec::new();
+        let mut statements: Vec<Statement> = Vec::new();
         while !reader.is_empty() {
-            let row = Row::read(
+            let statement = Statement::read(
                 &mut reader,
-                rows.last().map(|last| last.seat).unwrap_or_default(),
+                statements.last().map(|last| last.seat).unwrap_or_default(),
                 signer,
             )?;
-            if rows.last().is_some_and(|last| last.key() >= row.key()) {
-                return Err(DecodeError::OutOfRange("order of rows"));
+            if statements.last().is_some_and(|last| last.key() >= statement.key()) {
+                return Err(DecodeError::OutOfRange("order of statements"));
             }
-            rows.push(row);
+            statements.push(statement);
         }
-        Ok(Self(rows))
+        Ok(Self(statements))
     }
 
     fn position(&self, key: (Seat, Column)) -> Result<usize, usize> {
-        self.0.binary_search_by(|row| row.key().cmp(&key))
+        self.0.binary_search_by(|statement| statement.key().cmp(&key))
     }
 }
 
-/// Returns whether the state of an invitation makes a row under it needless.
-fn supersedes(state: Value, row: &Row) -> bool {
-    match row.value.column() {
+/// Returns whether the state of an invitation makes a statement under it needless.
+fn supersedes(state: Value, statement: &Statement) -> bool {
+    match statement.value.column() {
         Column::Door => state != Value::Open,
         Column::Role => state == Value::Banned,
         _ => false,

@@ -1,33 +1,33 @@
-//! Reports the decisions that were lost with an admin's key (`core/PROTOCOL.md`, "Void sheets").
+//! Reports the decisions that were lost with an admin's key (`core/PROTOCOL.md`, "Void policies").
 //!
-//! A sheet that arrives after the end of its key may have been signed before that end, or after it.
-//! Nobody can tell, so it never counts. But it is passed on, so that the admins can decide.
+//! A policy that arrives after the end of its key may have been signed before that end, or after
+//! it. Nobody can tell, so it never counts. But it is passed on, so that the admins can decide.
 
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Column, Edit, Log, LogBug, LogError, Member, Operation, Role, Row, Seat, Table, Value,
+    Column, Edit, Log, LogBug, LogError, Member, Operation, Role, Seat, Statement, Table, Value,
     evaluation::{add_to_room, insert_sorted},
     groups::Groups,
     limits::CANDIDATES_MAX,
 };
 
 impl Log {
-    /// Iterates over the sheets that would lower the role of a member, if they counted in full.
-    pub fn undone_sheets<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Arc<Operation>> {
-        // A former owner's sheet counts, but its dismissals of admins do not.
-        let partly_void = self.sheets.iter().filter(|_| member.granted == Role::Admin);
+    /// Iterates over the policies that would lower the role of a member, if they counted in full.
+    pub fn undone_policies<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Arc<Operation>> {
+        // A former owner's policy counts, but its dismissals of admins do not.
+        let partly_void = self.policies.iter().filter(|_| member.granted == Role::Admin);
         self.void
             .iter()
             .chain(partly_void)
-            .chain(&self.handed_sheet)
-            .filter(move |sheet| {
-                self.would_lower(sheet.table(), member) && key_state(&self.table, sheet) != Some(Value::MutedKey)
+            .chain(&self.handed_policy)
+            .filter(move |policy| {
+                self.would_lower(policy.table(), member) && key_state(&self.table, policy) != Some(Value::MutedKey)
             })
     }
 
-    /// Stores the void sheets that may have a lost decision.
-    pub(super) fn keep_void_sheets(&mut self, pool: &[Arc<Operation>], before: &Log) -> Result<(), LogError> {
+    /// Stores the void policies that may have a lost decision.
+    pub(super) fn keep_void_policies(&mut self, pool: &[Arc<Operation>], before: &Log) -> Result<(), LogError> {
         let mut rekeys = Groups::default();
         for (at, rekey) in pool
             .iter()
@@ -39,36 +39,43 @@ impl Log {
                 .into_iter()
                 .for_each(|key| rekeys.add(key.id(), at));
         }
-        let rekey_of = |sheet: &Operation| rekeys.first(&sheet.credential().id()).map(|at| &pool[at]);
+        let rekey_of = |policy: &Operation| rekeys.first(&policy.credential().id()).map(|at| &pool[at]);
         // A table names a key that it has never seen by the identity key that has signed its rekey.
-        let state_in =
-            |table: &Table, sheet: &Operation| key_state(table, sheet).or_else(|| key_state(table, rekey_of(sheet)?));
+        let state_in = |table: &Table, policy: &Operation| {
+            key_state(table, policy).or_else(|| key_state(table, rekey_of(policy)?))
+        };
         let mut room: Vec<Arc<Operation>> = Vec::new();
-        // The second round finds the admins whose appointments are in the void sheets of the first.
+        // The second round finds the admins whose appointments are in the void policies of the
+        // first.
         for is_second in [false, true] {
-            let is_named = |sheet: &Operation| match state_in(&self.table, sheet) {
+            let is_named = |policy: &Operation| match state_in(&self.table, policy) {
                 Some(state) => !is_second && state == Value::Key,
-                None => room.iter().any(|other| state_in(other.table(), sheet).is_some()),
+                None => room.iter().any(|other| state_in(other.table(), policy).is_some()),
             };
             let mut void = Vec::new();
-            for sheet in pool {
-                if void.len() < CANDIDATES_MAX && sheet.is_sheet() && !self.contains(&sheet.id) && is_named(sheet) {
-                    rekey_of(sheet).map_or(Ok(()), |rekey| before.check_signature(rekey))?;
-                    void.extend(Some(before.open_sheet(sheet)?).filter(|sheet| !self.counts(sheet)));
+            for policy in pool {
+                if void.len() < CANDIDATES_MAX && policy.is_policy() && !self.contains(&policy.id) && is_named(policy) {
+                    rekey_of(policy).map_or(Ok(()), |rekey| before.check_signature(rekey))?;
+                    void.extend(Some(before.open_policy(policy)?).filter(|policy| !self.counts(policy)));
                 }
             }
             let mut candidates = Vec::new();
-            for (at, sheet) in void.iter().enumerate() {
-                if sheet.table().rows().iter().any(|row| self.is_lost(row)) && !self.bugs.has(LogBug::VoidSheetDropped)
+            for (at, policy) in void.iter().enumerate() {
+                if policy
+                    .table()
+                    .statements()
+                    .iter()
+                    .any(|statement| self.is_lost(statement))
+                    && !self.bugs.has(LogBug::VoidPolicyDropped)
                 {
                     // Admins can mute only the keys that they are told of, so those come first.
                     let is_silent = !self
                         .members
                         .iter()
-                        .any(|member| self.would_lower(sheet.table(), member));
+                        .any(|member| self.would_lower(policy.table(), member));
                     insert_sorted(
                         &mut candidates,
-                        (is_silent, sheet.bytes().len(), sheet.id, at),
+                        (is_silent, policy.bytes().len(), policy.id, at),
                         CANDIDATES_MAX,
                     );
                 }
@@ -77,10 +84,10 @@ impl Log {
                 .iter()
                 .for_each(|(.., at)| add_to_room(&mut room, &void[*at]));
         }
-        for sheet in &room {
+        for policy in &room {
             let proof =
-                rekey_of(sheet).filter(|rekey| key_state(&self.table, sheet).is_none() && !self.contains(&rekey.id));
-            for operation in proof.into_iter().chain([sheet]) {
+                rekey_of(policy).filter(|rekey| key_state(&self.table, policy).is_none() && !self.contains(&rekey.id));
+            for operation in proof.into_iter().chain([policy]) {
                 self.keep(operation);
                 self.void.push(Arc::clone(operation));
             }
@@ -88,42 +95,43 @@ impl Log {
         Ok(())
     }
 
-    /// Returns whether a sheet is by the present key and the present term of an admin.
-    fn counts(&self, sheet: &Operation) -> bool {
-        let signer = self.member(&sheet.draft.member);
-        signer.is_some_and(|signer| signer.granted == Role::Admin && signer.keys.signing == sheet.signer)
-            && self.is_of_present_term(sheet)
+    /// Returns whether a policy is by the present key and the present term of an admin.
+    fn counts(&self, policy: &Operation) -> bool {
+        let signer = self.member(&policy.draft.member);
+        signer.is_some_and(|signer| signer.granted == Role::Admin && signer.keys.signing == policy.signer)
+            && self.is_of_present_term(policy)
     }
 
-    /// Returns whether a void row may matter. It does not look at the members: a log that had
+    /// Returns whether a void statement may matter. It does not look at the members: a log that had
     /// applied a removal has yet to get the join again.
-    fn is_lost(&self, row: &Row) -> bool {
+    fn is_lost(&self, statement: &Statement) -> bool {
         let table = &self.table;
-        let is_open = || table.state(row.seat.invitation) == Some(Value::Open);
-        !table.implies(row)
-            && match row.value {
-                Value::Removed | Value::Reader => is_open() || table.role(row.seat) > row.value.role(),
+        let is_open = || table.state(statement.seat.invitation) == Some(Value::Open);
+        !table.implies(statement)
+            && match statement.value {
+                Value::Removed | Value::Reader => is_open() || table.role(statement.seat) > statement.value.role(),
                 Value::Banned => {
                     is_open()
                         || table
-                            .under(row.seat.invitation)
+                            .under(statement.seat.invitation)
                             .iter()
-                            .any(|row| row.value.role().is_some())
+                            .any(|statement| statement.value.role().is_some())
                 }
-                Value::NoAdmin | Value::NeverAdmin => table.value(row.seat, Column::Admin) == Some(Value::Admin),
-                value => value == Value::Key && table.get(row.seat, Column::Key).is_none(),
+                Value::NoAdmin | Value::NeverAdmin => table.value(statement.seat, Column::Admin) == Some(Value::Admin),
+                value => value == Value::Key && table.get(statement.seat, Column::Key).is_none(),
             }
     }
 
-    fn would_lower(&self, rows: &Table, member: &Member) -> bool {
+    fn would_lower(&self, statements: &Table, member: &Member) -> bool {
         let column = if member.granted == Role::Admin {
             Column::Admin
         } else {
             Column::Role
         };
-        let lowers = |row: &Row| row.value.role() < member.role && !self.table.implies(row);
-        let is_lowered =
-            |seat| rows.get(seat, column).is_some_and(lowers) || column == Column::Role && rows.removes(seat);
+        let lowers = |statement: &Statement| statement.value.role() < member.role && !self.table.implies(statement);
+        let is_lowered = |seat| {
+            statements.get(seat, column).is_some_and(lowers) || column == Column::Role && statements.removes(seat)
+        };
         member.role.is_some() && member.identity != self.owner() && member.seats().any(is_lowered)
     }
 }
@@ -132,12 +140,12 @@ impl Edit<'_> {
     /// Ends the present reports, and all further ones from the same keys.
     pub fn mute_undone(&mut self) {
         let log = self.log;
-        for sheet in log.members.iter().flat_map(|member| log.undone_sheets(member)) {
-            self.set_key(sheet.credential(), Value::MutedKey);
+        for policy in log.members.iter().flat_map(|member| log.undone_policies(member)) {
+            self.set_key(policy.credential(), Value::MutedKey);
             // A former admin could go on with ever new keys.
-            let is_former = log.role(&sheet.draft.member) != Some(Role::Admin);
+            let is_former = log.role(&policy.draft.member) != Some(Role::Admin);
             let mut all = log.operations().iter();
-            if is_former && let Some(rekey) = all.find(|rekey| rekey.next_credential() == Some(sheet.credential())) {
+            if is_former && let Some(rekey) = all.find(|rekey| rekey.next_credential() == Some(policy.credential())) {
                 self.set_key(rekey.credential(), Value::MutedKey);
             }
         }

@@ -7,8 +7,8 @@ use gossipstore_core::{
     id::{MemberId, Peer},
     mailbox::{Keyring, KnownList, ListHead, Packs, Request},
     membership::{
-        Body, Draft, Keys, Log, LogError, LoggedInvitation, Membership, Names, Operation, Role, Row, Seat, Secret,
-        Table, Terms, Ticket, Value, read_operations,
+        Body, Draft, Keys, Log, LogError, LoggedInvitation, Membership, Names, Operation, Role, Seat, Secret,
+        Statement, Table, Terms, Ticket, Value, read_operations,
     },
     mutation::Mutated,
     roster::{Change, Envelope, Roster},
@@ -90,8 +90,8 @@ fn sign_any(tape: &mut Tape<'_>, made: &[Arc<Operation>], log: &Log) -> Arc<Oper
     let body = match tape.below(5) {
         0 => {
             let mut table = Table::default();
-            (0..tape.below(6)).for_each(|_| table.insert(any_row(tape, number, made)));
-            Body::Sheet(table, Vec::new())
+            (0..tape.below(6)).for_each(|_| table.insert(any_statement(tape, number, made)));
+            Body::Policy(table, Vec::new())
         }
         1 => {
             return signer
@@ -109,33 +109,33 @@ fn sign_any(tape: &mut Tape<'_>, made: &[Arc<Operation>], log: &Log) -> Arc<Oper
     Draft::new(signer.identity(), body).sign(&signer.pair.signing, store)
 }
 
-fn any_row(tape: &mut Tape<'_>, signer: usize, made: &[Arc<Operation>]) -> Row {
+fn any_statement(tape: &mut Tape<'_>, signer: usize, made: &[Arc<Operation>]) -> Statement {
     let operation = &made[tape.below(made.len())];
     let subject = [operation.id, operation.draft.member][tape.below(2)];
     let seat = any_seat(tape);
     let other = MEMBERS[tape.below(4)].credential();
     match tape.below(14) {
-        0 => Row::open(&LoggedInvitation::new(
+        0 => Statement::open(&LoggedInvitation::new(
             MEMBERS[signer].identity(),
             [0; 16],
             TERMS,
             TICKETS[signer].keys().public,
         )),
-        1 => Row::new(Seat::new(seat.invitation, other.key.id()), Value::Door),
-        kind @ 2..4 => Row::new(
+        1 => Statement::new(Seat::new(seat.invitation, other.key.id()), Value::Door),
+        kind @ 2..4 => Statement::new(
             Seat::of_invitation(seat.invitation),
             [Value::Closed, Value::Banned][kind % 2],
         ),
-        kind @ 4..6 => Row::new(Seat::uninvited(other.id()), [Value::Key, Value::MutedKey][kind % 2]),
-        kind @ 6..8 => Row::new(seat, [Value::Removed, Value::NeverAdmin][kind % 2]),
-        12 => Row {
+        kind @ 4..6 => Statement::new(Seat::uninvited(other.id()), [Value::Key, Value::MutedKey][kind % 2]),
+        kind @ 6..8 => Statement::new(seat, [Value::Removed, Value::NeverAdmin][kind % 2]),
+        12 => Statement {
             time: tape.below(3) as u64,
-            ..Row::new(Seat::uninvited(subject), Value::Term)
+            ..Statement::new(Seat::uninvited(subject), Value::Term)
         },
-        13 => Row::new(Seat::uninvited(operation.credential().id()), Value::Key),
-        kind => Row {
+        13 => Statement::new(Seat::uninvited(operation.credential().id()), Value::Key),
+        kind => Statement {
             time: [0, 1, 2, u64::MAX][tape.below(4)],
-            ..Row::new(
+            ..Statement::new(
                 seat,
                 [Value::Admin, Value::NoAdmin, Value::Writer, Value::Reader][kind % 4],
             )

@@ -50,7 +50,11 @@ impl Packs {
             listed.is_valid
                 && (listed.log == log.rights_digest()
                     || self.mutated.is(Mutation::NoRotation)
-                        && log.table().rows().iter().any(|row| log.table().removes(row.seat)))
+                        && log
+                            .table()
+                            .statements()
+                            .iter()
+                            .any(|statement| log.table().removes(statement.seat)))
                 && (now < listed.expires || self.mutated.is(Mutation::ExpiryKeepsKey))
                 && needed.clone().all(|id| listed.keys.contains(id))
         };

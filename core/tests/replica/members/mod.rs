@@ -9,8 +9,8 @@ use gossipstore_core::{
     id::{MemberId, Peer, StoreId},
     mailbox::{ListHead, LogOffer},
     membership::{
-        Body, Draft, Keys, Log, LogError, Membership, Names, OFFER_BYTES_MAX, Operation, OperationId, Purpose, Role,
-        Row, SHEET_BYTES_MAX, Seat, Secret, Table, Terms, Ticket, Value, WAITING_MAX, read_offer, read_operations,
+        Body, Draft, Keys, Log, LogError, Membership, Names, OFFER_BYTES_MAX, Operation, OperationId, POLICY_BYTES_MAX,
+        Purpose, Role, Seat, Secret, Statement, Table, Terms, Ticket, Value, WAITING_MAX, read_offer, read_operations,
     },
     roster::{Access, Change, MemberError, RelayLog, Roster},
     time::Timestamp,
@@ -72,19 +72,19 @@ fn appoint(owner: &mut Roster, number: u32) -> Result<(), MemberError> {
     owner.apply(&Change::SetRole(id(number), Role::Admin), &[], NOW)
 }
 
-/// Returns a sheet of about so many bytes, which removes members that never were.
+/// Returns a policy of about so many bytes, which removes members that never were.
 fn padding(signer: &Keys, number: u8, bytes: usize) -> Arc<Operation> {
     let seat = |member: u128| Seat::new(OperationId([number; 16]), OperationId(member.to_be_bytes()));
-    sheet(
+    policy(
         signer,
-        (1..bytes as u128 / 17).map(|member| Row::new(seat(member), Value::Removed)),
+        (1..bytes as u128 / 17).map(|member| Statement::new(seat(member), Value::Removed)),
     )
 }
 
-fn sheet(signer: &Keys, rows: impl IntoIterator<Item = Row>) -> Arc<Operation> {
+fn policy(signer: &Keys, statements: impl IntoIterator<Item = Statement>) -> Arc<Operation> {
     let mut table = Table::default();
-    rows.into_iter().for_each(|row| table.insert(row));
-    Draft::new(signer.identity(), Body::Sheet(table, Vec::new())).sign(&signer.pair.signing, OperationId(STORE.0))
+    statements.into_iter().for_each(|statement| table.insert(statement));
+    Draft::new(signer.identity(), Body::Policy(table, Vec::new())).sign(&signer.pair.signing, OperationId(STORE.0))
 }
 
 /// Gives a device the answer of a relay to its next offer. Returns the length of that offer.
@@ -127,7 +127,7 @@ fn one_request_takes_no_more_seats_than_uses_and_a_ban_leaves_17_bytes() {
     );
     owner.apply(&Change::Ban(ticket.id()), &[], NOW).unwrap();
     owner.merge(&joins, NOW).unwrap();
-    // The owner's join, an empty sheet, and one row.
+    // The owner's join, an empty policy, and one statement.
     assert_eq!(owner.log().bytes(), 210 + 115 + 17);
 }
 
@@ -152,14 +152,14 @@ fn an_admin_fills_only_its_own_room_and_its_removal_frees_that() {
     appoint(&mut owner, 1).unwrap();
     owner
         .merge(
-            &Vec::from_iter((1..5).map(|number| padding(&keys(1), number, SHEET_BYTES_MAX))),
+            &Vec::from_iter((1..5).map(|number| padding(&keys(1), number, POLICY_BYTES_MAX))),
             NOW,
         )
         .unwrap();
-    assert_eq!(owner.log().bytes() / SHEET_BYTES_MAX, 2);
+    assert_eq!(owner.log().bytes() / POLICY_BYTES_MAX, 2);
     appoint(&mut owner, 2).unwrap();
-    let sheets = [1, 2].map(|number| padding(&keys(2), number, SHEET_BYTES_MAX));
-    owner.merge(&sheets, NOW).unwrap();
+    let policies = [1, 2].map(|number| padding(&keys(2), number, POLICY_BYTES_MAX));
+    owner.merge(&policies, NOW).unwrap();
 
     // The log reaches a relay in parts.
     let mut known = RelayLog::default();
@@ -175,9 +175,9 @@ fn an_admin_fills_only_its_own_room_and_its_removal_frees_that() {
 }
 
 #[test]
-fn the_rows_of_a_sheet_are_decoded_only_after_its_signer_and_its_signature_were_checked() {
+fn the_statements_of_a_policy_are_decoded_only_after_its_signer_and_its_signature_were_checked() {
     let owner = owner();
-    // No row has the value 15. So the error shows whether the rows were decoded.
+    // No statement has the value 15. So the error shows whether the statements were decoded.
     let merge = |signer: &Keys, is_signed: bool| {
         let key = &signer.pair.signing;
         let mut bytes = [&[2][..], &owner.keys().identity().0, &key.public().0, &[1, 15, 0]].concat();
@@ -206,7 +206,7 @@ fn a_link_that_has_expired_by_the_own_clock_is_refused() {
 }
 
 #[test]
-fn a_full_sheet_still_takes_removals_and_a_rekey_makes_room() {
+fn a_full_policy_still_takes_removals_and_a_rekey_makes_room() {
     let mut owner = owner();
     let ticket = invite(&mut owner, Role::Writer, 2);
     owner.merge(&[join(&ticket, 1), join(&ticket, 2)], NOW).unwrap();
@@ -317,11 +317,11 @@ fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
 fn removed_admins_leave_no_hidden_seat_behind() {
     let mut owner = owner();
     let hidden = join(&Ticket::new(Role::Writer, false, owner.log().owner(), [1; 16]), 1);
-    // The first row looks like a demotion, as long as the second counts.
+    // The first statement looks like a demotion, as long as the second counts.
     for (number, value) in [(1, Value::Reader), (2, Value::Writer)] {
         appoint(&mut owner, number).unwrap();
         owner
-            .merge(&[sheet(&keys(number), [Row::new(hidden.seat(), value)])], NOW)
+            .merge(&[policy(&keys(number), [Statement::new(hidden.seat(), value)])], NOW)
             .unwrap();
     }
     for number in [1, 2] {
@@ -375,7 +375,10 @@ fn a_removed_owner_does_not_return_by_a_hidden_seat() {
         .keys()
         .join(Some(&Ticket::new(Role::Writer, false, store, [1; 16])), store);
     former
-        .merge(&[sheet(former.keys(), [Row::new(hidden.seat(), Value::Admin)])], NOW)
+        .merge(
+            &[policy(former.keys(), [Statement::new(hidden.seat(), Value::Admin)])],
+            NOW,
+        )
         .unwrap();
     former.apply(&Change::HandOver(id(1)), &[], NOW).unwrap();
     heir.merge(former.log().operations(), NOW).unwrap();
@@ -407,7 +410,7 @@ fn a_late_removal_is_reported_in_each_term_and_counts_in_no_later_one() {
         late = admin.log().operations().to_vec();
         owner.merge(&late, NOW).unwrap();
         let log = owner.log();
-        assert_eq!(log.undone_sheets(log.find_member(&id(number).0).unwrap()).count(), 1);
+        assert_eq!(log.undone_policies(log.find_member(&id(number).0).unwrap()).count(), 1);
         owner.apply(&Change::KeepReturned, &[], NOW).unwrap();
     }
 }
@@ -465,9 +468,13 @@ fn an_accomplice_cannot_block_the_removal_of_an_admin() {
     for (admin, value) in [(1, Value::Removed), (2, Value::Writer)] {
         appoint(&mut owner, admin).unwrap();
         for number in [1, 2] {
-            let padding = padding(&keys(admin), number, SHEET_BYTES_MAX);
-            let rows = padding.table().rows().iter().map(|row| Row::new(row.seat, value));
-            owner.merge(&[sheet(&keys(admin), rows)], NOW).unwrap();
+            let padding = padding(&keys(admin), number, POLICY_BYTES_MAX);
+            let statements = padding
+                .table()
+                .statements()
+                .iter()
+                .map(|statement| Statement::new(statement.seat, value));
+            owner.merge(&[policy(&keys(admin), statements)], NOW).unwrap();
         }
     }
     owner.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();

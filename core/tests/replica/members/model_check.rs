@@ -97,7 +97,7 @@ fn check(mut devices: [Roster; 3], steps: &[Step<'_>]) {
         Some(cat) if is_removed => {
             let has_missed_meeting = steps[1..].iter().any(|(_, meets)| !meets);
             assert!(
-                has_missed_meeting && log.undone_sheets(cat).next().is_some(),
+                has_missed_meeting && log.undone_policies(cat).next().is_some(),
                 "{steps:?}"
             );
         }

@@ -1,11 +1,12 @@
 //! The acts of a thief before the lock-out. "What a thief can do" in `docs/security-reference.md`
-//! has a row for each.
+//! has a statement for each.
 
 use gossipstore_core::{
     id::MemberId,
     mailbox::{Action, Keyring, Listing, PackId, Packs, Part},
     membership::{
-        ADMINS_MAX, Body, Draft, Keys, Log, OperationId, Row, SHEET_BYTES_MAX, Seat, Table, Value, read_operations,
+        ADMINS_MAX, Body, Draft, Keys, Log, OperationId, POLICY_BYTES_MAX, Seat, Statement, Table, Value,
+        read_operations,
     },
     mutation::Mutated,
     replica::Config,
@@ -113,7 +114,7 @@ impl World {
         self.call(node, async move { members.leave(LeaveOptions { discard: true }).await })
     }
 
-    /// Appoints more admins than count, and offers more of the longest sheets than each has room
+    /// Appoints more admins than count, and offers more of the longest policies than each has room
     /// for.
     fn fill_log(&mut self, thief: &mut Thief) -> Flow {
         let signer = self.signer_of(thief.node);
@@ -122,16 +123,17 @@ impl World {
         let made_up = |_| Keys::of_member(&Secret::new(self.random.bytes()), invitation.store);
         let admins = Vec::from_iter((0..ADMINS_MAX + 4).map(made_up));
         let joins = Vec::from_iter(admins.iter().map(|keys| keys.join(Some(&invitation.ticket), store)));
-        let appointments = joins.iter().map(|join| Row::new(join.seat(), Value::Admin));
-        let mut operations = self.sheet(&signer.keys, thief, appointments);
+        let appointments = joins.iter().map(|join| Statement::new(join.seat(), Value::Admin));
+        let mut operations = self.policy(&signer.keys, thief, appointments);
         joins.iter().for_each(|join| operations.extend(join.bytes()));
         self.offer(thief.node, &operations);
         for keys in admins.iter().chain([&signer.keys]) {
             for _ in 0..3 {
                 let made_up = OperationId(self.random.bytes()[..16].try_into().unwrap());
                 let seat = |member: u128| Seat::new(made_up, OperationId(member.to_be_bytes()));
-                let rows = (1..SHEET_BYTES_MAX as u128 / 17).map(|member| Row::new(seat(member), Value::Removed));
-                self.offer(thief.node, &self.sheet(keys, thief, rows));
+                let statements =
+                    (1..POLICY_BYTES_MAX as u128 / 17).map(|member| Statement::new(seat(member), Value::Removed));
+                self.offer(thief.node, &self.policy(keys, thief, statements));
             }
         }
         Ok(())
@@ -143,8 +145,8 @@ impl World {
         for _ in 0..2 {
             let mut edit = log.edit(keys.identity(), self.network.now / SECOND);
             (0..16).for_each(|_| edit.add_note(&self.random.bytes().repeat(370)));
-            let sheet = edit.finish(&[]).ok_or("full")?.sign(&keys.pair.signing, log.store());
-            self.offer(thief.node, sheet.bytes());
+            let policy = edit.finish(&[]).ok_or("full")?.sign(&keys.pair.signing, log.store());
+            self.offer(thief.node, policy.bytes());
         }
         Ok(())
     }
@@ -173,8 +175,8 @@ impl World {
         let nobody = Log::new(log.store());
         // A key pack has the log, so a long log makes it long.
         let seat = |member: u128| Seat::uninvited(OperationId(member.to_be_bytes()));
-        let rows = (1..SHEET_BYTES_MAX as u128 / 18).map(|member| Row::new(seat(member), Value::Key));
-        let padding = read_operations(&self.sheet(keys, thief, rows)).unwrap();
+        let statements = (1..POLICY_BYTES_MAX as u128 / 18).map(|member| Statement::new(seat(member), Value::Key));
+        let padding = read_operations(&self.policy(keys, thief, statements)).unwrap();
         let long = log.merge(&padding).unwrap().unwrap_or_else(|| (*log).clone());
         for at in 0..15 {
             let log = if at == 0 { &nobody } else { &long };
@@ -222,10 +224,10 @@ impl World {
         self.call(thief.list, self.handle(thief.list).transact(vec![write]))
     }
 
-    fn sheet(&self, keys: &Keys, thief: &Thief, rows: impl Iterator<Item = Row>) -> Vec<u8> {
+    fn policy(&self, keys: &Keys, thief: &Thief, statements: impl Iterator<Item = Statement>) -> Vec<u8> {
         let mut table = Table::default();
-        rows.for_each(|row| table.insert(row));
-        let draft = Draft::new(keys.identity(), Body::Sheet(table, Vec::new()));
+        statements.for_each(|statement| table.insert(statement));
+        let draft = Draft::new(keys.identity(), Body::Policy(table, Vec::new()));
         draft
             .sign(&keys.pair.signing, self.log_of(thief.node).store())
             .bytes()

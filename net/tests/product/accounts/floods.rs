@@ -5,9 +5,9 @@ use gossipstore_net::NewMember;
 use super::{World, assert_kept, client::Flow, run};
 use crate::{network::SECOND, seeds};
 
-/// For each forged sheet, the number of its notes and their length. The long ones make a lock-out
+/// For each forged policy, the number of its notes and their length. The long ones make a lock-out
 /// trim the log, and the short ones are more than a device keeps of the trimmed ones.
-const FORGED_SHEETS: [(u32, usize); 7] = [
+const FORGED_POLICIES: [(u32, usize); 7] = [
     (16, 12_000),
     (4_000, 8),
     (4_000, 8),
@@ -76,11 +76,11 @@ impl World {
         self.wait(5 * SECOND);
         let log = self.log_of(list);
         let keys = self.network.app(list).node.read_roster(|roster| roster.keys().clone());
-        for (count, length) in FORGED_SHEETS {
+        for (count, length) in FORGED_POLICIES {
             let mut edit = log.edit(keys.identity(), self.network.now / SECOND);
             (0..count).for_each(|_| edit.add_note(&self.random.next_u64().to_le_bytes().repeat(length / 8)));
-            let sheet = edit.finish(&[]).unwrap().sign(&keys.pair.signing, log.store());
-            self.offer(list, sheet.bytes());
+            let policy = edit.finish(&[]).unwrap().sign(&keys.pair.signing, log.store());
+            self.offer(list, policy.bytes());
         }
         Ok(())
     }

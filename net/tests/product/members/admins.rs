@@ -209,7 +209,7 @@ impl World {
         let returned = log
             .members()
             .iter()
-            .filter(|member| log.undone_sheets(member).next().is_some());
+            .filter(|member| log.undone_policies(member).next().is_some());
         let returned = Vec::from_iter(returned.map(|member| member.identity));
         if !returned.is_empty() {
             self.ask(owner, Call::Remove(returned.clone()))?;
@@ -251,7 +251,7 @@ impl World {
                 "kept returns",
                 log.members()
                     .iter()
-                    .all(|member| log.undone_sheets(member).next().is_none()),
+                    .all(|member| log.undone_policies(member).next().is_none()),
             ),
         };
         self.handovers = self.handovers.max(log.handovers().len());

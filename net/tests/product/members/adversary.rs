@@ -10,8 +10,8 @@ use gossipstore_core::{
     id::{AuthorId, MemberId, Peer},
     mailbox::{Action, KeyId, Keyring, ListQuery, Listing, LogOffer, PackId, Packs, Part, Request, Upload},
     membership::{
-        Body, Credential, DecryptionKeys, Draft, Identity, Keys, Log, Operation, Role, Row, Seat, Secret, SigningKey,
-        Table, Ticket, Value, read_operations,
+        Body, Credential, DecryptionKeys, Draft, Identity, Keys, Log, Operation, Role, Seat, Secret, SigningKey,
+        Statement, Table, Ticket, Value, read_operations,
     },
     mutation::Mutated,
     replica::{Config, Input, Replica},
@@ -256,7 +256,7 @@ impl World {
             )
         });
         self.oracle.add(&operation);
-        // A thief of the owner's key can dismiss admins, and need not carry their rows.
+        // A thief of the owner's key can dismiss admins, and need not carry their statements.
         if self
             .devices
             .iter()
@@ -264,12 +264,12 @@ impl World {
         {
             let dismissals = operation
                 .table()
-                .rows()
+                .statements()
                 .iter()
-                .filter(|row| matches!(row.value, Value::NoAdmin | Value::NeverAdmin));
-            dismissals.for_each(|row| {
+                .filter(|statement| matches!(statement.value, Value::NoAdmin | Value::NeverAdmin));
+            dismissals.for_each(|statement| {
                 self.history
-                    .end(row.seat.member, operation.draft.member, &Meaning::default())
+                    .end(statement.seat.member, operation.draft.member, &Meaning::default())
             });
         }
     }
@@ -305,12 +305,15 @@ impl World {
         self.spread(by, None)
     }
 
-    /// Offers a sheet in the name of the owner.
+    /// Offers a policy in the name of the owner.
     fn impersonate_admin(&mut self, by: usize) -> Checked {
         let mut table = Table::default();
-        table.insert(Row::new(Seat::uninvited(self.adversary.identities()[by]), Value::Admin));
-        let sheet = Draft::new(self.store(), Body::Sheet(table, Vec::new()));
-        let mut bytes = sheet.sign(&SigningKey::new(&[9; 32]), self.store()).bytes().to_vec();
+        table.insert(Statement::new(
+            Seat::uninvited(self.adversary.identities()[by]),
+            Value::Admin,
+        ));
+        let policy = Draft::new(self.store(), Body::Policy(table, Vec::new()));
+        let mut bytes = policy.sign(&SigningKey::new(&[9; 32]), self.store()).bytes().to_vec();
         bytes[17..49].copy_from_slice(&self.devices[0].node().credential().key.0);
         self.spread(by, read_operations(&bytes).unwrap().pop())
     }

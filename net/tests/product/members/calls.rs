@@ -198,18 +198,20 @@ impl Caller<'_> {
     }
 }
 
-/// Returns the intents that a sheet states.
-pub(super) fn stated_in(sheet: &Operation) -> Intents {
-    let intents = sheet.table().rows().iter().filter_map(|row| {
-        Some(match row.value {
-            Value::Open => Intent::Invite(row.seat.invitation),
-            Value::Closed => Intent::Revoke(row.seat.invitation),
-            Value::Banned => Intent::Ban(row.seat.invitation),
-            Value::Writer => Intent::Role(row.seat, row.time, Role::Writer),
-            Value::Reader => Intent::Role(row.seat, row.time, Role::Reader),
-            Value::Removed => Intent::Remove(row.seat),
-            Value::Admin | Value::NoAdmin => Intent::Appoint(row.seat, row.time, row.value == Value::Admin),
-            Value::NeverAdmin => Intent::NeverAppoint(row.seat),
+/// Returns the intents that a policy states.
+pub(super) fn stated_in(policy: &Operation) -> Intents {
+    let intents = policy.table().statements().iter().filter_map(|statement| {
+        Some(match statement.value {
+            Value::Open => Intent::Invite(statement.seat.invitation),
+            Value::Closed => Intent::Revoke(statement.seat.invitation),
+            Value::Banned => Intent::Ban(statement.seat.invitation),
+            Value::Writer => Intent::Role(statement.seat, statement.time, Role::Writer),
+            Value::Reader => Intent::Role(statement.seat, statement.time, Role::Reader),
+            Value::Removed => Intent::Remove(statement.seat),
+            Value::Admin | Value::NoAdmin => {
+                Intent::Appoint(statement.seat, statement.time, statement.value == Value::Admin)
+            }
+            Value::NeverAdmin => Intent::NeverAppoint(statement.seat),
             _ => return None,
         })
     });

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use gossipstore_core::mailbox::{Action, ListQuery, LogOffer};
 use gossipstore_core::membership::{
-    Body, Column, Draft, Identity, Keys, LoggedInvitation, Operation, OperationId, Role, Row, Seat, Table, Terms,
+    Body, Column, Draft, Identity, Keys, LoggedInvitation, Operation, OperationId, Role, Seat, Statement, Table, Terms,
     Ticket, Value,
 };
 
 use super::{Checked, World, calls::Call, check};
 
-/// So many made-up rows make a purge trim them.
-const PADDING_ROWS: u128 = 300;
+/// So many made-up statements make a purge trim them.
+const PADDING_STATEMENTS: u128 = 300;
 
 const VALUES: [Value; 9] = [
     Value::Closed,
@@ -26,7 +26,7 @@ const VALUES: [Value; 9] = [
 ];
 
 impl World {
-    /// Signs a leave, or a sheet with any rows at any past time.
+    /// Signs a leave, or a policy with any statements at any past time.
     pub(super) fn forge(&mut self, keys: &Keys) -> Arc<Operation> {
         let me = keys.identity();
         let seats = Vec::from_iter(
@@ -43,15 +43,15 @@ impl World {
         {
             return Draft::new(me, Body::Leave(own.invitation)).sign(&keys.pair.signing, self.store());
         }
-        let mut table = self.empty_sheet(me);
+        let mut table = self.empty_policy(me);
         for _ in 0..=self.random.below(2) {
             let seat = self.any(&seats).unwrap();
             table.insert(match self.random.pick(&VALUES) {
-                value @ (Value::Closed | Value::Banned) => Row::new(Seat::of_invitation(seat.invitation), value),
-                value @ (Value::Removed | Value::NeverAdmin) => Row::new(seat, value),
-                value => Row {
+                value @ (Value::Closed | Value::Banned) => Statement::new(Seat::of_invitation(seat.invitation), value),
+                value @ (Value::Removed | Value::NeverAdmin) => Statement::new(seat, value),
+                value => Statement {
                     time: self.seconds() - self.random.below(30) as u64,
-                    ..Row::new(seat, value)
+                    ..Statement::new(seat, value)
                 },
             });
         }
@@ -61,10 +61,10 @@ impl World {
         if self.random.chance(25) {
             pad(&mut table);
         }
-        Draft::new(me, Body::Sheet(table, vec![self.pack_id().0])).sign(&keys.pair.signing, self.store())
+        Draft::new(me, Body::Policy(table, vec![self.pack_id().0])).sign(&keys.pair.signing, self.store())
     }
 
-    /// Lets the owner dismiss an admin and appoint it again. Then its last sheet arrives.
+    /// Lets the owner dismiss an admin and appoint it again. Then its last policy arrives.
     pub(super) fn appoint_again(&mut self) -> Checked {
         let owner = self.owner();
         let log = self.devices[owner].log();
@@ -86,7 +86,7 @@ impl World {
         }
         self.ask(owner, Call::SetRole(keys.identity(), Role::Writer))?;
         self.ask(owner, Call::SetRole(keys.identity(), Role::Admin))?;
-        self.check_no_effect(owner, late, "an appointment revives a void sheet")
+        self.check_no_effect(owner, late, "an appointment revives a void policy")
     }
 
     /// Lets the owner hand over with an appointment for a join that it holds back. The heir removes
@@ -105,8 +105,8 @@ impl World {
             Some(&Ticket::new(Role::Writer, false, log.owner(), [0; 16])),
             self.store(),
         );
-        let mut table = self.empty_sheet(log.owner());
-        table.insert(Row::new(
+        let mut table = self.empty_policy(log.owner());
+        table.insert(Statement::new(
             hidden.seat(),
             self.random.pick(&[Value::Reader, Value::Writer, Value::Admin]),
         ));
@@ -116,7 +116,8 @@ impl World {
         self.check_no_effect(heir, hidden, "a former owner returns by a hidden seat")
     }
 
-    /// Lets an admin hide the removal of all others among made-up rows. Then the owner purges it.
+    /// Lets an admin hide the removal of all others among made-up statements. Then the owner purges
+    /// it.
     pub(super) fn purge_a_flood(&mut self) -> Checked {
         let log = self.relays[0].log();
         let admin = self
@@ -126,11 +127,11 @@ impl World {
         let Some(keys) = admin.map(|admin| admin.keys()) else {
             return Ok(());
         };
-        let mut table = self.empty_sheet(keys.identity());
+        let mut table = self.empty_policy(keys.identity());
         let below = log.members().iter().filter(|member| member.granted < Role::Admin);
         below
             .flat_map(|member| member.seats())
-            .for_each(|seat| table.insert(Row::new(seat, Value::Removed)));
+            .for_each(|seat| table.insert(Statement::new(seat, Value::Removed)));
         pad(&mut table);
         self.may_lose_writes = true;
         (0..self.devices.len()).try_for_each(|at| self.cut(at))?;
@@ -138,13 +139,14 @@ impl World {
         self.ask(self.owner(), Call::Purge(vec![keys.identity()]))
     }
 
-    /// Gives the first relay a sheet.
+    /// Gives the first relay a policy.
     fn plant(&mut self, keys: &Keys, table: Table) {
-        let sheet = Draft::new(keys.identity(), Body::Sheet(table, Vec::new())).sign(&keys.pair.signing, self.store());
-        self.oracle.add(&sheet);
+        let policy =
+            Draft::new(keys.identity(), Body::Policy(table, Vec::new())).sign(&keys.pair.signing, self.store());
+        self.oracle.add(&policy);
         let offer = LogOffer {
             ids: Vec::new(),
-            operations: sheet.bytes(),
+            operations: policy.bytes(),
         };
         self.request(0, keys, Action::List(ListQuery::default(), Some(offer)));
     }
@@ -155,13 +157,13 @@ impl World {
         check(merged.is_none_or(|merged| merged.members() == log.members()), violation)
     }
 
-    /// Returns the rows that make a sheet count for an admin that was appointed again.
-    fn empty_sheet(&self, admin: Identity) -> Table {
+    /// Returns the statements that make a policy count for an admin that was appointed again.
+    fn empty_policy(&self, admin: Identity) -> Table {
         let mut table = Table::default();
         let all = self.oracle.all();
         let terms = all
             .iter()
-            .filter_map(|sheet| sheet.table().get(Seat::uninvited(admin), Column::Term));
+            .filter_map(|policy| policy.table().get(Seat::uninvited(admin), Column::Term));
         terms.for_each(|term| table.insert(term.clone()));
         table
     }
@@ -174,13 +176,13 @@ impl World {
         };
         let nonce = self.pack_id().0;
         let ticket = keys.ticket(nonce, terms);
-        table.insert(Row::open(&LoggedInvitation::new(
+        table.insert(Statement::open(&LoggedInvitation::new(
             keys.identity(),
             nonce,
             terms,
             ticket.keys().public,
         )));
-        table.insert(Row::new(
+        table.insert(Statement::new(
             Seat::new(ticket.id(), keys.credential().key.id()),
             Value::Door,
         ));
@@ -195,5 +197,5 @@ pub(super) fn is_made_up(seat: &Seat) -> bool {
 
 fn pad(table: &mut Table) {
     let made_up = |number: u128| Seat::new(OperationId([0xff; 16]), OperationId(number.to_be_bytes()));
-    (1..PADDING_ROWS).for_each(|number| table.insert(Row::new(made_up(number), Value::Removed)));
+    (1..PADDING_STATEMENTS).for_each(|number| table.insert(Statement::new(made_up(number), Value::Removed)));
 }

@@ -1,6 +1,6 @@
 //! Judges each change of each honest log by what people have asked for.
 //!
-//! * A sheet states the intents of its person's calls, no more and no fewer.
+//! * A policy states the intents of its person's calls, no more and no fewer.
 //! * The roles are those that the intents of the admins give. A merge loses none of them.
 //! * A door stamps only by a usable invitation, and nobody loses a seat to another stamp.
 //! * A newcomer without a seat waits where the admins see it.
@@ -29,7 +29,7 @@ pub(super) struct RemovalHistory {
     endings: Vec<Ending>,
     /// The removed seats that had to wait, and that a person has then let in again.
     accepted: Vec<Seat>,
-    /// Whether somebody has chosen not to hear of a former admin, or has trimmed its rows.
+    /// Whether somebody has chosen not to hear of a former admin, or has trimmed its statements.
     pub(super) has_muted: bool,
     has_trimmed: bool,
 }
@@ -64,9 +64,9 @@ impl World {
         }
         let [old, new] = [before, after].map(|log| self.oracle.positions(log));
         for operation in &made {
-            if operation.is_sheet() {
-                check(Some(operation.draft.member) == me, "a sheet comes from nowhere")?;
-                self.check_sheet(operation, before, after, call)?;
+            if operation.is_policy() {
+                check(Some(operation.draft.member) == me, "a policy comes from nowhere")?;
+                self.check_policy(operation, before, after, call)?;
             } else if operation
                 .door()
                 .is_some_and(|door| door != operation.signer || after.contains(&operation.id))
@@ -118,12 +118,12 @@ impl World {
         Ok(())
     }
 
-    fn check_sheet(&mut self, sheet: &Arc<Operation>, before: &Log, after: &Log, call: Option<&Call>) -> Checked {
-        let me = sheet.draft.member;
+    fn check_policy(&mut self, policy: &Arc<Operation>, before: &Log, after: &Log, call: Option<&Call>) -> Checked {
+        let me = policy.draft.member;
         let known = self.oracle.positions(before);
         let meaning = self.meaning(&known);
         let earlier = meaning.intents_of(me);
-        let stated = stated_in(sheet);
+        let stated = stated_in(policy);
         let mut caller = Caller {
             me,
             log: before,
@@ -149,7 +149,7 @@ impl World {
         let asked = standing(&caller.intents);
         check(
             stated == asked,
-            &format!("a sheet adds {:?} and lacks {:?}", &stated - &asked, &asked - &stated),
+            &format!("a policy adds {:?} and lacks {:?}", &stated - &asked, &asked - &stated),
         )
     }
 
@@ -160,15 +160,15 @@ impl World {
         let all = self.oracle.all();
         let [old, new] = [before, after].map(|log| self.oracle.positions(log));
         let joins = (0..all.len()).filter(|at| all[*at].join().is_some()).collect();
-        let is_purged = |at: &usize| all[*at].is_sheet() && purged.contains(&all[*at].draft.member);
+        let is_purged = |at: &usize| all[*at].is_policy() && purged.contains(&all[*at].draft.member);
         let handed = |at: &usize| {
             before
                 .handovers()
                 .iter()
-                .any(|last| matches!(last.draft.body, Body::Handover(last) if last.sheet == all[*at].id))
+                .any(|last| matches!(last.draft.body, Body::Handover(last) if last.policy == all[*at].id))
         };
         let others = self.meaning(&old.iter().copied().filter(|at| !is_purged(at) || handed(at)).collect());
-        // The joins of admins that a log lacks would bring their sheets to life.
+        // The joins of admins that a log lacks would bring their policies to life.
         let [was, is] = [&old, &new].map(|set| self.meaning(&(set | &joins)));
         check(
             is.roles
@@ -225,7 +225,7 @@ impl RemovalHistory {
             _ => (Vec::new(), vec![]),
         };
         if me == meaning.owner.member && !meaning.handed.is_empty() && !ended.is_empty() {
-            // This ends the sheet of its handover.
+            // This ends the policy of its handover.
             self.end(me, me, meaning);
         }
         if let Call::SetRole(member, _) = call {
@@ -324,9 +324,9 @@ fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
             )?;
             let was_given = before
                 .table()
-                .rows()
+                .statements()
                 .iter()
-                .any(|row| row.seat == *seat && row.value.role().is_some())
+                .any(|statement| statement.seat == *seat && statement.value.role().is_some())
                 || before.owner() == seat.member;
             check(
                 !had.contains(seat) || was_given,
@@ -339,7 +339,8 @@ fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
         .iter()
         .flat_map(|member| &member.joins)
         .filter(|join| join.door().is_some())
-        // Only a forged row seats the holder of a public link, and it has nothing to wait for.
+        // Only a forged statement seats the holder of a public link, and it has nothing to wait
+        // for.
         .filter(|join| {
             meaning
                 .open
@@ -362,36 +363,36 @@ fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
     )
 }
 
-/// A relay cannot void rows by passing on a rekey or a handover without its sheet.
+/// A relay cannot void statements by passing on a rekey or a handover without its policy.
 pub(super) fn check_complete(before: &Log, log: &Log) -> Checked {
     if let Some(Body::Handover(last)) = log.handovers().last().map(|last| &last.draft.body) {
-        check(log.contains(&last.sheet), "a handover counts without its sheet")?;
+        check(log.contains(&last.policy), "a handover counts without its policy")?;
     }
     for admin in log.members().iter().filter(|member| member.granted == Role::Admin) {
-        let sheets = |log: &Log| {
+        let policies = |log: &Log| {
             let key = log
                 .member(&admin.identity)
                 .filter(|admin| admin.granted == Role::Admin)
                 .map(Member::credential);
             log.operations()
                 .iter()
-                .filter(|sheet| sheet.is_sheet() && Some(sheet.credential()) == key)
+                .filter(|policy| policy.is_policy() && Some(policy.credential()) == key)
                 .cloned()
                 .collect::<Vec<_>>()
         };
-        let had_rows = sheets(before).iter().any(|sheet| before.is_decision(sheet));
-        let names_sheet = admin
+        let had_statements = policies(before).iter().any(|policy| before.is_decision(policy));
+        let names_policy = admin
             .rekey
             .iter()
-            .any(|rekey| matches!(&rekey.draft.body, Body::Rekey(rekey) if rekey.has_sheet));
+            .any(|rekey| matches!(&rekey.draft.body, Body::Rekey(rekey) if rekey.has_policy));
         let is_carried = log
             .table()
-            .rows()
+            .statements()
             .iter()
-            .any(|row| row.value >= Value::Key && row.seat.member == admin.credential().id());
+            .any(|statement| statement.value >= Value::Key && statement.seat.member == admin.credential().id());
         check(
-            !(names_sheet && had_rows && sheets(log).is_empty()) || is_carried,
-            "a rekey counts without its sheet",
+            !(names_policy && had_statements && policies(log).is_empty()) || is_carried,
+            "a rekey counts without its policy",
         )?;
     }
     Ok(())

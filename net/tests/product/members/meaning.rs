@@ -54,11 +54,11 @@ impl Meaning {
                 // A schedule has one chain of handovers, and they are in the order of their making.
                 Body::Handover(handover) => {
                     meaning.owner = handover.to;
-                    handed_id = Some(handover.sheet);
+                    handed_id = Some(handover.policy);
                     handover_id = Some(operation.id);
-                    let sheet = all.iter().filter(|sheet| sheet.id == handover.sheet);
-                    meaning.handed = sheet
-                        .flat_map(|sheet| stated_in(sheet))
+                    let policy = all.iter().filter(|policy| policy.id == handover.policy);
+                    meaning.handed = policy
+                        .flat_map(|policy| stated_in(policy))
                         .filter(|intent| !matches!(intent, Intent::Invite(_)))
                         .collect();
                 }
@@ -70,24 +70,24 @@ impl Meaning {
                 .filter(|one| meaning.keys.get(&one.draft.member) == Some(&one.signer)),
         );
         let owner = meaning.owner.member;
-        let mut owners = Vec::from_iter(all.iter().filter(|sheet| Some(sheet.id) == handed_id));
+        let mut owners = Vec::from_iter(all.iter().filter(|policy| Some(policy.id) == handed_id));
         signed.retain(|one| one.draft.member != owner || !is_of_former_term(one, &owners));
         let own = Vec::from_iter(signed.iter().copied().filter(|one| one.draft.member == owner));
         if own
             .iter()
-            .any(|sheet| handover_id.and_then(|id| term_in(sheet, id)).is_some())
+            .any(|policy| handover_id.and_then(|id| term_in(policy, id)).is_some())
         {
             owners.clear();
             meaning.handed.clear();
         }
         owners.extend(own);
         signed.retain(|one| one.draft.member == owner || !is_of_former_term(one, &owners));
-        for sheet in &signed {
+        for policy in &signed {
             meaning
                 .by_admin
-                .entry(sheet.draft.member)
+                .entry(policy.draft.member)
                 .or_default()
-                .extend(stated_in(sheet));
+                .extend(stated_in(policy));
         }
         let mut intents = standing(&(&meaning.intents_of(meaning.owner.member) | &meaning.handed));
         for seat in joins.iter().map(|join| join.seat()) {
@@ -100,14 +100,14 @@ impl Meaning {
                 meaning.given.insert(seat, Role::Admin);
             }
         }
-        for sheet in signed
+        for policy in signed
             .iter()
-            .filter(|sheet| meaning.admins.contains(&sheet.draft.member))
+            .filter(|policy| meaning.admins.contains(&policy.draft.member))
         {
-            // The sheet of a handover stays stored after its signer has replaced it.
-            let own = stated_in(sheet);
-            let later = signed.iter().filter(|other| other.signer == sheet.signer);
-            if handed_id == Some(sheet.id)
+            // The policy of a handover stays stored after its signer has replaced it.
+            let own = stated_in(policy);
+            let later = signed.iter().filter(|other| other.signer == policy.signer);
+            if handed_id == Some(policy.id)
                 && later
                     .map(|other| stated_in(other))
                     .any(|other| other != own && standing(&(&other | &own)) == other)
@@ -115,17 +115,17 @@ impl Meaning {
                 continue;
             }
             intents.extend(
-                stated_in(sheet)
+                stated_in(policy)
                     .into_iter()
                     .filter(|intent| !matches!(intent, Intent::Appoint(..) | Intent::NeverAppoint(_))),
             );
             meaning.doors.extend(
-                sheet
+                policy
                     .table()
-                    .rows()
+                    .statements()
                     .iter()
-                    .filter(|row| row.value == Value::Door)
-                    .map(|row| row.seat),
+                    .filter(|statement| statement.value == Value::Door)
+                    .map(|statement| statement.seat),
             );
         }
         let invited = |intents: &Intents| {
@@ -204,11 +204,14 @@ impl Meaning {
     }
 }
 
-fn is_of_former_term(sheet: &Operation, owners: &[&&Operation]) -> bool {
-    let admin = sheet.draft.member;
-    sheet.is_sheet() && owners.iter().any(|other| term_in(other, admin) > term_in(sheet, admin))
+fn is_of_former_term(policy: &Operation, owners: &[&&Operation]) -> bool {
+    let admin = policy.draft.member;
+    policy.is_policy()
+        && owners
+            .iter()
+            .any(|other| term_in(other, admin) > term_in(policy, admin))
 }
 
-fn term_in(sheet: &Operation, subject: Identity) -> Option<u64> {
-    Some(sheet.table().get(Seat::uninvited(subject), Column::Term)?.time)
+fn term_in(policy: &Operation, subject: Identity) -> Option<u64> {
+    Some(policy.table().get(Seat::uninvited(subject), Column::Term)?.time)
 }

@@ -55,8 +55,8 @@ type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
 
 /// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
 const BUGS: [(Mutation, u64); 52] = [
-    (Mutation::OfLog(LogBug::NewestSheetWins), 0),
-    (Mutation::OfLog(LogBug::VoidSheetDropped), 0),
+    (Mutation::OfLog(LogBug::NewestPolicyWins), 0),
+    (Mutation::OfLog(LogBug::VoidPolicyDropped), 0),
     (Mutation::OfLog(LogBug::CounterAsTime), 0),
     (Mutation::OfLog(LogBug::RemovedStayStored), 35),
     (Mutation::OfLog(LogBug::StaleRemovalSparesAdmin), 0),
@@ -74,10 +74,10 @@ const BUGS: [(Mutation, u64); 52] = [
     (Mutation::OfLog(LogBug::OldKeyCounts), 5),
     (Mutation::OfLog(LogBug::OldKeyLeaves), 987),
     (Mutation::OfLog(LogBug::LastRekeyWins), 8),
-    (Mutation::OfLog(LogBug::RekeyWithoutSheet), 0),
-    (Mutation::OfLog(LogBug::HandoverWithoutSheet), 0),
+    (Mutation::OfLog(LogBug::RekeyWithoutPolicy), 0),
+    (Mutation::OfLog(LogBug::HandoverWithoutPolicy), 0),
     (Mutation::OfLog(LogBug::LaterHandoverWins), 0),
-    (Mutation::OfLog(LogBug::HandedSheetStays), 7),
+    (Mutation::OfLog(LogBug::HandedPolicyStays), 7),
     (Mutation::OfLog(LogBug::FormerTermCounts), 44),
     (Mutation::OfLog(LogBug::UnseenGrantCarried), 4),
     (Mutation::OfLog(LogBug::UnseenKeyUnreported), 1182),

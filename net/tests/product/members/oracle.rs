@@ -122,8 +122,8 @@ impl World {
             let call = self.devices[at].call.take_if(|_| is_call);
             self.trace(|| format!("      device {at}: {}", describe(&log)));
             if matches!(call, Some(Call::Rekey | Call::HandOver(_))) {
-                // A relay may pass on all but the sheet.
-                let part = Vec::from_iter(log.operations().iter().filter(|one| !one.is_sheet()).cloned());
+                // A relay may pass on all but the policy.
+                let part = Vec::from_iter(log.operations().iter().filter(|one| !one.is_policy()).cloned());
                 before
                     .merge(&part)
                     .unwrap()
@@ -315,7 +315,7 @@ impl World {
             let keys = self.devices[at].keys();
             let me = keys.identity();
             let mut offered = vec![self.forge(&keys)];
-            if let Some(heir) = log.member(&me).filter(|_| me == self.store() && offered[0].is_sheet()) {
+            if let Some(heir) = log.member(&me).filter(|_| me == self.store() && offered[0].is_policy()) {
                 offered.push(
                     keys.handover(heir.joins[0].seat(), offered[0].id, &Log::new(me))
                         .unwrap(),
@@ -422,7 +422,8 @@ fn describe(log: &Log) -> String {
         .iter()
         .map(|member| format!("{:?} {:?}, ", member.identity, member.role));
     let waiting = log.waiting().map(|join| format!("{:?} waits, ", join.draft.member));
-    let sheets = log.operations().iter().filter(|sheet| sheet.is_sheet());
-    let sheets = sheets.map(|sheet| format!("{:?}{} ", sheet.id, if log.is_decision(sheet) { "" } else { " void" }));
-    members.chain(waiting).chain(sheets).collect()
+    let policies = log.operations().iter().filter(|policy| policy.is_policy());
+    let policies =
+        policies.map(|policy| format!("{:?}{} ", policy.id, if log.is_decision(policy) { "" } else { " void" }));
+    members.chain(waiting).chain(policies).collect()
 }

@@ -12,7 +12,9 @@ use gossipstore_core::{
         AccessKey, Action, AnswerHash, CLOCK_TOLERANCE, Descriptor, FileId, ListHead, ListQuery, Listed, Listing,
         LogOffer, PART_BYTES_MAX, PackId, Part, Request, STATUS_OUTDATED, read_list,
     },
-    membership::{Body, Draft, Keys, LoggedInvitation, OperationId, Role, Row, Seat, Secret, Table, Terms, Value},
+    membership::{
+        Body, Draft, Keys, LoggedInvitation, OperationId, Role, Seat, Secret, Statement, Table, Terms, Value,
+    },
 };
 use gossipstore_net::mailbox::{HttpClient as _, NativeHttpClient};
 use gossipstore_relay_protocol::admission::with_token;
@@ -445,29 +447,31 @@ async fn a_log_counts_against_the_limit_of_the_relay_with_a_reserve_for_revocati
         uses: 1,
         expires: u64::MAX,
     };
-    let open = Row::open(&LoggedInvitation::new(
+    let open = Statement::open(&LoggedInvitation::new(
         keys.identity(),
         [0; 16],
         terms,
         keys.pair.public,
     ));
-    let closed = Row::new(open.seat, Value::Closed);
+    let closed = Statement::new(open.seat, Value::Closed);
     let mut refused = Vec::new();
     let others = (2..6).map(|access| (access, 220, &open));
-    for (access, kib, row) in others.chain([(1, 80, &open), (1, 150, &open), (1, 250, &closed), (1, 150, &closed)]) {
+    for (access, kib, statement) in
+        others.chain([(1, 80, &open), (1, 150, &open), (1, 250, &closed), (1, 150, &closed)])
+    {
         let mut table = Table::default();
         for member in 1..kib * 1024 / 17_u128 {
-            table.insert(Row::new(
+            table.insert(Statement::new(
                 Seat::uninvited(OperationId(member.to_be_bytes())),
                 Value::Removed,
             ));
         }
-        table.insert(row.clone());
-        let sheet =
-            Draft::new(keys.identity(), Body::Sheet(table, Vec::new())).sign(&keys.pair.signing, keys.identity());
+        table.insert(statement.clone());
+        let policy =
+            Draft::new(keys.identity(), Body::Policy(table, Vec::new())).sign(&keys.pair.signing, keys.identity());
         let offer = LogOffer {
             ids: Vec::new(),
-            operations: sheet.bytes(),
+            operations: policy.bytes(),
         };
         let answer = Mailbox::at(&relay, access)
             .await

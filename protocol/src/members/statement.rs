@@ -1,11 +1,12 @@
-//! The rows of a table.
+//! The statements of a table.
 //!
 //! ```text
-//! row   = value + flags (1), [invitation (16)], [subject (16)], [time], [length, data]
+//! statement   = value + flags (1), [invitation (16)], [subject (16)], [time], [length, data]
 //! flags   16, 32, 64 and 128: these four fields follow
 //! ```
 //!
-//! A missing id is that of the previous row, but a new invitation begins with a subject of zeros.
+//! A missing id is that of the previous statement, but a new invitation begins with a subject of
+//! zeros.
 
 use alloc::vec::Vec;
 
@@ -15,7 +16,7 @@ use crate::bytes::{DecodeError, Reader, Writer as _};
 /// The most bytes of a note.
 pub(super) const DATA_BYTES_MAX: usize = 12 * 1024;
 
-/// The kind of fact that a row states. A table has one row for each address and column.
+/// The kind of fact that a statement states. A table has one statement for each address and column.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Column {
     /// The state of an invitation.
@@ -36,7 +37,7 @@ pub enum Column {
     Term,
 }
 
-/// The value of a row. At equal times, the later variant of a column is the greater value.
+/// The value of a statement. At equal times, the later variant of a column is the greater value.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Value {
     /// The invitation gives seats. The data are its terms.
@@ -51,15 +52,15 @@ pub enum Value {
     Writer,
     /// The seat is a reader's.
     Reader,
-    /// The seat is removed, whatever the times of other rows.
+    /// The seat is removed, whatever the times of other statements.
     Removed,
     /// The seat is an admin's.
     Admin,
     /// The seat is no admin's.
     NoAdmin,
-    /// The same, whatever the times of other rows.
+    /// The same, whatever the times of other statements.
     NeverAdmin,
-    /// The subject is the id of a credential, whose void sheets are reported.
+    /// The subject is the id of a credential, whose void policies are reported.
     Key,
     /// They are not reported any more.
     MutedKey,
@@ -67,8 +68,8 @@ pub enum Value {
     Note,
     /// The time is that of the last list of packs.
     Revision,
-    /// The subject is a member whose last term ended at this time: only its sheets that repeat the
-    /// row count. Or it is a handover, whose sheet counts no more.
+    /// The subject is a member whose last term ended at this time: only its policies that repeat
+    /// the statement count. Or it is a handover, whose policy counts no more.
     Term,
 }
 
@@ -93,7 +94,7 @@ const VALUES: [(Value, Column); 15] = [
 
 /// One statement of an admin.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Row {
+pub struct Statement {
     /// Its address. In place of a member, the subject may be a key, a note or zeros.
     pub seat: Seat,
     /// Its value.
@@ -121,7 +122,7 @@ impl Value {
     }
 
     /// Returns whether it has any effect in the store of an account, or in any other store. An
-    /// account has notes, and no row that gives a right.
+    /// account has notes, and no statement that gives a right.
     pub(super) fn applies_to(self, is_account: bool) -> bool {
         match self.column() {
             Column::Key | Column::Revision => true,
@@ -133,7 +134,7 @@ impl Value {
         matches!(self.column(), Column::Admin | Column::Note | Column::Term)
     }
 
-    /// Returns whether a later row can take the value back.
+    /// Returns whether a later statement can take the value back.
     fn has_time(self) -> bool {
         match self {
             Self::Writer | Self::Reader | Self::Admin | Self::NoAdmin => true,
@@ -154,8 +155,8 @@ impl From<Role> for Value {
     }
 }
 
-impl Row {
-    /// Returns a row without time and data.
+impl Statement {
+    /// Returns a statement without time and data.
     pub fn new(seat: Seat, value: Value) -> Self {
         Self {
             seat,
@@ -165,7 +166,7 @@ impl Row {
         }
     }
 
-    /// Returns the row that opens an invitation.
+    /// Returns the statement that opens an invitation.
     pub fn open(invitation: &Invitation) -> Self {
         Self {
             data: invitation.encode(),
@@ -177,7 +178,7 @@ impl Row {
         (self.seat, self.value.column())
     }
 
-    /// Orders the rows with one key.
+    /// Orders the statements with one key.
     pub(super) fn rank(&self) -> (bool, u64, Value, &[u8]) {
         (!self.value.has_time(), self.time, self.value, &self.data)
     }
@@ -220,23 +221,24 @@ impl Row {
         let (value, _) = VALUES
             .get(usize::from(flags & 15))
             .ok_or(DecodeError::OutOfRange("value"))?;
-        let mut row = Self::new(previous, *value);
+        let mut statement = Self::new(previous, *value);
         if flags & 16 != 0 {
-            row.seat = Seat::of_invitation(OperationId(reader.array()?));
+            statement.seat = Seat::of_invitation(OperationId(reader.array()?));
         }
         if flags & 32 != 0 {
-            row.seat.member = OperationId(reader.array()?);
+            statement.seat.member = OperationId(reader.array()?);
         }
         if flags & 64 != 0 {
-            row.time = reader.varint()?;
+            statement.time = reader.varint()?;
         }
         if flags & 128 != 0 {
-            let length = reader.length("data of a row", DATA_BYTES_MAX)?;
-            row.data = reader.take(length)?.into();
+            let length = reader.length("data of a statement", DATA_BYTES_MAX)?;
+            statement.data = reader.take(length)?.into();
         }
-        row.is_valid(signer)
-            .then_some(row)
-            .ok_or(DecodeError::OutOfRange("row"))
+        statement
+            .is_valid(signer)
+            .then_some(statement)
+            .ok_or(DecodeError::OutOfRange("statement"))
     }
 
     fn is_valid(&self, signer: Identity) -> bool {
