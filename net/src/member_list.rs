@@ -137,12 +137,12 @@ impl MemberList {
             public: invitation.terms.is_public(),
         };
         let mut waiting: Vec<WaitingInfo> = Vec::new();
-        for seat in log.waiting().map(|join| join.seat()) {
-            let id = MemberId::of(&seat.member).to_string();
+        for enrollment in log.waiting().map(|join| join.enrollment()) {
+            let id = MemberId::of(&enrollment.member).to_string();
             if waiting.iter().all(|other| other.id != id) {
                 waiting.push(WaitingInfo {
                     id,
-                    invitation: seat.invitation.to_string(),
+                    invitation: enrollment.invitation.to_string(),
                 });
             }
         }
@@ -156,7 +156,7 @@ impl MemberList {
                 .map(invitation)
                 .collect(),
             has_owner_conflict: roster.has_owner_conflict(),
-            has_removals: log.removed_seats().next().is_some(),
+            has_removals: log.removed_enrollments().next().is_some(),
         }
     }
 }

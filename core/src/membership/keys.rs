@@ -7,9 +7,9 @@ use x25519_dalek::StaticSecret;
 use zeroize::Zeroizing;
 
 use super::{
-    Authority, Body, Credential, Delegation, DiscoverySecret, Draft, EncryptionKey, Handover, Identity, Join, Log,
-    Operation, OperationId, PackHash, PublicKeys, REKEY_PACKS_MAX, Rekey, RootKeys, Seat, Secret, SigningKey, Terms,
-    Ticket,
+    Authority, Body, Credential, Delegation, DiscoverySecret, Draft, EncryptionKey, Enrollment, Handover, Identity,
+    Join, Log, Operation, OperationId, PackHash, PublicKeys, REKEY_PACKS_MAX, Rekey, RootKeys, Secret, SigningKey,
+    Terms, Ticket,
     hpke::{self, Binding},
     secret::derive,
 };
@@ -182,7 +182,7 @@ impl Keys {
     }
 
     /// Signs the handover that follows those of a log. `None` without the member's seed.
-    pub fn handover(&self, to: Seat, policy: OperationId, log: &Log) -> Option<Arc<Operation>> {
+    pub fn handover(&self, to: Enrollment, policy: OperationId, log: &Log) -> Option<Arc<Operation>> {
         let handover = Handover {
             first: self.root.first,
             previous: log.handovers().last().map(|last| last.id).unwrap_or_default(),

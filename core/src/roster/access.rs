@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 
 use super::{Roster, RosterOutput};
 use crate::{
-    membership::{Column, DecryptionKeys, Identity, KeyPair, Log, Operation, Refusal, Role, Seat, Ticket, Value},
+    membership::{Column, DecryptionKeys, Enrollment, Identity, KeyPair, Log, Operation, Refusal, Role, Ticket, Value},
     replica::{Input, Rights},
     time::Timestamp,
 };
@@ -15,7 +15,7 @@ pub enum Access {
     /// No relay and no member has accepted it yet. If its invitation is for a writer, its writes
     /// stay local until then.
     Joining,
-    /// It has no seat, until an admin accepts it. Its writes stay local as for `Joining`.
+    /// It has no enrollment, until an admin accepts it. Its writes stay local as for `Joining`.
     Waiting,
     /// It is a member, or a visitor with a public link.
     Granted(Role),
@@ -71,12 +71,16 @@ impl Roster {
     /// still one, and joins again only for a higher role.
     pub fn use_ticket(&mut self, ticket: &Ticket, now: Timestamp) {
         let is_known = self.record.tickets.last() == Some(ticket) && !self.record.is_ticket_spent;
-        let seats = self.log.seats_of(&self.keys.identity());
-        let has_seat = |ticket: &Ticket| seats.iter().any(|seat| seat.invitation == ticket.id());
-        if is_known || has_seat(ticket) || ticket.is_public && self.role().is_some() {
+        let enrollments = self.log.enrollments_of(&self.keys.identity());
+        let has_enrollment = |ticket: &Ticket| {
+            enrollments
+                .iter()
+                .any(|enrollment| enrollment.invitation == ticket.id())
+        };
+        if is_known || has_enrollment(ticket) || ticket.is_public && self.role().is_some() {
             return;
         }
-        self.record.tickets.retain(has_seat);
+        self.record.tickets.retain(has_enrollment);
         self.record.tickets.push(ticket.clone());
         self.record.is_ticket_spent = false;
         self.update_claim();
@@ -94,7 +98,7 @@ impl Roster {
     /// Returns the member or public link that signs requests to mailboxes, and its keys.
     pub fn requester(&self) -> (Identity, &KeyPair) {
         match self.claim.as_ref().filter(|_| self.is_visitor()) {
-            Some(claim) => (claim.join.seat().invitation, &claim.keys),
+            Some(claim) => (claim.join.enrollment().invitation, &claim.keys),
             None => (self.keys.identity(), &self.keys.pair),
         }
     }
@@ -129,13 +133,13 @@ impl Roster {
 
     /// Derives the access and the application from the log.
     pub(super) fn update_access(&mut self, now: Timestamp) {
-        let join = self.unseated_join().cloned();
+        let join = self.unenrolled_join().cloned();
         let refusal = join
             .as_ref()
-            .and_then(|join| self.log.refusal(&join.seat().invitation, self.seconds(now)));
+            .and_then(|join| self.log.refusal(&join.enrollment().invitation, self.seconds(now)));
         let access = self.access_by(join.as_deref(), refusal);
         // It is offered in spite of a refusal, because this device's clock may be wrong.
-        let join = join.filter(|join| !self.is_visitor() && !self.log.table().removes(join.seat()));
+        let join = join.filter(|join| !self.is_visitor() && !self.log.table().removes(join.enrollment()));
         let rekey = self
             .record
             .rekey
@@ -176,9 +180,11 @@ impl Roster {
         let me = self.keys.identity();
         let had = before
             .member(&me)
-            .filter(|had| had.role.is_some() && self.log.seats_of(&me).is_empty());
+            .filter(|had| had.role.is_some() && self.log.enrollments_of(&me).is_empty());
         let is_lost = |join: &&Arc<Operation>| {
-            join.door().is_none() && join.seat() != Seat::uninvited(me) && !self.log.table().removes(join.seat())
+            join.door().is_none()
+                && join.enrollment() != Enrollment::uninvited(me)
+                && !self.log.table().removes(join.enrollment())
         };
         if let Some(join) = had.and_then(|had| had.joins.iter().find(is_lost)) {
             // The own signature is right, so this does not fail.
@@ -198,9 +204,9 @@ impl Roster {
     }
 
     /// Returns the join by the last ticket, if that would give a higher role.
-    fn unseated_join(&self) -> Option<&Arc<Operation>> {
+    fn unenrolled_join(&self) -> Option<&Arc<Operation>> {
         let join = &self.claim.as_ref()?.join;
-        let logged = self.log.invitation(&join.seat().invitation);
+        let logged = self.log.invitation(&join.enrollment().invitation);
         let offered = logged.map_or(self.membership.ticket.as_ref()?.role, |logged| logged.terms.role);
         let role = self.log.role(&self.keys.identity());
         (!self.record.is_ticket_spent && !self.log.contains(&join.id) && role < Some(offered)).then_some(join)
@@ -212,10 +218,10 @@ impl Roster {
         let waiting = || self.log.waiting().filter(|waiting| waiting.draft.member == me);
         let may_be_stamped = join.is_some_and(|join| {
             refusal.is_none()
-                && !table.removes(join.seat())
+                && !table.removes(join.enrollment())
                 && !waiting().any(|waiting| waiting.id == join.id && waiting.door().is_some())
         });
-        let is_named_removed = |join: &Operation| table.value(join.seat(), Column::Role) == Some(Value::Removed);
+        let is_named_removed = |join: &Operation| table.value(join.enrollment(), Column::Role) == Some(Value::Removed);
         match (self.role(), refusal) {
             (Some(role), _) => Access::Granted(role),
             _ if self.log.role(&me).is_some() => Access::SignedOut,
@@ -224,7 +230,7 @@ impl Roster {
             _ if waiting().next().is_some() => Access::Waiting,
             _ if self.log.member(&me).is_some() => Access::Left,
             _ if self.record.is_removed || join.is_none_or(is_named_removed) => Access::Removed,
-            (_, Some(refusal)) if self.is_visitor() || refusal == Refusal::Revoked && !self.record.had_seat => {
+            (_, Some(refusal)) if self.is_visitor() || refusal == Refusal::Revoked && !self.record.had_enrollment => {
                 Access::Refused(refusal)
             }
             // The join is on its way, or a flood of others has displaced it.

@@ -90,11 +90,14 @@ impl Roster {
                 .removed
                 .extend(loses(Role::Reader).then(|| MemberId::of(&member.identity)));
         }
-        // The policy of a handover may grant seats that only one mailbox has.
+        // The policy of a handover may grant enrollments that only one mailbox has.
         impact.ends_key |= self.log.table().statements().iter().any(|statement| {
             statement.value.role().is_some()
-                && after.table().get(statement.seat, statement.value.column()).is_none()
-                && !after.table().removes(statement.seat)
+                && after
+                    .table()
+                    .get(statement.enrollment, statement.value.column())
+                    .is_none()
+                && !after.table().removes(statement.enrollment)
         });
         impact.takes_right |= impact.ends_key;
         if is_overruled {
@@ -226,8 +229,8 @@ impl Roster {
     }
 
     pub(super) fn leaves(&self, keys: &Keys, me: &Member) -> Vec<Arc<Operation>> {
-        me.seats()
-            .map(|seat| Draft::new(me.identity, Body::Leave(seat.invitation)))
+        me.enrollments()
+            .map(|enrollment| Draft::new(me.identity, Body::Leave(enrollment.invitation)))
             .map(|draft| draft.sign(&keys.pair.signing, self.log.store()))
             .collect()
     }
@@ -284,26 +287,30 @@ impl Roster {
             .log
             .member(&self.check_role(id, Role::Admin)?)
             .ok_or(MemberError::NotPresent)?;
-        let seat = heir.seats().last().ok_or(MemberError::NotPresent)?;
+        let enrollment = heir.enrollments().last().ok_or(MemberError::NotPresent)?;
         if self.log.handovers().len() >= HANDOVERS_MAX {
             return Err(MemberError::LogFull);
         }
         let mut edit = self.edit(now);
         edit.hand_over(self.log.member(&self.log.owner()).ok_or(MemberError::NotAMember)?, heir);
         let policy = self.sign_policy(edit, packs)?;
-        let handover = keys.handover(seat, policy.id, &self.log);
+        let handover = keys.handover(enrollment, policy.id, &self.log);
         Ok(vec![handover.ok_or(MemberError::NeedsRoot)?, policy])
     }
 
     /// Returns the identity of a present, waiting or removed member that this one may change.
     fn find_below(&self, id: MemberId) -> Result<Identity, MemberError> {
-        let seats = self
+        let enrollments = self
             .log
             .waiting()
-            .map(|join| join.seat())
-            .chain(self.log.removed_seats());
+            .map(|join| join.enrollment())
+            .chain(self.log.removed_enrollments());
         let member = self.log.find_member(&id.0).map(|member| member.identity);
-        let identity = member.or_else(|| seats.map(|seat| seat.member).find(|other| MemberId::of(other) == id));
+        let identity = member.or_else(|| {
+            enrollments
+                .map(|enrollment| enrollment.member)
+                .find(|other| MemberId::of(other) == id)
+        });
         let identity = identity.ok_or(MemberError::NoSuchMember)?;
         self.check_above(&identity).map(|()| identity)
     }

@@ -63,9 +63,12 @@ impl Roster {
         let terms = self.default_terms(Role::Writer, now);
         let seconds = self.seconds(now);
         if let Err(error) = self.check_admin() {
-            let seats = self.log.seats_of(&self.keys.identity());
+            let enrollments = self.log.enrollments_of(&self.keys.identity());
             let is_usable = |ticket: &&Ticket| {
-                (seats.is_empty() || seats.iter().any(|seat| seat.invitation == ticket.id()))
+                (enrollments.is_empty()
+                    || enrollments
+                        .iter()
+                        .any(|enrollment| enrollment.invitation == ticket.id()))
                     && self.log.refusal(&ticket.id(), seconds).is_none()
             };
             return self.record.tickets.iter().rfind(is_usable).cloned().ok_or(error);
@@ -129,7 +132,7 @@ impl Roster {
             } else if !is_usable && self.mutated.is(Mutation::DeviceClosesInvitations) {
                 edit.close(invitation.id);
             } else if self.mutated.is(Mutation::DeviceConfirmsJoins) {
-                edit.confirm_seats(invitation.id);
+                edit.confirm_enrollments(invitation.id);
             }
         }
         // With a full policy, newcomers wait until an admin accepts them.

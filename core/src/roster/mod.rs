@@ -289,7 +289,7 @@ impl Roster {
             .is_some_and(|(claim, ticket)| {
                 self.role() >= Some(ticket.role)
                     && !self.log.contains(&claim.join.id)
-                    && self.log.table().state(claim.join.seat().invitation).is_some()
+                    && self.log.table().state(claim.join.enrollment().invitation).is_some()
             });
         self.update_record(&|record| {
             record.has_unsent_change = false;
@@ -349,12 +349,17 @@ impl Roster {
             // The log drops the name with the member, who may be accepted or invited again.
             self.first_name = self.name_of(last);
         }
-        if self.record.had_seat && before.seats_of(&me).iter().any(|seat| self.log.table().removes(*seat)) {
+        if self.record.had_enrollment
+            && before
+                .enrollments_of(&me)
+                .iter()
+                .any(|enrollment| self.log.table().removes(*enrollment))
+        {
             self.record.is_removed = true;
             self.record.is_ticket_spent |= self
                 .claim
                 .as_ref()
-                .is_some_and(|claim| self.log.table().removes(claim.join.seat()));
+                .is_some_and(|claim| self.log.table().removes(claim.join.enrollment()));
         }
         self.keep_lost_notes(&before);
         self.follow_log();
@@ -373,7 +378,7 @@ impl Roster {
         self.repeat_rekey(now);
     }
 
-    /// Takes the owner, the own seat and the generation of the own keys from the log.
+    /// Takes the owner, the own enrollment and the generation of the own keys from the log.
     fn follow_log(&mut self) {
         self.membership.handover = self
             .log
@@ -383,7 +388,7 @@ impl Roster {
             .or(self.membership.handover);
         let me = self.log.member(&self.keys.identity());
         if me.is_some() {
-            self.record.had_seat = true;
+            self.record.had_enrollment = true;
             self.record.is_removed = false;
         }
         let logged = me.and_then(|me| me.rekey.as_ref());

@@ -24,15 +24,15 @@ pub(super) struct Record {
     /// Whether the member did not need the last ticket, or was removed with it. It is not used
     /// again.
     pub(super) is_ticket_spent: bool,
-    /// Whether the member has had a seat, and whether its last seat was removed. The log may forget
-    /// both.
-    pub(super) had_seat: bool,
+    /// Whether the member has had an enrollment, and whether its last enrollment was removed. The
+    /// log may forget both.
+    pub(super) had_enrollment: bool,
     pub(super) is_removed: bool,
     /// See [`Roster::has_arrived`](super::Roster::has_arrived).
     pub(super) has_arrived: bool,
     /// How often a writer has lost its right.
     pub(super) writer_removals: u64,
-    /// The tickets of the own seats, and then the last one that was given.
+    /// The tickets of the own enrollments, and then the last one that was given.
     pub(super) tickets: Vec<Ticket>,
     /// The member's last rekey. A log drops it with the member, who may be invited again.
     pub(super) rekey: Option<Arc<Operation>>,
@@ -49,7 +49,7 @@ impl Record {
             self.may_need_reload,
             self.has_unsent_change,
             self.is_ticket_spent,
-            self.had_seat,
+            self.had_enrollment,
             self.is_removed,
             self.has_arrived,
             self.delegation.is_some(),
@@ -82,7 +82,7 @@ impl Record {
             may_need_reload: flags & 1 != 0,
             has_unsent_change: flags & 2 != 0,
             is_ticket_spent: flags & 4 != 0,
-            had_seat: flags & 8 != 0,
+            had_enrollment: flags & 8 != 0,
             is_removed: flags & 16 != 0,
             has_arrived: flags & 32 != 0,
             writer_removals: reader.varint()?,

@@ -163,7 +163,8 @@ impl RelayLog {
             let state = self.state(roster);
             let is_settled = self.offered == Some(state) || has_offered_all && has_all_rights();
             self.settled = (is_settled && head.withheld_bytes == 0).then_some(state);
-            // The relay may never be level: it hides names from a leaver, and may differ on a seat.
+            // The relay may never be level: it hides names from a leaver, and may differ on an
+            // enrollment.
             if !log
                 .missing_in(ids)
                 .any(|operation| log.is_decision(operation) && operation.draft.member == roster.keys().identity())

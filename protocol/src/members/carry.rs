@@ -4,8 +4,8 @@
 use alloc::vec::Vec;
 
 use super::{
-    Column, Credential, Edit, LogBug, Member, Seat, Statement, Table, UNTRIMMED_BYTES_MAX, Value, edit::note_bytes,
-    groups::Groups, limits::NOTES_BYTES_MAX,
+    Column, Credential, Edit, Enrollment, LogBug, Member, Statement, Table, UNTRIMMED_BYTES_MAX, Value,
+    edit::note_bytes, groups::Groups, limits::NOTES_BYTES_MAX,
 };
 
 /// A purge trims statements above this length, because they are probably made up.
@@ -29,7 +29,7 @@ impl Edit<'_> {
         // A thief may have listed packs that it has yet to upload.
         self.packs.clear();
         self.carry(&[admin], false);
-        self.set(Seat::uninvited(next.id()), Value::Key);
+        self.set(Enrollment::uninvited(next.id()), Value::Key);
     }
 
     /// Ends the keys of admins. The owner also ends the handed policy.
@@ -48,7 +48,7 @@ impl Edit<'_> {
                 self.set_key(key, if purges { Value::MutedKey } else { Value::Key });
             }
             if admin.identity != self.admin {
-                self.set_dated(Seat::uninvited(admin.identity), Value::Term);
+                self.set_dated(Enrollment::uninvited(admin.identity), Value::Term);
             }
         }
         // The holder of an ended key knows the links of its invitations, so none stays open.
@@ -57,10 +57,10 @@ impl Edit<'_> {
         let statements = self
             .repeatable(&statements)
             .filter_map(&mut |statement| match statement.value {
-                Value::Open if purges && !used.contains(&statement.seat.invitation) => {
-                    Some(Statement::new(statement.seat, Value::Banned))
+                Value::Open if purges && !used.contains(&statement.enrollment.invitation) => {
+                    Some(Statement::new(statement.enrollment, Value::Banned))
                 }
-                Value::Open => Some(Statement::new(statement.seat, Value::Closed)),
+                Value::Open => Some(Statement::new(statement.enrollment, Value::Closed)),
                 Value::Removed if log.bugs.has(LogBug::RemovalsNotCarried) => None,
                 // A statement that has counted only from the owner must not gain that power here.
                 value => (is_ended(log.owner()) || !value.needs_owner()).then(|| statement.clone()),
@@ -68,8 +68,8 @@ impl Edit<'_> {
         self.add_carried(&statements, purges, &others);
     }
 
-    /// Ends the policy that the former owner has handed over, which may hide seats. Only the owner
-    /// can.
+    /// Ends the policy that the former owner has handed over, which may hide enrollments. Only the
+    /// owner can.
     pub(super) fn end_handed_policy(&mut self) {
         let policies = Vec::from_iter(self.log.policies.iter().map(|policy| policy.table()));
         self.carry_handed_statements(&policies);
@@ -84,7 +84,7 @@ impl Edit<'_> {
         };
         let handed = self.repeatable(&log.handed_statements());
         self.add_within(&handed, UNTRIMMED_BYTES_MAX, others);
-        self.set(Seat::uninvited(handover.id), Value::Term);
+        self.set(Enrollment::uninvited(handover.id), Value::Term);
         handed
     }
 
@@ -99,13 +99,15 @@ impl Edit<'_> {
     /// Returns the statements that another key may repeat, with plausible times.
     fn repeatable(&self, statements: &Table) -> Table {
         let log = self.log;
-        let is_seen =
-            |seat: Seat| log.seats_of(&seat.member).contains(&seat) || log.bugs.has(LogBug::UnseenGrantCarried);
+        let is_seen = |enrollment: Enrollment| {
+            log.enrollments_of(&enrollment.member).contains(&enrollment) || log.bugs.has(LogBug::UnseenGrantCarried)
+        };
         statements.filter_map(&mut |statement| match statement.value {
             Value::Door | Value::Revision => None,
             value if !value.applies_to(log.is_account()) => None,
-            // Otherwise an admin could leave a seat behind, and join by it after its removal.
-            value if value.role().is_some() && !is_seen(statement.seat) => None,
+            // Otherwise an admin could leave an enrollment behind, and join by it after its
+            // removal.
+            value if value.role().is_some() && !is_seen(statement.enrollment) => None,
             _ if statement.time > PLAUSIBLE_TIME_MAX => Some(Statement {
                 time: self.now,
                 ..statement.clone()
@@ -124,7 +126,7 @@ impl Edit<'_> {
         }
         let mut others = others.to_vec();
         let mut trimmed = self.trimmed(statements, &others);
-        // An accomplice may grant all made-up seats. So the longest policies are left out.
+        // An accomplice may grant all made-up enrollments. So the longest policies are left out.
         while trimmed.encode().len() > TRIMMED_BYTES_MAX && !others.is_empty() {
             let longest = others.iter().map(|other| other.statements().len()).max().unwrap_or(0);
             others.retain(|other| other.statements().len() < longest / 2);
@@ -143,20 +145,20 @@ impl Edit<'_> {
             };
             let join = self
                 .log
-                .member(&statement.seat.member)?
+                .member(&statement.enrollment.member)?
                 .joins
                 .iter()
-                .find(|join| join.seat() == statement.seat)?;
-            let given = table.role(statement.seat).or_else(|| table.stamped_role(join))?;
+                .find(|join| join.enrollment() == statement.enrollment)?;
+            let given = table.role(statement.enrollment).or_else(|| table.stamped_role(join))?;
             Some(if role <= given {
                 statement.clone()
             } else {
-                Statement::new(statement.seat, given.into())
+                Statement::new(statement.enrollment, given.into())
             })
         })
     }
 
-    /// Returns the statements about present seats, and those that outweigh a grant of another
+    /// Returns the statements about present enrollments, and those that outweigh a grant of another
     /// admin.
     fn trimmed(&mut self, statements: &Table, others: &[&Table]) -> Table {
         let log = self.log;
@@ -164,32 +166,32 @@ impl Edit<'_> {
         let mut invitations = Groups::default();
         let grants = others.iter().flat_map(|table| table.statements());
         let granted = grants.filter(|statement| statement.value == Value::Open || statement.value.role().is_some());
-        let mut seats: Vec<Seat> = log.members.iter().flat_map(Member::seats).collect();
-        let present_count = seats.len();
-        seats.extend(granted.map(|statement| statement.seat));
-        for (at, seat) in seats.iter().enumerate() {
+        let mut enrollments: Vec<Enrollment> = log.members.iter().flat_map(Member::enrollments).collect();
+        let present_count = enrollments.len();
+        enrollments.extend(granted.map(|statement| statement.enrollment));
+        for (at, enrollment) in enrollments.iter().enumerate() {
             if at < present_count || !log.bugs.has(LogBug::TrimmingForgetsNamed) {
-                members.add(seat.member, at);
+                members.add(enrollment.member, at);
             }
-            invitations.add(seat.invitation, at);
+            invitations.add(enrollment.invitation, at);
         }
         let mut key_count = 0;
         let mut term_count = 0;
         let mut notes_bytes = 0;
         statements.filter_map(&mut |statement| {
             let is_needed = match statement.value.column() {
-                Column::Invitation => invitations.contains(&statement.seat.invitation),
+                Column::Invitation => invitations.contains(&statement.enrollment.invitation),
                 Column::Role | Column::Admin => members
-                    .get(&statement.seat.member)
+                    .get(&statement.enrollment.member)
                     .iter()
-                    .any(|at| seats[*at] == statement.seat),
+                    .any(|at| enrollments[*at] == statement.enrollment),
                 Column::Key => {
                     key_count += 1;
                     key_count <= TRIMMED_KEYS_MAX
                 }
                 Column::Term => {
                     term_count += 1;
-                    term_count <= TRIMMED_TERMS_MAX || members.contains(&statement.seat.member)
+                    term_count <= TRIMMED_TERMS_MAX || members.contains(&statement.enrollment.member)
                 }
                 Column::Note => {
                     notes_bytes += note_bytes(&statement.data);
@@ -197,9 +199,10 @@ impl Edit<'_> {
                 }
                 Column::Door | Column::Revision => true,
             };
-            if !is_needed && statement.value == Value::Removed && invitations.contains(&statement.seat.invitation) {
-                // Otherwise its stamp would seat the forgotten member again.
-                self.close(statement.seat.invitation);
+            if !is_needed && statement.value == Value::Removed && invitations.contains(&statement.enrollment.invitation)
+            {
+                // Otherwise its stamp would enrollment the forgotten member again.
+                self.close(statement.enrollment.invitation);
             }
             is_needed.then(|| statement.clone())
         })

@@ -4,7 +4,8 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Column, Log, LogBug, LogError, MEMBERS_MAX, Operation, OperationId, PublicKey, Seat, SigningKey, groups::Groups,
+    Column, Enrollment, Log, LogBug, LogError, MEMBERS_MAX, Operation, OperationId, PublicKey, SigningKey,
+    groups::Groups,
 };
 
 /// Why an invitation lets nobody in.
@@ -34,7 +35,9 @@ impl Log {
 
     /// Returns whether the stamps of a key count for an invitation.
     pub fn is_door(&self, invitation: OperationId, key: PublicKey) -> bool {
-        self.table.get(Seat::new(invitation, key.id()), Column::Door).is_some()
+        self.table
+            .get(Enrollment::new(invitation, key.id()), Column::Door)
+            .is_some()
     }
 
     /// Like [`Self::merge`], and stamps the offered joins whose invitations are usable at a time,
@@ -65,16 +68,16 @@ impl Log {
             .iter()
             .filter(|join| join.join().is_some() && !log.contains(&join.id))
         {
-            let seat = join.seat();
-            let Some(invitation) = log.invitation(&seat.invitation) else {
+            let enrollment = join.enrollment();
+            let Some(invitation) = log.invitation(&enrollment.invitation) else {
                 continue;
             };
             if log.is_door(invitation.id, key.public())
                 && mailbox.is_none_or(|mailbox| log.is_door(invitation.id, mailbox))
                 && invitation.is_usable(now)
                 && invitation.used + by_invitation.get(&invitation.id).len() < invitation.terms.uses as usize
-                && log.role(&seat.member) < Some(invitation.terms.role)
-                && !log.table.removes(seat)
+                && log.role(&enrollment.member) < Some(invitation.terms.role)
+                && !log.table.removes(enrollment)
                 && !log.is_full(stamped.len())
             {
                 if !join.verify(self.store()) {

@@ -3,8 +3,8 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Body, Column, Credential, Draft, Identity, Invitation, Log, LogBug, Member, Operation, OperationId,
-    POLICY_BYTES_MAX, PackHash, PublicKey, Role, Seat, Statement, Table, Value,
+    Body, Column, Credential, Draft, Enrollment, Identity, Invitation, Log, LogBug, Member, Operation, OperationId,
+    POLICY_BYTES_MAX, PackHash, PublicKey, Role, Statement, Table, Value,
     groups::Groups,
     limits::{GRANT_BYTES_MAX, NOTES_BYTES_MAX, POLICY_PACKS_MAX},
     statement::{DATA_BYTES_MAX, note_id},
@@ -42,16 +42,17 @@ impl Log {
         }
     }
 
-    /// Iterates over the seats that were removed one by one, and that no trimming has forgotten.
-    pub fn removed_seats(&self) -> impl Iterator<Item = Seat> {
+    /// Iterates over the enrollments that were removed one by one, and that no trimming has
+    /// forgotten.
+    pub fn removed_enrollments(&self) -> impl Iterator<Item = Enrollment> {
         self.table
             .statements()
             .iter()
             .filter(|statement| statement.value == Value::Removed)
-            .map(|statement| statement.seat)
+            .map(|statement| statement.enrollment)
     }
 
-    /// Iterates over the stored joins by an invitation, seated or waiting.
+    /// Iterates over the stored joins by an invitation, enrolled or waiting.
     pub fn joins_by(&self, invitation: OperationId) -> impl Iterator<Item = &Arc<Operation>> {
         let is_by = move |join: &&Arc<Operation>| join.join().is_some_and(|join| join.invitation == invitation);
         self.operations().iter().filter(is_by)
@@ -76,7 +77,7 @@ impl Edit<'_> {
 
     /// Lets a key stamp the joins by an invitation.
     pub fn add_door(&mut self, invitation: OperationId, key: PublicKey) {
-        self.grant(Statement::new(Seat::new(invitation, key.id()), Value::Door));
+        self.grant(Statement::new(Enrollment::new(invitation, key.id()), Value::Door));
     }
 
     /// Closes an open invitation. Its known members stay, and the others will wait.
@@ -88,40 +89,49 @@ impl Edit<'_> {
             .iter()
             .any(|policy| policy.table().state(invitation) == Some(Value::Open));
         if is_open && self.added.state(invitation).is_none() {
-            self.set(Seat::of_invitation(invitation), Value::Closed);
+            self.set(Enrollment::of_invitation(invitation), Value::Closed);
             if !self.log.bugs.has(LogBug::ClosingKeepsNobody) {
-                self.confirm_seats(invitation);
+                self.confirm_enrollments(invitation);
             }
         }
     }
 
-    /// Ends an invitation, and removes all its seats except those of admins.
+    /// Ends an invitation, and removes all its enrollments except those of admins.
     pub fn ban(&mut self, invitation: OperationId) {
         let log = self.log;
-        let seats = || log.joins_by(invitation).map(|join| join.seat());
-        let stays = |seat: &Seat| is_admin(log.member(&seat.member)) && !self.added.removes(*seat);
-        let admins: Vec<Seat> = seats().filter(stays).collect();
+        let enrollments = || log.joins_by(invitation).map(|join| join.enrollment());
+        let stays =
+            |enrollment: &Enrollment| is_admin(log.member(&enrollment.member)) && !self.added.removes(*enrollment);
+        let admins: Vec<Enrollment> = enrollments().filter(stays).collect();
         if admins.is_empty() {
-            return self.set(Seat::of_invitation(invitation), Value::Banned);
+            return self.set(Enrollment::of_invitation(invitation), Value::Banned);
         }
         // A ban would remove these admins as soon as they become writers again.
         self.close(invitation);
-        seats()
-            .filter(|seat| !admins.contains(seat))
-            .for_each(|seat| self.set(seat, Value::Removed));
+        enrollments()
+            .filter(|enrollment| !admins.contains(enrollment))
+            .for_each(|enrollment| self.set(enrollment, Value::Removed));
     }
 
     /// Removes members, or newcomers that wait. With `purges`, admins among them go with all whom
     /// they have let in.
     pub fn remove(&mut self, members: &[Identity], purges: bool) {
         for member in members {
-            let mut seats = self.log.seats_of(member);
-            if seats.is_empty() {
+            let mut enrollments = self.log.enrollments_of(member);
+            if enrollments.is_empty() {
                 // Another admin was faster, but its policy may become void.
-                seats.extend(self.log.removed_seats().filter(|seat| seat.member == *member));
-                seats.iter().for_each(|seat| self.close(seat.invitation));
+                enrollments.extend(
+                    self.log
+                        .removed_enrollments()
+                        .filter(|enrollment| enrollment.member == *member),
+                );
+                enrollments
+                    .iter()
+                    .for_each(|enrollment| self.close(enrollment.invitation));
             }
-            seats.into_iter().for_each(|seat| self.remove_seat(seat));
+            enrollments
+                .into_iter()
+                .for_each(|enrollment| self.remove_enrollment(enrollment));
             self.close_known_to(member);
         }
         let admins = members.iter().filter_map(|member| self.log.member(member));
@@ -144,24 +154,25 @@ impl Edit<'_> {
         } else {
             self.bytes_max = GRANT_BYTES_MAX;
         }
-        let mut seats = log.seats_of(identity);
+        let mut enrollments = log.enrollments_of(identity);
         for left in member.iter().flat_map(|member| &member.left) {
-            seats.retain(|seat| seat != left);
-            self.remove_seat(*left);
+            enrollments.retain(|enrollment| enrollment != left);
+            self.remove_enrollment(*left);
         }
-        for &seat in &seats {
-            let has_seat = member.is_some_and(|member| member.seats().any(|own| own == seat));
-            if !has_seat && !log.bugs.has(LogBug::AcceptKeepsNobody) {
-                // Another log may have given this newcomer the last seat, in place of one of these.
-                self.confirm_seats(seat.invitation);
+        for &enrollment in &enrollments {
+            let has_enrollment = member.is_some_and(|member| member.enrollments().any(|own| own == enrollment));
+            if !has_enrollment && !log.bugs.has(LogBug::AcceptKeepsNobody) {
+                // Another log may have given this newcomer the last enrollment, in place of one of
+                // these.
+                self.confirm_enrollments(enrollment.invitation);
             }
-            self.set_dated(seat, role.min(Role::Writer).into());
+            self.set_dated(enrollment, role.min(Role::Writer).into());
             if is_admin(member) && role < Role::Admin {
-                self.set_dated(seat, Value::NoAdmin);
+                self.set_dated(enrollment, Value::NoAdmin);
             }
         }
-        match (member, seats.first()) {
-            (Some(member), Some(seat)) if role == Role::Admin => self.appoint(*seat, member),
+        match (member, enrollments.first()) {
+            (Some(member), Some(enrollment)) if role == Role::Admin => self.appoint(*enrollment, member),
             (Some(member), _) if member.granted == Role::Admin => self.carry(&[member], false),
             _ if Some(role) < before => self.end_handed_policy(),
             _ => {}
@@ -186,7 +197,7 @@ impl Edit<'_> {
     pub fn add_note(&mut self, note: &[u8]) {
         self.grant(Statement {
             data: note.into(),
-            ..Statement::new(Seat::uninvited(note_id(note)), Value::Note)
+            ..Statement::new(Enrollment::uninvited(note_id(note)), Value::Note)
         });
         let all_bytes: usize = self.log.notes().chain([note]).map(note_bytes).sum();
         if note.len() > DATA_BYTES_MAX || all_bytes > NOTES_BYTES_MAX {
@@ -194,13 +205,13 @@ impl Edit<'_> {
         }
     }
 
-    /// Writes a role for each seat that a door has given. Its time is 0, so that it loses against
-    /// any decision.
-    pub fn confirm_seats(&mut self, invitation: OperationId) {
+    /// Writes a role for each enrollment that a door has given. Its time is 0, so that it loses
+    /// against any decision.
+    pub fn confirm_enrollments(&mut self, invitation: OperationId) {
         let log = self.log;
         for join in log.joins_by(invitation).filter(|join| log.contains(&join.id)) {
             if let Some(role) = log.policies.iter().find_map(|policy| policy.table().stamped_role(join)) {
-                self.set(join.seat(), role.into());
+                self.set(join.enrollment(), role.into());
             }
         }
     }
@@ -214,7 +225,7 @@ impl Edit<'_> {
     /// the earlier policies, while there is room: a mailbox may not have answered this time.
     pub fn finish(mut self, packs: &[PackHash]) -> Option<Draft> {
         if !packs.is_empty() {
-            self.set_dated(Seat::default(), Value::Revision);
+            self.set_dated(Enrollment::default(), Value::Revision);
         }
         let mut listed = Vec::new();
         for pack in packs.iter().chain(&self.packs) {
@@ -222,7 +233,7 @@ impl Edit<'_> {
                 listed.push(*pack);
             }
         }
-        if let Some(term) = self.log.table.get(Seat::uninvited(self.admin), Column::Term) {
+        if let Some(term) = self.log.table.get(Enrollment::uninvited(self.admin), Column::Term) {
             self.added.insert(term.clone());
         }
         self.signed.merge(&self.added);
@@ -230,39 +241,40 @@ impl Edit<'_> {
             .then(|| Draft::new(self.admin, Body::Policy(self.signed, listed)))
     }
 
-    pub(super) fn set(&mut self, seat: Seat, value: Value) {
-        self.added.insert(Statement::new(seat, value));
+    pub(super) fn set(&mut self, enrollment: Enrollment, value: Value) {
+        self.added.insert(Statement::new(enrollment, value));
     }
 
     pub(super) fn set_key(&mut self, key: Credential, value: Value) {
-        self.set_dated(Seat::uninvited(key.id()), value);
+        self.set_dated(Enrollment::uninvited(key.id()), value);
     }
 
-    fn appoint(&mut self, seat: Seat, admin: &Member) {
-        self.set_dated(seat, Value::Admin);
+    fn appoint(&mut self, enrollment: Enrollment, admin: &Member) {
+        self.set_dated(enrollment, Value::Admin);
         self.name_keys(admin);
     }
 
     /// Lets the policies of a new admin be reported, if its appointment becomes void.
     fn name_keys(&mut self, admin: &Member) {
-        let key = Seat::uninvited(admin.credential().id());
+        let key = Enrollment::uninvited(admin.credential().id());
         let table = &self.log.table;
         let is_muted = table.value(key, Column::Key) == Some(Value::MutedKey);
         if is_muted && admin.granted < Role::Admin && table.term(admin.identity).is_none() {
             // Its last appointment became void, and a person has decided against its acts.
-            self.set_dated(Seat::uninvited(admin.identity), Value::Term);
+            self.set_dated(Enrollment::uninvited(admin.identity), Value::Term);
         }
         // Without a time, so that the policies of an earlier term stay muted.
         self.set(key, Value::Key);
         self.set_key(admin.root_credential(), Value::Key);
     }
 
-    fn remove_seat(&mut self, seat: Seat) {
-        self.set(seat, Value::Removed);
+    fn remove_enrollment(&mut self, enrollment: Enrollment) {
+        self.set(enrollment, Value::Removed);
         // Another device of the owner may have appointed it.
-        let is_spared = self.log.bugs.has(LogBug::StaleRemovalSparesAdmin) && !is_admin(self.log.member(&seat.member));
+        let is_spared =
+            self.log.bugs.has(LogBug::StaleRemovalSparesAdmin) && !is_admin(self.log.member(&enrollment.member));
         if self.admin == self.log.owner() && !is_spared {
-            self.set(seat, Value::NeverAdmin);
+            self.set(enrollment, Value::NeverAdmin);
         }
     }
 
@@ -272,16 +284,16 @@ impl Edit<'_> {
         if log.bugs.has(LogBug::InvitationStaysOpen) {
             return;
         }
-        log.seats_of(identity)
+        log.enrollments_of(identity)
             .iter()
-            .for_each(|seat| self.close(seat.invitation));
+            .for_each(|enrollment| self.close(enrollment.invitation));
         for keys in log
             .member(identity)
             .iter()
             .flat_map(|member| [member.root.first, member.keys])
         {
             let door = keys.signing.id();
-            let has_door = |id: &OperationId| log.table.get(Seat::new(*id, door), Column::Door).is_some();
+            let has_door = |id: &OperationId| log.table.get(Enrollment::new(*id, door), Column::Door).is_some();
             // The end of an admin's key decides on the invitations that it has made.
             let others = log
                 .invitations
@@ -299,19 +311,21 @@ impl Edit<'_> {
         self.added.insert(statement);
     }
 
-    pub(super) fn set_dated(&mut self, seat: Seat, value: Value) {
-        self.added.insert(self.dated(seat, value));
+    pub(super) fn set_dated(&mut self, enrollment: Enrollment, value: Value) {
+        self.added.insert(self.dated(enrollment, value));
     }
 
     /// Returns a statement with the present time, or with one above that of the statement that it
     /// replaces.
-    fn dated(&self, seat: Seat, value: Value) -> Statement {
+    fn dated(&self, enrollment: Enrollment, value: Value) -> Statement {
         let base = if value == Value::Revision {
             &self.signed
         } else {
             &self.log.table
         };
-        let replaced = base.get(seat, value.column()).map_or(0, |statement| statement.time);
+        let replaced = base
+            .get(enrollment, value.column())
+            .map_or(0, |statement| statement.time);
         let now = if self.log.bugs.has(LogBug::CounterAsTime) {
             0
         } else {
@@ -319,7 +333,7 @@ impl Edit<'_> {
         };
         Statement {
             time: now.max(replaced.saturating_add(1)),
-            ..Statement::new(seat, value)
+            ..Statement::new(enrollment, value)
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Decides which operations count (`core/PROTOCOL.md`, "The rules"). It is a pure function of a log
 //! and the offered operations: it needs no clock, and ignores who offers them.
 //!
-//! Each step depends only on the earlier ones: the owner, the admins, the table, the seats.
+//! Each step depends only on the earlier ones: the owner, the admins, the table, the enrollments.
 //!
 //! Anybody may offer policies, and their statements are costly. So a policy is decoded only after
 //! its signature has been checked, and those of the handovers and the rekey that make its key
@@ -10,10 +10,10 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Body, Column, HANDOVERS_MAX, Handover, Identity, Log, LogBug, LogError, Member, Operation, OperationId, Role,
-    RootKeys, Seat, Statement, Value, WAITING_MAX,
+    Body, Column, Enrollment, HANDOVERS_MAX, Handover, Identity, Log, LogBug, LogError, Member, Operation, OperationId,
+    Role, RootKeys, Statement, Value, WAITING_MAX,
     groups::Groups,
-    limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ROOM_BYTES, ROOM_POLICIES, SEATS_MAX},
+    limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ENROLLMENTS_MAX, ROOM_BYTES, ROOM_POLICIES},
 };
 
 /// Returns the log of the stored and the offered operations. The caller checks the signatures of
@@ -38,14 +38,14 @@ pub(super) fn evaluate(before: &Log, offered: &[Arc<Operation>]) -> Result<Log, 
         by_member: &by_member,
         by_id: &by_id,
         admins: Vec::new(),
-        admin_seats: Vec::new(),
+        admin_enrollments: Vec::new(),
         log: Log::new(before.store()),
     };
     evaluation.log.bugs = before.bugs;
     evaluation.find_owner()?;
     if evaluation.find_admins()? {
-        let seated = evaluation.find_seats();
-        evaluation.find_members(&seated);
+        let enrolled = evaluation.find_enrollments();
+        evaluation.find_members(&enrolled);
         if !evaluation.log.is_account() {
             evaluation.find_waiting();
             evaluation.log.keep_void_policies(&pool, before)?;
@@ -62,7 +62,7 @@ struct Evaluation<'a> {
     by_id: &'a Groups,
     /// The owner and the admins, with their keys.
     admins: Vec<Member>,
-    admin_seats: Vec<Seat>,
+    admin_enrollments: Vec<Enrollment>,
     log: Log,
 }
 
@@ -140,14 +140,20 @@ impl<'a> Evaluation<'a> {
                 .filter(&|statement| statement.value.applies_to(false));
         }
         // Oldest first, so that a surplus appointment displaces nobody.
-        let mut appointments: Vec<(u64, Seat)> = Vec::new();
+        let mut appointments: Vec<(u64, Enrollment)> = Vec::new();
         for join in self.joins() {
-            let statement = self.log.table.get(join.seat(), Column::Admin);
+            let statement = self.log.table.get(join.enrollment(), Column::Admin);
             if let Some(statement) = statement.filter(|statement| statement.value == Value::Admin) {
-                insert_sorted(&mut appointments, (statement.time, statement.seat), APPOINTMENTS_MAX);
+                insert_sorted(
+                    &mut appointments,
+                    (statement.time, statement.enrollment),
+                    APPOINTMENTS_MAX,
+                );
             }
         }
-        appointments.into_iter().try_for_each(|(_, seat)| self.appoint(seat))?;
+        appointments
+            .into_iter()
+            .try_for_each(|(_, enrollment)| self.appoint(enrollment))?;
         self.log.invitations = self
             .log
             .table
@@ -158,14 +164,14 @@ impl<'a> Evaluation<'a> {
         Ok(true)
     }
 
-    /// Makes the member of a seat an admin, and adds its policies to the table.
-    fn appoint(&mut self, seat: Seat) -> Result<(), LogError> {
+    /// Makes the member of an enrollment an admin, and adds its policies to the table.
+    fn appoint(&mut self, enrollment: Enrollment) -> Result<(), LogError> {
         let is_owner = self.admins.is_empty();
-        let Some(root) = self.root_at(seat) else {
+        let Some(root) = self.root_at(enrollment) else {
             return Ok(());
         };
-        self.admin_seats.push(seat);
-        if self.admins.iter().any(|admin| admin.identity == seat.member) {
+        self.admin_enrollments.push(enrollment);
+        if self.admins.iter().any(|admin| admin.identity == enrollment.member) {
             return Ok(());
         }
         let admin = self.new_member(root, Role::Admin);
@@ -173,7 +179,7 @@ impl<'a> Evaluation<'a> {
             self.before.check_signature(rekey)?;
             self.log.keep(rekey);
         }
-        let is_account = root.is_account && seat.member == self.log.store();
+        let is_account = root.is_account && enrollment.member == self.log.store();
         let counts = |statement: &Statement| {
             statement.value.applies_to(is_account) && (is_owner || !statement.value.needs_owner())
         };
@@ -209,10 +215,10 @@ impl<'a> Evaluation<'a> {
         Ok(room)
     }
 
-    /// Returns the joins that get a seat, with its role.
-    fn find_seats(&mut self) -> Vec<(&'a Arc<Operation>, Role)> {
+    /// Returns the joins that get an enrollment, with its role.
+    fn find_enrollments(&mut self) -> Vec<(&'a Arc<Operation>, Role)> {
         let bugs = self.log.bugs;
-        let mut seated: Vec<(&Arc<Operation>, Role)> = Vec::new();
+        let mut enrolled: Vec<(&Arc<Operation>, Role)> = Vec::new();
         // The API names a member by half its identity. So that half is unique, and admins own
         // theirs.
         let mut holders: Vec<Identity> = self.admins.iter().map(|admin| admin.identity).collect();
@@ -222,60 +228,60 @@ impl<'a> Evaluation<'a> {
             .enumerate()
             .for_each(|(at, admin)| by_half.add(half(admin), at));
         for first in self.joins() {
-            let seat = first.seat();
-            let is_removed = self.log.table.removes(seat);
-            let is_admin = self.admin_seats.contains(&seat);
+            let enrollment = first.enrollment();
+            let is_removed = self.log.table.removes(enrollment);
+            let is_admin = self.admin_enrollments.contains(&enrollment);
             let has_twin = by_half
-                .first(&half(&seat.member))
-                .is_some_and(|at| holders[at] != seat.member);
+                .first(&half(&enrollment.member))
+                .is_some_and(|at| holders[at] != enrollment.member);
             if !is_admin && (has_twin || is_removed && !bugs.has(LogBug::RemovedStayStored)) {
                 continue;
             }
             let join = self.best_stamped(first);
             let role = match is_admin {
                 true => Some(Role::Admin),
-                false => self.role_of(join).filter(|_| seated.len() < SEATS_MAX),
+                false => self.role_of(join).filter(|_| enrolled.len() < ENROLLMENTS_MAX),
             };
             if let Some(role) = role {
                 self.log
-                    .invitation_mut(&seat.invitation)
+                    .invitation_mut(&enrollment.invitation)
                     .into_iter()
                     .for_each(|invitation| invitation.used += 1);
-                by_half.add(half(&seat.member), holders.len());
-                holders.push(seat.member);
+                by_half.add(half(&enrollment.member), holders.len());
+                holders.push(enrollment.member);
                 self.log.keep(join);
-                seated.push((join, role));
+                enrolled.push((join, role));
             }
         }
-        seated
+        enrolled
     }
 
-    /// Stores the joins without a seat that have a stamp, or whose invitation is still open.
+    /// Stores the joins without an enrollment that have a stamp, or whose invitation is still open.
     fn find_waiting(&mut self) {
         let log = &self.log;
-        let mut waiting: Vec<(u64, Seat)> = Vec::new();
+        let mut waiting: Vec<(u64, Enrollment)> = Vec::new();
         for join in self
             .joins()
-            .filter(|join| !log.contains(&join.id) && !log.table.removes(join.seat()))
+            .filter(|join| !log.contains(&join.id) && !log.table.removes(join.enrollment()))
         {
-            let seat = join.seat();
+            let enrollment = join.enrollment();
             let is_stamped = self.best_stamped(join).door().is_some();
-            let invitation = log.invitation(&seat.invitation);
-            let waits = match log.role(&seat.member) {
+            let invitation = log.invitation(&enrollment.invitation);
+            let waits = match log.role(&enrollment.member) {
                 None => invitation.map_or(is_stamped, |invitation| !invitation.terms.is_public()),
                 Some(role) => is_stamped && role < invitation.map_or(Role::Writer, |invitation| invitation.terms.role),
             };
             if waits && !log.bugs.has(LogBug::NobodyWaits) {
                 // Made-up invitations cost nothing, so they must not displace the others.
-                let doubt = if log.table.state(seat.invitation).is_none() {
+                let doubt = if log.table.state(enrollment.invitation).is_none() {
                     2
                 } else {
                     u64::from(!is_stamped)
                 };
-                insert_sorted(&mut waiting, (doubt, seat), WAITING_MAX);
+                insert_sorted(&mut waiting, (doubt, enrollment), WAITING_MAX);
             }
         }
-        for join in Vec::from_iter(waiting.iter().filter_map(|(_, seat)| self.join_at(*seat))) {
+        for join in Vec::from_iter(waiting.iter().filter_map(|(_, enrollment)| self.join_at(*enrollment))) {
             self.log.keep_waiting(self.best_stamped(join));
         }
     }
@@ -283,30 +289,30 @@ impl<'a> Evaluation<'a> {
     /// Returns the role of a join by its statement, or else by its stamp while a use is left.
     fn role_of(&self, join: &Operation) -> Option<Role> {
         let Log { table, bugs, .. } = &self.log;
-        table.role(join.seat()).or_else(|| {
-            let invitation = self.log.invitation(&join.seat().invitation)?;
+        table.role(join.enrollment()).or_else(|| {
+            let invitation = self.log.invitation(&join.enrollment().invitation)?;
             let has_use = !invitation.is_used_up() || bugs.has(LogBug::UsesUnchecked);
             table.stamped_role(join).filter(|_| has_use)
         })
     }
 
-    fn find_members(&mut self, seated: &[(&Arc<Operation>, Role)]) {
-        let mut seats = Groups::default();
-        seated
+    fn find_members(&mut self, enrolled: &[(&Arc<Operation>, Role)]) {
+        let mut enrollments = Groups::default();
+        enrolled
             .iter()
             .enumerate()
-            .for_each(|(at, (join, _))| seats.add(join.draft.member, at));
-        for (identity, positions) in seats.iter() {
-            let Some(first) = seated[positions[0]].0.join() else {
+            .for_each(|(at, (join, _))| enrollments.add(join.draft.member, at));
+        for (identity, positions) in enrollments.iter() {
+            let Some(first) = enrolled[positions[0]].0.join() else {
                 continue;
             };
             let admin = self.admins.iter().find(|admin| admin.identity == *identity).cloned();
             let mut member = admin.unwrap_or_else(|| self.new_member(first.root, Role::Reader));
-            for (join, role) in positions.iter().map(|at| seated[*at]) {
+            for (join, role) in positions.iter().map(|at| enrolled[*at]) {
                 member.granted = member.granted.max(role);
                 member.joins.push(Arc::clone(join));
                 let has_lapsed = member.rekey.is_some() && !self.log.bugs.has(LogBug::NoLapse);
-                if let Some(invitation) = self.log.invitation_mut(&join.seat().invitation) {
+                if let Some(invitation) = self.log.invitation_mut(&join.enrollment().invitation) {
                     invitation.has_lapsed |= has_lapsed;
                 }
             }
@@ -325,9 +331,11 @@ impl<'a> Evaluation<'a> {
                 Body::Leave(_)
                     if (is_present_key || self.log.bugs.has(LogBug::OldKeyLeaves))
                         && member.identity != self.log.owner()
-                        && member.seats().any(|seat| seat == operation.seat()) =>
+                        && member
+                            .enrollments()
+                            .any(|enrollment| enrollment == operation.enrollment()) =>
                 {
-                    member.left.push(operation.seat());
+                    member.left.push(operation.enrollment());
                     self.log.keep(operation);
                 }
                 Body::Name(counter, _) if is_present_key && greatest < Some((counter, operation.id)) => {
@@ -340,7 +348,7 @@ impl<'a> Evaluation<'a> {
         member.name.iter().for_each(|name| self.log.keep(name));
     }
 
-    /// Returns a member with its present keys, and without seats.
+    /// Returns a member with its present keys, and without enrollments.
     fn new_member(&self, root: RootKeys, granted: Role) -> Member {
         let identity = root.id();
         let bugs = self.log.bugs;
@@ -379,7 +387,8 @@ impl<'a> Evaluation<'a> {
 
     /// Returns whether the table names a key, whose policy was therefore seen by another admin.
     fn names_key(&self, key: OperationId) -> bool {
-        self.log.table.get(Seat::uninvited(key), Column::Key).is_some() || self.log.bugs.has(LogBug::RekeyWithoutPolicy)
+        self.log.table.get(Enrollment::uninvited(key), Column::Key).is_some()
+            || self.log.bugs.has(LogBug::RekeyWithoutPolicy)
     }
 
     /// Returns the first copy of a join with the stamp of a door, or else with any stamp.
@@ -403,13 +412,13 @@ impl<'a> Evaluation<'a> {
         all.filter_map(move |(at, join)| (join.join().is_some() && by_id.first(&join.id) == Some(at)).then_some(join))
     }
 
-    fn join_at(&self, seat: Seat) -> Option<&'a Arc<Operation>> {
-        self.by(&seat.member)
-            .find(|join| join.join().is_some() && join.seat() == seat)
+    fn join_at(&self, enrollment: Enrollment) -> Option<&'a Arc<Operation>> {
+        self.by(&enrollment.member)
+            .find(|join| join.join().is_some() && join.enrollment() == enrollment)
     }
 
-    fn root_at(&self, seat: Seat) -> Option<RootKeys> {
-        Some(self.join_at(seat)?.join()?.root)
+    fn root_at(&self, enrollment: Enrollment) -> Option<RootKeys> {
+        Some(self.join_at(enrollment)?.join()?.root)
     }
 }
 

@@ -34,7 +34,7 @@ pub struct Invitation {
     pub terms: Terms,
     /// Its keys.
     pub keys: PublicKeys,
-    /// The number of its seats that are taken.
+    /// The number of its enrollments that are taken.
     pub used: usize,
     /// Whether a member who came by it has replaced its keys. A thief may hold it then.
     pub has_lapsed: bool,

@@ -10,7 +10,7 @@ pub const MEMBERS_MAX: usize = 1_000;
 
 /// The most joins of others than admins. Two doors may each have filled the last places, and a
 /// member may have joined twice.
-pub(super) const SEATS_MAX: usize = MEMBERS_MAX + MEMBERS_MAX / 4;
+pub(super) const ENROLLMENTS_MAX: usize = MEMBERS_MAX + MEMBERS_MAX / 4;
 
 /// The most waiting joins that are stored. Anybody who once had an invitation can make some.
 pub const WAITING_MAX: usize = 64;
@@ -56,13 +56,14 @@ pub const OFFER_BYTES_MAX: usize = 900 * KIB;
 /// No log is longer: 10 MB. It takes a hostile owner to come near this.
 ///
 /// The admins, the owner and the void policies have a room each. One more covers the handovers with
-/// their policy, and the joins that wait. A seat has at most a join, a rekey, a name and a leave.
-pub const LOG_BYTES_MAX: usize = (APPOINTMENTS_MAX + 3) * ROOM_BYTES + SEATS_MAX * 2 * KIB;
+/// their policy, and the joins that wait. An enrollment has at most a join, a rekey, a name and a
+/// leave.
+pub const LOG_BYTES_MAX: usize = (APPOINTMENTS_MAX + 3) * ROOM_BYTES + ENROLLMENTS_MAX * 2 * KIB;
 
 /// A relay announces operations above this length before it sends them, so that a device on a slow
 /// line can allow for their time.
 /// They must arrive within the timeout of a short request, also on a slow line that is shared.
 pub const UNANNOUNCED_BYTES_MAX: usize = 32 * KIB;
 
-/// No log has more operations: four for each seat, and those of admins.
-pub const OPERATIONS_MAX: usize = 5 * SEATS_MAX;
+/// No log has more operations: four for each enrollment, and those of admins.
+pub const OPERATIONS_MAX: usize = 5 * ENROLLMENTS_MAX;

@@ -4,8 +4,8 @@ use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
 
 use super::{
-    Column, Credential, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role, Seat, Statement,
-    Table, Value, bug::Bugs, evaluation::evaluate, groups::Groups, read_operations, statement::note_id,
+    Column, Credential, Enrollment, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role,
+    Statement, Table, Value, bug::Bugs, evaluation::evaluate, groups::Groups, read_operations, statement::note_id,
 };
 use crate::bytes::{DecodeError, Writer as _};
 
@@ -41,13 +41,13 @@ pub enum LogError {
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     store: Identity,
-    /// The joins are in the order of their arrival, which decides on the last seat.
+    /// The joins are in the order of their arrival, which decides on the last enrollment.
     operations: Vec<Arc<Operation>>,
     /// Their positions, by the ids that are announced to others.
     index: Groups,
     /// The digest of each [`Tier`], with the tiers before it.
     digests: [LogDigest; 4],
-    pub(super) owner: Seat,
+    pub(super) owner: Enrollment,
     pub(super) handovers: Vec<Arc<Operation>>,
     /// The policy of the last handover.
     pub(super) handed_policy: Option<Arc<Operation>>,
@@ -68,8 +68,8 @@ pub struct Log {
 enum Tier {
     /// A policy, a rekey, a handover or a leave.
     Decision,
-    /// A join that has a seat.
-    Seat,
+    /// A join that has an enrollment.
+    Enrollment,
     /// A waiting join or a void operation.
     Report,
     Name,
@@ -92,7 +92,7 @@ impl Log {
     pub fn new(store: Identity) -> Self {
         let log = Self {
             store,
-            owner: Seat::uninvited(store),
+            owner: Enrollment::uninvited(store),
             ..Self::default()
         };
         log.with_digests()
@@ -171,8 +171,8 @@ impl Log {
         &self.operations
     }
 
-    /// Returns the ids of the stored operations. A waiting join has another id than a seated one,
-    /// so that a peer with a better stamp sends it.
+    /// Returns the ids of the stored operations. A waiting join has another id than an enrolled
+    /// one, so that a peer with a better stamp sends it.
     pub fn ids(&self, names: Names) -> Vec<OperationId> {
         let shown = self.index.iter().filter(|(_, at)| names.shows(&self.operations[at[0]]));
         shown.map(|(id, _)| *id).collect()
@@ -190,10 +190,11 @@ impl Log {
 
     /// Returns the digest of the operations that decide who may read and write.
     pub fn rights_digest(&self) -> LogDigest {
-        self.digests[Tier::Seat as usize]
+        self.digests[Tier::Enrollment as usize]
     }
 
-    /// The same without the joins. Logs that have met agree on it, even if not on a last seat.
+    /// The same without the joins. Logs that have met agree on it, even if not on a last
+    /// enrollment.
     pub fn decisions_digest(&self) -> LogDigest {
         self.digests[Tier::Decision as usize]
     }
@@ -205,7 +206,7 @@ impl Log {
 
     /// Returns whether a stored operation is part of [`Self::rights_digest`].
     pub fn gives_rights(&self, operation: &Operation) -> bool {
-        matches!(self.tier(operation), Tier::Decision | Tier::Seat)
+        matches!(self.tier(operation), Tier::Decision | Tier::Enrollment)
     }
 
     /// Returns the length of all operations, in bytes.
@@ -242,7 +243,7 @@ impl Log {
         } else if !self.contains(&operation.id) || self.void.iter().any(|void| void.id == operation.id) {
             Tier::Report
         } else if operation.join().is_some() {
-            Tier::Seat
+            Tier::Enrollment
         } else {
             Tier::Decision
         }
@@ -268,9 +269,9 @@ impl Log {
 
     /// Returns whether anybody but the owner is a member, or has been one.
     pub fn has_had_others(&self) -> bool {
-        let names_seat =
+        let names_enrollment =
             |statement: &Statement| statement.value == Value::Banned || statement.value.column() == Column::Role;
-        self.members.len() > 1 || self.table.statements().iter().any(names_seat)
+        self.members.len() > 1 || self.table.statements().iter().any(names_enrollment)
     }
 
     /// Returns the handovers that lead to the present owner.
@@ -313,24 +314,29 @@ impl Log {
             .role
     }
 
-    /// Iterates over the joins that wait for an admin: those without a seat, and the new
+    /// Iterates over the joins that wait for an admin: those without an enrollment, and the new
     /// ones of members who have left.
     pub fn waiting(&self) -> impl Iterator<Item = &Arc<Operation>> {
         let leavers = self.members.iter().filter(|member| member.role.is_none());
-        let returns = leavers.flat_map(|member| member.joins.iter().filter(|join| !member.left.contains(&join.seat())));
+        let returns = leavers.flat_map(|member| {
+            member
+                .joins
+                .iter()
+                .filter(|join| !member.left.contains(&join.enrollment()))
+        });
         self.waiting.iter().chain(returns)
     }
 
-    /// Returns the seats that a member has or waits for.
-    pub fn seats_of(&self, identity: &Identity) -> Vec<Seat> {
+    /// Returns the enrollments that a member has or waits for.
+    pub fn enrollments_of(&self, identity: &Identity) -> Vec<Enrollment> {
         let waiting = self
             .waiting
             .iter()
-            .map(|join| join.seat())
-            .filter(|seat| seat.member == *identity);
+            .map(|join| join.enrollment())
+            .filter(|enrollment| enrollment.member == *identity);
         self.member(identity)
             .into_iter()
-            .flat_map(Member::seats)
+            .flat_map(Member::enrollments)
             .chain(waiting)
             .collect()
     }
@@ -355,7 +361,9 @@ impl Log {
 
     /// Returns whether [`Self::notes`] has a note.
     pub fn has_note(&self, note: &[u8]) -> bool {
-        self.table.get(Seat::uninvited(note_id(note)), Column::Note).is_some()
+        self.table
+            .get(Enrollment::uninvited(note_id(note)), Column::Note)
+            .is_some()
     }
 
     /// Returns whether an admin's policy or a writer's rekey lists a pack.
@@ -400,9 +408,9 @@ impl Log {
             let is_of_office = matches!(statement.value.column(), Column::Admin | Column::Term);
             if is_of_office
                 || matches!(statement.value, Value::Closed | Value::Banned)
-                || self.table.removes(statement.seat)
+                || self.table.removes(statement.enrollment)
             {
-                text.put([statement.seat.invitation.0, statement.seat.member.0].as_flattened());
+                text.put([statement.enrollment.invitation.0, statement.enrollment.member.0].as_flattened());
                 text.byte(statement.value as u8);
                 text.varint(statement.time);
             }
@@ -415,7 +423,7 @@ impl Log {
         }
         let spent = self.invitations.iter().filter(|invitation| !invitation.is_usable(now));
         spent.for_each(|invitation| text.put(&invitation.id.0));
-        // A member can lose a contested seat.
+        // A member can lose a contested enrollment.
         self.waiting().for_each(|join| text.put(&join.id.0));
         RevocationDigest(blake3::hash(&text).into())
     }
@@ -423,11 +431,15 @@ impl Log {
     /// Returns whether an admin has decided on a member since an earlier state of the log, even if
     /// its role is the same again.
     pub fn has_decided_on(&self, member: &Identity, before: &Self) -> bool {
-        let time = |log: &Self, seat| log.table.get(seat, Column::Role).map_or(0, |statement| statement.time);
-        let seats = before.seats_of(member);
-        seats
+        let time = |log: &Self, enrollment| {
+            log.table
+                .get(enrollment, Column::Role)
+                .map_or(0, |statement| statement.time)
+        };
+        let enrollments = before.enrollments_of(member);
+        enrollments
             .into_iter()
-            .any(|seat| self.table.removes(seat) || time(self, seat) != time(before, seat))
+            .any(|enrollment| self.table.removes(enrollment) || time(self, enrollment) != time(before, enrollment))
     }
 
     pub(super) fn invitation_mut(&mut self, id: &OperationId) -> Option<&mut Invitation> {

@@ -1,4 +1,4 @@
-//! Members, their roles and their seats.
+//! Members, their roles and their enrollments.
 
 use alloc::{sync::Arc, vec::Vec};
 
@@ -15,10 +15,10 @@ pub enum Role {
     Admin = 3,
 }
 
-/// The place of one member by one invitation. Roles and removals apply to seats. So a removal is
-/// for good, and a member that is invited again keeps its identity and its data.
+/// The place of one member by one invitation. Roles and removals apply to enrollments. So a removal
+/// is for good, and a member that is invited again keeps its identity and its data.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Seat {
+pub struct Enrollment {
     /// The invitation. Zeros for the first owner.
     pub invitation: OperationId,
     /// The member.
@@ -34,14 +34,14 @@ pub struct Member {
     pub root: RootKeys,
     /// Its present keys.
     pub keys: PublicKeys,
-    /// The highest role of its seats.
+    /// The highest role of its enrollments.
     pub granted: Role,
     /// The same, or `None` if it has left.
     pub role: Option<Role>,
-    /// The joins of its seats, in the order of their arrival.
+    /// The joins of its enrollments, in the order of their arrival.
     pub joins: Vec<Arc<Operation>>,
-    /// The seats that it has left.
-    pub left: Vec<Seat>,
+    /// The enrollments that it has left.
+    pub left: Vec<Enrollment>,
     /// The operation that has set its present keys, unless they are its first.
     pub rekey: Option<Arc<Operation>>,
     /// Its `name` operation.
@@ -57,8 +57,8 @@ impl Role {
     }
 }
 
-impl Seat {
-    /// Returns the seat of a member by an invitation.
+impl Enrollment {
+    /// Returns the enrollment of a member by an invitation.
     pub fn new(invitation: OperationId, member: Identity) -> Self {
         Self { invitation, member }
     }
@@ -75,9 +75,9 @@ impl Seat {
 }
 
 impl Member {
-    /// Iterates over its seats.
-    pub fn seats(&self) -> impl Iterator<Item = Seat> + '_ {
-        self.joins.iter().map(|join| join.seat())
+    /// Iterates over its enrollments.
+    pub fn enrollments(&self) -> impl Iterator<Item = Enrollment> + '_ {
+        self.joins.iter().map(|join| join.enrollment())
     }
 
     /// Returns the generation of its keys. The first is 0.

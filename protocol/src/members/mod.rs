@@ -33,7 +33,7 @@ pub use invitation::{Invitation, Terms};
 pub use keys::{Credential, EncryptionKey, PublicKey, PublicKeys, Purpose, RootKeys, Signature, SigningKey};
 pub use limits::*;
 pub use log::{Log, LogDigest, LogError, Names, RevocationDigest};
-pub use member::{Member, Role, Seat};
+pub use member::{Enrollment, Member, Role};
 pub use operation::{
     Body, Draft, Handover, Identity, Join, Operation, OperationId, PackHash, Rekey, read_ids, read_offer,
     read_operations,

@@ -15,8 +15,9 @@ use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
 
 use super::{
-    Credential, EncryptionKey, Invitation, NAME_BYTES_MAX, OPERATIONS_MAX, POLICY_BYTES_MAX, PublicKey, PublicKeys,
-    Purpose, REKEY_PACKS_MAX, RootKeys, Seat, Signature, SigningKey, Table, limits::POLICY_PACKS_MAX, table::EMPTY,
+    Credential, EncryptionKey, Enrollment, Invitation, NAME_BYTES_MAX, OPERATIONS_MAX, POLICY_BYTES_MAX, PublicKey,
+    PublicKeys, Purpose, REKEY_PACKS_MAX, RootKeys, Signature, SigningKey, Table, limits::POLICY_PACKS_MAX,
+    table::EMPTY,
 };
 use crate::bytes::{DecodeError, Reader, Writer as _};
 
@@ -46,7 +47,8 @@ pub type PackHash = [u8; 16];
 /// The part of an operation that depends on its kind.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Body {
-    /// Asks for a seat. The member's first key signs it, then the invitation's key, then a door.
+    /// Asks for an enrollment. The member's first key signs it, then the invitation's key, then a
+    /// door.
     Join(Join),
     /// All statements of an admin, and packs that stay valid although their signers may not write.
     Policy(Table, Vec<PackHash>),
@@ -54,7 +56,7 @@ pub enum Body {
     Rekey(Rekey),
     /// Names the next owner. The owner's identity key signs it.
     Handover(Handover),
-    /// Leaves the seat by this invitation.
+    /// Leaves the enrollment by this invitation.
     Leave(OperationId),
     /// Sets the member's name: a counter, of which the greatest counts, and the sealed name.
     Name(u64, Vec<u8>),
@@ -92,7 +94,7 @@ pub struct Handover {
     /// The handover to the signer. Zeros for the first owner.
     pub previous: OperationId,
     /// The next owner.
-    pub to: Seat,
+    pub to: Enrollment,
     /// A policy that counts as the next owner's.
     pub policy: OperationId,
 }
@@ -258,7 +260,7 @@ impl Body {
             HANDOVER => Self::Handover(Handover {
                 first: PublicKeys::read(reader)?,
                 previous: OperationId(reader.array()?),
-                to: Seat::new(OperationId(reader.array()?), OperationId(reader.array()?)),
+                to: Enrollment::new(OperationId(reader.array()?), OperationId(reader.array()?)),
                 policy: OperationId(reader.array()?),
             }),
             LEAVE => Self::Leave(OperationId(reader.array()?)),
@@ -328,11 +330,13 @@ impl Operation {
         }
     }
 
-    /// Returns the seat that it asks for or leaves.
-    pub fn seat(&self) -> Seat {
+    /// Returns the enrollment that it asks for or leaves.
+    pub fn enrollment(&self) -> Enrollment {
         match self.draft.body {
-            Body::Join(Join { invitation, .. }) | Body::Leave(invitation) => Seat::new(invitation, self.draft.member),
-            _ => Seat::uninvited(self.draft.member),
+            Body::Join(Join { invitation, .. }) | Body::Leave(invitation) => {
+                Enrollment::new(invitation, self.draft.member)
+            }
+            _ => Enrollment::uninvited(self.draft.member),
         }
     }
 

@@ -10,7 +10,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Identity, Invitation, OperationId, Role, Seat};
+use super::{Enrollment, Identity, Invitation, OperationId, Role};
 use crate::bytes::{DecodeError, Reader, Writer as _};
 
 /// The most bytes of a note.
@@ -23,9 +23,9 @@ pub enum Column {
     Invitation,
     /// A key that may stamp the joins by an invitation.
     Door,
-    /// The role of a seat.
+    /// The role of an enrollment.
     Role,
-    /// Whether a seat is an admin's. It counts only from the owner.
+    /// Whether an enrollment is an admin's. It counts only from the owner.
     Admin,
     /// A key that an admin has or had.
     Key,
@@ -40,23 +40,23 @@ pub enum Column {
 /// The value of a statement. At equal times, the later variant of a column is the greater value.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Value {
-    /// The invitation gives seats. The data are its terms.
+    /// The invitation gives enrollments. The data are its terms.
     Open,
-    /// Only its seats that have a role stay.
+    /// Only its enrollments that have a role stay.
     Closed,
-    /// All its seats are removed.
+    /// All its enrollments are removed.
     Banned,
     /// The subject is the id of a door's key.
     Door,
-    /// The seat is a writer's.
+    /// The enrollment is a writer's.
     Writer,
-    /// The seat is a reader's.
+    /// The enrollment is a reader's.
     Reader,
-    /// The seat is removed, whatever the times of other statements.
+    /// The enrollment is removed, whatever the times of other statements.
     Removed,
-    /// The seat is an admin's.
+    /// The enrollment is an admin's.
     Admin,
-    /// The seat is no admin's.
+    /// The enrollment is no admin's.
     NoAdmin,
     /// The same, whatever the times of other statements.
     NeverAdmin,
@@ -96,7 +96,7 @@ const VALUES: [(Value, Column); 15] = [
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Statement {
     /// Its address. In place of a member, the subject may be a key, a note or zeros.
-    pub seat: Seat,
+    pub enrollment: Enrollment,
     /// Its value.
     pub value: Value,
     /// In seconds since 1970, for the values that can be taken back. Otherwise 0.
@@ -157,9 +157,9 @@ impl From<Role> for Value {
 
 impl Statement {
     /// Returns a statement without time and data.
-    pub fn new(seat: Seat, value: Value) -> Self {
+    pub fn new(enrollment: Enrollment, value: Value) -> Self {
         Self {
-            seat,
+            enrollment,
             value,
             time: 0,
             data: Vec::new(),
@@ -170,12 +170,12 @@ impl Statement {
     pub fn open(invitation: &Invitation) -> Self {
         Self {
             data: invitation.encode(),
-            ..Self::new(Seat::of_invitation(invitation.id), Value::Open)
+            ..Self::new(Enrollment::of_invitation(invitation.id), Value::Open)
         }
     }
 
-    pub(super) fn key(&self) -> (Seat, Column) {
-        (self.seat, self.value.column())
+    pub(super) fn key(&self) -> (Enrollment, Column) {
+        (self.enrollment, self.value.column())
     }
 
     /// Orders the statements with one key.
@@ -188,8 +188,8 @@ impl Statement {
         (self.value == Value::Open).then(|| Invitation::decode(&self.data).ok())?
     }
 
-    pub(super) fn write(&self, previous: Seat, out: &mut Vec<u8>) {
-        let has_invitation = self.seat.invitation != previous.invitation;
+    pub(super) fn write(&self, previous: Enrollment, out: &mut Vec<u8>) {
+        let has_invitation = self.enrollment.invitation != previous.invitation;
         let implied = if has_invitation {
             Identity::default()
         } else {
@@ -199,11 +199,11 @@ impl Statement {
         out.byte(self.value as u8);
         if has_invitation {
             out[flags_at] |= 16;
-            out.put(&self.seat.invitation.0);
+            out.put(&self.enrollment.invitation.0);
         }
-        if self.seat.member != implied {
+        if self.enrollment.member != implied {
             out[flags_at] |= 32;
-            out.put(&self.seat.member.0);
+            out.put(&self.enrollment.member.0);
         }
         if self.time > 0 {
             out[flags_at] |= 64;
@@ -216,17 +216,17 @@ impl Statement {
         }
     }
 
-    pub(super) fn read(reader: &mut Reader<'_>, previous: Seat, signer: Identity) -> Result<Self, DecodeError> {
+    pub(super) fn read(reader: &mut Reader<'_>, previous: Enrollment, signer: Identity) -> Result<Self, DecodeError> {
         let flags = reader.byte()?;
         let (value, _) = VALUES
             .get(usize::from(flags & 15))
             .ok_or(DecodeError::OutOfRange("value"))?;
         let mut statement = Self::new(previous, *value);
         if flags & 16 != 0 {
-            statement.seat = Seat::of_invitation(OperationId(reader.array()?));
+            statement.enrollment = Enrollment::of_invitation(OperationId(reader.array()?));
         }
         if flags & 32 != 0 {
-            statement.seat.member = OperationId(reader.array()?);
+            statement.enrollment.member = OperationId(reader.array()?);
         }
         if flags & 64 != 0 {
             statement.time = reader.varint()?;
@@ -243,19 +243,19 @@ impl Statement {
 
     fn is_valid(&self, signer: Identity) -> bool {
         let address = match self.value.column() {
-            Column::Invitation => Seat::of_invitation(self.seat.invitation),
-            Column::Key | Column::Note | Column::Term => Seat::uninvited(self.seat.member),
-            Column::Revision => Seat::default(),
-            Column::Door | Column::Role | Column::Admin => self.seat,
+            Column::Invitation => Enrollment::of_invitation(self.enrollment.invitation),
+            Column::Key | Column::Note | Column::Term => Enrollment::uninvited(self.enrollment.member),
+            Column::Revision => Enrollment::default(),
+            Column::Door | Column::Role | Column::Admin => self.enrollment,
         };
         let has_valid_data = match self.value {
             Value::Open => self
                 .invitation()
-                .is_some_and(|invitation| invitation.inviter == signer && invitation.id == self.seat.invitation),
-            Value::Note => self.seat.member == note_id(&self.data),
+                .is_some_and(|invitation| invitation.inviter == signer && invitation.id == self.enrollment.invitation),
+            Value::Note => self.enrollment.member == note_id(&self.data),
             _ => self.data.is_empty(),
         };
-        self.seat == address && has_valid_data && (self.time == 0 || self.value.has_time())
+        self.enrollment == address && has_valid_data && (self.time == 0 || self.value.has_time())
     }
 }
 

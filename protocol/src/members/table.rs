@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Column, Identity, Operation, OperationId, Role, Seat, Statement, Value};
+use super::{Column, Enrollment, Identity, Operation, OperationId, Role, Statement, Value};
 use crate::bytes::{DecodeError, Reader};
 
 /// The statements of a policy, or of several.
@@ -16,31 +16,32 @@ impl Table {
     }
 
     /// Returns a statement.
-    pub fn get(&self, seat: Seat, column: Column) -> Option<&Statement> {
-        self.0.get(self.position((seat, column)).ok()?)
+    pub fn get(&self, enrollment: Enrollment, column: Column) -> Option<&Statement> {
+        self.0.get(self.position((enrollment, column)).ok()?)
     }
 
     /// Returns the value of a statement.
-    pub fn value(&self, seat: Seat, column: Column) -> Option<Value> {
-        Some(self.get(seat, column)?.value)
+    pub fn value(&self, enrollment: Enrollment, column: Column) -> Option<Value> {
+        Some(self.get(enrollment, column)?.value)
     }
 
     /// Returns whether an invitation is open, closed or banned.
     pub fn state(&self, invitation: OperationId) -> Option<Value> {
-        self.value(Seat::of_invitation(invitation), Column::Invitation)
+        self.value(Enrollment::of_invitation(invitation), Column::Invitation)
     }
 
     /// Returns the statements under an invitation.
     pub fn under(&self, invitation: OperationId) -> &[Statement] {
         let rest = &self.0[self
             .0
-            .partition_point(|statement| statement.seat.invitation < invitation)..];
-        &rest[..rest.partition_point(|statement| statement.seat.invitation == invitation)]
+            .partition_point(|statement| statement.enrollment.invitation < invitation)..];
+        &rest[..rest.partition_point(|statement| statement.enrollment.invitation == invitation)]
     }
 
-    /// Returns whether a seat is removed, or its invitation banned.
-    pub fn removes(&self, seat: Seat) -> bool {
-        self.value(seat, Column::Role) == Some(Value::Removed) || self.state(seat.invitation) == Some(Value::Banned)
+    /// Returns whether an enrollment is removed, or its invitation banned.
+    pub fn removes(&self, enrollment: Enrollment) -> bool {
+        self.value(enrollment, Column::Role) == Some(Value::Removed)
+            || self.state(enrollment.invitation) == Some(Value::Banned)
     }
 
     /// Adds a statement, unless a greater one is there.
@@ -69,18 +70,18 @@ impl Table {
         let mut state = (OperationId::default(), Value::Open);
         self.0.retain(|statement| {
             if statement.value.column() == Column::Invitation {
-                state = (statement.seat.invitation, statement.value);
+                state = (statement.enrollment.invitation, statement.value);
             }
-            state.0 != statement.seat.invitation || !supersedes(state.1, statement)
+            state.0 != statement.enrollment.invitation || !supersedes(state.1, statement)
         });
     }
 
     /// Returns whether adding a statement would change nothing.
     pub(super) fn implies(&self, statement: &Statement) -> bool {
-        self.get(statement.seat, statement.value.column())
+        self.get(statement.enrollment, statement.value.column())
             .is_some_and(|own| own.rank() >= statement.rank())
             || self
-                .state(statement.seat.invitation)
+                .state(statement.enrollment.invitation)
                 .is_some_and(|state| supersedes(state, statement))
     }
 
@@ -90,20 +91,20 @@ impl Table {
 
     /// Returns the time at which the last term of an admin has ended.
     pub(super) fn term(&self, subject: Identity) -> Option<u64> {
-        Some(self.get(Seat::uninvited(subject), Column::Term)?.time)
+        Some(self.get(Enrollment::uninvited(subject), Column::Term)?.time)
     }
 
-    pub(super) fn role(&self, seat: Seat) -> Option<Role> {
-        self.value(seat, Column::Role)?.role()
+    pub(super) fn role(&self, enrollment: Enrollment) -> Option<Role> {
+        self.value(enrollment, Column::Role)?.role()
     }
 
     /// Returns the role of a join's invitation, if that is open and one of its doors has stamped
     /// it.
     pub(super) fn stamped_role(&self, join: &Operation) -> Option<Role> {
-        let invitation = join.seat().invitation;
-        self.get(Seat::new(invitation, join.door()?.id()), Column::Door)?;
+        let invitation = join.enrollment().invitation;
+        self.get(Enrollment::new(invitation, join.door()?.id()), Column::Door)?;
         let terms = self
-            .get(Seat::of_invitation(invitation), Column::Invitation)?
+            .get(Enrollment::of_invitation(invitation), Column::Invitation)?
             .invitation()?
             .terms;
         (!terms.is_public()).then_some(terms.role)
@@ -120,10 +121,10 @@ impl Table {
 
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        let mut previous = Seat::default();
+        let mut previous = Enrollment::default();
         for statement in &self.0 {
             statement.write(previous, &mut out);
-            previous = statement.seat;
+            previous = statement.enrollment;
         }
         out
     }
@@ -134,7 +135,7 @@ impl Table {
         while !reader.is_empty() {
             let statement = Statement::read(
                 &mut reader,
-                statements.last().map(|last| last.seat).unwrap_or_default(),
+                statements.last().map(|last| last.enrollment).unwrap_or_default(),
                 signer,
             )?;
             if statements.last().is_some_and(|last| last.key() >= statement.key()) {
@@ -145,7 +146,7 @@ impl Table {
         Ok(Self(statements))
     }
 
-    fn position(&self, key: (Seat, Column)) -> Result<usize, usize> {
+    fn position(&self, key: (Enrollment, Column)) -> Result<usize, usize> {
         self.0.binary_search_by(|statement| statement.key().cmp(&key))
     }
 }

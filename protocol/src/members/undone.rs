@@ -6,7 +6,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Column, Edit, Log, LogBug, LogError, Member, Operation, Role, Seat, Statement, Table, Value,
+    Column, Edit, Enrollment, Log, LogBug, LogError, Member, Operation, Role, Statement, Table, Value,
     evaluation::{add_to_room, insert_sorted},
     groups::Groups,
     limits::CANDIDATES_MAX,
@@ -106,19 +106,23 @@ impl Log {
     /// applied a removal has yet to get the join again.
     fn is_lost(&self, statement: &Statement) -> bool {
         let table = &self.table;
-        let is_open = || table.state(statement.seat.invitation) == Some(Value::Open);
+        let is_open = || table.state(statement.enrollment.invitation) == Some(Value::Open);
         !table.implies(statement)
             && match statement.value {
-                Value::Removed | Value::Reader => is_open() || table.role(statement.seat) > statement.value.role(),
+                Value::Removed | Value::Reader => {
+                    is_open() || table.role(statement.enrollment) > statement.value.role()
+                }
                 Value::Banned => {
                     is_open()
                         || table
-                            .under(statement.seat.invitation)
+                            .under(statement.enrollment.invitation)
                             .iter()
                             .any(|statement| statement.value.role().is_some())
                 }
-                Value::NoAdmin | Value::NeverAdmin => table.value(statement.seat, Column::Admin) == Some(Value::Admin),
-                value => value == Value::Key && table.get(statement.seat, Column::Key).is_none(),
+                Value::NoAdmin | Value::NeverAdmin => {
+                    table.value(statement.enrollment, Column::Admin) == Some(Value::Admin)
+                }
+                value => value == Value::Key && table.get(statement.enrollment, Column::Key).is_none(),
             }
     }
 
@@ -129,10 +133,11 @@ impl Log {
             Column::Role
         };
         let lowers = |statement: &Statement| statement.value.role() < member.role && !self.table.implies(statement);
-        let is_lowered = |seat| {
-            statements.get(seat, column).is_some_and(lowers) || column == Column::Role && statements.removes(seat)
+        let is_lowered = |enrollment| {
+            statements.get(enrollment, column).is_some_and(lowers)
+                || column == Column::Role && statements.removes(enrollment)
         };
-        member.role.is_some() && member.identity != self.owner() && member.seats().any(is_lowered)
+        member.role.is_some() && member.identity != self.owner() && member.enrollments().any(is_lowered)
     }
 }
 
@@ -153,5 +158,5 @@ impl Edit<'_> {
 }
 
 fn key_state(table: &Table, signed: &Operation) -> Option<Value> {
-    table.value(Seat::uninvited(signed.credential().id()), Column::Key)
+    table.value(Enrollment::uninvited(signed.credential().id()), Column::Key)
 }

@@ -7,7 +7,7 @@ use gossipstore_core::{
     id::{MemberId, Peer},
     mailbox::{Keyring, KnownList, ListHead, Packs, Request},
     membership::{
-        Body, Draft, Keys, Log, LogError, LoggedInvitation, Membership, Names, Operation, Role, Seat, Secret,
+        Body, Draft, Enrollment, Keys, Log, LogError, LoggedInvitation, Membership, Names, Operation, Role, Secret,
         Statement, Table, Terms, Ticket, Value, read_operations,
     },
     mutation::Mutated,
@@ -101,10 +101,10 @@ fn sign_any(tape: &mut Tape<'_>, made: &[Arc<Operation>], log: &Log) -> Arc<Oper
         2 => return signer.rekey(tape.below(2) == 1, &[], store).unwrap(),
         3 => {
             return signer
-                .handover(any_seat(tape), made[tape.below(made.len())].id, log)
+                .handover(any_enrollment(tape), made[tape.below(made.len())].id, log)
                 .unwrap();
         }
-        _ => Body::Leave(any_seat(tape).invitation),
+        _ => Body::Leave(any_enrollment(tape).invitation),
     };
     Draft::new(signer.identity(), body).sign(&signer.pair.signing, store)
 }
@@ -112,7 +112,7 @@ fn sign_any(tape: &mut Tape<'_>, made: &[Arc<Operation>], log: &Log) -> Arc<Oper
 fn any_statement(tape: &mut Tape<'_>, signer: usize, made: &[Arc<Operation>]) -> Statement {
     let operation = &made[tape.below(made.len())];
     let subject = [operation.id, operation.draft.member][tape.below(2)];
-    let seat = any_seat(tape);
+    let enrollment = any_enrollment(tape);
     let other = MEMBERS[tape.below(4)].credential();
     match tape.below(14) {
         0 => Statement::open(&LoggedInvitation::new(
@@ -121,30 +121,33 @@ fn any_statement(tape: &mut Tape<'_>, signer: usize, made: &[Arc<Operation>]) ->
             TERMS,
             TICKETS[signer].keys().public,
         )),
-        1 => Statement::new(Seat::new(seat.invitation, other.key.id()), Value::Door),
+        1 => Statement::new(Enrollment::new(enrollment.invitation, other.key.id()), Value::Door),
         kind @ 2..4 => Statement::new(
-            Seat::of_invitation(seat.invitation),
+            Enrollment::of_invitation(enrollment.invitation),
             [Value::Closed, Value::Banned][kind % 2],
         ),
-        kind @ 4..6 => Statement::new(Seat::uninvited(other.id()), [Value::Key, Value::MutedKey][kind % 2]),
-        kind @ 6..8 => Statement::new(seat, [Value::Removed, Value::NeverAdmin][kind % 2]),
+        kind @ 4..6 => Statement::new(
+            Enrollment::uninvited(other.id()),
+            [Value::Key, Value::MutedKey][kind % 2],
+        ),
+        kind @ 6..8 => Statement::new(enrollment, [Value::Removed, Value::NeverAdmin][kind % 2]),
         12 => Statement {
             time: tape.below(3) as u64,
-            ..Statement::new(Seat::uninvited(subject), Value::Term)
+            ..Statement::new(Enrollment::uninvited(subject), Value::Term)
         },
-        13 => Statement::new(Seat::uninvited(operation.credential().id()), Value::Key),
+        13 => Statement::new(Enrollment::uninvited(operation.credential().id()), Value::Key),
         kind => Statement {
             time: [0, 1, 2, u64::MAX][tape.below(4)],
             ..Statement::new(
-                seat,
+                enrollment,
                 [Value::Admin, Value::NoAdmin, Value::Writer, Value::Reader][kind % 4],
             )
         },
     }
 }
 
-fn any_seat(tape: &mut Tape<'_>) -> Seat {
-    Seat::new(
+fn any_enrollment(tape: &mut Tape<'_>) -> Enrollment {
+    Enrollment::new(
         TICKETS.get(tape.below(5)).map(Ticket::id).unwrap_or_default(),
         MEMBERS[tape.below(4)].identity(),
     )

@@ -32,12 +32,12 @@ import { type AccountStore, toAccountStore } from './store-list.js';
 import { Tabs } from './tabs.js';
 
 /** The account of one location in this page, and the turns of the calls that change it. */
-interface Seat {
+interface RegistryEntry {
   readonly tabs: Tabs;
   account?: Account | undefined;
 }
 
-const seats = new Map<string, Seat>();
+const registry = new Map<string, RegistryEntry>();
 
 /**
  * One person on all their devices. Pass it to `GossipStore.open`, `join` or `openLink`, and the
@@ -108,9 +108,9 @@ export class Account {
   static async current(options?: AccountOptions): Promise<Account | undefined> {
     const checked = checkAccountOptions(checkOptions('current', options, ACCOUNT_OPTIONS));
     if (checked.relays) checkRelays('current', checked);
-    const seat = seatOf({ storage: checked.storage, scope: checkScope('current', options?.scope) });
-    if (seat.account && seat.account.status !== 'closed') return seat.account;
-    return seat.tabs.inTurn(() => Account.#load(seat, checked));
+    const entry = entryOf({ storage: checked.storage, scope: checkScope('current', options?.scope) });
+    if (entry.account && entry.account.status !== 'closed') return entry.account;
+    return entry.tabs.inTurn(() => Account.#load(entry, checked));
   }
 
   /** @internal Signs in a device in memory, for `/testing`. */
@@ -326,37 +326,37 @@ export class Account {
     await this.#life.close();
   }
 
-  static async #load(seat: Seat, options: CheckedOptions): Promise<Account | undefined> {
-    if (seat.account && seat.account.status !== 'closed') return seat.account;
-    const life = await Lifecycle.load(seat.tabs, options);
-    seat.account = life && new Account(life);
-    return seat.account;
+  static async #load(entry: RegistryEntry, options: CheckedOptions): Promise<Account | undefined> {
+    if (entry.account && entry.account.status !== 'closed') return entry.account;
+    const life = await Lifecycle.load(entry.tabs, options);
+    entry.account = life && new Account(life);
+    return entry.account;
   }
 
   static async #signIn(method: string, options: CheckedOptions, proof: Proof, given: CreateOptions): Promise<Account> {
     const encrypts = checkFlag(method, 'encrypt', given.encrypt);
     const signal = checkSignal(method, given.signal);
     const first: FirstSignIn = { id: await idOf(proof), proof, encrypts, name: given.name, signal };
-    const seat = seatOf({ storage: options.storage, scope: checkScope(method, given.scope) });
-    return seat.tabs.inTurn(async () => {
-      const present = await Account.#load(seat, options);
+    const entry = entryOf({ storage: options.storage, scope: checkScope(method, given.scope) });
+    return entry.tabs.inTurn(async () => {
+      const present = await Account.#load(entry, options);
       if (present && present.id !== first.id) throw taken();
       if (present) {
         checkEncryption(present.#life.device, encrypts);
         await present.#life.renew(proof);
       }
-      seat.account = present ?? new Account(await Lifecycle.signIn(seat.tabs, options, first));
-      return seat.account;
+      entry.account = present ?? new Account(await Lifecycle.signIn(entry.tabs, options, first));
+      return entry.account;
     });
   }
 }
 
 /** Each account in memory is a device of its own. */
-function seatOf(location: AccountLocation): Seat {
+function entryOf(location: AccountLocation): RegistryEntry {
   const key = JSON.stringify(location);
-  const seat = seats.get(key) ?? { tabs: new Tabs(location) };
-  if (location.storage !== 'memory') seats.set(key, seat);
-  return seat;
+  const entry = registry.get(key) ?? { tabs: new Tabs(location) };
+  if (location.storage !== 'memory') registry.set(key, entry);
+  return entry;
 }
 
 function taken(): GossipStoreError {

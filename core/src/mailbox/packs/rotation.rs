@@ -54,7 +54,7 @@ impl Packs {
                             .table()
                             .statements()
                             .iter()
-                            .any(|statement| log.table().removes(statement.seat)))
+                            .any(|statement| log.table().removes(statement.enrollment)))
                 && (now < listed.expires || self.mutated.is(Mutation::ExpiryKeepsKey))
                 && needed.clone().all(|id| listed.keys.contains(id))
         };

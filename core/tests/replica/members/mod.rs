@@ -9,8 +9,9 @@ use gossipstore_core::{
     id::{MemberId, Peer, StoreId},
     mailbox::{ListHead, LogOffer},
     membership::{
-        Body, Draft, Keys, Log, LogError, Membership, Names, OFFER_BYTES_MAX, Operation, OperationId, POLICY_BYTES_MAX,
-        Purpose, Role, Seat, Secret, Statement, Table, Terms, Ticket, Value, WAITING_MAX, read_offer, read_operations,
+        Body, Draft, Enrollment, Keys, Log, LogError, Membership, Names, OFFER_BYTES_MAX, Operation, OperationId,
+        POLICY_BYTES_MAX, Purpose, Role, Secret, Statement, Table, Terms, Ticket, Value, WAITING_MAX, read_offer,
+        read_operations,
     },
     roster::{Access, Change, MemberError, RelayLog, Roster},
     time::Timestamp,
@@ -74,10 +75,10 @@ fn appoint(owner: &mut Roster, number: u32) -> Result<(), MemberError> {
 
 /// Returns a policy of about so many bytes, which removes members that never were.
 fn padding(signer: &Keys, number: u8, bytes: usize) -> Arc<Operation> {
-    let seat = |member: u128| Seat::new(OperationId([number; 16]), OperationId(member.to_be_bytes()));
+    let enrollment = |member: u128| Enrollment::new(OperationId([number; 16]), OperationId(member.to_be_bytes()));
     policy(
         signer,
-        (1..bytes as u128 / 17).map(|member| Statement::new(seat(member), Value::Removed)),
+        (1..bytes as u128 / 17).map(|member| Statement::new(enrollment(member), Value::Removed)),
     )
 }
 
@@ -116,7 +117,7 @@ fn name(roster: &Roster, keys: &Keys, counter: u64) -> Arc<Operation> {
 }
 
 #[test]
-fn one_request_takes_no_more_seats_than_uses_and_a_ban_leaves_17_bytes() {
+fn one_request_takes_no_more_enrollments_than_uses_and_a_ban_leaves_17_bytes() {
     let mut owner = owner();
     let ticket = invite(&mut owner, Role::Writer, 1);
     let joins = Vec::from_iter((0..100).map(|number| join(&ticket, number)));
@@ -132,7 +133,7 @@ fn one_request_takes_no_more_seats_than_uses_and_a_ban_leaves_17_bytes() {
 }
 
 #[test]
-fn no_changed_byte_of_a_stamped_join_gives_a_seat() {
+fn no_changed_byte_of_a_stamped_join_gives_an_enrollment() {
     let mut owner = owner();
     let ticket = invite(&mut owner, Role::Writer, 1);
     let log = owner.log();
@@ -314,14 +315,17 @@ fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
 }
 
 #[test]
-fn removed_admins_leave_no_hidden_seat_behind() {
+fn removed_admins_leave_no_hidden_enrollment_behind() {
     let mut owner = owner();
     let hidden = join(&Ticket::new(Role::Writer, false, owner.log().owner(), [1; 16]), 1);
     // The first statement looks like a demotion, as long as the second counts.
     for (number, value) in [(1, Value::Reader), (2, Value::Writer)] {
         appoint(&mut owner, number).unwrap();
         owner
-            .merge(&[policy(&keys(number), [Statement::new(hidden.seat(), value)])], NOW)
+            .merge(
+                &[policy(&keys(number), [Statement::new(hidden.enrollment(), value)])],
+                NOW,
+            )
             .unwrap();
     }
     for number in [1, 2] {
@@ -366,7 +370,7 @@ fn an_admin_whose_removal_is_pending_cannot_be_demoted() {
 }
 
 #[test]
-fn a_removed_owner_does_not_return_by_a_hidden_seat() {
+fn a_removed_owner_does_not_return_by_a_hidden_enrollment() {
     let mut former = owner();
     let ticket = invite(&mut former, Role::Writer, 1);
     let mut heir = add(&mut former, &ticket, 1);
@@ -376,7 +380,10 @@ fn a_removed_owner_does_not_return_by_a_hidden_seat() {
         .join(Some(&Ticket::new(Role::Writer, false, store, [1; 16])), store);
     former
         .merge(
-            &[policy(former.keys(), [Statement::new(hidden.seat(), Value::Admin)])],
+            &[policy(
+                former.keys(),
+                [Statement::new(hidden.enrollment(), Value::Admin)],
+            )],
             NOW,
         )
         .unwrap();
@@ -473,7 +480,7 @@ fn an_accomplice_cannot_block_the_removal_of_an_admin() {
                 .table()
                 .statements()
                 .iter()
-                .map(|statement| Statement::new(statement.seat, value));
+                .map(|statement| Statement::new(statement.enrollment, value));
             owner.merge(&[policy(&keys(admin), statements)], NOW).unwrap();
         }
     }

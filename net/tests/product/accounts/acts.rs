@@ -5,7 +5,7 @@ use gossipstore_core::{
     id::MemberId,
     mailbox::{Action, Keyring, Listing, PackId, Packs, Part},
     membership::{
-        ADMINS_MAX, Body, Draft, Keys, Log, OperationId, POLICY_BYTES_MAX, Seat, Statement, Table, Value,
+        ADMINS_MAX, Body, Draft, Enrollment, Keys, Log, OperationId, POLICY_BYTES_MAX, Statement, Table, Value,
         read_operations,
     },
     mutation::Mutated,
@@ -123,16 +123,16 @@ impl World {
         let made_up = |_| Keys::of_member(&Secret::new(self.random.bytes()), invitation.store);
         let admins = Vec::from_iter((0..ADMINS_MAX + 4).map(made_up));
         let joins = Vec::from_iter(admins.iter().map(|keys| keys.join(Some(&invitation.ticket), store)));
-        let appointments = joins.iter().map(|join| Statement::new(join.seat(), Value::Admin));
+        let appointments = joins.iter().map(|join| Statement::new(join.enrollment(), Value::Admin));
         let mut operations = self.policy(&signer.keys, thief, appointments);
         joins.iter().for_each(|join| operations.extend(join.bytes()));
         self.offer(thief.node, &operations);
         for keys in admins.iter().chain([&signer.keys]) {
             for _ in 0..3 {
                 let made_up = OperationId(self.random.bytes()[..16].try_into().unwrap());
-                let seat = |member: u128| Seat::new(made_up, OperationId(member.to_be_bytes()));
+                let enrollment = |member: u128| Enrollment::new(made_up, OperationId(member.to_be_bytes()));
                 let statements =
-                    (1..POLICY_BYTES_MAX as u128 / 17).map(|member| Statement::new(seat(member), Value::Removed));
+                    (1..POLICY_BYTES_MAX as u128 / 17).map(|member| Statement::new(enrollment(member), Value::Removed));
                 self.offer(thief.node, &self.policy(keys, thief, statements));
             }
         }
@@ -174,8 +174,9 @@ impl World {
         let log = self.log_of(thief.node);
         let nobody = Log::new(log.store());
         // A key pack has the log, so a long log makes it long.
-        let seat = |member: u128| Seat::uninvited(OperationId(member.to_be_bytes()));
-        let statements = (1..POLICY_BYTES_MAX as u128 / 18).map(|member| Statement::new(seat(member), Value::Key));
+        let enrollment = |member: u128| Enrollment::uninvited(OperationId(member.to_be_bytes()));
+        let statements =
+            (1..POLICY_BYTES_MAX as u128 / 18).map(|member| Statement::new(enrollment(member), Value::Key));
         let padding = read_operations(&self.policy(keys, thief, statements)).unwrap();
         let long = log.merge(&padding).unwrap().unwrap_or_else(|| (*log).clone());
         for at in 0..15 {

@@ -102,7 +102,7 @@ impl World {
         };
         let first = self.any(&[
             Call::Remove(vec![member.identity]),
-            Call::Ban(member.joins[0].seat().invitation),
+            Call::Ban(member.joins[0].enrollment().invitation),
         ]);
         let seconds = match self.devices[rival].identity() == me {
             true => [Call::Rekey, Call::Rekey, Call::SetRole(member.identity, Role::Writer)],
@@ -234,9 +234,10 @@ impl World {
         let log = self.devices[at].log();
         let (event, has_effect) = match call {
             Call::SetRole(member, role) => ("changes of a role", log.role(member) == Some(*role)),
-            Call::Remove(all) | Call::Purge(all) => {
-                ("removals", all.iter().all(|member| log.seats_of(member).is_empty()))
-            }
+            Call::Remove(all) | Call::Purge(all) => (
+                "removals",
+                all.iter().all(|member| log.enrollments_of(member).is_empty()),
+            ),
             Call::Revoke(id) | Call::Ban(id) => ("revocations", log.invitation(id).is_none()),
             Call::Leave => ("leaves", self.devices[at].role().is_none()),
             Call::Rekey => (

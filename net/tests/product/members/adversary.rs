@@ -10,7 +10,7 @@ use gossipstore_core::{
     id::{AuthorId, MemberId, Peer},
     mailbox::{Action, KeyId, Keyring, ListQuery, Listing, LogOffer, PackId, Packs, Part, Request, Upload},
     membership::{
-        Body, Credential, DecryptionKeys, Draft, Identity, Keys, Log, Operation, Role, Seat, Secret, SigningKey,
+        Body, Credential, DecryptionKeys, Draft, Enrollment, Identity, Keys, Log, Operation, Role, Secret, SigningKey,
         Statement, Table, Ticket, Value, read_operations,
     },
     mutation::Mutated,
@@ -269,7 +269,7 @@ impl World {
                 .filter(|statement| matches!(statement.value, Value::NoAdmin | Value::NeverAdmin));
             dismissals.for_each(|statement| {
                 self.history
-                    .end(statement.seat.member, operation.draft.member, &Meaning::default())
+                    .end(statement.enrollment.member, operation.draft.member, &Meaning::default())
             });
         }
     }
@@ -284,7 +284,7 @@ impl World {
         let join = self.adversary.intruders[by]
             .keys
             .join(Some(&self.adversary.tickets[ticket]), self.store());
-        self.trace(|| format!("    an intruder asks for {:?}", join.seat()));
+        self.trace(|| format!("    an intruder asks for {:?}", join.enrollment()));
         self.oracle.add(&join);
         // It stamps with the key of a hostile relay or member, whether that is a door or not.
         let relays = (0..self.profile.hostile_relays).map(|number| SigningKey::new(&[number as u8; 32]));
@@ -309,7 +309,7 @@ impl World {
     fn impersonate_admin(&mut self, by: usize) -> Checked {
         let mut table = Table::default();
         table.insert(Statement::new(
-            Seat::uninvited(self.adversary.identities()[by]),
+            Enrollment::uninvited(self.adversary.identities()[by]),
             Value::Admin,
         ));
         let policy = Draft::new(self.store(), Body::Policy(table, Vec::new()));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use gossipstore_core::membership::{Identity, Log, Operation, OperationId, Role, Seat, Value};
+use gossipstore_core::membership::{Enrollment, Identity, Log, Operation, OperationId, Role, Value};
 
 use super::meaning::Meaning;
 
@@ -14,10 +14,10 @@ pub(super) enum Intent {
     Revoke(OperationId),
     Ban(OperationId),
     /// With the time of the call. 0 says only that a member stays.
-    Role(Seat, u64, Role),
-    Remove(Seat),
-    Appoint(Seat, u64, bool),
-    NeverAppoint(Seat),
+    Role(Enrollment, u64, Role),
+    Remove(Enrollment),
+    Appoint(Enrollment, u64, bool),
+    NeverAppoint(Enrollment),
 }
 
 /// A call of a person.
@@ -81,41 +81,46 @@ impl Caller<'_> {
 
     fn set_role(&mut self, member: Identity, role: Role) {
         let before = self.log.member(&member);
-        let (left, seats): (Vec<_>, Vec<_>) = self
+        let (left, enrollments): (Vec<_>, Vec<_>) = self
             .log
-            .seats_of(&member)
+            .enrollments_of(&member)
             .into_iter()
-            .partition(|seat| before.is_some_and(|before| before.left.contains(seat)));
+            .partition(|enrollment| before.is_some_and(|before| before.left.contains(enrollment)));
         if before.is_some_and(|before| role < before.granted) {
             self.revoke_known_to(member);
             self.inherit();
         }
-        left.into_iter().for_each(|seat| self.remove_seat(seat));
+        left.into_iter()
+            .for_each(|enrollment| self.remove_enrollment(enrollment));
         let is_dismissed = role < Role::Admin && self.meaning.admins.contains(&member);
-        for &seat in &seats {
-            if before.is_none_or(|before| before.seats().all(|own| own != seat)) {
-                self.let_stay(seat.invitation);
+        for &enrollment in &enrollments {
+            if before.is_none_or(|before| before.enrollments().all(|own| own != enrollment)) {
+                self.let_stay(enrollment.invitation);
             }
             self.intents
-                .insert(Intent::Role(seat, self.now, role.min(Role::Writer)));
+                .insert(Intent::Role(enrollment, self.now, role.min(Role::Writer)));
             self.intents
-                .extend(is_dismissed.then_some(Intent::Appoint(seat, self.now, false)));
+                .extend(is_dismissed.then_some(Intent::Appoint(enrollment, self.now, false)));
         }
         if role == Role::Admin {
-            self.intents.insert(Intent::Appoint(seats[0], self.now, true));
+            self.intents.insert(Intent::Appoint(enrollments[0], self.now, true));
         } else if is_dismissed {
             self.take_over(member);
         }
     }
 
     fn remove(&mut self, member: Identity) {
-        let mut seats = self.log.seats_of(&member);
-        if seats.is_empty() {
-            seats.extend(self.log.removed_seats().filter(|seat| seat.member == member));
+        let mut enrollments = self.log.enrollments_of(&member);
+        if enrollments.is_empty() {
+            enrollments.extend(
+                self.log
+                    .removed_enrollments()
+                    .filter(|enrollment| enrollment.member == member),
+            );
         }
-        for seat in seats {
-            self.remove_seat(seat);
-            self.revoke(seat.invitation);
+        for enrollment in enrollments {
+            self.remove_enrollment(enrollment);
+            self.revoke(enrollment.invitation);
         }
         self.revoke_known_to(member);
         self.inherit();
@@ -124,15 +129,16 @@ impl Caller<'_> {
         }
     }
 
-    fn remove_seat(&mut self, seat: Seat) {
-        self.intents.insert(Intent::Remove(seat));
+    fn remove_enrollment(&mut self, enrollment: Enrollment) {
+        self.intents.insert(Intent::Remove(enrollment));
         self.intents
-            .extend((self.me == self.meaning.owner.member).then_some(Intent::NeverAppoint(seat)));
+            .extend((self.me == self.meaning.owner.member).then_some(Intent::NeverAppoint(enrollment)));
     }
 
     fn ban(&mut self, invitation: OperationId) {
-        let seats = self.log.joins_by(invitation).map(|join| join.seat());
-        let (admins, others): (Vec<_>, Vec<_>) = seats.partition(|seat| self.meaning.admins.contains(&seat.member));
+        let enrollments = self.log.joins_by(invitation).map(|join| join.enrollment());
+        let (admins, others): (Vec<_>, Vec<_>) =
+            enrollments.partition(|enrollment| self.meaning.admins.contains(&enrollment.member));
         if admins.is_empty() {
             self.intents.insert(Intent::Ban(invitation));
         } else {
@@ -143,16 +149,16 @@ impl Caller<'_> {
 
     fn revoke_known_to(&mut self, member: Identity) {
         self.log
-            .seats_of(&member)
+            .enrollments_of(&member)
             .iter()
-            .for_each(|seat| self.revoke(seat.invitation));
+            .for_each(|enrollment| self.revoke(enrollment.invitation));
         for keys in self
             .log
             .member(&member)
             .iter()
             .flat_map(|member| [member.keys, member.root.first])
         {
-            let is_door = |id: &&OperationId| self.meaning.doors.contains(&Seat::new(**id, keys.signing.id()));
+            let is_door = |id: &&OperationId| self.meaning.doors.contains(&Enrollment::new(**id, keys.signing.id()));
             self.meaning.open.keys().filter(is_door).for_each(|id| self.revoke(*id));
         }
     }
@@ -168,12 +174,13 @@ impl Caller<'_> {
     fn let_stay(&mut self, invitation: OperationId) {
         for join in self.log.joins_by(invitation).filter(|join| self.log.contains(&join.id)) {
             let role = self.meaning.role_by_stamp(join);
-            self.intents.extend(role.map(|role| Intent::Role(join.seat(), 0, role)));
+            self.intents
+                .extend(role.map(|role| Intent::Role(join.enrollment(), 0, role)));
         }
     }
 
     fn is_unseen_grant(&self, intent: Intent) -> bool {
-        matches!(intent, Intent::Role(seat, ..) | Intent::Appoint(seat, _, true) if !self.log.seats_of(&seat.member).contains(&seat))
+        matches!(intent, Intent::Role(enrollment, ..) | Intent::Appoint(enrollment, _, true) if !self.log.enrollments_of(&enrollment.member).contains(&enrollment))
     }
 
     /// A new owner stands behind the intents of the former one, as far as it sees their members.
@@ -202,16 +209,16 @@ impl Caller<'_> {
 pub(super) fn stated_in(policy: &Operation) -> Intents {
     let intents = policy.table().statements().iter().filter_map(|statement| {
         Some(match statement.value {
-            Value::Open => Intent::Invite(statement.seat.invitation),
-            Value::Closed => Intent::Revoke(statement.seat.invitation),
-            Value::Banned => Intent::Ban(statement.seat.invitation),
-            Value::Writer => Intent::Role(statement.seat, statement.time, Role::Writer),
-            Value::Reader => Intent::Role(statement.seat, statement.time, Role::Reader),
-            Value::Removed => Intent::Remove(statement.seat),
+            Value::Open => Intent::Invite(statement.enrollment.invitation),
+            Value::Closed => Intent::Revoke(statement.enrollment.invitation),
+            Value::Banned => Intent::Ban(statement.enrollment.invitation),
+            Value::Writer => Intent::Role(statement.enrollment, statement.time, Role::Writer),
+            Value::Reader => Intent::Role(statement.enrollment, statement.time, Role::Reader),
+            Value::Removed => Intent::Remove(statement.enrollment),
             Value::Admin | Value::NoAdmin => {
-                Intent::Appoint(statement.seat, statement.time, statement.value == Value::Admin)
+                Intent::Appoint(statement.enrollment, statement.time, statement.value == Value::Admin)
             }
-            Value::NeverAdmin => Intent::NeverAppoint(statement.seat),
+            Value::NeverAdmin => Intent::NeverAppoint(statement.enrollment),
             _ => return None,
         })
     });
@@ -223,16 +230,17 @@ pub(super) fn standing(all: &Intents) -> Intents {
     let is_overridden = |intent: &&Intent| match **intent {
         Intent::Invite(id) => all.contains(&Intent::Revoke(id)) || all.contains(&Intent::Ban(id)),
         Intent::Revoke(id) => all.contains(&Intent::Ban(id)),
-        Intent::Remove(seat) => all.contains(&Intent::Ban(seat.invitation)),
-        Intent::Role(seat, time, role) => {
-            let mut rivals =
-                all.range(Intent::Role(seat, time, Role::Reader)..=Intent::Role(seat, u64::MAX, Role::Admin));
-            removes(all, seat)
+        Intent::Remove(enrollment) => all.contains(&Intent::Ban(enrollment.invitation)),
+        Intent::Role(enrollment, time, role) => {
+            let mut rivals = all
+                .range(Intent::Role(enrollment, time, Role::Reader)..=Intent::Role(enrollment, u64::MAX, Role::Admin));
+            removes(all, enrollment)
                 || rivals.any(|rival| matches!(*rival, Intent::Role(_, at, other) if at > time || other < role))
         }
-        Intent::Appoint(seat, time, is_admin) => {
-            let mut rivals = all.range(Intent::Appoint(seat, time, false)..=Intent::Appoint(seat, u64::MAX, true));
-            all.contains(&Intent::NeverAppoint(seat))
+        Intent::Appoint(enrollment, time, is_admin) => {
+            let mut rivals =
+                all.range(Intent::Appoint(enrollment, time, false)..=Intent::Appoint(enrollment, u64::MAX, true));
+            all.contains(&Intent::NeverAppoint(enrollment))
                 || rivals
                     .any(|rival| matches!(*rival, Intent::Appoint(_, at, other) if at > time || is_admin && !other))
         }
@@ -241,6 +249,6 @@ pub(super) fn standing(all: &Intents) -> Intents {
     all.iter().filter(|intent| !is_overridden(intent)).copied().collect()
 }
 
-pub(super) fn removes(intents: &Intents, seat: Seat) -> bool {
-    intents.contains(&Intent::Remove(seat)) || intents.contains(&Intent::Ban(seat.invitation))
+pub(super) fn removes(intents: &Intents, enrollment: Enrollment) -> bool {
+    intents.contains(&Intent::Remove(enrollment)) || intents.contains(&Intent::Ban(enrollment.invitation))
 }

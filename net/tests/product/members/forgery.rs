@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use gossipstore_core::mailbox::{Action, ListQuery, LogOffer};
 use gossipstore_core::membership::{
-    Body, Column, Draft, Identity, Keys, LoggedInvitation, Operation, OperationId, Role, Seat, Statement, Table, Terms,
-    Ticket, Value,
+    Body, Column, Draft, Enrollment, Identity, Keys, LoggedInvitation, Operation, OperationId, Role, Statement, Table,
+    Terms, Ticket, Value,
 };
 
 use super::{Checked, World, calls::Call, check};
@@ -29,29 +29,31 @@ impl World {
     /// Signs a leave, or a policy with any statements at any past time.
     pub(super) fn forge(&mut self, keys: &Keys) -> Arc<Operation> {
         let me = keys.identity();
-        let seats = Vec::from_iter(
+        let enrollments = Vec::from_iter(
             self.oracle
                 .all()
                 .iter()
                 .filter(|join| join.join().is_some())
-                .map(|join| join.seat()),
+                .map(|join| join.enrollment()),
         );
-        if let Some(own) = seats
+        if let Some(own) = enrollments
             .iter()
-            .find(|seat| seat.member == me)
+            .find(|enrollment| enrollment.member == me)
             .filter(|_| self.random.chance(8))
         {
             return Draft::new(me, Body::Leave(own.invitation)).sign(&keys.pair.signing, self.store());
         }
         let mut table = self.empty_policy(me);
         for _ in 0..=self.random.below(2) {
-            let seat = self.any(&seats).unwrap();
+            let enrollment = self.any(&enrollments).unwrap();
             table.insert(match self.random.pick(&VALUES) {
-                value @ (Value::Closed | Value::Banned) => Statement::new(Seat::of_invitation(seat.invitation), value),
-                value @ (Value::Removed | Value::NeverAdmin) => Statement::new(seat, value),
+                value @ (Value::Closed | Value::Banned) => {
+                    Statement::new(Enrollment::of_invitation(enrollment.invitation), value)
+                }
+                value @ (Value::Removed | Value::NeverAdmin) => Statement::new(enrollment, value),
                 value => Statement {
                     time: self.seconds() - self.random.below(30) as u64,
-                    ..Statement::new(seat, value)
+                    ..Statement::new(enrollment, value)
                 },
             });
         }
@@ -77,9 +79,9 @@ impl World {
         edit.remove(&Vec::from_iter(below.map(|member| member.identity)), false);
         let late = edit.finish(&[]).unwrap().sign(&keys.pair.signing, self.store());
         if log
-            .seats_of(&keys.identity())
+            .enrollments_of(&keys.identity())
             .iter()
-            .all(|seat| log.table().removes(*seat))
+            .all(|enrollment| log.table().removes(*enrollment))
         {
             // A dismissal would remove it, and is refused.
             return Ok(());
@@ -91,7 +93,7 @@ impl World {
 
     /// Lets the owner hand over with an appointment for a join that it holds back. The heir removes
     /// it, and then that join arrives.
-    pub(super) fn hide_a_seat(&mut self) -> Checked {
+    pub(super) fn hide_an_enrollment(&mut self) -> Checked {
         let owner = self.owner();
         let keys = self.devices[owner].keys();
         let log = self.devices[owner].log();
@@ -107,13 +109,13 @@ impl World {
         );
         let mut table = self.empty_policy(log.owner());
         table.insert(Statement::new(
-            hidden.seat(),
+            hidden.enrollment(),
             self.random.pick(&[Value::Reader, Value::Writer, Value::Admin]),
         ));
         self.plant(&keys, table);
         self.ask(owner, Call::HandOver(self.devices[heir].identity()))?;
         self.ask(heir, Call::Remove(vec![keys.identity()]))?;
-        self.check_no_effect(heir, hidden, "a former owner returns by a hidden seat")
+        self.check_no_effect(heir, hidden, "a former owner returns by a hidden enrollment")
     }
 
     /// Lets an admin hide the removal of all others among made-up statements. Then the owner purges
@@ -130,8 +132,8 @@ impl World {
         let mut table = self.empty_policy(keys.identity());
         let below = log.members().iter().filter(|member| member.granted < Role::Admin);
         below
-            .flat_map(|member| member.seats())
-            .for_each(|seat| table.insert(Statement::new(seat, Value::Removed)));
+            .flat_map(|member| member.enrollments())
+            .for_each(|enrollment| table.insert(Statement::new(enrollment, Value::Removed)));
         pad(&mut table);
         self.may_lose_writes = true;
         (0..self.devices.len()).try_for_each(|at| self.cut(at))?;
@@ -163,7 +165,7 @@ impl World {
         let all = self.oracle.all();
         let terms = all
             .iter()
-            .filter_map(|policy| policy.table().get(Seat::uninvited(admin), Column::Term));
+            .filter_map(|policy| policy.table().get(Enrollment::uninvited(admin), Column::Term));
         terms.for_each(|term| table.insert(term.clone()));
         table
     }
@@ -183,7 +185,7 @@ impl World {
             ticket.keys().public,
         )));
         table.insert(Statement::new(
-            Seat::new(ticket.id(), keys.credential().key.id()),
+            Enrollment::new(ticket.id(), keys.credential().key.id()),
             Value::Door,
         ));
         self.oracle.terms.insert(ticket.id(), terms);
@@ -191,11 +193,11 @@ impl World {
     }
 }
 
-pub(super) fn is_made_up(seat: &Seat) -> bool {
-    seat.invitation.0 == [0xff; 16]
+pub(super) fn is_made_up(enrollment: &Enrollment) -> bool {
+    enrollment.invitation.0 == [0xff; 16]
 }
 
 fn pad(table: &mut Table) {
-    let made_up = |number: u128| Seat::new(OperationId([0xff; 16]), OperationId(number.to_be_bytes()));
+    let made_up = |number: u128| Enrollment::new(OperationId([0xff; 16]), OperationId(number.to_be_bytes()));
     (1..PADDING_STATEMENTS).for_each(|number| table.insert(Statement::new(made_up(number), Value::Removed)));
 }

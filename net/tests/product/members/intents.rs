@@ -2,15 +2,15 @@
 //!
 //! * A policy states the intents of its person's calls, no more and no fewer.
 //! * The roles are those that the intents of the admins give. A merge loses none of them.
-//! * A door stamps only by a usable invitation, and nobody loses a seat to another stamp.
-//! * A newcomer without a seat waits where the admins see it.
+//! * A door stamps only by a usable invitation, and nobody loses an enrollment to another stamp.
+//! * A newcomer without an enrollment waits where the admins see it.
 //! * A removal is undone only with a key whose ender has not seen it, and then it is reported.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use gossipstore_core::{
     id::MemberId,
-    membership::{Body, Identity, Log, Member, Operation, Role, Seat, Value},
+    membership::{Body, Enrollment, Identity, Log, Member, Operation, Role, Value},
 };
 
 use super::{
@@ -25,10 +25,10 @@ use super::{
 #[derive(Default)]
 pub(super) struct RemovalHistory {
     /// Each with the admin that has asked.
-    removals: Vec<(Seat, Identity)>,
+    removals: Vec<(Enrollment, Identity)>,
     endings: Vec<Ending>,
-    /// The removed seats that had to wait, and that a person has then let in again.
-    accepted: Vec<Seat>,
+    /// The removed enrollments that had to wait, and that a person has then let in again.
+    accepted: Vec<Enrollment>,
     /// Whether somebody has chosen not to hear of a former admin, or has trimmed its statements.
     pub(super) has_muted: bool,
     has_trimmed: bool,
@@ -78,7 +78,7 @@ impl World {
                 let earlier = &new - &stamped.collect();
                 let is_usable = self
                     .meaning(&earlier)
-                    .is_usable(&operation.seat().invitation, self.seconds());
+                    .is_usable(&operation.enrollment().invitation, self.seconds());
                 check(is_usable, "a door stamps by an invitation that has ended")?;
             } else {
                 check(
@@ -97,20 +97,20 @@ impl World {
     pub(super) fn check_removals(&mut self, owner: usize) -> Checked {
         let log = self.devices[owner].log();
         let list = self.devices[owner].store().members().list();
-        for (seat, admin) in self.history.removals.clone() {
+        for (enrollment, admin) in self.history.removals.clone() {
             let is_back = |member: &Member| {
-                member.role.is_some_and(|role| role < Role::Admin) && member.seats().any(|own| own == seat)
+                member.role.is_some_and(|role| role < Role::Admin) && member.enrollments().any(|own| own == enrollment)
             };
-            if log.member(&seat.member).is_some_and(is_back) && !self.history.has_trimmed {
+            if log.member(&enrollment.member).is_some_and(is_back) && !self.history.has_trimmed {
                 check(
-                    self.history.is_missed(seat, admin, 3),
-                    &format!("the removal of {seat:?} is undone"),
+                    self.history.is_missed(enrollment, admin, 3),
+                    &format!("the removal of {enrollment:?} is undone"),
                 )?;
-                let id = MemberId::of(&seat.member).to_string();
+                let id = MemberId::of(&enrollment.member).to_string();
                 let is_reported = list.members.iter().any(|member| member.id == id && member.returned);
                 check(
-                    is_reported || self.history.has_muted || self.history.accepted.contains(&seat),
-                    &format!("nobody is told that {seat:?} is back"),
+                    is_reported || self.history.has_muted || self.history.accepted.contains(&enrollment),
+                    &format!("nobody is told that {enrollment:?} is back"),
                 )?;
                 self.count("undone removals");
             }
@@ -183,7 +183,8 @@ impl World {
         {
             let is_others = |join: &Arc<Operation>| {
                 !purged.contains(&join.join().unwrap().inviter)
-                    && (others.given.contains_key(&join.seat()) || others.stamped.contains_key(&join.seat()))
+                    && (others.given.contains_key(&join.enrollment())
+                        || others.stamped.contains_key(&join.enrollment()))
             };
             check(
                 member.joins.iter().any(is_others) == after.member(&member.identity).is_some(),
@@ -193,7 +194,7 @@ impl World {
         let made_up = |intents: &Intents| {
             intents
                 .iter()
-                .filter(|intent| matches!(intent, Intent::Remove(seat) if is_made_up(seat)))
+                .filter(|intent| matches!(intent, Intent::Remove(enrollment) if is_made_up(enrollment)))
                 .count()
         };
         self.history.has_trimmed |= made_up(&was.intents) > 0;
@@ -209,13 +210,13 @@ impl RemovalHistory {
         let Caller { me, log, meaning, .. } = *caller;
         let (removed, ended) = match call {
             Call::Remove(members) | Call::Purge(members) => (
-                members.iter().flat_map(|member| log.seats_of(member)).collect(),
+                members.iter().flat_map(|member| log.enrollments_of(member)).collect(),
                 members.clone(),
             ),
             Call::Ban(id) => (
                 log.joins_by(*id)
-                    .map(|join| join.seat())
-                    .filter(|seat| !meaning.admins.contains(&seat.member))
+                    .map(|join| join.enrollment())
+                    .filter(|enrollment| !meaning.admins.contains(&enrollment.member))
                     .collect(),
                 vec![],
             ),
@@ -231,13 +232,14 @@ impl RemovalHistory {
         if let Call::SetRole(member, _) = call {
             let waiting = log
                 .waiting()
-                .map(|join| join.seat())
-                .filter(|seat| seat.member == *member);
+                .map(|join| join.enrollment())
+                .filter(|enrollment| enrollment.member == *member);
             self.accepted
-                .extend(waiting.filter(|seat| self.removals.iter().any(|(removed, _)| removed == seat)));
+                .extend(waiting.filter(|enrollment| self.removals.iter().any(|(removed, _)| removed == enrollment)));
         }
         self.has_muted |= matches!(call, Call::KeepReturned);
-        self.removals.extend(removed.into_iter().map(|seat| (seat, me)));
+        self.removals
+            .extend(removed.into_iter().map(|enrollment| (enrollment, me)));
         ended
             .into_iter()
             .filter(|ended| *ended == me || me == meaning.owner.member)
@@ -260,77 +262,90 @@ impl RemovalHistory {
 
     /// Returns whether somebody has ended the admin's key without seeing the removal, or the
     /// owner's without seeing the admin.
-    fn is_missed(&self, seat: Seat, admin: Identity, depth: usize) -> bool {
+    fn is_missed(&self, enrollment: Enrollment, admin: Identity, depth: usize) -> bool {
         self.endings.iter().any(|ending| match ending.ended == admin {
-            true => !removes(&ending.seen, seat) || depth > 0 && self.is_missed(seat, ending.heir, depth - 1),
+            true => {
+                !removes(&ending.seen, enrollment) || depth > 0 && self.is_missed(enrollment, ending.heir, depth - 1)
+            }
             false => ending.is_owner && !ending.admins.contains(&admin),
         })
     }
 }
 
 fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
-    let seats_of = |log: &Log| BTreeSet::from_iter(log.members().iter().flat_map(Member::seats));
-    let [had, seats] = [before, log].map(seats_of);
+    let enrollments_of = |log: &Log| BTreeSet::from_iter(log.members().iter().flat_map(Member::enrollments));
+    let [had, enrollments] = [before, log].map(enrollments_of);
     check(log.owner() == meaning.owner.member, "the owner is not the last heir")?;
     check(
-        meaning.given.keys().all(|seat| seats.contains(seat)),
-        "an accepted member has no seat",
+        meaning.given.keys().all(|enrollment| enrollments.contains(enrollment)),
+        "an accepted member has no enrollment",
     )?;
     check(
         log.invitations().iter().map(|open| &open.id).eq(meaning.open.keys()),
         "the wrong invitations are open",
     )?;
     for open in log.invitations() {
-        let has_rekey = seats
+        let has_rekey = enrollments
             .iter()
-            .any(|seat| seat.invitation == open.id && meaning.generations.contains_key(&seat.member));
+            .any(|enrollment| enrollment.invitation == open.id && meaning.generations.contains_key(&enrollment.member));
         check(
             open.has_lapsed == has_rekey,
             "an invitation that a thief may hold is usable",
         )?;
     }
     for member in log.members() {
-        let roles = Option::<Vec<_>>::from_iter(
-            member
-                .seats()
-                .map(|seat| meaning.given.get(&seat).or(meaning.stamped.get(&seat)).copied()),
-        );
-        let role = roles.ok_or("a member has a seat that nobody gave")?.into_iter().max();
+        let roles = Option::<Vec<_>>::from_iter(member.enrollments().map(|enrollment| {
+            meaning
+                .given
+                .get(&enrollment)
+                .or(meaning.stamped.get(&enrollment))
+                .copied()
+        }));
+        let role = roles
+            .ok_or("a member has an enrollment that nobody gave")?
+            .into_iter()
+            .max();
         check(role == Some(member.granted), "a member has a role that nobody gave")?;
         check(
             meaning.keys[&member.identity] == member.keys.signing,
             "an old key counts",
         )?;
         check(
-            member.role.is_none() == member.seats().any(|seat| meaning.left.contains(&seat)),
+            member.role.is_none()
+                == member
+                    .enrollments()
+                    .any(|enrollment| meaning.left.contains(&enrollment)),
             "a member has left without asking, or stays",
         )?;
     }
     for (id, terms) in &meaning.open {
-        let taken = Vec::from_iter(seats.iter().filter(|seat| seat.invitation == *id));
-        let by_stamp = taken.iter().filter(|seat| meaning.stamped.contains_key(seat)).count();
+        let taken = Vec::from_iter(enrollments.iter().filter(|enrollment| enrollment.invitation == *id));
+        let by_stamp = taken
+            .iter()
+            .filter(|enrollment| meaning.stamped.contains_key(enrollment))
+            .count();
         check(
             by_stamp <= terms.uses as usize,
             "an invitation has more members than uses",
         )?;
-        for seat in meaning
+        for enrollment in meaning
             .stamped
             .keys()
-            .filter(|seat| seat.invitation == *id && !seats.contains(seat))
+            .filter(|enrollment| enrollment.invitation == *id && !enrollments.contains(enrollment))
         {
             check(
                 taken.len() >= terms.uses as usize,
-                "a newcomer waits although a seat is free",
+                "a newcomer waits although an enrollment is free",
             )?;
             let was_given = before
                 .table()
                 .statements()
                 .iter()
-                .any(|statement| statement.seat == *seat && statement.value.role().is_some())
-                || before.owner() == seat.member;
+                .any(|statement| statement.enrollment == *enrollment && statement.value.role().is_some())
+                || before.owner() == enrollment.member;
             check(
-                !had.contains(seat) || was_given,
-                "a member loses its seat to another newcomer",
+                !had.contains(enrollment) || was_given,
+                "a member loses its enrollment to another newcomer",
             )?;
         }
     }
@@ -339,23 +354,25 @@ fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
         .iter()
         .flat_map(|member| &member.joins)
         .filter(|join| join.door().is_some())
-        // Only a forged statement seats the holder of a public link, and it has nothing to wait
-        // for.
+        // Only a forged statement enrollments the holder of a public link, and it has nothing to
+        // wait for.
         .filter(|join| {
             meaning
                 .open
-                .get(&join.seat().invitation)
+                .get(&join.enrollment().invitation)
                 .is_none_or(|terms| terms.uses > 0)
         })
     {
         let is_shown = log.member(&join.draft.member).is_some() || log.waiting().any(|waiting| waiting.id == join.id);
         check(
-            is_shown || removes(&meaning.intents, join.seat()),
+            is_shown || removes(&meaning.intents, join.enrollment()),
             "a member disappears, and nobody asked",
         )?;
     }
     let is_of_removed = |one: &Arc<Operation>| {
-        one.join().is_some() && removes(&meaning.intents, one.seat()) && !meaning.given.contains_key(&one.seat())
+        one.join().is_some()
+            && removes(&meaning.intents, one.enrollment())
+            && !meaning.given.contains_key(&one.enrollment())
     };
     check(
         !log.operations().iter().any(is_of_removed),
@@ -385,11 +402,10 @@ pub(super) fn check_complete(before: &Log, log: &Log) -> Checked {
             .rekey
             .iter()
             .any(|rekey| matches!(&rekey.draft.body, Body::Rekey(rekey) if rekey.has_policy));
-        let is_carried = log
-            .table()
-            .statements()
-            .iter()
-            .any(|statement| statement.value >= Value::Key && statement.seat.member == admin.credential().id());
+        let is_carried =
+            log.table().statements().iter().any(|statement| {
+                statement.value >= Value::Key && statement.enrollment.member == admin.credential().id()
+            });
         check(
             !(names_policy && had_statements && policies(log).is_empty()) || is_carried,
             "a rekey counts without its policy",

@@ -1,17 +1,17 @@
 //! A model of the log: who is a member, by the intents of those in office. It shares no code with
-//! `Log`, and takes a set of operations in any order. So it leaves open who gets a last seat.
+//! `Log`, and takes a set of operations in any order. So it leaves open who gets a last enrollment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use gossipstore_core::membership::{
-    Body, Column, Credential, Identity, Operation, OperationId, PublicKey, Role, Seat, Terms, Value,
+    Body, Column, Credential, Enrollment, Identity, Operation, OperationId, PublicKey, Role, Terms, Value,
 };
 
 use super::calls::{Intent, Intents, removes, standing, stated_in};
 
 #[derive(Default, Debug)]
 pub(super) struct Meaning {
-    pub(super) owner: Seat,
+    pub(super) owner: Enrollment,
     /// With the owner.
     pub(super) admins: BTreeSet<Identity>,
     pub(super) keys: BTreeMap<Identity, PublicKey>,
@@ -21,11 +21,11 @@ pub(super) struct Meaning {
     /// The invitations of the admins, and those that nobody has ended.
     pub(super) terms: BTreeMap<OperationId, Terms>,
     pub(super) open: BTreeMap<OperationId, Terms>,
-    pub(super) doors: BTreeSet<Seat>,
-    /// The seats that an admin has given, and those that only a door has.
-    pub(super) given: BTreeMap<Seat, Role>,
-    pub(super) stamped: BTreeMap<Seat, Role>,
-    pub(super) left: BTreeSet<Seat>,
+    pub(super) doors: BTreeSet<Enrollment>,
+    /// The enrollments that an admin has given, and those that only a door has.
+    pub(super) given: BTreeMap<Enrollment, Role>,
+    pub(super) stamped: BTreeMap<Enrollment, Role>,
+    pub(super) left: BTreeSet<Enrollment>,
     /// The roles if no stamp is beyond the uses, and nobody has left.
     pub(super) roles: BTreeMap<Identity, Role>,
     by_admin: BTreeMap<Identity, Intents>,
@@ -35,7 +35,7 @@ pub(super) struct Meaning {
 impl Meaning {
     pub(super) fn of(store: Identity, all: &[&Operation], terms: &BTreeMap<OperationId, Terms>) -> Self {
         let mut meaning = Self {
-            owner: Seat::uninvited(store),
+            owner: Enrollment::uninvited(store),
             ..Self::default()
         };
         let joins = Vec::from_iter(all.iter().filter(|join| join.join().is_some()));
@@ -90,14 +90,14 @@ impl Meaning {
                 .extend(stated_in(policy));
         }
         let mut intents = standing(&(&meaning.intents_of(meaning.owner.member) | &meaning.handed));
-        for seat in joins.iter().map(|join| join.seat()) {
-            if seat == meaning.owner
+        for enrollment in joins.iter().map(|join| join.enrollment()) {
+            if enrollment == meaning.owner
                 || intents
                     .iter()
-                    .any(|intent| matches!(*intent, Intent::Appoint(at, _, true) if at == seat))
+                    .any(|intent| matches!(*intent, Intent::Appoint(at, _, true) if at == enrollment))
             {
-                meaning.admins.insert(seat.member);
-                meaning.given.insert(seat, Role::Admin);
+                meaning.admins.insert(enrollment.member);
+                meaning.given.insert(enrollment, Role::Admin);
             }
         }
         for policy in signed
@@ -125,7 +125,7 @@ impl Meaning {
                     .statements()
                     .iter()
                     .filter(|statement| statement.value == Value::Door)
-                    .map(|statement| statement.seat),
+                    .map(|statement| statement.enrollment),
             );
         }
         let invited = |intents: &Intents| {
@@ -138,16 +138,16 @@ impl Meaning {
         meaning.terms = invited(&intents);
         meaning.intents = standing(&intents);
         meaning.open = invited(&meaning.intents);
-        joins.iter().for_each(|join| meaning.seat(join));
+        joins.iter().for_each(|join| meaning.enrollment(join));
         let leaves = signed.iter().filter(|leave| matches!(leave.draft.body, Body::Leave(_)));
         meaning.left = leaves
-            .map(|leave| leave.seat())
-            .filter(|seat| seat.member != meaning.owner.member)
+            .map(|leave| leave.enrollment())
+            .filter(|enrollment| enrollment.member != meaning.owner.member)
             .collect();
-        for (seat, role) in meaning.given.iter().chain(&meaning.stamped) {
+        for (enrollment, role) in meaning.given.iter().chain(&meaning.stamped) {
             meaning
                 .roles
-                .entry(seat.member)
+                .entry(enrollment.member)
                 .and_modify(|own| *own = *role.max(own))
                 .or_insert(*role);
         }
@@ -159,8 +159,8 @@ impl Meaning {
     }
 
     pub(super) fn role_by_stamp(&self, join: &Operation) -> Option<Role> {
-        let invitation = join.seat().invitation;
-        self.doors.get(&Seat::new(invitation, join.door()?.id()))?;
+        let invitation = join.enrollment().invitation;
+        self.doors.get(&Enrollment::new(invitation, join.door()?.id()))?;
         self.terms
             .get(&invitation)
             .filter(|terms| terms.uses > 0)
@@ -174,31 +174,33 @@ impl Meaning {
 
     /// Returns whether an invitation lets somebody in at a time, in seconds since 1970.
     pub(super) fn is_usable(&self, invitation: &OperationId, now: u64) -> bool {
-        let seats = Vec::from_iter(
+        let enrollments = Vec::from_iter(
             self.given
                 .keys()
                 .chain(self.stamped.keys())
-                .filter(|seat| seat.invitation == *invitation),
+                .filter(|enrollment| enrollment.invitation == *invitation),
         );
         self.open.get(invitation).is_some_and(|terms| {
             now < terms.expires
-                && (terms.uses == 0 || seats.len() < terms.uses as usize)
-                && seats.iter().all(|seat| !self.generations.contains_key(&seat.member))
+                && (terms.uses == 0 || enrollments.len() < terms.uses as usize)
+                && enrollments
+                    .iter()
+                    .all(|enrollment| !self.generations.contains_key(&enrollment.member))
         })
     }
 
-    fn seat(&mut self, join: &Operation) {
-        let seat = join.seat();
+    fn enrollment(&mut self, join: &Operation) {
+        let enrollment = join.enrollment();
         let role = self
             .intents
-            .range(Intent::Role(seat, 0, Role::Reader)..=Intent::Role(seat, u64::MAX, Role::Admin))
+            .range(Intent::Role(enrollment, 0, Role::Reader)..=Intent::Role(enrollment, u64::MAX, Role::Admin))
             .next();
         match role {
-            _ if self.given.contains_key(&seat) || removes(&self.intents, seat) => {}
-            Some(Intent::Role(_, _, role)) => drop(self.given.insert(seat, *role)),
-            _ if self.open.contains_key(&seat.invitation) => {
-                self.stamped.extend(self.role_by_stamp(join).map(|role| (seat, role)))
-            }
+            _ if self.given.contains_key(&enrollment) || removes(&self.intents, enrollment) => {}
+            Some(Intent::Role(_, _, role)) => drop(self.given.insert(enrollment, *role)),
+            _ if self.open.contains_key(&enrollment.invitation) => self
+                .stamped
+                .extend(self.role_by_stamp(join).map(|role| (enrollment, role))),
             _ => {}
         }
     }
@@ -213,5 +215,5 @@ fn is_of_former_term(policy: &Operation, owners: &[&&Operation]) -> bool {
 }
 
 fn term_in(policy: &Operation, subject: Identity) -> Option<u64> {
-    Some(policy.table().get(Seat::uninvited(subject), Column::Term)?.time)
+    Some(policy.table().get(Enrollment::uninvited(subject), Column::Term)?.time)
 }

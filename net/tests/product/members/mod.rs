@@ -304,7 +304,7 @@ impl World {
         self.probe()?;
         match self.random.below(4) {
             0 => self.appoint_again(),
-            1 => self.hide_a_seat(),
+            1 => self.hide_an_enrollment(),
             _ => self.purge_a_flood(),
         }
     }
@@ -317,7 +317,7 @@ impl World {
             if self.check_agreement().is_ok() {
                 return Ok(());
             }
-            // Logs may differ on a last seat, so that only some admins see a newcomer wait.
+            // Logs may differ on a last enrollment, so that only some admins see a newcomer wait.
             (0..self.devices.len()).try_for_each(|at| self.accept_waiting(at))?;
             for seconds in [1, 2, 2, 15] {
                 self.wait(Duration::from_secs(seconds))?;

@@ -44,7 +44,7 @@ pub(super) struct Oracle {
     operations: Vec<Arc<Operation>>,
     positions: HashMap<(OperationId, Option<[u8; 32]>), usize>,
     pub(super) terms: BTreeMap<OperationId, Terms>,
-    /// The members that had a stamp and no seat in some log.
+    /// The members that had a stamp and no enrollment in some log.
     pub(super) waited: BTreeSet<Identity>,
     meanings: HashMap<Operations, Rc<Meaning>>,
     pub(super) writes: Vec<Written>,
@@ -317,7 +317,7 @@ impl World {
             let mut offered = vec![self.forge(&keys)];
             if let Some(heir) = log.member(&me).filter(|_| me == self.store() && offered[0].is_policy()) {
                 offered.push(
-                    keys.handover(heir.joins[0].seat(), offered[0].id, &Log::new(me))
+                    keys.handover(heir.joins[0].enrollment(), offered[0].id, &Log::new(me))
                         .unwrap(),
                 );
             }

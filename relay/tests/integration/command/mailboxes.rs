@@ -13,7 +13,7 @@ use gossipstore_core::{
         LogOffer, PART_BYTES_MAX, PackId, Part, Request, STATUS_OUTDATED, read_list,
     },
     membership::{
-        Body, Draft, Keys, LoggedInvitation, OperationId, Role, Seat, Secret, Statement, Table, Terms, Value,
+        Body, Draft, Enrollment, Keys, LoggedInvitation, OperationId, Role, Secret, Statement, Table, Terms, Value,
     },
 };
 use gossipstore_net::mailbox::{HttpClient as _, NativeHttpClient};
@@ -453,7 +453,7 @@ async fn a_log_counts_against_the_limit_of_the_relay_with_a_reserve_for_revocati
         terms,
         keys.pair.public,
     ));
-    let closed = Statement::new(open.seat, Value::Closed);
+    let closed = Statement::new(open.enrollment, Value::Closed);
     let mut refused = Vec::new();
     let others = (2..6).map(|access| (access, 220, &open));
     for (access, kib, statement) in
@@ -462,7 +462,7 @@ async fn a_log_counts_against_the_limit_of_the_relay_with_a_reserve_for_revocati
         let mut table = Table::default();
         for member in 1..kib * 1024 / 17_u128 {
             table.insert(Statement::new(
-                Seat::uninvited(OperationId(member.to_be_bytes())),
+                Enrollment::uninvited(OperationId(member.to_be_bytes())),
                 Value::Removed,
             ));
         }
