@@ -52,7 +52,7 @@ pub struct Clock {
 
 impl Clock {
     /// Returns the timestamp of a new local transaction.
-    pub fn stamp(&mut self, now: Timestamp) -> Hlc {
+    pub fn tick(&mut self, now: Timestamp) -> Hlc {
         // When the 16-bit counter overflows, it carries into the milliseconds. The order stays
         // right.
         self.last = Hlc::at(now).max(Hlc(self.last.0.saturating_add(1)));
@@ -74,9 +74,9 @@ mod tests {
     #[test]
     fn timestamps_increase_when_the_clock_stops_or_runs_backwards() {
         let mut clock = Clock::default();
-        let first = clock.stamp(Timestamp(1_000));
-        let second = clock.stamp(Timestamp(1_000));
-        let third = clock.stamp(Timestamp(10));
+        let first = clock.tick(Timestamp(1_000));
+        let second = clock.tick(Timestamp(1_000));
+        let third = clock.tick(Timestamp(10));
         assert!(first < second && second < third);
         assert_eq!(first, Hlc::at(Timestamp(1_000)));
     }
@@ -86,11 +86,11 @@ mod tests {
         let mut clock = Clock::default();
         let now = Timestamp(1_000_000);
         clock.observe(Hlc::at(now + DRIFT_MAX), now);
-        assert!(clock.stamp(now) > Hlc::at(now + DRIFT_MAX));
+        assert!(clock.tick(now) > Hlc::at(now + DRIFT_MAX));
 
         let mut clock = Clock::default();
         clock.observe(Hlc::at(now + DRIFT_MAX + Duration::from_millis(1)), now);
-        assert_eq!(clock.stamp(now), Hlc::at(now));
+        assert_eq!(clock.tick(now), Hlc::at(now));
     }
 
     #[test]

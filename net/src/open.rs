@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, future::select};
 use gossipstore_core::{
-    disk::{DiskReader, PreviewStamp, Sizes, StoragePlanner, StoredMembership},
+    disk::{DiskReader, PreviewVersion, Sizes, StoragePlanner, StoredMembership},
     files::Catalog,
     id::{Dot, StoreId},
     membership::Secret,
@@ -235,7 +235,7 @@ impl Opening {
             members: MemberList::of(&self.validated.roster, self.clock.now()),
             point_reader,
             totals,
-            stamp: PreviewStamp::new(self.loading.opening().vector().digest(), totals),
+            version: PreviewVersion::new(self.loading.opening().vector().digest(), totals),
             unconfirmed: self.loading.opening().unconfirmed(),
             backlog: self.loading.opening().backlog(),
             reader: self.writer.storage().reader(),

@@ -5,8 +5,8 @@ use gossipstore_core::{
     id::{Dot, PresenceHost, PresenceId, StoreId},
     replica::Key,
     wire::{
-        AuthorTable, End, EventWriter, Frame, Gossip, HelloFlags, LeafWriter, LiveBlock, Presence, STAMP_ORIGIN,
-        SampleRate,
+        AuthorTable, End, EventWriter, Frame, Gossip, HelloFlags, LeafWriter, LiveBlock, Presence, SampleRate,
+        TIMESTAMP_ORIGIN,
     },
 };
 
@@ -109,7 +109,7 @@ pub(crate) const CASES: &[Case] = &[
         description: "one dot a block, and all else dead",
         run: |victim| {
             let tag = victim.hello_tag();
-            let mut writer = EventWriter::new(AuthorTable::new(&victim.vector), STAMP_ORIGIN);
+            let mut writer = EventWriter::new(AuthorTable::new(&victim.vector), TIMESTAMP_ORIGIN);
             let mut leaves = LeafWriter::default();
             let author = hostile(1);
             for block in 0..15_000 {

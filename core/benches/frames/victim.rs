@@ -6,7 +6,8 @@ use gossipstore_core::{
     replica::{Input, Key},
     time::{Hlc, Timestamp},
     wire::{
-        AuthorTable, Base, End, EventWriter, Frame, Gossip, Hello, HelloFlags, LeafWriter, LiveBlock, STAMP_ORIGIN, Tag,
+        AuthorTable, Base, End, EventWriter, Frame, Gossip, Hello, HelloFlags, LeafWriter, LiveBlock, TIMESTAMP_ORIGIN,
+        Tag,
     },
 };
 
@@ -115,7 +116,7 @@ impl Victim {
     /// END.
     pub(crate) fn answer(&mut self, write: impl FnOnce(&mut EventWriter, &mut Vec<u8>)) -> Tag {
         let tag = self.hello_tag();
-        let mut writer = EventWriter::new(AuthorTable::new(&self.vector), STAMP_ORIGIN);
+        let mut writer = EventWriter::new(AuthorTable::new(&self.vector), TIMESTAMP_ORIGIN);
         let mut events = Vec::new();
         write(&mut writer, &mut events);
         let frame = Frame::Events {
@@ -159,7 +160,7 @@ impl Victim {
     fn stage_each(&mut self, count: u64, entry_of: impl Fn(u64) -> Entry) -> (Tag, u64, EventWriter) {
         const EACH: u64 = 5_000;
         let tag = self.hello_tag();
-        let mut writer = EventWriter::new(AuthorTable::new(&self.vector), STAMP_ORIGIN);
+        let mut writer = EventWriter::new(AuthorTable::new(&self.vector), TIMESTAMP_ORIGIN);
         for sequence in 0..count / EACH {
             let mut events = Vec::new();
             for n in EACH * sequence..EACH * (sequence + 1) {
@@ -251,7 +252,7 @@ pub(crate) fn live(writer: &mut EventWriter, out: &mut Vec<u8>, key_of: impl Fn(
             break;
         }
         let mut entry = entry(n, &key_of(n), Value::from([n as u8]));
-        entry.hlc = Hlc(STAMP_ORIGIN.0 + n * 7_919 % 10_007);
+        entry.hlc = Hlc(TIMESTAMP_ORIGIN.0 + n * 7_919 % 10_007);
         writer.live(&entry.as_ref(), false, out);
     }
 }
@@ -264,7 +265,7 @@ pub(crate) fn entry(n: u64, key: &str, value: Value) -> Entry {
         value: value.into(),
         kind: Kind::Value,
         expires: None,
-        hlc: STAMP_ORIGIN,
+        hlc: TIMESTAMP_ORIGIN,
         removes: Dots::default(),
         deferred: false,
     }

@@ -37,7 +37,7 @@ use crate::{
     ordered::OrderedSet,
     store::{Batch, ClientId, Delivery, RequestId, Totals},
     wire::{
-        AuthorTable, EventReader, EventRecord, EventWriter, STAMP_ORIGIN, WireError,
+        AuthorTable, EventReader, EventRecord, EventWriter, TIMESTAMP_ORIGIN, WireError,
         bytes::{Reader, Writer as _},
     },
 };
@@ -52,11 +52,11 @@ const OWN_AUTHORS: u8 = 16;
 /// Returns an encoder for the events of one record. Records are encoded independently of each
 /// other.
 pub(super) fn event_writer() -> EventWriter {
-    EventWriter::new(AuthorTable::default(), STAMP_ORIGIN).with_inline_max(INLINE_BYTES_MAX)
+    EventWriter::new(AuthorTable::default(), TIMESTAMP_ORIGIN).with_inline_max(INLINE_BYTES_MAX)
 }
 
 pub(super) fn event_reader() -> EventReader {
-    EventReader::new(AuthorTable::default(), STAMP_ORIGIN).with_inline_max(INLINE_BYTES_MAX)
+    EventReader::new(AuthorTable::default(), TIMESTAMP_ORIGIN).with_inline_max(INLINE_BYTES_MAX)
 }
 
 /// The encoded events of a batch, or of a part of one.

@@ -89,7 +89,7 @@ pub use files::{FIRST_PART_KEY, FileRecords};
 pub use membership::StoredMembership;
 pub use planner::{Maintenance, StoragePlanner};
 pub use point_reader::{PointRead, PointReader};
-pub use preview::{Preview, PreviewStamp};
+pub use preview::{Preview, PreviewVersion};
 pub use reader::{DiskContents, DiskEntry, DiskReader};
 pub use record::{CHECKSUM_BYTES, Outcome, Transaction};
 pub use value_ref::values;

@@ -19,10 +19,10 @@ use crate::{id::Digest, store::Totals};
 
 /// Identifies the state of a store that a preview was made of.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct PreviewStamp(Vec<u8>);
+pub struct PreviewVersion(Vec<u8>);
 
-impl PreviewStamp {
-    /// Returns the stamp of a store with this digest of its vector, and these totals. The totals
+impl PreviewVersion {
+    /// Returns the version of a store with this digest of its vector, and these totals. The totals
     /// tell when an entry was removed without an event.
     pub fn new(digest: Digest, totals: Totals) -> Self {
         let mut bytes = digest.0.to_vec();
@@ -40,8 +40,8 @@ pub struct Preview {
 
 impl Preview {
     /// Makes a preview of opaque bytes. Without a base, the stored one stays.
-    pub fn new(stamp: &PreviewStamp, base: Option<Vec<u8>>, patch: &[u8]) -> Self {
-        let patch = [&stamp.0, patch].concat();
+    pub fn new(version: &PreviewVersion, base: Option<Vec<u8>>, patch: &[u8]) -> Self {
+        let patch = [&version.0, patch].concat();
         Self { base, patch }
     }
 
@@ -50,12 +50,12 @@ impl Preview {
         [Key::Preview, Key::PreviewPatch].map(Key::bytes)
     }
 
-    /// Returns the bytes in both records, if they are undamaged and have this stamp.
-    pub fn read<'a>([base, patch]: [&'a [u8]; 2], stamp: &PreviewStamp) -> Option<[&'a [u8]; 2]> {
+    /// Returns the bytes in both records, if they are undamaged and have this version.
+    pub fn read<'a>([base, patch]: [&'a [u8]; 2], version: &PreviewVersion) -> Option<[&'a [u8]; 2]> {
         let open = |key: Key<'_>, record| unseal(&key.bytes(), record, key.name()).ok();
         Some([
             open(Key::Preview, base)?,
-            open(Key::PreviewPatch, patch)?.strip_prefix(&stamp.0[..])?,
+            open(Key::PreviewPatch, patch)?.strip_prefix(&version.0[..])?,
         ])
     }
 }

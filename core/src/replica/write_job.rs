@@ -221,7 +221,7 @@ impl Replica {
         self.commands.unused_author = None;
         let last = Dot::new(job.author, self.store.vector().get(&job.author));
         let first = Dot::new(job.author, last.n + 1);
-        let hlc = job.plan.stamp(&mut self.clock, now);
+        let hlc = job.plan.timestamp(&mut self.clock, now);
         let deps = self.store.frontier().tips();
         self.commands
             .txn_writer

@@ -122,12 +122,12 @@ impl Roster {
         let messages: Vec<_> = waiting.drain(..fitting.count().max(1)).collect();
         let messages = messages.iter().map(Vec::as_slice);
         let mut envelope = Envelope::sign(messages, self.me(), &self.keys.pair.signing, self.log.store());
-        self.stamp(&mut envelope);
+        self.set_log_version(&mut envelope);
         Some(envelope)
     }
 
     /// Prepares an envelope to be forwarded.
-    pub fn stamp(&self, envelope: &mut [u8]) {
+    pub fn set_log_version(&self, envelope: &mut [u8]) {
         if let Some(version) = envelope.get_mut(1) {
             *version = self.version;
         }

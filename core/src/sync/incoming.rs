@@ -15,7 +15,7 @@ use crate::{
     limits::{AUTHORS_MAX, FORKS_MAX, FRONTIER_MAX},
     ordered::{OrderedMap, OrderedSet},
     wire::{
-        AuthorTable, BundleContents, End, EventReader, Frame, LiveDots, STAMP_ORIGIN, SampleRate, Tag, WireError,
+        AuthorTable, BundleContents, End, EventReader, Frame, LiveDots, SampleRate, TIMESTAMP_ORIGIN, Tag, WireError,
         bytes::Reader, read_leaves, with_more_flag,
     },
 };
@@ -68,7 +68,7 @@ impl Incoming {
             tag,
             goal: None,
             responder: None,
-            reader: EventReader::new(AuthorTable::new(&announced), STAMP_ORIGIN),
+            reader: EventReader::new(AuthorTable::new(&announced), TIMESTAMP_ORIGIN),
             sequence: 0,
             stage: Stage::new(Arc::clone(&announced), staged, missing, value_bytes_max),
             announced,

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::{
-    AuthorTable, DotSet, EventReader, EventRecord, EventWriter, STAMP_ORIGIN, WireError,
+    AuthorTable, DotSet, EventReader, EventRecord, EventWriter, TIMESTAMP_ORIGIN, WireError,
     bytes::{Reader, Writer as _},
 };
 use crate::{
@@ -77,7 +77,7 @@ impl Bundle {
     /// If the bytes are malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         let mut reader = Reader::new(bytes);
-        let mut events = EventReader::new(AuthorTable::default(), STAMP_ORIGIN);
+        let mut events = EventReader::new(AuthorTable::default(), TIMESTAMP_ORIGIN);
         let mut bundle = Self::default();
         while !reader.is_empty() {
             let length = reader.length("events", BUNDLE_BYTES_MAX)?;
@@ -131,7 +131,7 @@ impl BundleWriter {
     pub fn new(bytes_max: usize) -> Self {
         Self {
             bytes_max: bytes_max.max(1),
-            writer: EventWriter::new(AuthorTable::default(), STAMP_ORIGIN),
+            writer: EventWriter::new(AuthorTable::default(), TIMESTAMP_ORIGIN),
             out: Vec::new(),
             events: Vec::new(),
             count: 0,

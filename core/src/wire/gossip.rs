@@ -226,12 +226,12 @@ fn decode_txn(first: Dot, mut reader: Reader<'_>) -> Result<Txn, WireError> {
                     value: StoredValue::Loaded(value),
                     kind,
                     expires,
-                    hlc: stamp,
+                    hlc: timestamp,
                     removes,
                     ..
                 }) => {
-                    if stamp != hlc {
-                        return Err(WireError::OutOfRange("stamp within a transaction"));
+                    if timestamp != hlc {
+                        return Err(WireError::OutOfRange("timestamp within a transaction"));
                     }
                     let op = Op::Put {
                         key,

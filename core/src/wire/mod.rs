@@ -66,7 +66,7 @@ pub const INLINE_VALUE_BYTES_MAX: usize = 32 * 1024;
 
 /// The first timestamp of a session's stream is encoded relative to this: 2025-06-15. That takes
 /// one byte less than relative to 1970.
-pub const STAMP_ORIGIN: Hlc = Hlc::at(Timestamp(1_750_000_000_000));
+pub const TIMESTAMP_ORIGIN: Hlc = Hlc::at(Timestamp(1_750_000_000_000));
 
 /// The length of an author id in bytes.
 const AUTHOR_BYTES: usize = size_of::<AuthorId>();

@@ -111,7 +111,7 @@ fn sorts_thousands_of_siblings_and_reduces_them_with_one_merge() {
     const VALUES: u64 = 3_000;
     let mut reader = Driver::new(200);
     // The order of arrival differs from the order of the timestamps.
-    let stamp = |n: u64| Hlc::at(Timestamp(1_700_000_000_000 - n * 1_237 % VALUES));
+    let timestamp = |n: u64| Hlc::at(Timestamp(1_700_000_000_000 - n * 1_237 % VALUES));
     for n in 1..=VALUES {
         let op = Op::Put {
             key: Key::from("k"),
@@ -122,7 +122,7 @@ fn sorts_thousands_of_siblings_and_reduces_them_with_one_merge() {
         let txn = Txn {
             author: AuthorId([7; 16]),
             first: n,
-            hlc: stamp(n),
+            hlc: timestamp(n),
             deps: Tips::default(),
             events: [TxnEvent {
                 op,
@@ -135,7 +135,7 @@ fn sorts_thousands_of_siblings_and_reduces_them_with_one_merge() {
     }
     let siblings = reader.replica.siblings("k");
     let actual: Vec<Hlc> = siblings.values.iter().map(|sibling| sibling.time).collect();
-    let mut expected: Vec<Hlc> = (1..=VALUES).map(stamp).collect();
+    let mut expected: Vec<Hlc> = (1..=VALUES).map(timestamp).collect();
     expected.sort_by(|one, other| other.cmp(one));
     assert_eq!(actual, expected);
     let all = Scan::default();

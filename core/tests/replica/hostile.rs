@@ -6,7 +6,7 @@ use gossipstore_core::{
     id::{Dot, Peer},
     replica::{Event, Input},
     sync::SessionError,
-    wire::{AuthorTable, End, EventWriter, Frame, Gossip, STAMP_ORIGIN, Tag},
+    wire::{AuthorTable, End, EventWriter, Frame, Gossip, TIMESTAMP_ORIGIN, Tag},
 };
 use proptest::prelude::*;
 
@@ -227,7 +227,7 @@ fn an_event_that_was_already_applied_removes_nothing_more() {
     other.set("elsewhere", "1");
     gossip(&mut other, &mut b);
     let seen = other.replica.live_dots().next().expect("just written");
-    let (mut writer, mut events) = (EventWriter::new(AuthorTable::default(), STAMP_ORIGIN), Vec::new());
+    let (mut writer, mut events) = (EventWriter::new(AuthorTable::default(), TIMESTAMP_ORIGIN), Vec::new());
     writer.dead(seen, &[mine], &mut events);
     let end = End {
         judged: true,

@@ -13,7 +13,7 @@ use gossipstore_core::{
     sync::SessionError,
     testing::reopen,
     time::{Hlc, Timestamp},
-    wire::{AuthorTable, End, EventWriter, Frame, Gossip, LeafWriter, LiveBlock, STAMP_ORIGIN, Tag},
+    wire::{AuthorTable, End, EventWriter, Frame, Gossip, LeafWriter, LiveBlock, TIMESTAMP_ORIGIN, Tag},
 };
 
 use crate::support::{
@@ -180,7 +180,7 @@ impl Member {
     fn session(&mut self, stored: &mut StoredReplica) {
         let (peer, tag) = self.link(stored);
         let announced = stored.driver.replica.vector().clone();
-        let mut writer = EventWriter::new(AuthorTable::new(&announced), STAMP_ORIGIN);
+        let mut writer = EventWriter::new(AuthorTable::new(&announced), TIMESTAMP_ORIGIN);
         let (mut vector, mut events) = (announced.clone(), Vec::new());
         for _ in 0..self.below(30) {
             let author = self.author(&vector);
@@ -199,7 +199,7 @@ impl Member {
                         value: value.into(),
                         kind,
                         expires,
-                        hlc: Hlc(STAMP_ORIGIN.0 + self.below(1 << 30)),
+                        hlc: Hlc(TIMESTAMP_ORIGIN.0 + self.below(1 << 30)),
                         removes,
                         deferred: false,
                     };

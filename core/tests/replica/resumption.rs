@@ -5,7 +5,7 @@ use gossipstore_core::{
     causality::{Dots, Entry, Kind},
     id::{AuthorId, Dot},
     replica::{Config, Event, Input, Value},
-    wire::{AuthorTable, EventWriter, Frame, STAMP_ORIGIN},
+    wire::{AuthorTable, EventWriter, Frame, TIMESTAMP_ORIGIN},
 };
 
 use crate::support::{Driver, PEER, config, connect, deliver, disconnect, gossip, settle};
@@ -205,14 +205,14 @@ fn discards_a_stage_with_more_blocks_than_a_peer_accepts() {
     };
     let tag = hello.tag;
     // One event in each block of an author that no other replica knows.
-    let mut writer = EventWriter::new(AuthorTable::default(), STAMP_ORIGIN);
+    let mut writer = EventWriter::new(AuthorTable::default(), TIMESTAMP_ORIGIN);
     let mut entry = Entry {
         dot: Dot::new(AuthorId([9; 16]), 1),
         key: "key".into(),
         value: Value::from([7]).into(),
         kind: Kind::Value,
         expires: None,
-        hlc: STAMP_ORIGIN,
+        hlc: TIMESTAMP_ORIGIN,
         removes: Dots::default(),
         deferred: false,
     };

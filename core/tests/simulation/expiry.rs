@@ -30,7 +30,7 @@ struct Written {
     /// The time before which it must not be deleted.
     due: i64,
     /// The time by which devices hide it. It is later if a clock of its writer was fast.
-    stamp: i64,
+    timestamp: i64,
     /// The events that replace it, and those that may, because their writer no longer showed it.
     replaced_by: Vec<Dot>,
     dropped_by: Vec<Dot>,
@@ -43,7 +43,7 @@ struct World {
     /// Each device with the error of its clock.
     devices: Vec<(Driver, i64)>,
     written: Vec<Written>,
-    /// The rows, each with the event that has inserted it and its stamp.
+    /// The rows, each with the event that has inserted it and its timestamp.
     rows: Vec<(Dot, i64)>,
 }
 
@@ -130,7 +130,7 @@ impl World {
             .random
             .chance(70)
             .then(|| self.random.pick(&[1, 30_000, 5 * MINUTE_MS]));
-        let [due, stamp] = [self.now, self.later(at)].map(|now| ttl.map_or(i64::MAX, |ttl| now + ttl));
+        let [due, timestamp] = [self.now, self.later(at)].map(|now| ttl.map_or(i64::MAX, |ttl| now + ttl));
         let (driver, _) = &mut self.devices[at];
         let (shown, before) = (driver.replica.siblings(key), driver.replica.vector().clone());
         let put = Operation::Key(put_with_context(key, &value, Some(shown.context)));
@@ -152,7 +152,7 @@ impl World {
             value,
             dot,
             due,
-            stamp,
+            timestamp,
             replaced_by,
             dropped_by,
         };
@@ -184,7 +184,7 @@ impl World {
 
     /// Inserts a row that expires, or updates one.
     fn write_row(&mut self, at: usize) {
-        let (number, stamp) = (self.random.below(self.rows.len() + 1), self.later(at) + MINUTE_MS);
+        let (number, timestamp) = (self.random.below(self.rows.len() + 1), self.later(at) + MINUTE_MS);
         let (driver, _) = &mut self.devices[at];
         if number < self.rows.len() {
             // It fails if the row is missing here.
@@ -196,7 +196,7 @@ impl World {
             let insert = rows::insert(&number.to_string(), &rows::object([("long", "x".repeat(300).into())]));
             rows::write(driver, [expiring(Some(MINUTE_MS), insert)]);
             self.rows
-                .push((driver.replica.last_event().expect("it has written"), stamp));
+                .push((driver.replica.last_event().expect("it has written"), timestamp));
         }
     }
 
@@ -232,12 +232,13 @@ impl World {
             if !is_live && self.now < written.due && !sees(&written.dropped_by) {
                 return Err(format!("{} was deleted early", written.value));
             }
-            if is_shown != (is_live && self.later(at) < written.stamp && !sees(&written.replaced_by)) {
+            if is_shown != (is_live && self.later(at) < written.timestamp && !sees(&written.replaced_by)) {
                 return Err(format!("{} is wrongly shown or hidden", written.value));
             }
         }
-        for (number, (dot, stamp)) in self.rows.iter().enumerate().filter(|(_, (dot, _))| vector.covers(dot)) {
-            if rows::read(driver, &number.to_string()).is_some() != (live.contains(dot) && self.later(at) < *stamp) {
+        for (number, (dot, timestamp)) in self.rows.iter().enumerate().filter(|(_, (dot, _))| vector.covers(dot)) {
+            if rows::read(driver, &number.to_string()).is_some() != (live.contains(dot) && self.later(at) < *timestamp)
+            {
                 return Err(format!("the row {number} is wrongly shown or hidden"));
             }
         }

@@ -2,7 +2,7 @@
 
 use gossipstore_core::{
     causality::Key,
-    disk::{Preview, PreviewStamp},
+    disk::{Preview, PreviewVersion},
     store::Batch,
 };
 
@@ -20,8 +20,8 @@ pub(super) struct TrackedPreview {
     patch: Vec<u8>,
     /// The keys whose changes the patch lacks.
     changed: Vec<Key>,
-    /// Whether the storage writer has the patch with the present stamp.
-    is_stamped: bool,
+    /// Whether the storage writer has the patch with the present version.
+    is_current: bool,
 }
 
 impl TrackedPreview {
@@ -31,12 +31,12 @@ impl TrackedPreview {
         let keys = written.chain(batch.removed.iter().map(|entry| &entry.key));
         let keys = keys.filter(|key| is_watched(&self.prefixes, key));
         self.changed.extend(keys.take(CHANGED_KEYS_MAX).cloned());
-        self.is_stamped &= batch.vector.is_empty() && batch.removed.is_empty();
+        self.is_current &= batch.vector.is_empty() && batch.removed.is_empty();
         self.changed.len() < CHANGED_KEYS_MAX && !batch.is_reset
     }
 
     pub(super) fn is_due(&self) -> bool {
-        !self.is_stamped && self.changed.is_empty()
+        !self.is_current && self.changed.is_empty()
     }
 }
 
@@ -50,7 +50,7 @@ impl SharedReplica {
             base: base.or(unsaved),
             patch,
             changed: Vec::new(),
-            is_stamped: false,
+            is_current: false,
         });
         self.node.wake();
     }
@@ -64,9 +64,9 @@ impl SharedReplica {
     pub(crate) fn take_preview(&self) -> Option<Preview> {
         let state = &mut *self.lock();
         let preview = state.disk.preview.as_mut().filter(|preview| preview.is_due())?;
-        preview.is_stamped = true;
-        let stamp = PreviewStamp::new(state.replica.digest(), state.replica.store().totals());
-        Some(Preview::new(&stamp, preview.base.take(), &preview.patch))
+        preview.is_current = true;
+        let version = PreviewVersion::new(state.replica.digest(), state.replica.store().totals());
+        Some(Preview::new(&version, preview.base.take(), &preview.patch))
     }
 }
 

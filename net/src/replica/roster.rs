@@ -146,7 +146,7 @@ impl State {
     ) -> Result<(Vec<Gossip>, Vec<u8>), EnvelopeError> {
         let messages = self.roster.open_envelope(peer, envelope, is_forwarded)?;
         let mut bytes = bytes.to_vec();
-        self.roster.stamp(&mut bytes);
+        self.roster.set_log_version(&mut bytes);
         self.gossip_to_locals(Some(peer), &bytes);
         Ok((messages, bytes))
     }

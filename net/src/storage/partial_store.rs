@@ -1,7 +1,7 @@
 //! Reading single keys of a store that is still being loaded.
 
 use gossipstore_core::{
-    disk::{PointRead, PointReader, Preview, PreviewStamp},
+    disk::{PointRead, PointReader, Preview, PreviewVersion},
     id::{MemberId, StoreId},
     replica::Value,
     store::Totals,
@@ -27,7 +27,7 @@ pub struct PartialStore {
     pub(crate) members: MemberList,
     pub(crate) point_reader: PointReader,
     pub(crate) totals: Totals,
-    pub(crate) stamp: PreviewStamp,
+    pub(crate) version: PreviewVersion,
     /// The number of own events without a confirmed copy.
     pub(crate) unconfirmed: u64,
     pub(crate) backlog: Option<Progress>,
@@ -66,7 +66,7 @@ impl PartialStore {
         let [base, patch] = Preview::record_keys();
         let (base, patch) = futures::future::join(self.last(&base), self.last(&patch)).await;
         let [base, patch] = [base?, patch?].map(|found| found.unwrap_or_default().1);
-        Ok(Preview::read([&base, &patch], &self.stamp).map(|records| records.map(Into::into)))
+        Ok(Preview::read([&base, &patch], &self.version).map(|records| records.map(Into::into)))
     }
 
     async fn last(&self, upto: &[u8]) -> Result<Option<Record>, OpenError> {

@@ -67,11 +67,11 @@ impl Plan {
     }
 
     /// Returns the timestamp of the transaction.
-    pub(in crate::replica) fn stamp(&self, clock: &mut Clock, now: Timestamp) -> Hlc {
+    pub(in crate::replica) fn timestamp(&self, clock: &mut Clock, now: Timestamp) -> Hlc {
         // The clock stays as it is: one row from the future must not move it.
         let after_rows = Hlc(self.later_than.map_or(0, |hlc| hlc.0.saturating_add(1)));
         self.restored_at
-            .unwrap_or_else(|| clock.stamp(self.time.unwrap_or(now)).max(after_rows))
+            .unwrap_or_else(|| clock.tick(self.time.unwrap_or(now)).max(after_rows))
     }
 
     /// Adds the events that turn the entries of the store into those of a draft.

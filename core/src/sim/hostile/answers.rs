@@ -14,7 +14,7 @@ use crate::{
     causality::{Entry, Op, Tip},
     id::{Dot, TxnHash},
     replica::VersionVector,
-    wire::{AuthorTable, End, EventWriter, Frame, STAMP_ORIGIN, Tag},
+    wire::{AuthorTable, End, EventWriter, Frame, TIMESTAMP_ORIGIN, Tag},
 };
 
 impl Hostile {
@@ -30,7 +30,7 @@ impl Hostile {
             Hostility::Forger => random.chance(20),
             kind => kind == Hostility::One(lie),
         };
-        let mut writer = EventWriter::new(AuthorTable::new(announced), STAMP_ORIGIN);
+        let mut writer = EventWriter::new(AuthorTable::new(announced), TIMESTAMP_ORIGIN);
         let (mut vector, mut events) = (announced.clone(), Vec::new());
         let known = announced.get(&self.author);
         for (n, own) in (known + 1..).zip(self.own.iter().skip(known as usize)) {

@@ -13,7 +13,7 @@ use crate::{
     id::{AuthorId, Dot},
     mutation::{Mutated, Mutation},
     ordered::OrderedMap,
-    wire::{AuthorTable, End, EventWriter, Frame, LiveDots, LiveItem, STAMP_ORIGIN, SampleRate, Tag},
+    wire::{AuthorTable, End, EventWriter, Frame, LiveDots, LiveItem, SampleRate, TIMESTAMP_ORIGIN, Tag},
 };
 
 /// How many authors are compared in the time that it takes to describe one event.
@@ -119,7 +119,7 @@ impl Outgoing {
         start_vector: Arc<VersionVector>,
         options: AnswerOptions,
     ) -> Self {
-        let writer = EventWriter::new(AuthorTable::new(&announced), STAMP_ORIGIN);
+        let writer = EventWriter::new(AuthorTable::new(&announced), TIMESTAMP_ORIGIN);
         Self {
             tag,
             processed: VectorOverlay::new(Arc::clone(&announced)),

@@ -38,12 +38,12 @@
 //! first live event, the form of the timestamp is 0.
 
 mod reader;
-mod stamp;
+mod timestamp;
 mod writer;
 
 use alloc::string::String;
 
-use self::stamp::StampForm;
+use self::timestamp::TimestampForm;
 pub use self::{reader::EventReader, writer::EventWriter};
 use crate::{
     causality::{Dots, Entry},
@@ -107,7 +107,7 @@ struct Previous {
     key: String,
     hlc: Hlc,
     /// The encoded form of the last live event's timestamp.
-    form: StampForm,
+    form: TimestampForm,
     removed: Option<Dot>,
     expires: u64,
 }

@@ -7,7 +7,7 @@ use super::{
         checked_dot,
     },
     EventRecord, Previous, REMOVES_COUNTED, kind, mark,
-    stamp::StampForm,
+    timestamp::TimestampForm,
 };
 use crate::{
     causality::{Dots, Entry, Key, Kind, StoredValue, Value, counter},
@@ -114,7 +114,7 @@ impl EventReader {
         if dead {
             return Ok(Some(EventRecord::Dead { dot, removes }));
         }
-        let hlc = self.stamp(steady, reader)?;
+        let hlc = self.timestamp(steady, reader)?;
         let key = if kind == kind::KNOWN {
             let known = removes.first().ok_or(WireError::OutOfRange("key of a removed dot"))?;
             key_of(known).ok_or(WireError::UnknownKey(*known))?
@@ -187,20 +187,20 @@ impl EventReader {
         removed.collect()
     }
 
-    fn stamp(&mut self, steady: bool, reader: &mut Reader<'_>) -> Result<Hlc, WireError> {
+    fn timestamp(&mut self, steady: bool, reader: &mut Reader<'_>) -> Result<Hlc, WireError> {
         let form = if steady {
             self.previous.form
         } else {
-            StampForm(reader.varint()?)
+            TimestampForm(reader.varint()?)
         };
         let counter = match form.is_counted() {
-            true if steady => return Err(WireError::OutOfRange("steady stamp")),
+            true if steady => return Err(WireError::OutOfRange("steady timestamp")),
             true => reader.varint()?,
             false => 0,
         };
         let hlc = form
-            .stamp(self.previous.hlc, counter)
-            .ok_or(WireError::OutOfRange("stamp"))?;
+            .timestamp(self.previous.hlc, counter)
+            .ok_or(WireError::OutOfRange("timestamp"))?;
         (self.previous.form, self.previous.hlc) = (form, hlc);
         Ok(hlc)
     }

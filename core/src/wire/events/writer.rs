@@ -8,7 +8,7 @@ use super::{
         bytes::{Writer, zigzag},
     },
     Previous, REMOVES_COUNTED, kind, mark,
-    stamp::{COUNTER_MASK, StampForm},
+    timestamp::{COUNTER_MASK, TimestampForm},
 };
 use crate::{
     causality::{EntryRef, Kind, Value},
@@ -77,7 +77,7 @@ impl EventWriter {
             out.varint(mark::COUNTER << 2 | kind::MARK);
         }
         let kind = if known { kind::KNOWN } else { kind::SPELLED };
-        let form = StampForm::of(entry.hlc, self.previous.hlc);
+        let form = TimestampForm::of(entry.hlc, self.previous.hlc);
         let steady = form == self.previous.form && !form.is_counted();
         self.head(entry.dot, gap, steady, &entry.removes, kind, out);
         if !steady {

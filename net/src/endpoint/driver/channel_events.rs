@@ -175,11 +175,11 @@ impl Driver {
             .replica
             .open_envelope(peer, &envelope, payload, !targets.is_empty())
         {
-            Ok((messages, stamped)) => {
+            Ok((messages, forwarded)) => {
                 for other in targets {
                     self.gossip_to(
                         other,
-                        [&bytes[..length - payload.len()], &stamped].concat(),
+                        [&bytes[..length - payload.len()], &forwarded].concat(),
                         has_presences,
                         connections,
                         now,

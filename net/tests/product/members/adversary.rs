@@ -424,7 +424,7 @@ impl World {
             self.store(),
         );
         // Its own LOG is an echo of the device's.
-        self.devices[at].roster(|roster| roster.stamp(&mut envelope));
+        self.devices[at].roster(|roster| roster.set_log_version(&mut envelope));
         self.devices[at].node().receive(peer, envelope);
         self.pump(at)?;
         check(

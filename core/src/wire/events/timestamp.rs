@@ -6,9 +6,9 @@ use crate::time::Hlc;
 /// The encoded form of a timestamp relative to the previous one, without the counter that may
 /// follow. The default is the form of an equal timestamp.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(super) struct StampForm(pub(super) u64);
+pub(super) struct TimestampForm(pub(super) u64);
 
-impl StampForm {
+impl TimestampForm {
     /// Returns the form of a timestamp that follows `previous`.
     pub(super) fn of(hlc: Hlc, previous: Hlc) -> Self {
         // Both operands have 48 bits, so the difference leaves room for the two flag bits.
@@ -26,7 +26,7 @@ impl StampForm {
 
     /// Returns the timestamp. `counter` is the counter that follows, or 0. Returns `None` if the
     /// result is out of range.
-    pub(super) fn stamp(self, previous: Hlc, counter: u64) -> Option<Hlc> {
+    pub(super) fn timestamp(self, previous: Hlc, counter: u64) -> Option<Hlc> {
         let (millis, before) = (previous.0 >> 16, previous.0 & COUNTER_MASK);
         let (millis, counter) = if self.0 & 1 == 0 {
             let more = Some(self.0 >> 1).filter(|more| *more <= COUNTER_MASK)?;
