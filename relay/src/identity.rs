@@ -140,7 +140,7 @@ impl Identity {
         }
     }
 
-    /// Returns the same key, to stamp joins and to sign answers. Members know it from the peer id.
+    /// Returns the same key, to attest joins and to sign answers. Members know it from the peer id.
     pub(crate) fn signing_key(&self) -> SigningKey {
         let keypair = self
             .keypair

@@ -175,14 +175,14 @@ impl Roster {
     }
 
     /// Lets this member wait where admins see it, if the policy that had accepted it is void. A
-    /// join by a closed invitation waits only with a stamp, which may be anybody's.
+    /// join by a closed invitation waits only with an attestation, which may be anybody's.
     pub(super) fn ask_again(&mut self, before: &Log, now: Timestamp) {
         let me = self.keys.identity();
         let had = before
             .member(&me)
             .filter(|had| had.role.is_some() && self.log.enrollments_of(&me).is_empty());
         let is_lost = |join: &&Arc<Operation>| {
-            join.door().is_none()
+            join.witness().is_none()
                 && join.enrollment() != Enrollment::uninvited(me)
                 && !self.log.table().removes(join.enrollment())
         };
@@ -216,17 +216,17 @@ impl Roster {
         let me = self.keys.identity();
         let table = self.log.table();
         let waiting = || self.log.waiting().filter(|waiting| waiting.draft.member == me);
-        let may_be_stamped = join.is_some_and(|join| {
+        let may_be_attested = join.is_some_and(|join| {
             refusal.is_none()
                 && !table.removes(join.enrollment())
-                && !waiting().any(|waiting| waiting.id == join.id && waiting.door().is_some())
+                && !waiting().any(|waiting| waiting.id == join.id && waiting.witness().is_some())
         });
         let is_named_removed = |join: &Operation| table.value(join.enrollment(), Column::Role) == Some(Value::Removed);
         match (self.role(), refusal) {
             (Some(role), _) => Access::Granted(role),
             _ if self.log.role(&me).is_some() => Access::SignedOut,
             (_, None) if self.is_visitor() => Access::Granted(Role::Reader),
-            _ if may_be_stamped || self.log.operations().is_empty() => Access::Joining,
+            _ if may_be_attested || self.log.operations().is_empty() => Access::Joining,
             _ if waiting().next().is_some() => Access::Waiting,
             _ if self.log.member(&me).is_some() => Access::Left,
             _ if self.record.is_removed || join.is_none_or(is_named_removed) => Access::Removed,

@@ -183,7 +183,7 @@ impl Roster {
                 edit.remove(&members, matches!(change, Change::Purge(_)));
             }
             Change::Revoke(id) | Change::Ban(id)
-                if log.table().state(*id).is_none() && log.joins_by(*id).all(|join| join.door().is_none()) =>
+                if log.table().state(*id).is_none() && log.joins_by(*id).all(|join| join.witness().is_none()) =>
             {
                 return Err(MemberError::NoSuchInvitation);
             }

@@ -1,4 +1,4 @@
-//! New invitations, and their doors.
+//! New invitations, and their witnesses.
 
 use alloc::vec::Vec;
 
@@ -15,10 +15,10 @@ const DEFAULT_SECONDS: u64 = 7 * 24 * 60 * 60;
 
 /// The inviter, and two statements for each of 16 relays. A hostile one could show a new key at
 /// each visit.
-const DOORS_MAX: usize = 33;
+const WITNESSES_MAX: usize = 33;
 
-/// How many writers become doors in a store without mailboxes.
-const WRITER_DOORS_MAX: usize = 8;
+/// How many writers become witnesses in a store without mailboxes.
+const WRITER_WITNESSES_MAX: usize = 8;
 
 impl Roster {
     /// Returns the terms of an invitation for a role, if no others are given.
@@ -47,7 +47,7 @@ impl Roster {
         let mut edit = self.edit(now);
         edit.invite(&invitation);
         if !terms.is_public() {
-            self.add_doors(&mut edit, invitation.id);
+            self.add_witnesses(&mut edit, invitation.id);
         }
         self.decide(&[self.sign_policy(edit, &[])?], now)?;
         Ok(ticket)
@@ -100,22 +100,22 @@ impl Roster {
         }
     }
 
-    /// Returns the argument of the last [`Self::set_relay_doors`].
-    pub fn relay_doors(&self) -> &Option<Vec<PublicKey>> {
-        &self.relay_doors
+    /// Returns the argument of the last [`Self::set_relay_witnesses`].
+    pub fn relay_witnesses(&self) -> &Option<Vec<PublicKey>> {
+        &self.relay_witnesses
     }
 
     /// Takes the keys of the identified relays and their mailboxes, or `None` if the store has no
-    /// mailboxes. They become doors of this admin's usable invitations.
-    pub fn set_relay_doors(&mut self, keys: Option<Vec<PublicKey>>, now: Timestamp) {
-        if core::mem::replace(&mut self.relay_doors, keys) != self.relay_doors {
-            self.update_doors(now);
+    /// mailboxes. They become witnesses of this admin's usable invitations.
+    pub fn set_relay_witnesses(&mut self, keys: Option<Vec<PublicKey>>, now: Timestamp) {
+        if core::mem::replace(&mut self.relay_witnesses, keys) != self.relay_witnesses {
+            self.update_witnesses(now);
         }
     }
 
     /// Signs the only statements that need no call. They change no role by themselves, and they let
     /// an invitation work that was made offline.
-    pub(super) fn update_doors(&mut self, now: Timestamp) {
+    pub(super) fn update_witnesses(&mut self, now: Timestamp) {
         if self.check_admin().is_err() {
             return;
         }
@@ -128,7 +128,7 @@ impl Roster {
         {
             let is_usable = invitation.is_usable(self.seconds(now));
             if is_usable && invitation.inviter == self.keys.identity() {
-                self.add_doors(&mut edit, invitation.id);
+                self.add_witnesses(&mut edit, invitation.id);
             } else if !is_usable && self.mutated.is(Mutation::DeviceClosesInvitations) {
                 edit.close(invitation.id);
             } else if self.mutated.is(Mutation::DeviceConfirmsJoins) {
@@ -143,32 +143,32 @@ impl Roster {
         }
     }
 
-    fn add_doors(&self, edit: &mut Edit<'_>, invitation: OperationId) {
+    fn add_witnesses(&self, edit: &mut Edit<'_>, invitation: OperationId) {
         let count = self
             .log
             .table()
             .under(invitation)
             .iter()
-            .filter(|statement| statement.value == Value::Door)
+            .filter(|statement| statement.value == Value::Witness)
             .count();
         let writers = self
             .log
             .members()
             .iter()
             .filter(|member| member.role >= Some(Role::Writer));
-        let (others, max) = match &self.relay_doors {
-            Some(relays) => (relays.clone(), DOORS_MAX),
+        let (others, max) = match &self.relay_witnesses {
+            Some(relays) => (relays.clone(), WITNESSES_MAX),
             None => (
                 writers.map(|writer| writer.keys.signing).collect(),
-                1 + WRITER_DOORS_MAX,
+                1 + WRITER_WITNESSES_MAX,
             ),
         };
         let keys = [self.keys.credential().key].into_iter().chain(others);
         for key in keys
-            .filter(|key| !self.log.is_door(invitation, *key))
+            .filter(|key| !self.log.is_witness(invitation, *key))
             .take(max.saturating_sub(count))
         {
-            edit.add_door(invitation, key);
+            edit.add_witness(invitation, key);
         }
     }
 }

@@ -79,8 +79,8 @@ pub struct Roster {
     fed_rights: Option<Rights>,
     links: OrderedMap<Peer, Link>,
     throttle: Throttle,
-    /// See [`Self::set_relay_doors`].
-    relay_doors: Option<Vec<PublicKey>>,
+    /// See [`Self::set_relay_witnesses`].
+    relay_witnesses: Option<Vec<PublicKey>>,
     /// Whether new links wait, because a relay may be about to report a removal.
     is_awaiting_relay: bool,
     has_owner_conflict: bool,
@@ -142,7 +142,7 @@ impl Roster {
             fed_rights: None,
             links: OrderedMap::new(),
             throttle: Throttle::default(),
-            relay_doors: Some(Vec::new()),
+            relay_witnesses: Some(Vec::new()),
             is_awaiting_relay: false,
             has_owner_conflict: false,
             version: 0,
@@ -156,8 +156,8 @@ impl Roster {
         roster.follow_log();
         roster.update_access(now);
         roster.take_first_name(now);
-        // Only now, so that opening makes no writer a door.
-        roster.relay_doors = None;
+        // Only now, so that opening makes no writer a witness.
+        roster.relay_witnesses = None;
         Ok(roster)
     }
 
@@ -314,7 +314,7 @@ impl Roster {
         let operations = self.throttle.allowed(operations, now);
         let merged = self
             .log
-            .merge_at_door(&operations, &self.keys.pair.signing, None, self.latest_seconds(now));
+            .merge_as_witness(&operations, &self.keys.pair.signing, None, self.latest_seconds(now));
         if matches!(merged, Err(LogError::OwnerConflict)) && !core::mem::replace(&mut self.has_owner_conflict, true) {
             self.outputs.push_back(RosterOutput::Changed);
         }
@@ -325,10 +325,10 @@ impl Roster {
         let has_handover =
             self.membership.handover.is_none_or(|id| merged.contains(&id)) || !self.log.handovers().is_empty();
         if has_handover && self.throttle.admit(&self.log, &merged, self.keys.identity()) {
-            let may_have_stamped = operations
+            let may_have_attested = operations
                 .iter()
-                .any(|join| join.join().is_some() && join.door().is_none());
-            self.replace_log(merged, false, source.filter(|_| !may_have_stamped), now);
+                .any(|join| join.join().is_some() && join.witness().is_none());
+            self.replace_log(merged, false, source.filter(|_| !may_have_attested), now);
         }
         Ok(())
     }
@@ -373,7 +373,7 @@ impl Roster {
         }
         self.outputs.push_back(RosterOutput::Changed);
         self.take_first_name(now);
-        self.update_doors(now);
+        self.update_witnesses(now);
         self.ask_again(&before, now);
         self.repeat_rekey(now);
     }

@@ -105,8 +105,8 @@ impl Client {
         self.store.update_roster(|roster, now| change(log, roster, now))
     }
 
-    /// Returns the keys that let the relay stamp joins in this mailbox.
-    pub(super) fn door_keys(&self) -> [PublicKey; 2] {
+    /// Returns the keys that let the relay attest joins in this mailbox.
+    pub(super) fn witness_keys(&self) -> [PublicKey; 2] {
         [self.relay.key, PublicKey(self.access_key().0)]
     }
 

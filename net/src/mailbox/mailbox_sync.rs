@@ -404,12 +404,15 @@ impl MailboxSync {
         }
         let mailboxes = self.mailboxes();
         let clients = mailboxes.iter().filter_map(RemoteMailbox::client);
-        let doors = (!mailboxes.is_empty()).then(|| clients.flat_map(|client| client.door_keys()).collect());
-        if self.store.read_roster(|roster, _| *roster.relay_doors() != doors) {
+        let witnesses = (!mailboxes.is_empty()).then(|| clients.flat_map(|client| client.witness_keys()).collect());
+        if self
+            .store
+            .read_roster(|roster, _| *roster.relay_witnesses() != witnesses)
+        {
             // This fails only if the store is closed.
             let _ = self
                 .store
-                .update_roster(|roster, now| roster.set_relay_doors(doors, now));
+                .update_roster(|roster, now| roster.set_relay_witnesses(witnesses, now));
         }
         let shown = self
             .copies

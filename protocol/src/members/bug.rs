@@ -18,7 +18,7 @@ pub enum LogBug {
     RemovedStayStored,
     StaleRemovalSparesAdmin,
     // Invitations.
-    DoorIgnoresExpiry,
+    WitnessIgnoresExpiry,
     NoLapse,
     UsesUnchecked,
     OfferedFirst,

@@ -103,7 +103,7 @@ impl Edit<'_> {
             log.enrollments_of(&enrollment.member).contains(&enrollment) || log.bugs.has(LogBug::UnseenGrantCarried)
         };
         statements.filter_map(&mut |statement| match statement.value {
-            Value::Door | Value::Revision => None,
+            Value::Witness | Value::Revision => None,
             value if !value.applies_to(log.is_account()) => None,
             // Otherwise an admin could leave an enrollment behind, and join by it after its
             // removal.
@@ -149,7 +149,7 @@ impl Edit<'_> {
                 .joins
                 .iter()
                 .find(|join| join.enrollment() == statement.enrollment)?;
-            let given = table.role(statement.enrollment).or_else(|| table.stamped_role(join))?;
+            let given = table.role(statement.enrollment).or_else(|| table.attested_role(join))?;
             Some(if role <= given {
                 statement.clone()
             } else {
@@ -197,11 +197,11 @@ impl Edit<'_> {
                     notes_bytes += note_bytes(&statement.data);
                     notes_bytes <= NOTES_BYTES_MAX
                 }
-                Column::Door | Column::Revision => true,
+                Column::Witness | Column::Revision => true,
             };
             if !is_needed && statement.value == Value::Removed && invitations.contains(&statement.enrollment.invitation)
             {
-                // Otherwise its stamp would enrollment the forgotten member again.
+                // Otherwise its attestation would enrollment the forgotten member again.
                 self.close(statement.enrollment.invitation);
             }
             is_needed.then(|| statement.clone())

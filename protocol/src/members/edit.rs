@@ -75,9 +75,9 @@ impl Edit<'_> {
         self.grant(Statement::open(invitation));
     }
 
-    /// Lets a key stamp the joins by an invitation.
-    pub fn add_door(&mut self, invitation: OperationId, key: PublicKey) {
-        self.grant(Statement::new(Enrollment::new(invitation, key.id()), Value::Door));
+    /// Lets a key attest the joins by an invitation.
+    pub fn add_witness(&mut self, invitation: OperationId, key: PublicKey) {
+        self.grant(Statement::new(Enrollment::new(invitation, key.id()), Value::Witness));
     }
 
     /// Closes an open invitation. Its known members stay, and the others will wait.
@@ -205,12 +205,16 @@ impl Edit<'_> {
         }
     }
 
-    /// Writes a role for each enrollment that a door has given. Its time is 0, so that it loses
+    /// Writes a role for each enrollment that a witness has given. Its time is 0, so that it loses
     /// against any decision.
     pub fn confirm_enrollments(&mut self, invitation: OperationId) {
         let log = self.log;
         for join in log.joins_by(invitation).filter(|join| log.contains(&join.id)) {
-            if let Some(role) = log.policies.iter().find_map(|policy| policy.table().stamped_role(join)) {
+            if let Some(role) = log
+                .policies
+                .iter()
+                .find_map(|policy| policy.table().attested_role(join))
+            {
                 self.set(join.enrollment(), role.into());
             }
         }
@@ -278,7 +282,8 @@ impl Edit<'_> {
         }
     }
 
-    /// Closes the invitations by which a member could come back: its own, and those that it stamps.
+    /// Closes the invitations by which a member could come back: its own, and those that it
+    /// attests.
     fn close_known_to(&mut self, identity: &Identity) {
         let log = self.log;
         if log.bugs.has(LogBug::InvitationStaysOpen) {
@@ -292,8 +297,9 @@ impl Edit<'_> {
             .iter()
             .flat_map(|member| [member.root.first, member.keys])
         {
-            let door = keys.signing.id();
-            let has_door = |id: &OperationId| log.table.get(Enrollment::new(*id, door), Column::Door).is_some();
+            let witness = keys.signing.id();
+            let has_witness =
+                |id: &OperationId| log.table.get(Enrollment::new(*id, witness), Column::Witness).is_some();
             // The end of an admin's key decides on the invitations that it has made.
             let others = log
                 .invitations
@@ -301,7 +307,7 @@ impl Edit<'_> {
                 .filter(|invitation| invitation.inviter != *identity);
             others
                 .map(|invitation| invitation.id)
-                .filter(has_door)
+                .filter(has_witness)
                 .for_each(|id| self.close(id));
         }
     }

@@ -57,7 +57,7 @@ pub(super) fn evaluate(before: &Log, offered: &[Arc<Operation>]) -> Result<Log, 
 struct Evaluation<'a> {
     before: &'a Log,
     pool: &'a [Arc<Operation>],
-    /// Positions in the pool. An id has several if a join has different stamps.
+    /// Positions in the pool. An id has several if a join has different attestations.
     by_member: &'a Groups,
     by_id: &'a Groups,
     /// The owner and the admins, with their keys.
@@ -237,7 +237,7 @@ impl<'a> Evaluation<'a> {
             if !is_admin && (has_twin || is_removed && !bugs.has(LogBug::RemovedStayStored)) {
                 continue;
             }
-            let join = self.best_stamped(first);
+            let join = self.best_attested(first);
             let role = match is_admin {
                 true => Some(Role::Admin),
                 false => self.role_of(join).filter(|_| enrolled.len() < ENROLLMENTS_MAX),
@@ -256,7 +256,8 @@ impl<'a> Evaluation<'a> {
         enrolled
     }
 
-    /// Stores the joins without an enrollment that have a stamp, or whose invitation is still open.
+    /// Stores the joins without an enrollment that have an attestation, or whose invitation is
+    /// still open.
     fn find_waiting(&mut self) {
         let log = &self.log;
         let mut waiting: Vec<(u64, Enrollment)> = Vec::new();
@@ -265,34 +266,34 @@ impl<'a> Evaluation<'a> {
             .filter(|join| !log.contains(&join.id) && !log.table.removes(join.enrollment()))
         {
             let enrollment = join.enrollment();
-            let is_stamped = self.best_stamped(join).door().is_some();
+            let is_attested = self.best_attested(join).witness().is_some();
             let invitation = log.invitation(&enrollment.invitation);
             let waits = match log.role(&enrollment.member) {
-                None => invitation.map_or(is_stamped, |invitation| !invitation.terms.is_public()),
-                Some(role) => is_stamped && role < invitation.map_or(Role::Writer, |invitation| invitation.terms.role),
+                None => invitation.map_or(is_attested, |invitation| !invitation.terms.is_public()),
+                Some(role) => is_attested && role < invitation.map_or(Role::Writer, |invitation| invitation.terms.role),
             };
             if waits && !log.bugs.has(LogBug::NobodyWaits) {
                 // Made-up invitations cost nothing, so they must not displace the others.
                 let doubt = if log.table.state(enrollment.invitation).is_none() {
                     2
                 } else {
-                    u64::from(!is_stamped)
+                    u64::from(!is_attested)
                 };
                 insert_sorted(&mut waiting, (doubt, enrollment), WAITING_MAX);
             }
         }
         for join in Vec::from_iter(waiting.iter().filter_map(|(_, enrollment)| self.join_at(*enrollment))) {
-            self.log.keep_waiting(self.best_stamped(join));
+            self.log.keep_waiting(self.best_attested(join));
         }
     }
 
-    /// Returns the role of a join by its statement, or else by its stamp while a use is left.
+    /// Returns the role of a join by its statement, or else by its attestation while a use is left.
     fn role_of(&self, join: &Operation) -> Option<Role> {
         let Log { table, bugs, .. } = &self.log;
         table.role(join.enrollment()).or_else(|| {
             let invitation = self.log.invitation(&join.enrollment().invitation)?;
             let has_use = !invitation.is_used_up() || bugs.has(LogBug::UsesUnchecked);
-            table.stamped_role(join).filter(|_| has_use)
+            table.attested_role(join).filter(|_| has_use)
         })
     }
 
@@ -391,12 +392,13 @@ impl<'a> Evaluation<'a> {
             || self.log.bugs.has(LogBug::RekeyWithoutPolicy)
     }
 
-    /// Returns the first copy of a join with the stamp of a door, or else with any stamp.
-    fn best_stamped(&self, join: &'a Arc<Operation>) -> &'a Arc<Operation> {
+    /// Returns the first copy of a join with the attestation of a witness, or else with any
+    /// attestation.
+    fn best_attested(&self, join: &'a Arc<Operation>) -> &'a Arc<Operation> {
         let mut copies = self.by_id.get(&join.id).iter().map(|at| &self.pool[*at]);
-        let by_door = copies.clone().find(|copy| self.log.table.stamped_role(copy).is_some());
-        by_door
-            .or_else(|| copies.find(|copy| copy.door().is_some()))
+        let by_witness = copies.clone().find(|copy| self.log.table.attested_role(copy).is_some());
+        by_witness
+            .or_else(|| copies.find(|copy| copy.witness().is_some()))
             .unwrap_or(join)
     }
 

@@ -65,8 +65,8 @@ pub enum Purpose {
     Request = 5,
     /// A join, by the key of its invitation.
     Ticket = 6,
-    /// A join, by a door.
-    Stamp = 7,
+    /// A join, by a witness.
+    Attestation = 7,
     /// The answer of a mailbox, by its relay.
     Answer = 8,
 }
@@ -127,7 +127,7 @@ impl Credential {
 }
 
 impl PublicKey {
-    /// Returns the id by which a table names a door.
+    /// Returns the id by which a table names a witness.
     pub fn id(&self) -> OperationId {
         OperationId::hash("gossipstore 1 door", &[&self.0])
     }

@@ -5,10 +5,10 @@ const KIB: usize = 1024;
 /// The longest name of a member, in bytes of UTF-8.
 pub const NAME_BYTES_MAX: usize = 128;
 
-/// The number of members at which doors let nobody in.
+/// The number of members at which witnesses let nobody in.
 pub const MEMBERS_MAX: usize = 1_000;
 
-/// The most joins of others than admins. Two doors may each have filled the last places, and a
+/// The most joins of others than admins. Two witnesses may each have filled the last places, and a
 /// member may have joined twice.
 pub(super) const ENROLLMENTS_MAX: usize = MEMBERS_MAX + MEMBERS_MAX / 4;
 

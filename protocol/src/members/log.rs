@@ -172,7 +172,7 @@ impl Log {
     }
 
     /// Returns the ids of the stored operations. A waiting join has another id than an enrolled
-    /// one, so that a peer with a better stamp sends it.
+    /// one, so that a peer with a better attestation sends it.
     pub fn ids(&self, names: Names) -> Vec<OperationId> {
         let shown = self.index.iter().filter(|(_, at)| names.shows(&self.operations[at[0]]));
         shown.map(|(id, _)| *id).collect()
@@ -464,7 +464,7 @@ impl Log {
         let statements = |policy: &Arc<Operation>| {
             policy
                 .table()
-                .filter(&|statement| !matches!(statement.value, Value::Open | Value::Door | Value::Note))
+                .filter(&|statement| !matches!(statement.value, Value::Open | Value::Witness | Value::Note))
         };
         let counting = self.handed_policy.as_ref().filter(|_| !self.has_carried_handover());
         counting.map(statements).unwrap_or_default()
@@ -509,6 +509,6 @@ impl core::error::Error for LogError {}
 
 fn waiting_id(join: &Operation) -> OperationId {
     let mut id = join.id;
-    id.0[15] ^= if join.door().is_some() { 1 } else { 2 };
+    id.0[15] ^= if join.witness().is_some() { 1 } else { 2 };
     id
 }

@@ -7,12 +7,11 @@
 //! * `keys`, `operation`, `statement` and `invitation`: the values, and their bytes.
 //! * `table`: sorted statements, and their union.
 //! * `evaluation`: decides which operations count, as a pure function.
-//! * `log`: its result. `door` lets newcomers in, and `undone` reports lost decisions.
+//! * `log`: its result. `witness` lets newcomers in, and `undone` reports lost decisions.
 //! * `edit`: the statements for each call of an admin. `carry` saves those of a key that ends.
 
 mod bug;
 mod carry;
-mod door;
 mod edit;
 mod evaluation;
 mod groups;
@@ -25,9 +24,9 @@ mod operation;
 mod statement;
 mod table;
 mod undone;
+mod witness;
 
 pub use bug::LogBug;
-pub use door::Refusal;
 pub use edit::Edit;
 pub use invitation::{Invitation, Terms};
 pub use keys::{Credential, EncryptionKey, PublicKey, PublicKeys, Purpose, RootKeys, Signature, SigningKey};
@@ -40,3 +39,4 @@ pub use operation::{
 };
 pub use statement::{Column, Statement, Value};
 pub use table::Table;
+pub use witness::Refusal;

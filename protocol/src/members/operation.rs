@@ -32,7 +32,7 @@ const LEAVE: u8 = 5;
 const NAME: u8 = 6;
 
 /// The further signatures of a join, in their order.
-const COSIGNATURES: [Purpose; 2] = [Purpose::Ticket, Purpose::Stamp];
+const COSIGNATURES: [Purpose; 2] = [Purpose::Ticket, Purpose::Attestation];
 
 /// The hash of an operation without its signatures. The log's other ids have the same form.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -48,7 +48,7 @@ pub type PackHash = [u8; 16];
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Body {
     /// Asks for an enrollment. The member's first key signs it, then the invitation's key, then a
-    /// door.
+    /// witness.
     Join(Join),
     /// All statements of an admin, and packs that stay valid although their signers may not write.
     Policy(Table, Vec<PackHash>),
@@ -292,8 +292,8 @@ impl Operation {
             && others.all(|((key, signature), purpose)| key.verify(purpose, store, signed, signature))
     }
 
-    /// Returns a join with its next signature: the invitation's, or else a door's *stamp*, which
-    /// replaces an earlier one.
+    /// Returns a join with its next signature: the invitation's, or else a witness's *attestation*,
+    /// which replaces an earlier one.
     pub fn cosign(&self, key: &SigningKey, store: Identity) -> Arc<Self> {
         let mut join = self.clone();
         join.cosignatures.truncate(1);
@@ -340,8 +340,8 @@ impl Operation {
         }
     }
 
-    /// Returns the key that has stamped a join.
-    pub fn door(&self) -> Option<PublicKey> {
+    /// Returns the key that has attested a join.
+    pub fn witness(&self) -> Option<PublicKey> {
         Some(self.cosignatures.get(1)?.0)
     }
 

@@ -21,8 +21,8 @@ pub(super) const DATA_BYTES_MAX: usize = 12 * 1024;
 pub enum Column {
     /// The state of an invitation.
     Invitation,
-    /// A key that may stamp the joins by an invitation.
-    Door,
+    /// A key that may attest the joins by an invitation.
+    Witness,
     /// The role of an enrollment.
     Role,
     /// Whether an enrollment is an admin's. It counts only from the owner.
@@ -46,8 +46,8 @@ pub enum Value {
     Closed,
     /// All its enrollments are removed.
     Banned,
-    /// The subject is the id of a door's key.
-    Door,
+    /// The subject is the id of a witness's key.
+    Witness,
     /// The enrollment is a writer's.
     Writer,
     /// The enrollment is a reader's.
@@ -78,7 +78,7 @@ const VALUES: [(Value, Column); 15] = [
     (Value::Open, Column::Invitation),
     (Value::Closed, Column::Invitation),
     (Value::Banned, Column::Invitation),
-    (Value::Door, Column::Door),
+    (Value::Witness, Column::Witness),
     (Value::Writer, Column::Role),
     (Value::Reader, Column::Role),
     (Value::Removed, Column::Role),
@@ -139,7 +139,7 @@ impl Value {
         match self {
             Self::Writer | Self::Reader | Self::Admin | Self::NoAdmin => true,
             Self::Key | Self::MutedKey | Self::Revision | Self::Term => true,
-            Self::Open | Self::Closed | Self::Banned | Self::Door => false,
+            Self::Open | Self::Closed | Self::Banned | Self::Witness => false,
             Self::Removed | Self::NeverAdmin | Self::Note => false,
         }
     }
@@ -246,7 +246,7 @@ impl Statement {
             Column::Invitation => Enrollment::of_invitation(self.enrollment.invitation),
             Column::Key | Column::Note | Column::Term => Enrollment::uninvited(self.enrollment.member),
             Column::Revision => Enrollment::default(),
-            Column::Door | Column::Role | Column::Admin => self.enrollment,
+            Column::Witness | Column::Role | Column::Admin => self.enrollment,
         };
         let has_valid_data = match self.value {
             Value::Open => self

@@ -98,11 +98,11 @@ impl Table {
         self.value(enrollment, Column::Role)?.role()
     }
 
-    /// Returns the role of a join's invitation, if that is open and one of its doors has stamped
-    /// it.
-    pub(super) fn stamped_role(&self, join: &Operation) -> Option<Role> {
+    /// Returns the role of a join's invitation, if that is open and one of its witnesses has
+    /// attested it.
+    pub(super) fn attested_role(&self, join: &Operation) -> Option<Role> {
         let invitation = join.enrollment().invitation;
-        self.get(Enrollment::new(invitation, join.door()?.id()), Column::Door)?;
+        self.get(Enrollment::new(invitation, join.witness()?.id()), Column::Witness)?;
         let terms = self
             .get(Enrollment::of_invitation(invitation), Column::Invitation)?
             .invitation()?
@@ -154,7 +154,7 @@ impl Table {
 /// Returns whether the state of an invitation makes a statement under it needless.
 fn supersedes(state: Value, statement: &Statement) -> bool {
     match statement.value.column() {
-        Column::Door => state != Value::Open,
+        Column::Witness => state != Value::Open,
         Column::Role => state == Value::Banned,
         _ => false,
     }

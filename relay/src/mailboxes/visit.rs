@@ -314,7 +314,7 @@ impl Visit<'_> {
         if !merge_time.try_take(source, 1, start) {
             return Err(Refusal::Busy);
         }
-        let merged = log.merge_at_door(
+        let merged = log.merge_as_witness(
             offered,
             &self.shared.key,
             Some(PublicKey(self.request.access.0)),

@@ -121,7 +121,7 @@ fn any_statement(tape: &mut Tape<'_>, signer: usize, made: &[Arc<Operation>]) ->
             TERMS,
             TICKETS[signer].keys().public,
         )),
-        1 => Statement::new(Enrollment::new(enrollment.invitation, other.key.id()), Value::Door),
+        1 => Statement::new(Enrollment::new(enrollment.invitation, other.key.id()), Value::Witness),
         kind @ 2..4 => Statement::new(
             Enrollment::of_invitation(enrollment.invitation),
             [Value::Closed, Value::Banned][kind % 2],

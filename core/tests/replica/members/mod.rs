@@ -25,7 +25,7 @@ static STORE: LazyLock<StoreId> = LazyLock::new(|| owner().membership().store);
 
 fn owner() -> Roster {
     let mut owner = Roster::open(Membership::of_owner(Secret::new([0; 32]), "list"), &[], None, NOW).unwrap();
-    owner.set_relay_doors(Some(Vec::new()), NOW);
+    owner.set_relay_witnesses(Some(Vec::new()), NOW);
     owner
 }
 
@@ -133,15 +133,15 @@ fn one_request_takes_no_more_enrollments_than_uses_and_a_ban_leaves_17_bytes() {
 }
 
 #[test]
-fn no_changed_byte_of_a_stamped_join_gives_an_enrollment() {
+fn no_changed_byte_of_an_attested_join_gives_an_enrollment() {
     let mut owner = owner();
     let ticket = invite(&mut owner, Role::Writer, 1);
     let log = owner.log();
-    let stamped = join(&ticket, 1).cosign(&owner.keys().pair.signing, log.store());
+    let attested = join(&ticket, 1).cosign(&owner.keys().pair.signing, log.store());
     let members = |bytes: &[u8]| Some(log.merge(&read_operations(bytes).ok()?).ok()??.members().len());
-    assert_eq!(members(stamped.bytes()), Some(2));
-    for at in 0..stamped.bytes().len() {
-        let mut changed = stamped.bytes().to_vec();
+    assert_eq!(members(attested.bytes()), Some(2));
+    for at in 0..attested.bytes().len() {
+        let mut changed = attested.bytes().to_vec();
         changed[at] ^= 1;
         assert_eq!(members(&changed), None, "byte {at}");
     }

@@ -281,7 +281,7 @@ async fn an_invitation_that_has_ended_lets_nobody_in() {
             (Some(refusal), 0)
         );
 
-        // A modified client stamps its own join.
+        // A modified client attests its own join.
         let member = late.handle.membership();
         late.close().await;
         let keys = member.keys();
@@ -468,7 +468,7 @@ async fn linked_devices_follow_a_rekey() {
 }
 
 #[tokio::test]
-async fn a_relay_stamps_no_join_in_a_mailbox_that_no_admin_reads() {
+async fn a_relay_attests_no_join_in_a_mailbox_that_no_admin_reads() {
     let relay = start().await;
     let invitation = Person::owner(&relay).invite(once(MemberRole::Writer)).await;
     let member = Membership::by_invitation(Secret::new([2; 32]), invitation.clone());

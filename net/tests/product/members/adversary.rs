@@ -286,17 +286,17 @@ impl World {
             .join(Some(&self.adversary.tickets[ticket]), self.store());
         self.trace(|| format!("    an intruder asks for {:?}", join.enrollment()));
         self.oracle.add(&join);
-        // It stamps with the key of a hostile relay or member, whether that is a door or not.
+        // It attests with the key of a hostile relay or member, whether that is a witness or not.
         let relays = (0..self.profile.hostile_relays).map(|number| SigningKey::new(&[number as u8; 32]));
-        let doors = Vec::from_iter(
+        let witnesses = Vec::from_iter(
             self.adversary
                 .intruders
                 .iter()
                 .map(|intruder| intruder.keys.pair.signing.clone())
                 .chain(relays),
         );
-        if let Some(door) = self.any(&doors).filter(|_| self.random.chance(60)) {
-            self.oracle.add(&join.cosign(&door, self.store()));
+        if let Some(witness) = self.any(&witnesses).filter(|_| self.random.chance(60)) {
+            self.oracle.add(&join.cosign(&witness, self.store()));
         }
         if self.random.chance(30) {
             self.publish_forgery(by);

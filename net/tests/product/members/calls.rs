@@ -158,8 +158,16 @@ impl Caller<'_> {
             .iter()
             .flat_map(|member| [member.keys, member.root.first])
         {
-            let is_door = |id: &&OperationId| self.meaning.doors.contains(&Enrollment::new(**id, keys.signing.id()));
-            self.meaning.open.keys().filter(is_door).for_each(|id| self.revoke(*id));
+            let is_witness = |id: &&OperationId| {
+                self.meaning
+                    .witnesses
+                    .contains(&Enrollment::new(**id, keys.signing.id()))
+            };
+            self.meaning
+                .open
+                .keys()
+                .filter(is_witness)
+                .for_each(|id| self.revoke(*id));
         }
     }
 
@@ -173,7 +181,7 @@ impl Caller<'_> {
     /// "Those who have joined by it stay."
     fn let_stay(&mut self, invitation: OperationId) {
         for join in self.log.joins_by(invitation).filter(|join| self.log.contains(&join.id)) {
-            let role = self.meaning.role_by_stamp(join);
+            let role = self.meaning.role_by_attestation(join);
             self.intents
                 .extend(role.map(|role| Intent::Role(join.enrollment(), 0, role)));
         }

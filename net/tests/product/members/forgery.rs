@@ -186,7 +186,7 @@ impl World {
         )));
         table.insert(Statement::new(
             Enrollment::new(ticket.id(), keys.credential().key.id()),
-            Value::Door,
+            Value::Witness,
         ));
         self.oracle.terms.insert(ticket.id(), terms);
         self.adversary.tickets.push(ticket);

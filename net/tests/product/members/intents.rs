@@ -2,7 +2,8 @@
 //!
 //! * A policy states the intents of its person's calls, no more and no fewer.
 //! * The roles are those that the intents of the admins give. A merge loses none of them.
-//! * A door stamps only by a usable invitation, and nobody loses an enrollment to another stamp.
+//! * A witness attests only by a usable invitation, and nobody loses an enrollment to another
+//!   attestation.
 //! * A newcomer without an enrollment waits where the admins see it.
 //! * A removal is undone only with a key whose ender has not seen it, and then it is reported.
 
@@ -68,18 +69,18 @@ impl World {
                 check(Some(operation.draft.member) == me, "a policy comes from nowhere")?;
                 self.check_policy(operation, before, after, call)?;
             } else if operation
-                .door()
-                .is_some_and(|door| door != operation.signer || after.contains(&operation.id))
+                .witness()
+                .is_some_and(|witness| witness != operation.signer || after.contains(&operation.id))
             {
-                let stamped = made
+                let attested = made
                     .iter()
                     .filter(|join| join.join().is_some())
                     .map(|join| self.oracle.add(join));
-                let earlier = &new - &stamped.collect();
+                let earlier = &new - &attested.collect();
                 let is_usable = self
                     .meaning(&earlier)
                     .is_usable(&operation.enrollment().invitation, self.seconds());
-                check(is_usable, "a door stamps by an invitation that has ended")?;
+                check(is_usable, "a witness attests by an invitation that has ended")?;
             } else {
                 check(
                     call.is_some() || operation.join().is_some(),
@@ -184,7 +185,7 @@ impl World {
             let is_others = |join: &Arc<Operation>| {
                 !purged.contains(&join.join().unwrap().inviter)
                     && (others.given.contains_key(&join.enrollment())
-                        || others.stamped.contains_key(&join.enrollment()))
+                        || others.attested.contains_key(&join.enrollment()))
             };
             check(
                 member.joins.iter().any(is_others) == after.member(&member.identity).is_some(),
@@ -298,7 +299,7 @@ fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
             meaning
                 .given
                 .get(&enrollment)
-                .or(meaning.stamped.get(&enrollment))
+                .or(meaning.attested.get(&enrollment))
                 .copied()
         }));
         let role = roles
@@ -320,16 +321,16 @@ fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
     }
     for (id, terms) in &meaning.open {
         let taken = Vec::from_iter(enrollments.iter().filter(|enrollment| enrollment.invitation == *id));
-        let by_stamp = taken
+        let by_attestation = taken
             .iter()
-            .filter(|enrollment| meaning.stamped.contains_key(enrollment))
+            .filter(|enrollment| meaning.attested.contains_key(enrollment))
             .count();
         check(
-            by_stamp <= terms.uses as usize,
+            by_attestation <= terms.uses as usize,
             "an invitation has more members than uses",
         )?;
         for enrollment in meaning
-            .stamped
+            .attested
             .keys()
             .filter(|enrollment| enrollment.invitation == *id && !enrollments.contains(enrollment))
         {
@@ -353,7 +354,7 @@ fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
         .members()
         .iter()
         .flat_map(|member| &member.joins)
-        .filter(|join| join.door().is_some())
+        .filter(|join| join.witness().is_some())
         // Only a forged statement enrollments the holder of a public link, and it has nothing to
         // wait for.
         .filter(|join| {

@@ -21,12 +21,12 @@ pub(super) struct Meaning {
     /// The invitations of the admins, and those that nobody has ended.
     pub(super) terms: BTreeMap<OperationId, Terms>,
     pub(super) open: BTreeMap<OperationId, Terms>,
-    pub(super) doors: BTreeSet<Enrollment>,
-    /// The enrollments that an admin has given, and those that only a door has.
+    pub(super) witnesses: BTreeSet<Enrollment>,
+    /// The enrollments that an admin has given, and those that only a witness has.
     pub(super) given: BTreeMap<Enrollment, Role>,
-    pub(super) stamped: BTreeMap<Enrollment, Role>,
+    pub(super) attested: BTreeMap<Enrollment, Role>,
     pub(super) left: BTreeSet<Enrollment>,
-    /// The roles if no stamp is beyond the uses, and nobody has left.
+    /// The roles if no attestation is beyond the uses, and nobody has left.
     pub(super) roles: BTreeMap<Identity, Role>,
     by_admin: BTreeMap<Identity, Intents>,
     pub(super) generations: BTreeMap<Identity, u64>,
@@ -119,12 +119,12 @@ impl Meaning {
                     .into_iter()
                     .filter(|intent| !matches!(intent, Intent::Appoint(..) | Intent::NeverAppoint(_))),
             );
-            meaning.doors.extend(
+            meaning.witnesses.extend(
                 policy
                     .table()
                     .statements()
                     .iter()
-                    .filter(|statement| statement.value == Value::Door)
+                    .filter(|statement| statement.value == Value::Witness)
                     .map(|statement| statement.enrollment),
             );
         }
@@ -144,7 +144,7 @@ impl Meaning {
             .map(|leave| leave.enrollment())
             .filter(|enrollment| enrollment.member != meaning.owner.member)
             .collect();
-        for (enrollment, role) in meaning.given.iter().chain(&meaning.stamped) {
+        for (enrollment, role) in meaning.given.iter().chain(&meaning.attested) {
             meaning
                 .roles
                 .entry(enrollment.member)
@@ -158,9 +158,9 @@ impl Meaning {
         self.by_admin.get(&admin).cloned().unwrap_or_default()
     }
 
-    pub(super) fn role_by_stamp(&self, join: &Operation) -> Option<Role> {
+    pub(super) fn role_by_attestation(&self, join: &Operation) -> Option<Role> {
         let invitation = join.enrollment().invitation;
-        self.doors.get(&Enrollment::new(invitation, join.door()?.id()))?;
+        self.witnesses.get(&Enrollment::new(invitation, join.witness()?.id()))?;
         self.terms
             .get(&invitation)
             .filter(|terms| terms.uses > 0)
@@ -177,7 +177,7 @@ impl Meaning {
         let enrollments = Vec::from_iter(
             self.given
                 .keys()
-                .chain(self.stamped.keys())
+                .chain(self.attested.keys())
                 .filter(|enrollment| enrollment.invitation == *invitation),
         );
         self.open.get(invitation).is_some_and(|terms| {
@@ -199,8 +199,8 @@ impl Meaning {
             _ if self.given.contains_key(&enrollment) || removes(&self.intents, enrollment) => {}
             Some(Intent::Role(_, _, role)) => drop(self.given.insert(enrollment, *role)),
             _ if self.open.contains_key(&enrollment.invitation) => self
-                .stamped
-                .extend(self.role_by_stamp(join).map(|role| (enrollment, role))),
+                .attested
+                .extend(self.role_by_attestation(join).map(|role| (enrollment, role))),
             _ => {}
         }
     }

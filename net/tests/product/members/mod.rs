@@ -9,7 +9,7 @@
 //! * `intents` and `oracle` have the invariants.
 //!
 //! `GOSSIPSTORE_SEED=42 cargo test --test product members::no` prints the steps of one schedule.
-//! `GOSSIPSTORE_BUG=NoLapse,AnyDoor` limits the search for deliberate bugs to these.
+//! `GOSSIPSTORE_BUG=NoLapse,AnyWitness` limits the search for deliberate bugs to these.
 
 mod admins;
 mod adversary;
@@ -60,7 +60,7 @@ const BUGS: [(Mutation, u64); 52] = [
     (Mutation::OfLog(LogBug::CounterAsTime), 0),
     (Mutation::OfLog(LogBug::RemovedStayStored), 35),
     (Mutation::OfLog(LogBug::StaleRemovalSparesAdmin), 0),
-    (Mutation::OfLog(LogBug::DoorIgnoresExpiry), 5),
+    (Mutation::OfLog(LogBug::WitnessIgnoresExpiry), 5),
     (Mutation::OfLog(LogBug::NoLapse), 0),
     (Mutation::OfLog(LogBug::UsesUnchecked), 2),
     (Mutation::OfLog(LogBug::OfferedFirst), 2),

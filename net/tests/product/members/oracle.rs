@@ -44,7 +44,7 @@ pub(super) struct Oracle {
     operations: Vec<Arc<Operation>>,
     positions: HashMap<(OperationId, Option<[u8; 32]>), usize>,
     pub(super) terms: BTreeMap<OperationId, Terms>,
-    /// The members that had a stamp and no enrollment in some log.
+    /// The members that had an attestation and no enrollment in some log.
     pub(super) waited: BTreeSet<Identity>,
     meanings: HashMap<Operations, Rc<Meaning>>,
     pub(super) writes: Vec<Written>,
@@ -69,13 +69,13 @@ impl Oracle {
 
     pub(super) fn has(&self, operation: &Operation) -> bool {
         self.positions
-            .contains_key(&(operation.id, operation.door().map(|door| door.0)))
+            .contains_key(&(operation.id, operation.witness().map(|witness| witness.0)))
     }
 
     pub(super) fn add(&mut self, operation: &Arc<Operation>) -> usize {
         *self
             .positions
-            .entry((operation.id, operation.door().map(|door| door.0)))
+            .entry((operation.id, operation.witness().map(|witness| witness.0)))
             .or_insert_with(|| {
                 self.operations.push(Arc::clone(operation));
                 self.operations.len() - 1
@@ -85,7 +85,7 @@ impl Oracle {
     pub(super) fn positions(&mut self, log: &Log) -> Operations {
         self.waited.extend(
             log.waiting()
-                .filter(|join| join.door().is_some())
+                .filter(|join| join.witness().is_some())
                 .map(|join| join.draft.member),
         );
         log.operations()

@@ -1,5 +1,5 @@
-//! Doors: the relays and members that let newcomers in. Only a door looks at its clock. Its *stamp*
-//! then proves to everybody, and for ever, that a join came in time.
+//! Witnesses: the relays and members that let newcomers in. Only a witness looks at its clock. Its
+//! *attestation* then proves to everybody, and for ever, that a join came in time.
 
 use alloc::{sync::Arc, vec::Vec};
 
@@ -33,22 +33,22 @@ impl Log {
         }
     }
 
-    /// Returns whether the stamps of a key count for an invitation.
-    pub fn is_door(&self, invitation: OperationId, key: PublicKey) -> bool {
+    /// Returns whether the attestations of a key count for an invitation.
+    pub fn is_witness(&self, invitation: OperationId, key: PublicKey) -> bool {
         self.table
-            .get(Enrollment::new(invitation, key.id()), Column::Door)
+            .get(Enrollment::new(invitation, key.id()), Column::Witness)
             .is_some()
     }
 
-    /// Like [`Self::merge`], and stamps the offered joins whose invitations are usable at a time,
-    /// in seconds since 1970. That needs a key that is one of their doors.
+    /// Like [`Self::merge`], and attests the offered joins whose invitations are usable at a time,
+    /// in seconds since 1970. That needs a key that is one of their witnesses.
     ///
     /// A relay also passes the access key of the mailbox, which the invitation has to name like a
-    /// door. Anybody can make another mailbox for a store, in which no admin would see the join.
+    /// witness. Anybody can make another mailbox for a store, in which no admin would see the join.
     ///
     /// # Errors
     /// As [`Self::merge`].
-    pub fn merge_at_door(
+    pub fn merge_as_witness(
         &self,
         offered: &[Arc<Operation>],
         key: &SigningKey,
@@ -57,12 +57,12 @@ impl Log {
     ) -> Result<Option<Self>, LogError> {
         let merged = self.merge(offered)?;
         let log = merged.as_ref().unwrap_or(self);
-        let now = if self.bugs.has(LogBug::DoorIgnoresExpiry) {
+        let now = if self.bugs.has(LogBug::WitnessIgnoresExpiry) {
             0
         } else {
             now
         };
-        let mut stamped = Vec::new();
+        let mut attested = Vec::new();
         let mut by_invitation = Groups::default();
         for join in offered
             .iter()
@@ -72,27 +72,27 @@ impl Log {
             let Some(invitation) = log.invitation(&enrollment.invitation) else {
                 continue;
             };
-            if log.is_door(invitation.id, key.public())
-                && mailbox.is_none_or(|mailbox| log.is_door(invitation.id, mailbox))
+            if log.is_witness(invitation.id, key.public())
+                && mailbox.is_none_or(|mailbox| log.is_witness(invitation.id, mailbox))
                 && invitation.is_usable(now)
                 && invitation.used + by_invitation.get(&invitation.id).len() < invitation.terms.uses as usize
                 && log.role(&enrollment.member) < Some(invitation.terms.role)
                 && !log.table.removes(enrollment)
-                && !log.is_full(stamped.len())
+                && !log.is_full(attested.len())
             {
                 if !join.verify(self.store()) {
                     return Err(LogError::Signature);
                 }
-                by_invitation.add(invitation.id, stamped.len());
-                stamped.push(join.cosign(key, self.store()));
+                by_invitation.add(invitation.id, attested.len());
+                attested.push(join.cosign(key, self.store()));
             }
         }
-        if stamped.is_empty() {
+        if attested.is_empty() {
             return Ok(merged);
         }
         // A newcomer's name counts only now.
-        stamped.extend_from_slice(offered);
-        Ok(log.merge(&stamped)?.or(merged))
+        attested.extend_from_slice(offered);
+        Ok(log.merge(&attested)?.or(merged))
     }
 
     fn is_full(&self, newcomers: usize) -> bool {
