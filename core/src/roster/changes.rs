@@ -42,7 +42,7 @@ pub enum Change {
     /// Ends the present reports of undone removals.
     KeepReturned,
     /// Only makes packs valid.
-    Vouch,
+    Endorse,
 }
 
 /// The risks of a change. Mailboxes have to be read before one that has any.
@@ -191,7 +191,7 @@ impl Roster {
             Change::Ban(id) => edit.ban(*id),
             Change::AddNote(note) => self.check_owner().map(|()| edit.add_note(note))?,
             Change::KeepReturned => edit.mute_undone(),
-            Change::Vouch => {}
+            Change::Endorse => {}
         }
         let is_needed = edit.has_effect() || !packs.is_empty();
         Ok(Vec::from_iter(
@@ -283,16 +283,19 @@ impl Roster {
         now: Timestamp,
     ) -> Result<Vec<Arc<Operation>>, MemberError> {
         self.check_owner()?;
-        let heir = self
+        let successor = self
             .log
             .member(&self.check_role(id, Role::Admin)?)
             .ok_or(MemberError::NotPresent)?;
-        let enrollment = heir.enrollments().last().ok_or(MemberError::NotPresent)?;
+        let enrollment = successor.enrollments().last().ok_or(MemberError::NotPresent)?;
         if self.log.handovers().len() >= HANDOVERS_MAX {
             return Err(MemberError::LogFull);
         }
         let mut edit = self.edit(now);
-        edit.hand_over(self.log.member(&self.log.owner()).ok_or(MemberError::NotAMember)?, heir);
+        edit.hand_over(
+            self.log.member(&self.log.owner()).ok_or(MemberError::NotAMember)?,
+            successor,
+        );
         let policy = self.sign_policy(edit, packs)?;
         let handover = keys.handover(enrollment, policy.id, &self.log);
         Ok(vec![handover.ok_or(MemberError::NeedsRoot)?, policy])

@@ -313,7 +313,7 @@ impl Account {
         let key = format!("{NOTE_PREFIX}{generation}/{}", OperationId(nonce.unwrap_or_default()));
         if self.store.read_roster(|roster, _| roster.log().has_note(&note)) {
             // The keys that have sealed it may be new.
-            return Ok(self.handle.members().commit(&Change::Vouch, &[]).await?);
+            return Ok(self.handle.members().commit(&Change::Endorse, &[]).await?);
         }
         if self.handle.get(&key).await?.is_some_and(|stored| *stored == *note) {
             return Ok(());

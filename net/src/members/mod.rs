@@ -213,7 +213,7 @@ impl Members {
     /// # Errors
     /// Fails if this member is no admin, or if no mailbox answers.
     pub async fn accept_stranded_writes(&self) -> Result<(), MembersError> {
-        let reading = self.read_mailboxes(&Change::Vouch).await;
+        let reading = self.read_mailboxes(&Change::Endorse).await;
         reading.require_one(None)?;
         let vector = self.store.read(|replica| replica.vector().clone());
         let packs: Vec<_> = reading
@@ -221,7 +221,7 @@ impl Members {
             .iter()
             .flat_map(|list| list.stranded_hashes(&vector))
             .collect();
-        self.commit(&Change::Vouch, &packs).await
+        self.commit(&Change::Endorse, &packs).await
     }
 
     /// Takes the invitation and the member's name of another call that opens this store; see

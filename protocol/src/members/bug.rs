@@ -27,8 +27,8 @@ pub enum LogBug {
     NobodyWaits,
     InvitationStaysOpen,
     // The ends of keys.
-    RemovalsNotCarried,
-    PurgeCarriesAll,
+    RemovalsNotReissued,
+    PurgeReissuesAll,
     TrimmingForgetsNamed,
     OldKeyCounts,
     OldKeyLeaves,
@@ -36,9 +36,9 @@ pub enum LogBug {
     RekeyWithoutPolicy,
     HandoverWithoutPolicy,
     LaterHandoverWins,
-    HandedPolicyStays,
-    FormerTermCounts,
-    UnseenGrantCarried,
+    HandoverPolicyStays,
+    FormerTenureCounts,
+    UnseenGrantReissued,
     UnseenKeyUnreported,
     // Signatures and packs.
     PacksIgnored,

@@ -141,7 +141,7 @@ impl Edit<'_> {
             let used = self.log.used_invitations(&|inviter| members.contains(&inviter));
             used.iter().for_each(|(invitation, _)| self.ban(*invitation));
         }
-        self.carry(&admins, purges);
+        self.reissue(&admins, purges);
     }
 
     /// Gives a member or a waiting newcomer a role.
@@ -173,24 +173,31 @@ impl Edit<'_> {
         }
         match (member, enrollments.first()) {
             (Some(member), Some(enrollment)) if role == Role::Admin => self.appoint(*enrollment, member),
-            (Some(member), _) if member.granted == Role::Admin => self.carry(&[member], false),
-            _ if Some(role) < before => self.end_handed_policy(),
+            (Some(member), _) if member.granted == Role::Admin => self.reissue(&[member], false),
+            _ if Some(role) < before => self.end_handover_policy(),
             _ => {}
         }
     }
 
     /// Makes this the policy of a handover: it has all statements of the owner, who becomes an
     /// admin.
-    pub fn hand_over(&mut self, owner: &Member, heir: &Member) {
+    pub fn hand_over(&mut self, owner: &Member, successor: &Member) {
         // The policies of a former owner may have appointments that came too late, and would count.
-        let was_owner = self.log.handovers.iter().any(|past| past.draft.member == heir.identity);
-        self.carry((was_owner && is_admin(Some(heir))).then_some(heir).as_slice(), false);
+        let was_owner = self
+            .log
+            .handovers
+            .iter()
+            .any(|past| past.draft.member == successor.identity);
+        self.reissue(
+            (was_owner && is_admin(Some(successor))).then_some(successor).as_slice(),
+            false,
+        );
         // A thief may have written this statement, which had no effect on an owner.
         self.signed = self
             .signed
             .filter(&|statement| *statement != Statement::new(self.log.owner, Value::NeverAdmin));
         self.appoint(self.log.owner, owner);
-        self.name_keys(heir);
+        self.name_keys(successor);
     }
 
     /// Adds a note.
@@ -237,8 +244,8 @@ impl Edit<'_> {
                 listed.push(*pack);
             }
         }
-        if let Some(term) = self.log.table.get(Enrollment::uninvited(self.admin), Column::Term) {
-            self.added.insert(term.clone());
+        if let Some(tenure) = self.log.table.get(Enrollment::uninvited(self.admin), Column::Tenure) {
+            self.added.insert(tenure.clone());
         }
         self.signed.merge(&self.added);
         (self.signed.encode().len() <= self.bytes_max)
@@ -263,11 +270,11 @@ impl Edit<'_> {
         let key = Enrollment::uninvited(admin.credential().id());
         let table = &self.log.table;
         let is_muted = table.value(key, Column::Key) == Some(Value::MutedKey);
-        if is_muted && admin.granted < Role::Admin && table.term(admin.identity).is_none() {
+        if is_muted && admin.granted < Role::Admin && table.tenure(admin.identity).is_none() {
             // Its last appointment became void, and a person has decided against its acts.
-            self.set_dated(Enrollment::uninvited(admin.identity), Value::Term);
+            self.set_dated(Enrollment::uninvited(admin.identity), Value::Tenure);
         }
-        // Without a time, so that the policies of an earlier term stay muted.
+        // Without a time, so that the policies of an earlier tenure stay muted.
         self.set(key, Value::Key);
         self.set_key(admin.root_credential(), Value::Key);
     }

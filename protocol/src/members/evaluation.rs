@@ -13,7 +13,7 @@ use super::{
     Body, Column, Enrollment, HANDOVERS_MAX, Handover, Identity, Log, LogBug, LogError, Member, Operation, OperationId,
     Role, RootKeys, Statement, Value, WAITING_MAX,
     groups::Groups,
-    limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ENROLLMENTS_MAX, ROOM_BYTES, ROOM_POLICIES},
+    limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ENROLLMENTS_MAX, QUOTA_BYTES, QUOTA_POLICIES},
 };
 
 /// Returns the log of the stored and the offered operations. The caller checks the signatures of
@@ -71,7 +71,7 @@ impl<'a> Evaluation<'a> {
     fn find_owner(&mut self) -> Result<(), LogError> {
         let mut chain: Vec<Arc<Operation>> = Vec::new();
         let mut owner = self.log.store();
-        let mut handed_policy = None;
+        let mut handover_policy = None;
         while chain.len() < HANDOVERS_MAX {
             let previous = chain.last().map(|last| last.id).unwrap_or_default();
             let Some((operation, handover)) = self.next_handover(owner, previous)? else {
@@ -86,17 +86,17 @@ impl<'a> Evaluation<'a> {
                 && self.root_at(handover.to).is_some()
             {
                 self.log.handovers.clone_from(&chain);
-                handed_policy = policy;
+                handover_policy = policy;
                 self.log.owner = handover.to;
             }
         }
-        self.log.handed_policy = handed_policy
+        self.log.handover_policy = handover_policy
             .map(|policy| self.before.open_policy(policy))
             .transpose()?;
         for operation in chain
             .iter()
             .take(self.log.handovers.len())
-            .chain(&self.log.handed_policy.clone())
+            .chain(&self.log.handover_policy.clone())
         {
             self.log.keep(operation);
         }
@@ -128,12 +128,12 @@ impl<'a> Evaluation<'a> {
 
     /// Finds the admins, and the table of their policies. Returns `false` if the owner is unknown.
     fn find_admins(&mut self) -> Result<bool, LogError> {
-        self.log.table = self.log.handed_statements();
+        self.log.table = self.log.handover_statements();
         self.appoint(self.log.owner)?;
         if self.admins.is_empty() {
             return Ok(false);
         }
-        if self.log.has_carried_handover() {
+        if self.log.has_reissued_handover() {
             self.log.table = self
                 .log
                 .statements_of(self.log.owner())
@@ -183,7 +183,7 @@ impl<'a> Evaluation<'a> {
         let counts = |statement: &Statement| {
             statement.value.applies_to(is_account) && (is_owner || !statement.value.needs_owner())
         };
-        for policy in self.room_of(&admin)? {
+        for policy in self.quota_of(&admin)? {
             self.log.table.merge(&policy.table().filter(&counts));
             self.log.keep(&policy);
             self.log.policies.push(policy);
@@ -192,27 +192,28 @@ impl<'a> Evaluation<'a> {
         Ok(())
     }
 
-    /// Returns the policies by the present key and the present term of an admin that fit its room.
-    fn room_of(&self, admin: &Member) -> Result<Vec<Arc<Operation>>, LogError> {
+    /// Returns the policies by the present key and the present tenure of an admin that fit its
+    /// quota.
+    fn quota_of(&self, admin: &Member) -> Result<Vec<Arc<Operation>>, LogError> {
         let bugs = self.log.bugs;
         let is_present_key = |policy: &Operation| policy.signer == admin.keys.signing || bugs.has(LogBug::OldKeyCounts);
-        let mut room = Vec::new();
+        let mut quota = Vec::new();
         let mut candidates = 0;
         for policy in self
             .by(&admin.identity)
             .filter(|policy| policy.is_policy() && is_present_key(policy))
         {
             let policy = self.before.open_policy(policy)?;
-            if self.log.is_of_present_term(&policy) {
-                room.retain(|_| !bugs.has(LogBug::NewestPolicyWins));
-                add_to_room(&mut room, &policy);
+            if self.log.is_of_present_tenure(&policy) {
+                quota.retain(|_| !bugs.has(LogBug::NewestPolicyWins));
+                add_to_quota(&mut quota, &policy);
                 candidates += 1;
             }
             if candidates == CANDIDATES_MAX {
                 break;
             }
         }
-        Ok(room)
+        Ok(quota)
     }
 
     /// Returns the joins that get an enrollment, with its role.
@@ -425,20 +426,20 @@ impl<'a> Evaluation<'a> {
 }
 
 /// Adds a policy in place of those of its signer that it covers, unless it is covered or too long.
-pub(super) fn add_to_room(room: &mut Vec<Arc<Operation>>, policy: &Arc<Operation>) {
+pub(super) fn add_to_quota(quota: &mut Vec<Arc<Operation>>, policy: &Arc<Operation>) {
     let replaces = |one: &Operation, other: &Operation| {
         one.signer == other.signer
             && one.table().covers(other.table())
             && (one.id <= other.id || !other.table().covers(one.table()))
     };
-    if room.iter().any(|other| replaces(other, policy)) {
+    if quota.iter().any(|other| replaces(other, policy)) {
         return;
     }
-    let mut next = room.clone();
+    let mut next = quota.clone();
     next.retain(|other| !replaces(policy, other));
     next.push(Arc::clone(policy));
-    if next.len() <= ROOM_POLICIES && next.iter().map(|policy| policy.bytes().len()).sum::<usize>() <= ROOM_BYTES {
-        *room = next;
+    if next.len() <= QUOTA_POLICIES && next.iter().map(|policy| policy.bytes().len()).sum::<usize>() <= QUOTA_BYTES {
+        *quota = next;
     }
 }
 

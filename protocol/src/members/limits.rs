@@ -1,4 +1,4 @@
-//! The bounds of a log. Each signer has its own room, so nobody can fill that of another.
+//! The bounds of a log. Each signer has its own quota, so nobody can fill that of another.
 
 const KIB: usize = 1024;
 
@@ -36,13 +36,13 @@ pub const UNTRIMMED_BYTES_MAX: usize = 128 * KIB;
 /// The most bytes of notes in the policy of an account: about 400 entries.
 pub(super) const NOTES_BYTES_MAX: usize = 192 * KIB;
 
-/// The room for the concurrent policies of one admin's devices, and that for all void policies. It
+/// The quota for the concurrent policies of one admin's devices, and that for all void policies. It
 /// takes two of the longest, with their lists of packs.
-pub(super) const ROOM_BYTES: usize = 560 * KIB;
-pub(super) const ROOM_POLICIES: usize = 16;
+pub(super) const QUOTA_BYTES: usize = 560 * KIB;
+pub(super) const QUOTA_POLICIES: usize = 16;
 
-/// The most policies that compete for one room in a merge. That bounds the comparisons.
-pub(super) const CANDIDATES_MAX: usize = 4 * ROOM_POLICIES;
+/// The most policies that compete for one quota in a merge. That bounds the comparisons.
+pub(super) const CANDIDATES_MAX: usize = 4 * QUOTA_POLICIES;
 
 /// The most packs that a policy lists: those of four full mailboxes.
 pub(super) const POLICY_PACKS_MAX: usize = 1_024;
@@ -55,10 +55,10 @@ pub const OFFER_BYTES_MAX: usize = 900 * KIB;
 
 /// No log is longer: 10 MB. It takes a hostile owner to come near this.
 ///
-/// The admins, the owner and the void policies have a room each. One more covers the handovers with
-/// their policy, and the joins that wait. An enrollment has at most a join, a rekey, a name and a
-/// leave.
-pub const LOG_BYTES_MAX: usize = (APPOINTMENTS_MAX + 3) * ROOM_BYTES + ENROLLMENTS_MAX * 2 * KIB;
+/// The admins, the owner and the void policies have a quota each. One more covers the handovers
+/// with their policy, and the joins that wait. An enrollment has at most a join, a rekey, a name
+/// and a leave.
+pub const LOG_BYTES_MAX: usize = (APPOINTMENTS_MAX + 3) * QUOTA_BYTES + ENROLLMENTS_MAX * 2 * KIB;
 
 /// A relay announces operations above this length before it sends them, so that a device on a slow
 /// line can allow for their time.

@@ -50,7 +50,7 @@ pub struct Log {
     pub(super) owner: Enrollment,
     pub(super) handovers: Vec<Arc<Operation>>,
     /// The policy of the last handover.
-    pub(super) handed_policy: Option<Arc<Operation>>,
+    pub(super) handover_policy: Option<Arc<Operation>>,
     /// The policies that count, and their union.
     pub(super) policies: Vec<Arc<Operation>>,
     pub(super) table: Table,
@@ -367,7 +367,7 @@ impl Log {
     }
 
     /// Returns whether an admin's policy or a writer's rekey lists a pack.
-    pub fn vouches_for(&self, pack: &PackHash) -> bool {
+    pub fn endorses(&self, pack: &PackHash) -> bool {
         let writers = self.members.iter().filter(|member| member.granted >= Role::Writer);
         let mut lists = self
             .policies
@@ -405,7 +405,7 @@ impl Log {
         let mut text = Vec::new();
         for statement in self.table.statements() {
             // An admin's invitations end with its office.
-            let is_of_office = matches!(statement.value.column(), Column::Admin | Column::Term);
+            let is_of_office = matches!(statement.value.column(), Column::Admin | Column::Tenure);
             if is_of_office
                 || matches!(statement.value, Value::Closed | Value::Banned)
                 || self.table.removes(statement.enrollment)
@@ -460,30 +460,30 @@ impl Log {
 
     /// Returns the statements that the last handover has made the owner's. Invitations stay their
     /// maker's.
-    pub(super) fn handed_statements(&self) -> Table {
+    pub(super) fn handover_statements(&self) -> Table {
         let statements = |policy: &Arc<Operation>| {
             policy
                 .table()
                 .filter(&|statement| !matches!(statement.value, Value::Open | Value::Witness | Value::Note))
         };
-        let counting = self.handed_policy.as_ref().filter(|_| !self.has_carried_handover());
+        let counting = self.handover_policy.as_ref().filter(|_| !self.has_reissued_handover());
         counting.map(statements).unwrap_or_default()
     }
 
     /// Returns whether the owner has taken the statements of the last handover into its own policy.
-    pub(super) fn has_carried_handover(&self) -> bool {
+    pub(super) fn has_reissued_handover(&self) -> bool {
         let mut policies = self.policies_of(self.owner());
-        !self.bugs.has(LogBug::HandedPolicyStays)
+        !self.bugs.has(LogBug::HandoverPolicyStays)
             && self
                 .handovers
                 .last()
-                .is_some_and(|last| policies.any(|policy| policy.table().term(last.id).is_some()))
+                .is_some_and(|last| policies.any(|policy| policy.table().tenure(last.id).is_some()))
     }
 
     /// Returns whether the signer of a policy knew of the last end of its rights as an admin.
-    pub(super) fn is_of_present_term(&self, policy: &Operation) -> bool {
+    pub(super) fn is_of_present_tenure(&self, policy: &Operation) -> bool {
         let admin = policy.draft.member;
-        policy.table().term(admin) >= self.table.term(admin) || self.bugs.has(LogBug::FormerTermCounts)
+        policy.table().tenure(admin) >= self.table.tenure(admin) || self.bugs.has(LogBug::FormerTenureCounts)
     }
 
     fn invitation_position(&self, id: &OperationId) -> Option<usize> {

@@ -8,10 +8,9 @@
 //! * `table`: sorted statements, and their union.
 //! * `evaluation`: decides which operations count, as a pure function.
 //! * `log`: its result. `witness` lets newcomers in, and `undone` reports lost decisions.
-//! * `edit`: the statements for each call of an admin. `carry` saves those of a key that ends.
+//! * `edit`: the statements for each call of an admin. `reissue` saves those of a key that ends.
 
 mod bug;
-mod carry;
 mod edit;
 mod evaluation;
 mod groups;
@@ -21,6 +20,7 @@ mod limits;
 mod log;
 mod member;
 mod operation;
+mod reissue;
 mod statement;
 mod table;
 mod undone;

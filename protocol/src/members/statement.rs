@@ -33,8 +33,8 @@ pub enum Column {
     Note,
     /// Orders the lists of packs of one signer.
     Revision,
-    /// The term of office of an admin. It counts only from the owner.
-    Term,
+    /// The tenure of office of an admin. It counts only from the owner.
+    Tenure,
 }
 
 /// The value of a statement. At equal times, the later variant of a column is the greater value.
@@ -68,9 +68,9 @@ pub enum Value {
     Note,
     /// The time is that of the last list of packs.
     Revision,
-    /// The subject is a member whose last term ended at this time: only its policies that repeat
+    /// The subject is a member whose last tenure ended at this time: only its policies that repeat
     /// the statement count. Or it is a handover, whose policy counts no more.
-    Term,
+    Tenure,
 }
 
 /// Each value at the position of its number, with its column.
@@ -89,7 +89,7 @@ const VALUES: [(Value, Column); 15] = [
     (Value::MutedKey, Column::Key),
     (Value::Note, Column::Note),
     (Value::Revision, Column::Revision),
-    (Value::Term, Column::Term),
+    (Value::Tenure, Column::Tenure),
 ];
 
 /// One statement of an admin.
@@ -131,14 +131,14 @@ impl Value {
     }
 
     pub(super) fn needs_owner(self) -> bool {
-        matches!(self.column(), Column::Admin | Column::Note | Column::Term)
+        matches!(self.column(), Column::Admin | Column::Note | Column::Tenure)
     }
 
     /// Returns whether a later statement can take the value back.
     fn has_time(self) -> bool {
         match self {
             Self::Writer | Self::Reader | Self::Admin | Self::NoAdmin => true,
-            Self::Key | Self::MutedKey | Self::Revision | Self::Term => true,
+            Self::Key | Self::MutedKey | Self::Revision | Self::Tenure => true,
             Self::Open | Self::Closed | Self::Banned | Self::Witness => false,
             Self::Removed | Self::NeverAdmin | Self::Note => false,
         }
@@ -244,7 +244,7 @@ impl Statement {
     fn is_valid(&self, signer: Identity) -> bool {
         let address = match self.value.column() {
             Column::Invitation => Enrollment::of_invitation(self.enrollment.invitation),
-            Column::Key | Column::Note | Column::Term => Enrollment::uninvited(self.enrollment.member),
+            Column::Key | Column::Note | Column::Tenure => Enrollment::uninvited(self.enrollment.member),
             Column::Revision => Enrollment::default(),
             Column::Witness | Column::Role | Column::Admin => self.enrollment,
         };

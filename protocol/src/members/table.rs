@@ -89,9 +89,9 @@ impl Table {
         other.0.iter().all(|statement| self.implies(statement))
     }
 
-    /// Returns the time at which the last term of an admin has ended.
-    pub(super) fn term(&self, subject: Identity) -> Option<u64> {
-        Some(self.get(Enrollment::uninvited(subject), Column::Term)?.time)
+    /// Returns the time at which the last tenure of an admin has ended.
+    pub(super) fn tenure(&self, subject: Identity) -> Option<u64> {
+        Some(self.get(Enrollment::uninvited(subject), Column::Tenure)?.time)
     }
 
     pub(super) fn role(&self, enrollment: Enrollment) -> Option<Role> {

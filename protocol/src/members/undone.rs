@@ -7,7 +7,7 @@ use alloc::{sync::Arc, vec::Vec};
 
 use super::{
     Column, Edit, Enrollment, Log, LogBug, LogError, Member, Operation, Role, Statement, Table, Value,
-    evaluation::{add_to_room, insert_sorted},
+    evaluation::{add_to_quota, insert_sorted},
     groups::Groups,
     limits::CANDIDATES_MAX,
 };
@@ -20,7 +20,7 @@ impl Log {
         self.void
             .iter()
             .chain(partly_void)
-            .chain(&self.handed_policy)
+            .chain(&self.handover_policy)
             .filter(move |policy| {
                 self.would_lower(policy.table(), member) && key_state(&self.table, policy) != Some(Value::MutedKey)
             })
@@ -44,13 +44,13 @@ impl Log {
         let state_in = |table: &Table, policy: &Operation| {
             key_state(table, policy).or_else(|| key_state(table, rekey_of(policy)?))
         };
-        let mut room: Vec<Arc<Operation>> = Vec::new();
+        let mut quota: Vec<Arc<Operation>> = Vec::new();
         // The second round finds the admins whose appointments are in the void policies of the
         // first.
         for is_second in [false, true] {
             let is_named = |policy: &Operation| match state_in(&self.table, policy) {
                 Some(state) => !is_second && state == Value::Key,
-                None => room.iter().any(|other| state_in(other.table(), policy).is_some()),
+                None => quota.iter().any(|other| state_in(other.table(), policy).is_some()),
             };
             let mut void = Vec::new();
             for policy in pool {
@@ -82,9 +82,9 @@ impl Log {
             }
             candidates
                 .iter()
-                .for_each(|(.., at)| add_to_room(&mut room, &void[*at]));
+                .for_each(|(.., at)| add_to_quota(&mut quota, &void[*at]));
         }
-        for policy in &room {
+        for policy in &quota {
             let proof =
                 rekey_of(policy).filter(|rekey| key_state(&self.table, policy).is_none() && !self.contains(&rekey.id));
             for operation in proof.into_iter().chain([policy]) {
@@ -95,11 +95,11 @@ impl Log {
         Ok(())
     }
 
-    /// Returns whether a policy is by the present key and the present term of an admin.
+    /// Returns whether a policy is by the present key and the present tenure of an admin.
     fn counts(&self, policy: &Operation) -> bool {
         let signer = self.member(&policy.draft.member);
         signer.is_some_and(|signer| signer.granted == Role::Admin && signer.keys.signing == policy.signer)
-            && self.is_of_present_term(policy)
+            && self.is_of_present_tenure(policy)
     }
 
     /// Returns whether a void statement may matter. It does not look at the members: a log that had

@@ -133,7 +133,7 @@ fn any_statement(tape: &mut Tape<'_>, signer: usize, made: &[Arc<Operation>]) ->
         kind @ 6..8 => Statement::new(enrollment, [Value::Removed, Value::NeverAdmin][kind % 2]),
         12 => Statement {
             time: tape.below(3) as u64,
-            ..Statement::new(Enrollment::uninvited(subject), Value::Term)
+            ..Statement::new(Enrollment::uninvited(subject), Value::Tenure)
         },
         13 => Statement::new(Enrollment::uninvited(operation.credential().id()), Value::Key),
         kind => Statement {

@@ -2,7 +2,7 @@
 //! "Late packs").
 //!
 //! They are void, but may be the only copy of another member's events. Such a pack is *stranded*:
-//! it stays until a valid pack has these events, or an admin vouches for it.
+//! it stays until a valid pack has these events, or an admin endorses it.
 
 use alloc::vec::Vec;
 use core::mem;
@@ -51,7 +51,7 @@ impl Packs {
         counts.any(|count| count.0.member() == member && self.is_missing(count, vector))
     }
 
-    /// Returns the hashes of the stranded packs that can be read here, for an admin to vouch for.
+    /// Returns the hashes of the stranded packs that can be read here, for an admin to endorse.
     pub fn stranded_hashes(&self, vector: &VersionVector) -> Vec<PackHash> {
         let readable = self.stranded(vector).into_iter().filter(|pack| pack.counts.is_some());
         readable.map(|pack| pack.hash).collect()

@@ -1,6 +1,6 @@
 //! Reads the list of a mailbox: decides which packs are valid, and which can be read here.
 //!
-//! A pack is *valid* if a present writer has signed it or vouches for it in the log, or if a valid
+//! A pack is *valid* if a present writer has signed it or endorses it in the log, or if a valid
 //! pack builds on it. So the removal of a writer needs no upload of its packs.
 
 use alloc::{sync::Arc, vec::Vec};
@@ -67,7 +67,7 @@ impl Packs {
             let is_built_on = events
                 .iter()
                 .any(|(_, child, _): &(_, Header<'_>, _)| child.parent == hash);
-            match is_built_on || log.vouches_for(&hash) || is_signed() {
+            match is_built_on || log.endorses(&hash) || is_signed() {
                 true => events.push((listed, header, hash)),
                 false => {
                     // The log has no former keys, so their signatures cannot be checked.

@@ -373,7 +373,7 @@ fn an_admin_whose_removal_is_pending_cannot_be_demoted() {
 fn a_removed_owner_does_not_return_by_a_hidden_enrollment() {
     let mut former = owner();
     let ticket = invite(&mut former, Role::Writer, 1);
-    let mut heir = add(&mut former, &ticket, 1);
+    let mut successor = add(&mut former, &ticket, 1);
     let store = former.log().store();
     let hidden = former
         .keys()
@@ -388,17 +388,18 @@ fn a_removed_owner_does_not_return_by_a_hidden_enrollment() {
         )
         .unwrap();
     former.apply(&Change::HandOver(id(1)), &[], NOW).unwrap();
-    heir.merge(former.log().operations(), NOW).unwrap();
+    successor.merge(former.log().operations(), NOW).unwrap();
     for change in [Change::Remove(vec![former.me()]), Change::Rekey(0)] {
-        heir.apply(&change, &[], NOW).unwrap();
-        heir.merge(&[former.log().operations(), &[Arc::clone(&hidden)]].concat(), NOW)
+        successor.apply(&change, &[], NOW).unwrap();
+        successor
+            .merge(&[former.log().operations(), &[Arc::clone(&hidden)]].concat(), NOW)
             .unwrap();
-        assert_eq!(heir.log().members().len(), 1);
+        assert_eq!(successor.log().members().len(), 1);
     }
 }
 
 #[test]
-fn a_late_removal_is_reported_in_each_term_and_counts_in_no_later_one() {
+fn a_late_removal_is_reported_in_each_tenure_and_counts_in_no_later_one() {
     let mut owner = owner();
     let ticket = invite(&mut owner, Role::Writer, 9);
     let [mut admin, ..] = [1, 2, 3, 4].map(|number| add(&mut owner, &ticket, number));
@@ -455,13 +456,13 @@ fn a_later_device_does_not_rename_its_member() {
 fn handing_back_revives_no_late_appointment() {
     let [mut laptop, mut phone] = [owner(), owner()];
     let ticket = invite(&mut laptop, Role::Writer, 2);
-    let [mut heir, _] = [1, 2].map(|number| add(&mut laptop, &ticket, number));
+    let [mut successor, _] = [1, 2].map(|number| add(&mut laptop, &ticket, number));
     phone.merge(laptop.log().operations(), NOW).unwrap();
     phone.apply(&Change::SetRole(id(2), Role::Admin), &[], NOW).unwrap();
     laptop.apply(&Change::HandOver(id(1)), &[], NOW).unwrap();
-    heir.merge(laptop.log().operations(), NOW).unwrap();
-    heir.apply(&Change::HandOver(laptop.me()), &[], NOW).unwrap();
-    phone.merge(heir.log().operations(), NOW).unwrap();
+    successor.merge(laptop.log().operations(), NOW).unwrap();
+    successor.apply(&Change::HandOver(laptop.me()), &[], NOW).unwrap();
+    phone.merge(successor.log().operations(), NOW).unwrap();
     phone.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
     assert_eq!(
         [1, 2].map(|number| phone.log().role(&keys(number).identity())),

@@ -63,7 +63,7 @@ pub(super) const STORIES: [(Story, usize, Bugs); 9] = [
     (
         a_thief_has_the_join_of_a_removed_member,
         1,
-        &[(Mutation::OfLog(LogBug::RemovalsNotCarried), Promise::RolesStay)],
+        &[(Mutation::OfLog(LogBug::RemovalsNotReissued), Promise::RolesStay)],
     ),
 ];
 

@@ -256,7 +256,7 @@ impl World {
             )
         });
         self.oracle.add(&operation);
-        // A thief of the owner's key can dismiss admins, and need not carry their statements.
+        // A thief of the owner's key can dismiss admins, and need not reissue their statements.
         if self
             .devices
             .iter()

@@ -63,9 +63,9 @@ impl Caller<'_> {
                 self.take_over(self.me);
                 self.inherit();
             }
-            Call::HandOver(heir) => {
-                if self.is_former_owner(*heir) {
-                    self.take_over(*heir);
+            Call::HandOver(successor) => {
+                if self.is_former_owner(*successor) {
+                    self.take_over(*successor);
                 }
                 self.inherit();
                 self.intents.remove(&Intent::NeverAppoint(self.meaning.owner));

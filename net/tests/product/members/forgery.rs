@@ -91,16 +91,16 @@ impl World {
         self.check_no_effect(owner, late, "an appointment revives a void policy")
     }
 
-    /// Lets the owner hand over with an appointment for a join that it holds back. The heir removes
-    /// it, and then that join arrives.
+    /// Lets the owner hand over with an appointment for a join that it holds back. The successor
+    /// removes it, and then that join arrives.
     pub(super) fn hide_an_enrollment(&mut self) -> Checked {
         let owner = self.owner();
         let keys = self.devices[owner].keys();
         let log = self.devices[owner].log();
-        let is_heir = |at: &usize| {
+        let is_successor = |at: &usize| {
             self.devices[*at].identity() != log.owner() && log.role(&self.devices[*at].identity()).is_some()
         };
-        let Some(heir) = (0..self.devices.len()).find(is_heir) else {
+        let Some(successor) = (0..self.devices.len()).find(is_successor) else {
             return Ok(());
         };
         let hidden = keys.join(
@@ -113,9 +113,9 @@ impl World {
             self.random.pick(&[Value::Reader, Value::Writer, Value::Admin]),
         ));
         self.plant(&keys, table);
-        self.ask(owner, Call::HandOver(self.devices[heir].identity()))?;
-        self.ask(heir, Call::Remove(vec![keys.identity()]))?;
-        self.check_no_effect(heir, hidden, "a former owner returns by a hidden enrollment")
+        self.ask(owner, Call::HandOver(self.devices[successor].identity()))?;
+        self.ask(successor, Call::Remove(vec![keys.identity()]))?;
+        self.check_no_effect(successor, hidden, "a former owner returns by a hidden enrollment")
     }
 
     /// Lets an admin hide the removal of all others among made-up statements. Then the owner purges
@@ -165,8 +165,8 @@ impl World {
         let all = self.oracle.all();
         let terms = all
             .iter()
-            .filter_map(|policy| policy.table().get(Enrollment::uninvited(admin), Column::Term));
-        terms.for_each(|term| table.insert(term.clone()));
+            .filter_map(|policy| policy.table().get(Enrollment::uninvited(admin), Column::Tenure));
+        terms.for_each(|tenure| table.insert(tenure.clone()));
         table
     }
 

@@ -37,8 +37,8 @@ pub(super) struct RemovalHistory {
 
 struct Ending {
     ended: Identity,
-    heir: Identity,
-    /// The intents of the ended key and the admins, as the heir saw them.
+    successor: Identity,
+    /// The intents of the ended key and the admins, as the successor saw them.
     seen: Intents,
     admins: BTreeSet<Identity>,
     is_owner: bool,
@@ -201,7 +201,7 @@ impl World {
         self.history.has_trimmed |= made_up(&was.intents) > 0;
         check(
             made_up(&is.intents) <= made_up(&others.intents),
-            "a purge carries made-up ids",
+            "a purge reissues made-up ids",
         )
     }
 }
@@ -222,7 +222,7 @@ impl RemovalHistory {
                 vec![],
             ),
             Call::SetRole(member, role) if *role < Role::Admin => (vec![], vec![*member]),
-            Call::HandOver(heir) if caller.is_former_owner(*heir) => (vec![], vec![me, *heir]),
+            Call::HandOver(successor) if caller.is_former_owner(*successor) => (vec![], vec![me, *successor]),
             Call::Rekey | Call::HandOver(_) => (vec![], vec![me]),
             _ => (Vec::new(), vec![]),
         };
@@ -247,10 +247,10 @@ impl RemovalHistory {
             .for_each(|ended| self.end(ended, me, meaning));
     }
 
-    pub(super) fn end(&mut self, ended: Identity, heir: Identity, meaning: &Meaning) {
+    pub(super) fn end(&mut self, ended: Identity, successor: Identity, meaning: &Meaning) {
         self.endings.push(Ending {
             ended,
-            heir,
+            successor,
             seen: if meaning.admins.contains(&ended) {
                 meaning.intents_of(ended)
             } else {
@@ -266,7 +266,8 @@ impl RemovalHistory {
     fn is_missed(&self, enrollment: Enrollment, admin: Identity, depth: usize) -> bool {
         self.endings.iter().any(|ending| match ending.ended == admin {
             true => {
-                !removes(&ending.seen, enrollment) || depth > 0 && self.is_missed(enrollment, ending.heir, depth - 1)
+                !removes(&ending.seen, enrollment)
+                    || depth > 0 && self.is_missed(enrollment, ending.successor, depth - 1)
             }
             false => ending.is_owner && !ending.admins.contains(&admin),
         })
@@ -276,7 +277,10 @@ impl RemovalHistory {
 fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
     let enrollments_of = |log: &Log| BTreeSet::from_iter(log.members().iter().flat_map(Member::enrollments));
     let [had, enrollments] = [before, log].map(enrollments_of);
-    check(log.owner() == meaning.owner.member, "the owner is not the last heir")?;
+    check(
+        log.owner() == meaning.owner.member,
+        "the owner is not the last successor",
+    )?;
     check(
         meaning.given.keys().all(|enrollment| enrollments.contains(enrollment)),
         "an accepted member has no enrollment",
@@ -403,12 +407,12 @@ pub(super) fn check_complete(before: &Log, log: &Log) -> Checked {
             .rekey
             .iter()
             .any(|rekey| matches!(&rekey.draft.body, Body::Rekey(rekey) if rekey.has_policy));
-        let is_carried =
+        let is_reissued =
             log.table().statements().iter().any(|statement| {
                 statement.value >= Value::Key && statement.enrollment.member == admin.credential().id()
             });
         check(
-            !(names_policy && had_statements && policies(log).is_empty()) || is_carried,
+            !(names_policy && had_statements && policies(log).is_empty()) || is_reissued,
             "a rekey counts without its policy",
         )?;
     }

@@ -71,17 +71,17 @@ impl Meaning {
         );
         let owner = meaning.owner.member;
         let mut owners = Vec::from_iter(all.iter().filter(|policy| Some(policy.id) == handed_id));
-        signed.retain(|one| one.draft.member != owner || !is_of_former_term(one, &owners));
+        signed.retain(|one| one.draft.member != owner || !is_of_former_tenure(one, &owners));
         let own = Vec::from_iter(signed.iter().copied().filter(|one| one.draft.member == owner));
         if own
             .iter()
-            .any(|policy| handover_id.and_then(|id| term_in(policy, id)).is_some())
+            .any(|policy| handover_id.and_then(|id| tenure_in(policy, id)).is_some())
         {
             owners.clear();
             meaning.handed.clear();
         }
         owners.extend(own);
-        signed.retain(|one| one.draft.member == owner || !is_of_former_term(one, &owners));
+        signed.retain(|one| one.draft.member == owner || !is_of_former_tenure(one, &owners));
         for policy in &signed {
             meaning
                 .by_admin
@@ -206,14 +206,14 @@ impl Meaning {
     }
 }
 
-fn is_of_former_term(policy: &Operation, owners: &[&&Operation]) -> bool {
+fn is_of_former_tenure(policy: &Operation, owners: &[&&Operation]) -> bool {
     let admin = policy.draft.member;
     policy.is_policy()
         && owners
             .iter()
-            .any(|other| term_in(other, admin) > term_in(policy, admin))
+            .any(|other| tenure_in(other, admin) > tenure_in(policy, admin))
 }
 
-fn term_in(policy: &Operation, subject: Identity) -> Option<u64> {
-    Some(policy.table().get(Enrollment::uninvited(subject), Column::Term)?.time)
+fn tenure_in(policy: &Operation, subject: Identity) -> Option<u64> {
+    Some(policy.table().get(Enrollment::uninvited(subject), Column::Tenure)?.time)
 }

@@ -315,9 +315,9 @@ impl World {
             let keys = self.devices[at].keys();
             let me = keys.identity();
             let mut offered = vec![self.forge(&keys)];
-            if let Some(heir) = log.member(&me).filter(|_| me == self.store() && offered[0].is_policy()) {
+            if let Some(successor) = log.member(&me).filter(|_| me == self.store() && offered[0].is_policy()) {
                 offered.push(
-                    keys.handover(heir.joins[0].enrollment(), offered[0].id, &Log::new(me))
+                    keys.handover(successor.joins[0].enrollment(), offered[0].id, &Log::new(me))
                         .unwrap(),
                 );
             }

@@ -1,4 +1,4 @@
-//! Saves the statements of a key that ends: the signer of the end *carries* them into its own
+//! Saves the statements of a key that ends: the signer of the end *reissues* them into its own
 //! policy.
 
 use alloc::vec::Vec;
@@ -16,7 +16,7 @@ const TRIMMED_BYTES_MAX: usize = 100 * 1024;
 
 /// How many former keys a trimmed table names, and how many former admins.
 const TRIMMED_KEYS_MAX: usize = 128;
-const TRIMMED_TERMS_MAX: usize = 256;
+const TRIMMED_TENURES_MAX: usize = 256;
 
 /// No clock shows a later time. A hostile admin chooses one so that nobody can replace its
 /// statement.
@@ -28,17 +28,17 @@ impl Edit<'_> {
         self.signed = Table::default();
         // A thief may have listed packs that it has yet to upload.
         self.packs.clear();
-        self.carry(&[admin], false);
+        self.reissue(&[admin], false);
         self.set(Enrollment::uninvited(next.id()), Value::Key);
     }
 
-    /// Ends the keys of admins. The owner also ends the handed policy.
-    pub(super) fn carry(&mut self, ended: &[&Member], purges: bool) {
+    /// Ends the keys of admins. The owner also ends the handover policy.
+    pub(super) fn reissue(&mut self, ended: &[&Member], purges: bool) {
         let log = self.log;
         let is_ended = |identity| ended.iter().any(|admin| admin.identity == identity);
         let remaining = log.policies.iter().filter(|policy| !is_ended(policy.draft.member));
         let mut others: Vec<&Table> = remaining.map(|policy| policy.table()).collect();
-        let handed = self.carry_handed_statements(&others);
+        let handed = self.reissue_handover_statements(&others);
         others.push(&handed);
         let mut statements = Table::default();
         for admin in ended {
@@ -48,7 +48,7 @@ impl Edit<'_> {
                 self.set_key(key, if purges { Value::MutedKey } else { Value::Key });
             }
             if admin.identity != self.admin {
-                self.set_dated(Enrollment::uninvited(admin.identity), Value::Term);
+                self.set_dated(Enrollment::uninvited(admin.identity), Value::Tenure);
             }
         }
         // The holder of an ended key knows the links of its invitations, so none stays open.
@@ -61,35 +61,35 @@ impl Edit<'_> {
                     Some(Statement::new(statement.enrollment, Value::Banned))
                 }
                 Value::Open => Some(Statement::new(statement.enrollment, Value::Closed)),
-                Value::Removed if log.bugs.has(LogBug::RemovalsNotCarried) => None,
+                Value::Removed if log.bugs.has(LogBug::RemovalsNotReissued) => None,
                 // A statement that has counted only from the owner must not gain that power here.
                 value => (is_ended(log.owner()) || !value.needs_owner()).then(|| statement.clone()),
             });
-        self.add_carried(&statements, purges, &others);
+        self.add_reissued(&statements, purges, &others);
     }
 
     /// Ends the policy that the former owner has handed over, which may hide enrollments. Only the
     /// owner can.
-    pub(super) fn end_handed_policy(&mut self) {
+    pub(super) fn end_handover_policy(&mut self) {
         let policies = Vec::from_iter(self.log.policies.iter().map(|policy| policy.table()));
-        self.carry_handed_statements(&policies);
+        self.reissue_handover_statements(&policies);
     }
 
-    /// Does the work of [`Self::end_handed_policy`]. Returns the handed statements that still
-    /// count.
-    fn carry_handed_statements(&mut self, others: &[&Table]) -> Table {
+    /// Does the work of [`Self::end_handover_policy`]. Returns the statements of the handover that
+    /// still count.
+    fn reissue_handover_statements(&mut self, others: &[&Table]) -> Table {
         let log = self.log;
         let Some(handover) = log.handovers.last().filter(|_| self.admin == log.owner()) else {
-            return log.handed_statements();
+            return log.handover_statements();
         };
-        let handed = self.repeatable(&log.handed_statements());
+        let handed = self.repeatable(&log.handover_statements());
         self.add_within(&handed, UNTRIMMED_BYTES_MAX, others);
-        self.set(Enrollment::uninvited(handover.id), Value::Term);
+        self.set(Enrollment::uninvited(handover.id), Value::Tenure);
         handed
     }
 
-    fn add_carried(&mut self, statements: &Table, purges: bool, others: &[&Table]) {
-        if purges && !self.log.bugs.has(LogBug::PurgeCarriesAll) {
+    fn add_reissued(&mut self, statements: &Table, purges: bool, others: &[&Table]) {
+        if purges && !self.log.bugs.has(LogBug::PurgeReissuesAll) {
             self.add_within(&self.without_grants(statements, others), PURGED_BYTES_MAX, others);
         } else {
             self.add_within(statements, UNTRIMMED_BYTES_MAX, others);
@@ -100,7 +100,7 @@ impl Edit<'_> {
     fn repeatable(&self, statements: &Table) -> Table {
         let log = self.log;
         let is_seen = |enrollment: Enrollment| {
-            log.enrollments_of(&enrollment.member).contains(&enrollment) || log.bugs.has(LogBug::UnseenGrantCarried)
+            log.enrollments_of(&enrollment.member).contains(&enrollment) || log.bugs.has(LogBug::UnseenGrantReissued)
         };
         statements.filter_map(&mut |statement| match statement.value {
             Value::Witness | Value::Revision => None,
@@ -176,7 +176,7 @@ impl Edit<'_> {
             invitations.add(enrollment.invitation, at);
         }
         let mut key_count = 0;
-        let mut term_count = 0;
+        let mut tenure_count = 0;
         let mut notes_bytes = 0;
         statements.filter_map(&mut |statement| {
             let is_needed = match statement.value.column() {
@@ -189,9 +189,9 @@ impl Edit<'_> {
                     key_count += 1;
                     key_count <= TRIMMED_KEYS_MAX
                 }
-                Column::Term => {
-                    term_count += 1;
-                    term_count <= TRIMMED_TERMS_MAX || members.contains(&statement.enrollment.member)
+                Column::Tenure => {
+                    tenure_count += 1;
+                    tenure_count <= TRIMMED_TENURES_MAX || members.contains(&statement.enrollment.member)
                 }
                 Column::Note => {
                     notes_bytes += note_bytes(&statement.data);
