@@ -141,10 +141,10 @@ pub enum Mutation {
     UploadNeedsItsParent,
     /// The list of a mailbox is in memory only.
     ListNotStored,
-    /// A cut stays after one of its entries was removed.
-    CutOutlivesEntry,
-    /// A session ends at a cut that has lost an entry since the session began.
-    LostCutSent,
+    /// A sync point stays after one of its entries was removed.
+    SyncPointOutlivesEntry,
+    /// A session ends at a sync point that has lost an entry since the session began.
+    LostSyncPointSent,
     /// The pack key stays after a removal.
     NoRotation,
     /// The pack key stays after an invitation has expired.
@@ -229,8 +229,8 @@ impl Mutation {
         Self::WinnersReadLate,
         Self::AuthorsUnlimited,
         Self::TipsUnlimited,
-        Self::CutOutlivesEntry,
-        Self::LostCutSent,
+        Self::SyncPointOutlivesEntry,
+        Self::LostSyncPointSent,
     ];
 
     /// The deliberate bugs of rows, undo and indexes.

@@ -1,8 +1,8 @@
 //! Bounds the journal by making writers wait for their batches.
 //!
-//! The journal can be cut only behind the oldest commit whose pages are all written. With scattered
-//! keys, such as UUIDs, each commit touches pages everywhere, so a cut needs all pages. Writers
-//! are much faster than that, and have to be slowed down.
+//! The journal can be truncated only behind the oldest commit whose pages are all written. With
+//! scattered keys, such as UUIDs, each commit touches pages everywhere, so a truncation needs all
+//! pages. Writers are much faster than that, and have to be slowed down.
 //!
 //! There is one signal: a batch is reported as durable later. Imports, sessions and mailboxes all
 //! wait for that report before they go on, so to them the disk is just slow.
@@ -11,10 +11,10 @@
 //!
 //! 1. An import adds 0.3 MB. They are written at once, and cause a debt of 3 MB of pages. The batch
 //!    is reported when these are written. At this rate, all pages are written and the journal is
-//!    cut before it has 40 MB.
+//!    truncated before it has 40 MB.
 //! 2. A keystroke adds 100 bytes. Its debt is too small to wait for.
 //! 3. A session adds 30 MB, which must be stored atomically. The journal would have 50 MB. So the
-//!    transaction is held back, and collects pages until it can cut the journal itself.
+//!    transaction is held back, and collects pages until it can truncate the journal itself.
 
 use super::Sizes;
 

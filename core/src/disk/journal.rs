@@ -59,15 +59,15 @@ impl Journal {
         self.next += 1;
     }
 
-    /// Returns whether a cut before the commit with the number `needed` would remove at least half
-    /// of the commits.
+    /// Returns whether a truncation before the commit with the number `needed` would remove at
+    /// least half of the commits.
     pub(super) fn is_half_obsolete(&self, needed: u64) -> bool {
         self.commits_before(needed) * 2 >= self.commits.len()
     }
 
-    /// Cuts the journal before the commit with the number `needed`. Returns whether it had any
+    /// Truncates the journal before the commit with the number `needed`. Returns whether it had any
     /// earlier commit.
-    pub(super) fn cut(&mut self, needed: u64, transaction: &mut Transaction) -> bool {
+    pub(super) fn truncate(&mut self, needed: u64, transaction: &mut Transaction) -> bool {
         let obsolete = self.commits_before(needed);
         for (number, length) in self.commits.drain(..obsolete) {
             self.bytes -= length;

@@ -12,7 +12,7 @@
 //! 0, 2                   clock       by how much the clock of a relay is ahead
 //! 0, 3, number (1 byte)  catalog     the files that have parts here
 //! 0, 4                   roster      the membership log
-//! 0, 5                   cuts        past states by which a long transfer can proceed
+//! 0, 5                   sync points        past states by which a long transfer can proceed
 //! 0, 6                   backlog     how much an unfinished first sync has yet to bring
 //! 0, 7                   patch       the changes of the preview, and the state that it fits
 //! 1, number (8 bytes)    commit      one or more batches, or a part of a long one
@@ -27,8 +27,8 @@
 //!
 //! A write appends one commit to the journal, or several if it is long, and is durable with them.
 //! When the journal has grown long, or the storage is idle, a checkpoint writes the changed (dirty)
-//! pages, a few at a time, and cuts the journal. So small writes cost one small record each, the
-//! disk holds little more than the live entries, and dead entries leave nothing behind, however
+//! pages, a few at a time, and truncates the journal. So small writes cost one small record each,
+//! the disk holds little more than the live entries, and dead entries leave nothing behind, however
 //! many there were.
 //!
 //! Each opening holds the journal in memory, so its length is bounded: see
@@ -41,7 +41,7 @@
 //! without gaps, and a transaction is executed only if there is no record yet under the number of
 //! the next commit ([`Transaction::guard`]). The process that takes over uses this number up with a
 //! *fence*, an empty commit ([`DiskReader::fencing_transaction`]). All later transactions of the
-//! former process then fail. Fences stay on the disk when the journal is cut.
+//! former process then fail. Fences stay on the disk when the journal is truncated.
 //!
 //! # Pages
 //!
@@ -96,7 +96,7 @@ pub use value_ref::values;
 
 use crate::{cache::Limits, causality::StoredValue};
 
-/// How much is written at a time, and when the journal is cut.
+/// How much is written at a time, and when the journal is truncated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Sizes {
     /// The maximum number of entries in a page. A change of one entry writes its whole page.

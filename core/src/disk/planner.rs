@@ -91,8 +91,8 @@ impl StoragePlanner {
     /// Creates the planner for an empty disk.
     pub fn new(store: StoreId, sizes: Sizes) -> Self {
         let mut pages = Pages::new(Vec::new(), sizes);
-        // The journal must not be cut before the first page has a record. So this page is dirty
-        // from the beginning.
+        // The journal must not be truncated before the first page has a record. So this page is
+        // dirty from the beginning.
         pages.mark_dirty(&Key::new(), FIRST_COMMIT);
         Self {
             store,
@@ -143,8 +143,8 @@ impl StoragePlanner {
     /// transaction, together with the other batches that have arrived by then.
     pub fn push(&mut self, id: BatchId, mut batch: Batch) {
         self.relay_ahead_ms = batch.relay_ahead_ms.or(self.relay_ahead_ms);
-        if let Some(record) = batch.cuts.take() {
-            self.draft.put(RecordKey::Cuts, record);
+        if let Some(record) = batch.sync_points.take() {
+            self.draft.put(RecordKey::SyncPoints, record);
         }
         match (batch.roster.take(), batch.backlog.take()) {
             (Some(record), _) => self.draft.put(RecordKey::Roster, record),
@@ -272,7 +272,7 @@ impl StoragePlanner {
         !self.pending.is_empty() || self.unreported.is_some() || self.draft.guard.is_some()
     }
 
-    /// Returns whether there is work for an idle storage: a journal to cut, or dead values to
+    /// Returns whether there is work for an idle storage: a journal to truncate, or dead values to
     /// delete. Returns `false` while the values for this work are being read.
     pub fn needs_checkpoint(&self) -> bool {
         !self.pages.is_loading() && (!self.journal.is_empty() || !self.dead_bodies.is_empty())
@@ -323,11 +323,11 @@ impl StoragePlanner {
             .first_keys()
             .for_each(|key| draft.delete(RecordKey::Page(key)));
         self.segments.delete_all(&mut draft);
-        self.journal.cut(next, &mut draft);
+        self.journal.truncate(next, &mut draft);
         for key in [
             RecordKey::Preview,
             RecordKey::PreviewPatch,
-            RecordKey::Cuts,
+            RecordKey::SyncPoints,
             RecordKey::Backlog,
         ] {
             draft.delete(key);
@@ -338,7 +338,7 @@ impl StoragePlanner {
             ..State::empty(self.store)
         };
         draft.put(RecordKey::State, state.encode());
-        // A reader expects the first page once the journal has been cut.
+        // A reader expects the first page once the journal has been truncated.
         draft.put(RecordKey::Page(""), page::encode(None, core::iter::empty()));
         let mut pages = Pages::new(Vec::new(), self.sizes);
         pages.mark_dirty(&Key::new(), next);
@@ -399,7 +399,7 @@ impl StoragePlanner {
         !self.pages.is_loading() && store.is_idle()
     }
 
-    /// Writes some dirty pages, and cuts the journal if they allow it.
+    /// Writes some dirty pages, and truncates the journal if they allow it.
     fn checkpoint(&mut self, store: &Store, transaction: &mut Transaction) {
         // Usually few pages are written, so that the next write does not wait long behind them.
         let is_awaited =
@@ -409,17 +409,18 @@ impl StoragePlanner {
             false => self.sizes.checkpoint_bytes,
         };
         let written = self.pages.write(store, bytes, transaction, &mut self.draft_values);
-        self.cut_journal(store, transaction);
+        self.truncate_journal(store, transaction);
         self.backpressure.on_checkpoint(written, self.fill());
     }
 
-    /// Cuts the journal before the first commit that is still needed.
-    fn cut_journal(&mut self, store: &Store, transaction: &mut Transaction) {
+    /// Truncates the journal before the first commit that is still needed.
+    fn truncate_journal(&mut self, store: &Store, transaction: &mut Transaction) {
         let next_commit = self.journal.next();
         let first_commit = self.pages.dirty_since().unwrap_or(next_commit);
-        // Each cut writes the version vector and a segment of the ring, so small cuts are avoided.
+        // Each truncation writes the version vector and a segment of the ring, so small truncations
+        // are avoided.
         let is_worthwhile = self.journal.is_half_obsolete(first_commit) || self.fill().excess() > 0;
-        if !is_worthwhile || !self.journal.cut(first_commit, transaction) {
+        if !is_worthwhile || !self.journal.truncate(first_commit, transaction) {
             return;
         }
         self.segments.write(store, next_commit, transaction);

@@ -49,7 +49,7 @@ pub struct DiskReader {
     bodies: Vec<(Dot, Value)>,
     catalog: Catalog,
     relay_ahead_ms: i64,
-    cuts: Vec<u8>,
+    sync_points: Vec<u8>,
     backlog: Vec<u8>,
     /// The entries of the last page. They wait here until the first key of the next page is known.
     page: Vec<Entry>,
@@ -90,8 +90,8 @@ pub struct DiskContents {
     pub idempotency_log: IdempotencyLog,
     /// By how many milliseconds the clock of a relay was last ahead.
     pub relay_ahead_ms: i64,
-    /// The last [`Batch::cuts`](crate::store::Batch::cuts).
-    pub cuts: Vec<u8>,
+    /// The last [`Batch::sync_points`](crate::store::Batch::sync points).
+    pub sync_points: Vec<u8>,
     /// The entries that were not taken before.
     pub entries: Vec<DiskEntry>,
     /// Records of removals: the dots that recently dead events had removed, the oldest first.
@@ -123,7 +123,7 @@ impl DiskReader {
             bodies: Vec::new(),
             catalog: Catalog::default(),
             relay_ahead_ms: 0,
-            cuts: Vec::new(),
+            sync_points: Vec::new(),
             backlog: Vec::new(),
             page: Vec::new(),
             next_page: None,
@@ -167,7 +167,7 @@ impl DiskReader {
         let parsed = match RecordKey::parse(key) {
             // No data depends on these, so the disk is readable even if they are damaged.
             Ok(RecordKey::Preview | RecordKey::PreviewPatch | RecordKey::List(_)) => return Ok(()),
-            Ok(parsed @ (RecordKey::Cuts | RecordKey::Backlog)) => {
+            Ok(parsed @ (RecordKey::SyncPoints | RecordKey::Backlog)) => {
                 return self.push_payload(parsed, unseal(key, record, parsed.name()).unwrap_or_default());
             }
             Ok(RecordKey::Part(..)) if self.state.is_some() => return self.end_pages(),
@@ -212,7 +212,7 @@ impl DiskReader {
             | RecordKey::PreviewPatch
             | RecordKey::Part(..)
             | RecordKey::List(_) => {}
-            RecordKey::Cuts => self.cuts = payload.into(),
+            RecordKey::SyncPoints => self.sync_points = payload.into(),
             RecordKey::Backlog => self.backlog = payload.into(),
             RecordKey::Clock => self.relay_ahead_ms = payload.try_into().map_or(0, i64::from_le_bytes),
             RecordKey::Catalog(_) => self.catalog.load(payload).map_err(|error| damaged(error.into()))?,
@@ -359,7 +359,7 @@ impl DiskReader {
             own_authors: self.own_authors,
             idempotency_log: self.idempotency_log,
             relay_ahead_ms: self.relay_ahead_ms,
-            cuts: self.cuts,
+            sync_points: self.sync_points,
             entries: self.entries.into(),
             records: self.records.into(),
             skipped: self.skipped.unwrap_or_default(),
@@ -448,7 +448,7 @@ impl DiskReader {
     fn expect_page(&mut self, found: Option<&Key>) -> Result<(), DiskError> {
         let expected = match &self.next_page {
             Some(next) => next.clone(),
-            // As long as the journal has never been cut, it has all entries, and pages may be
+            // As long as the journal has never been truncated, it has all entries, and pages may be
             // missing from the first one on. Afterwards the first page must exist.
             None if self
                 .state

@@ -52,8 +52,8 @@ impl Transaction {
     /// the last record up to [`Self::last_commit_key`].
     ///
     /// Checking whether there is a record under the guard's key would not be enough. Another
-    /// process may have taken the disk over since, and may have cut this transaction's commits from
-    /// the journal. The fence of that process stays on the disk.
+    /// process may have taken the disk over since, and may have truncated this transaction's
+    /// commits from the journal. The fence of that process stays on the disk.
     pub fn outcome(&self, last: Option<(&[u8], &[u8])>) -> Outcome {
         let Some((key, record)) = last.filter(|(key, _)| self.guard.as_deref().is_some_and(|guard| *key >= guard))
         else {
@@ -115,7 +115,7 @@ pub(super) enum Key<'a> {
     Clock,
     Catalog(u8),
     Roster,
-    Cuts,
+    SyncPoints,
     Backlog,
     PreviewPatch,
     Commit(u64),
@@ -136,7 +136,7 @@ impl<'a> Key<'a> {
             Key::Clock => bytes.push(2),
             Key::Catalog(number) => bytes.extend([3, number]),
             Key::Roster => bytes.push(4),
-            Key::Cuts => bytes.push(5),
+            Key::SyncPoints => bytes.push(5),
             Key::Backlog => bytes.push(6),
             Key::PreviewPatch => bytes.push(7),
             Key::Part(id, part) => {
@@ -163,7 +163,7 @@ impl<'a> Key<'a> {
             0 if *rest == [2] => Some(Key::Clock),
             0 if rest.len() == 2 && rest[0] == 3 => Some(Key::Catalog(rest[1])),
             0 if *rest == [4] => Some(Key::Roster),
-            0 if *rest == [5] => Some(Key::Cuts),
+            0 if *rest == [5] => Some(Key::SyncPoints),
             0 if *rest == [6] => Some(Key::Backlog),
             0 if *rest == [7] => Some(Key::PreviewPatch),
             1 => number().ok().map(Key::Commit),
@@ -195,7 +195,7 @@ impl<'a> Key<'a> {
             | Key::Clock
             | Key::Catalog(_)
             | Key::Roster
-            | Key::Cuts
+            | Key::SyncPoints
             | Key::Backlog
             | Key::PreviewPatch => 0,
             Key::Commit(_) => 1,
@@ -213,7 +213,7 @@ impl<'a> Key<'a> {
             Key::Membership => "membership",
             Key::Preview | Key::PreviewPatch => "preview",
             Key::Roster => "roster",
-            Key::Cuts => "cuts",
+            Key::SyncPoints => "sync points",
             Key::Backlog => "backlog",
             Key::List(_) => "list",
             Key::Commit(_) => "commit",
@@ -347,8 +347,8 @@ mod tests {
             (outcome(&long, &records), outcome(&maintenance, &records)),
             (Outcome::Committed, Outcome::Fenced)
         );
-        // Another process takes the disk over, before the transaction or after it, and cuts the
-        // journal up to there.
+        // Another process takes the disk over, before the transaction or after it, and truncates
+        // the journal up to there.
         assert!(commit(7, b"").apply(&mut fenced));
         assert_eq!(outcome(&long, &fenced), Outcome::Fenced);
         assert!(commit(9, b"").apply(&mut records));

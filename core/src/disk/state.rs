@@ -1,5 +1,5 @@
 //! The state record: version vector, frontier and other facts about the whole replica, as of the
-//! last cut of the journal.
+//! last truncation of the journal.
 //!
 //! ```text
 //! state       = format (1 byte), store (16 bytes),

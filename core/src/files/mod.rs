@@ -1,7 +1,7 @@
 //! Files: values of any size, whose bytes stay outside the entries (PROTOCOL.md, section 9).
 //!
 //! The value of an entry is only a short [`Reference`], so sessions and packs know nothing of
-//! files. The bytes are cut into *parts*, which a device fetches when they are read. Its
+//! files. The bytes are split into *parts*, which a device fetches when they are read. Its
 //! [`Catalog`] lists the parts on its disk, and decides which files may leave it.
 //!
 //! Architecture invariant: no part is used or stored before [`Reference::verifies`] has accepted

@@ -23,7 +23,8 @@ use crate::{
 /// The longest session or index in bytes. Both name authors, of which a million take 20 MB.
 pub(super) const CHUNK_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// The most sessions of a pack: twice the cuts of a store. Each costs a pass over the vector.
+/// The most sessions of a pack: twice the sync points of a store. Each costs a pass over the
+/// vector.
 pub(super) const SESSIONS_MAX: usize = 256;
 
 /// The most chunks, blocks of dots and counts in an index. Each takes about 100 bytes of memory.

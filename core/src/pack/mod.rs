@@ -6,9 +6,10 @@
 //! segment = bundles, session
 //! ```
 //!
-//! A segment leads to a cut, and the last one to the present state. Its bundles have most of its
-//! live events, and its recorded session makes them visible. The index has the dots and the hash of
-//! each chunk. So a reader downloads only the chunks that it lacks, and can trust each at once.
+//! A segment leads to a sync point, and the last one to the present state. Its bundles have most of
+//! its live events, and its recorded session makes them visible. The index has the dots and the
+//! hash of each chunk. So a reader downloads only the chunks that it lacks, and can trust each at
+//! once.
 
 mod backup;
 mod bundler;

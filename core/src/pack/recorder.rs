@@ -15,7 +15,7 @@ use crate::{
     id::Dot,
     mutation::Mutated,
     replica::StoreAt,
-    store::{Cut, Store},
+    store::{Store, SyncPoint},
     sync::{AnswerOptions, Outgoing, Source},
     wire::{DotSet, Frame, LiveDots, SampleRate, Tag, bytes::Writer as _},
 };
@@ -33,8 +33,8 @@ pub struct Recorder {
     cipher: Option<PackCipher>,
     since: Arc<VersionVector>,
     bundle_bytes: usize,
-    /// How many more segments may end at a cut.
-    cuts_left: usize,
+    /// How many more segments may end at a sync point.
+    sync_points_left: usize,
     segment: Segment,
     index: Index,
     /// The bytes that were not taken yet.
@@ -59,7 +59,7 @@ pub struct Recorded {
 #[derive(Debug)]
 struct Segment {
     since: Arc<VersionVector>,
-    cut: Option<Cut>,
+    sync_point: Option<SyncPoint>,
     /// The events in its bundles, and the vector up to which these are all live ones.
     bundled: DotSet,
     bundled_upto: Arc<VersionVector>,
@@ -84,13 +84,13 @@ impl Recorder {
         store: &Store,
         bundle_bytes: usize,
     ) -> Self {
-        let cut = cipher.as_ref().and_then(|_| store.next_cut(&since, 0));
+        let sync_point = cipher.as_ref().and_then(|_| store.next_sync_point(&since, 0));
         Self {
             cipher,
-            segment: Segment::new(Arc::clone(&since), cut, store, bundle_bytes),
+            segment: Segment::new(Arc::clone(&since), sync_point, store, bundle_bytes),
             since,
             bundle_bytes,
-            cuts_left: SESSIONS_MAX - 2,
+            sync_points_left: SESSIONS_MAX - 2,
             index: Index::default(),
             buffer: Vec::new(),
             length: 0,
@@ -113,11 +113,11 @@ impl Recorder {
         if is_bundle {
             return None;
         }
-        if let Some(Cut { vector: mut since, .. }) = self.segment.cut.take() {
+        if let Some(SyncPoint { vector: mut since, .. }) = self.segment.sync_point.take() {
             Arc::make_mut(&mut since).merge(&self.segment.since);
-            let cut = store.next_cut(&since, 0).filter(|_| self.cuts_left > 0);
-            self.cuts_left = self.cuts_left.saturating_sub(1);
-            self.segment = Segment::new(since, cut, store, self.bundle_bytes);
+            let sync_point = store.next_sync_point(&since, 0).filter(|_| self.sync_points_left > 0);
+            self.sync_points_left = self.sync_points_left.saturating_sub(1);
+            self.segment = Segment::new(since, sync_point, store, self.bundle_bytes);
             return None;
         }
         let end = self.length;
@@ -180,21 +180,21 @@ impl Recorder {
 }
 
 impl Segment {
-    fn new(since: Arc<VersionVector>, mut cut: Option<Cut>, store: &Store, bundle_bytes: usize) -> Self {
+    fn new(since: Arc<VersionVector>, mut sync_point: Option<SyncPoint>, store: &Store, bundle_bytes: usize) -> Self {
         let bundled = DotSet::default();
         Self {
             // Most packs are short, and need no bundles.
-            phase: Phase::session(&since, &bundled, &StoreAt::new(store, &mut cut)),
+            phase: Phase::session(&since, &bundled, &StoreAt::new(store, &mut sync_point)),
             bundled_upto: Arc::clone(&since),
             since,
-            cut,
+            sync_point,
             bundled,
             session_bytes_max: bundle_bytes,
         }
     }
 
     fn next_chunk(&mut self, store: &Store, bundle_bytes: usize, budget: &mut Budget) -> Option<(Vec<u8>, Contents)> {
-        let source = &StoreAt::new(store, &mut self.cut);
+        let source = &StoreAt::new(store, &mut self.sync_point);
         match &mut self.phase {
             Phase::Bundles(bundler) => {
                 let is_complete = bundler.fill(source, Arc::make_mut(&mut self.bundled_upto), budget);

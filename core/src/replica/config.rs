@@ -132,7 +132,8 @@ impl Config {
         }
     }
 
-    /// Returns the bytes from one cut to the next, and from which on a transfer is long: 512 KiB.
+    /// Returns the bytes from one sync point to the next, and from which on a transfer is long: 512
+    /// KiB.
     pub fn step_bytes(&self) -> usize {
         4 * self.bundle_bytes
     }

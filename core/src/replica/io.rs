@@ -357,7 +357,7 @@ pub enum Event {
     Spilled(Vec<u8>, BundleContents),
     /// The events that were staged so far must not be replayed, unless they are visible.
     StageDiscarded,
-    /// A session ended: all events of the peer, or of one of its cuts, are applied here.
+    /// A session ended: all events of the peer, or of one of its sync points, are applied here.
     Received {
         /// The peer of the session.
         peer: Peer,

@@ -11,7 +11,7 @@ use crate::{
     causality::VersionVector,
     id::{Digest, MemberId, PresenceHost},
     limits::AUTHORS_MAX,
-    store::Cut,
+    store::SyncPoint,
     sync::{Incoming, Outgoing, SessionError, VectorDescent},
     time::Timestamp,
     wire::{AuthorTable, Base, Hello, HelloFlags, INCOMPLETE, LiveDots, Tag, WireError, read_leaves},
@@ -57,7 +57,7 @@ pub(super) struct Link {
     /// Our answer to the peer's HELLO, while it is being sent.
     pub(super) outgoing: Option<Outgoing>,
     /// The past state at which that answer ends.
-    pub(super) cut: Option<Cut>,
+    pub(super) sync_point: Option<SyncPoint>,
     /// Whether the driver's queue for the peer is empty.
     pub(super) is_drained: bool,
     /// The number of HELLOs that were sent since that queue was last empty.
@@ -136,7 +136,7 @@ impl Link {
             announced: None,
             last_end: None,
             outgoing: None,
-            cut: None,
+            sync_point: None,
             is_drained: true,
             queued_hellos: 0,
             ended_session: None,

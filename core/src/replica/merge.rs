@@ -36,8 +36,8 @@ pub(super) struct Merge {
 enum MergeKind {
     Gossip,
     Session(Peer, Tag),
-    /// A session that has ended at a cut.
-    Cut(Peer),
+    /// A session that has ended at a sync point.
+    SyncPoint(Peer),
     Replay {
         peer: Peer,
         has_new_events: bool,
@@ -67,8 +67,8 @@ impl Merge {
     }
 
     /// Starts to merge a past state of a peer.
-    pub(super) fn of_cut(peer: Peer, delta: Delta, now: Timestamp) -> Self {
-        Self::new(MergeKind::Cut(peer), delta, now)
+    pub(super) fn of_sync_point(peer: Peer, delta: Delta, now: Timestamp) -> Self {
+        Self::new(MergeKind::SyncPoint(peer), delta, now)
     }
 
     /// Starts to merge a recorded session.
@@ -183,7 +183,7 @@ impl Replica {
                         let (batch, changes) = edit.publish();
                         merge.phase = Phase::Clean;
                         let source = match merge.kind {
-                            MergeKind::Session(peer, _) | MergeKind::Cut(peer) => Some(peer),
+                            MergeKind::Session(peer, _) | MergeKind::SyncPoint(peer) => Some(peer),
                             MergeKind::Gossip | MergeKind::Replay { .. } => None,
                         };
                         // The peer may have had nothing new.
@@ -212,7 +212,7 @@ impl Replica {
                                 }
                                 self.finish_session(peer, Some(tag), started_at, now);
                             }
-                            MergeKind::Cut(peer) => self.finish_cut(peer, started_at, now),
+                            MergeKind::SyncPoint(peer) => self.finish_sync_point(peer, started_at, now),
                             MergeKind::Replay { peer, has_new_events } => {
                                 self.after_merge(started_at, now);
                                 self.update_sync_state(now);
@@ -253,10 +253,10 @@ impl Replica {
         self.open_sessions(now);
     }
 
-    fn finish_cut(&mut self, peer: Peer, started_at: Timestamp, now: Timestamp) {
+    fn finish_sync_point(&mut self, peer: Peer, started_at: Timestamp, now: Timestamp) {
         self.after_merge(started_at, now);
         self.outputs.push_back(Output::Emit(Event::Received { peer }));
-        self.request_next_cut(peer, now);
+        self.request_next_sync_point(peer, now);
     }
 
     fn after_merge(&mut self, started_at: Timestamp, now: Timestamp) {

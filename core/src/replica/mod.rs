@@ -408,5 +408,5 @@ fn empty_store(config: &Config, random: &mut Random) -> Store {
         config.values,
         config.mutated,
     )
-    .with_cuts(config.step_bytes(), config.tips_max)
+    .with_sync_points(config.step_bytes(), config.tips_max)
 }

@@ -146,7 +146,7 @@ impl Opener {
     pub fn finish(self) -> Result<Option<Opened>, OpeningError> {
         let backlog = Backlog::decode(self.reader.backlog(), self.vector());
         let Some(DiskContents {
-            cuts,
+            sync_points,
             vector,
             frontier,
             forks,
@@ -161,7 +161,7 @@ impl Opener {
         };
         let mut replica = Replica::new(self.config, self.now);
         replica.store = self.loader.finish(vector, frontier, forks, own_authors)?;
-        replica.store.restore_cuts(&cuts);
+        replica.store.restore_sync_points(&sync_points);
         replica.upkeep.backlog = backlog.map(|backlog| backlog.resume(&replica.store));
         replica.end_complete_backlog();
         replica.clock = self.clock;

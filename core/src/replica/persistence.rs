@@ -59,7 +59,7 @@ impl Replica {
         if self.links.is_empty() || !self.is_stored() {
             return;
         }
-        self.advance_next_cuts(now);
+        self.advance_next_sync_points(now);
         if self.merge.is_some() || self.commands.job.is_some() {
             // The digests are not valid before the end of this work.
             self.sessions

@@ -1,10 +1,11 @@
-//! Implements [`Source`], the part of a store that sessions read, for [`Store`] and its cuts.
+//! Implements [`Source`], the part of a store that sessions read, for [`Store`] and its sync
+//! points.
 
 use crate::{
     causality::{Dots, EntryRef, Equivocation, Frontier, Key, VersionVector},
     id::{AuthorId, Dot},
     mutation::Mutation,
-    store::{Cut, Store},
+    store::{Store, SyncPoint},
     sync::Source,
     wire::{Bits, LiveBlock, masked},
 };
@@ -61,33 +62,36 @@ impl Source for Store {
     }
 }
 
-/// A store at one of its cuts, or else at present.
+/// A store at one of its sync points, or else at present.
 pub(crate) struct StoreAt<'a> {
     store: &'a Store,
-    cut: Option<&'a Cut>,
+    sync_point: Option<&'a SyncPoint>,
 }
 
 impl<'a> StoreAt<'a> {
-    /// Drops the cut if it has lost an entry. A session then sees all later events arrive at once.
-    pub(crate) fn new(store: &'a Store, cut: &'a mut Option<Cut>) -> Self {
-        cut.take_if(|cut| !store.has_cut(cut));
-        let cut = cut.as_ref();
-        Self { store, cut }
+    /// Drops the sync point if it has lost an entry. A session then sees all later events arrive at
+    /// once.
+    pub(crate) fn new(store: &'a Store, sync_point: &'a mut Option<SyncPoint>) -> Self {
+        sync_point.take_if(|sync_point| !store.has_sync_point(sync_point));
+        let sync_point = sync_point.as_ref();
+        Self { store, sync_point }
     }
 }
 
 impl Source for StoreAt<'_> {
     fn vector(&self) -> &VersionVector {
-        self.cut.map_or(self.store.vector(), |cut| &cut.vector)
+        self.sync_point
+            .map_or(self.store.vector(), |sync_point| &sync_point.vector)
     }
 
     fn frontier(&self) -> &Frontier {
-        self.cut.map_or(self.store.frontier(), |cut| &cut.frontier)
+        self.sync_point
+            .map_or(self.store.frontier(), |sync_point| &sync_point.frontier)
     }
 
-    /// Nobody compares the contents of a cut.
+    /// Nobody compares the contents of a sync point.
     fn content_digest(&self) -> u64 {
-        self.cut.map_or_else(|| self.store.content_digest(), |_| 0)
+        self.sync_point.map_or_else(|| self.store.content_digest(), |_| 0)
     }
 
     fn forks(&self) -> impl Iterator<Item = &Equivocation> {
@@ -108,7 +112,9 @@ impl Source for StoreAt<'_> {
 
     fn leaves(&self) -> impl Iterator<Item = LiveBlock> {
         self.store.leaves().filter_map(|leaf| {
-            let upto = self.cut.map_or(u64::MAX, |cut| cut.vector.get(&leaf.author));
+            let upto = self
+                .sync_point
+                .map_or(u64::MAX, |sync_point| sync_point.vector.get(&leaf.author));
             let live = masked(&leaf.live, leaf.block, self.block_dots(), upto);
             (live != Bits::default()).then_some(LiveBlock { live, ..leaf })
         })

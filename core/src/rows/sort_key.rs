@@ -67,7 +67,7 @@ fn write_bigint(rank: u8, digits: &[u8], mask: u8, out: &mut Vec<u8>) {
 
 /// Writes bytes that end with 0. The bytes 0 and 1 become 1, 1 and 1, 2.
 fn write_escaped(rank: u8, bytes: &[u8], out: &mut Vec<u8>) {
-    // A value that is cut gets another byte, so that it does not equal its beginning.
+    // A value that is truncated gets another byte, so that it does not equal its beginning.
     let mark = (bytes.len() > SIGNIFICANT_BYTES_MAX).then_some(&0);
     out.push(rank);
     for byte in bytes.iter().take(SIGNIFICANT_BYTES_MAX).chain(mark) {

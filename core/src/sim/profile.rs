@@ -116,7 +116,7 @@ pub struct Profile {
     pub values: Limits,
     /// How many bytes of values a session takes. Further values are deferred.
     pub value_bytes_max: usize,
-    /// A quarter of the bytes from one cut to the next.
+    /// A quarter of the bytes from one sync point to the next.
     pub bundle_bytes: usize,
     /// How many events of a session are applied in one turn.
     pub slice_events: usize,

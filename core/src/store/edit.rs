@@ -281,7 +281,7 @@ impl<'a> Edit<'a> {
         store.totals.row_keys = store.totals.row_keys + added.row_keys - removed.row_keys;
         store.totals.bytes = store.totals.bytes + added.bytes - removed.bytes;
         step.batch.totals = store.totals;
-        store.step.batch.cuts = store.make_cut();
+        store.step.batch.sync_points = store.make_sync_point();
         (mem::take(&mut store.step.batch), mem::take(&mut store.step.changes))
     }
 
@@ -332,7 +332,7 @@ impl<'a> Edit<'a> {
         store.set_state(slot, state);
         store.step.removed.push(slot);
         let dot = store.authors.dot(store.slots[slot].dot());
-        store.drop_cuts_with(&dot);
+        store.drop_sync_points_with(&dot);
         let entry = &store.slots[slot];
         store.step.batch.removed.push(Removed {
             dot,

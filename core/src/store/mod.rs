@@ -16,7 +16,6 @@
 mod authors;
 mod batch;
 mod change;
-mod cuts;
 mod edit;
 mod entry_slot;
 mod expiries;
@@ -36,6 +35,7 @@ mod sibling_index;
 mod slab;
 mod stack;
 mod staged_changes;
+mod sync_points;
 mod value_cache;
 mod view;
 mod winner;
@@ -44,7 +44,6 @@ use alloc::{sync::Arc, vec::Vec};
 
 pub use batch::{Batch, BatchId, Removed, Totals};
 pub use change::{Change, Origin};
-pub use cuts::Cut;
 pub use edit::Edit;
 pub use file_index::FileEntry;
 pub(crate) use idempotency_log::ClientWindow;
@@ -54,11 +53,11 @@ pub use keys::Scan;
 pub use live_index::{BLOCK_DOTS_MAX, Bitmap};
 pub use loader::{LoadError, Loader};
 pub use own_authors::{Delivery, OwnAuthors};
+pub use sync_points::SyncPoint;
 pub use winner::Winner;
 
 use self::{
     authors::Authors,
-    cuts::Cuts,
     entry_slot::{EntrySlot, KeyNumber, NO_SLOT, Slot, State},
     expiries::Expiries,
     file_index::FileIndex,
@@ -70,6 +69,7 @@ use self::{
     sibling_index::SiblingIndex,
     slab::Slab,
     staged_changes::StagedChanges,
+    sync_points::SyncPoints,
     value_cache::ValueCache,
 };
 use crate::{
@@ -138,7 +138,7 @@ pub struct Store {
     /// The bytes of the keys and values of all live entries, also of hidden ones and siblings.
     live_bytes: u64,
     totals: Totals,
-    cuts: Cuts,
+    sync_points: SyncPoints,
     ring: Ring,
     /// The dots that the events of the live entries removed.
     removals: Removals,
@@ -188,7 +188,7 @@ impl Store {
             file_index: FileIndex::default(),
             live_bytes: 0,
             totals: Totals::default(),
-            cuts: Cuts::default(),
+            sync_points: SyncPoints::default(),
             ring: Ring::new(ring_records),
             removals: Removals::default(),
             value_cache: ValueCache::new(values),

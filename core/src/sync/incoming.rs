@@ -96,7 +96,7 @@ impl Incoming {
         core::mem::take(&mut spill.bundles)
     }
 
-    /// Returns the events that BACKLOG has named. An END without them is that of a cut.
+    /// Returns the events that BACKLOG has named. An END without them is that of a sync point.
     pub fn goal(&self) -> Option<&VersionVector> {
         self.goal.as_ref()
     }

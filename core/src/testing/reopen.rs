@@ -19,7 +19,7 @@ pub fn reopen(
 ) -> Result<Replica, OpeningError> {
     let empty = Replica::new(config.clone(), now);
     let sizes = Sizes {
-        // The journal is never cut, because no replica holds the entries for the pages.
+        // The journal is never truncated, because no replica holds the entries for the pages.
         journal_bytes_max: usize::MAX,
         ..Sizes::default()
     };

@@ -88,7 +88,7 @@ impl<'a> LogFrame<'a> {
 }
 
 impl PartKind {
-    /// Cuts a message into frames, at least one.
+    /// Splits a message into frames, at least one.
     pub fn frames(self, mut message: &[u8]) -> Vec<Vec<u8>> {
         let mut frames = Vec::new();
         loop {

@@ -38,7 +38,7 @@ fn sessions_stay_within_the_bounds_and_match_the_recorded_costs() {
             _ => (KEY_BYTES + VALUE_BYTES + EVENT_BYTES) * case.changes * 11 / 10 + 400,
         };
         assert!(cost.bytes <= bound, "{case:?}: {} bytes, at most {bound}", cost.bytes);
-        // A round trip, and one more for each cut.
+        // A round trip, and one more for each sync point.
         assert!(
             cost.trips <= 2 + 2 * (bound / 400_000),
             "{case:?}: {} one-way trips",

@@ -25,7 +25,7 @@ fn small_config(seed: u8) -> Config {
     Config {
         value_bytes_max: SESSION_VALUE_BYTES,
         event_bytes_max: 2_000,
-        // So large that the store has no cuts.
+        // So large that the store has no sync points.
         bundle_bytes: 1 << 28,
         frames_per_turn: 1,
         ..config(seed)
@@ -331,7 +331,7 @@ fn fetching_pauses_until_a_slow_disk_has_caught_up() {
     const LARGE: usize = 100_000;
     let config = |seed| Config {
         value_bytes_max: 2_000_000,
-        // So large that the store has no cuts.
+        // So large that the store has no sync points.
         bundle_bytes: 1 << 28,
         ..config(seed)
     };

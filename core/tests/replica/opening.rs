@@ -153,7 +153,7 @@ fn state(replica: &Replica) -> Batch {
         relay_ahead_ms: None,
         roster: None,
         backlog: None,
-        cuts: None,
+        sync_points: None,
         is_reset: false,
         restored: Vec::new(),
         entries: entries.collect(),

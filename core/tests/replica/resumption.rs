@@ -239,7 +239,7 @@ fn discards_a_stage_with_more_blocks_than_a_peer_accepts() {
 }
 
 #[test]
-fn skips_a_cut_that_would_overfill_the_frontier_of_its_receiver() {
+fn skips_a_sync_point_that_would_overfill_the_frontier_of_its_receiver() {
     let with_five_tips = |seed| {
         let mut driver = Driver::with(Config {
             tips_max: 8,

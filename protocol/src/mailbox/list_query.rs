@@ -13,7 +13,8 @@ pub const ABRIDGED_BYTES: usize = 512;
 pub struct ListQuery {
     /// The packs that the member knows; up to [`PACKS_MAX`]. The answer only refers to them.
     pub known: Vec<PackName>,
-    /// Whether summaries are cut after [`ABRIDGED_BYTES`]. A member can often compute the rest.
+    /// Whether summaries are truncated after [`ABRIDGED_BYTES`]. A member can often compute the
+    /// rest.
     pub abridges: bool,
     /// The length up to which a pack comes with the list, in bytes.
     pub included_bytes_max: u64,

@@ -167,9 +167,9 @@ fn repairing_one_chunk_of_a_long_object_keeps_the_others() {
     let fixture = Fixture::new();
     // The second object has three chunks and a short piece, which the last write replaces.
     fixture.write(IDS[0], 0, &bytes[..9]).unwrap();
-    let cuts = [1, 2, 3].map(|number| number * chunk - 9);
+    let boundaries = [1, 2, 3].map(|number| number * chunk - 9);
     let long = &bytes[9..3 * chunk + 100];
-    fixture.update(|mailbox| mailbox.write_file(IDS[0], 9, long, &cuts, |_, _| Ok(())).unwrap());
+    fixture.update(|mailbox| mailbox.write_file(IDS[0], 9, long, &boundaries, |_, _| Ok(())).unwrap());
     fixture.write(IDS[0], 0, &bytes).unwrap();
     for (piece, objects) in [(1, 3), (0, 4), (2, 4)] {
         let mut damaged = bytes.clone();

@@ -174,7 +174,7 @@ impl Visit<'_> {
                 Err(full) => buffer = full,
             }
         }
-        let result = self.write_file(mailbox, id, buffer.offset..rest.end, &buffer.bytes, &buffer.cuts);
+        let result = self.write_file(mailbox, id, buffer.offset..rest.end, &buffer.bytes, &buffer.boundaries);
         if result.is_err() {
             // The member retries with one part, and not with all of them.
             buffer.truncate(buffered_before);
@@ -191,7 +191,7 @@ impl Visit<'_> {
         id: FileId,
         rest: Range<u64>,
         bytes: &[u8],
-        cuts: &[usize],
+        boundaries: &[usize],
     ) -> Result<(), Refusal> {
         let size_before = mailbox.files_size();
         let admit = |size: u64, added: u64| {
@@ -210,10 +210,10 @@ impl Visit<'_> {
                 self.payer,
             )
         };
-        match mailbox.write_file(id, rest.start, bytes, cuts, admit) {
+        match mailbox.write_file(id, rest.start, bytes, boundaries, admit) {
             Err(Refusal::FilesFull { .. } | Refusal::TooManyFiles { .. } | Refusal::SubjectFull { .. }) => {
                 mailbox.collect_garbage(0)?;
-                mailbox.write_file(id, rest.start, bytes, cuts, admit)
+                mailbox.write_file(id, rest.start, bytes, boundaries, admit)
             }
             result => result,
         }

@@ -38,7 +38,7 @@ pub(super) struct WriteBuffer {
     pub(super) bytes: Vec<u8>,
     /// The positions in `bytes` at which later writes begin. Each gets a checksum of its own, so
     /// that a member can repair one chunk without having the others.
-    pub(super) cuts: Vec<usize>,
+    pub(super) boundaries: Vec<usize>,
     /// The sender of the last write.
     source: Source,
     /// The time of the last write, in seconds since 1970.
@@ -49,11 +49,11 @@ impl WriteBuffers {
     /// Takes out the buffer that continues a file of `stored` bytes. It may be empty.
     pub(super) fn take(&self, name: Name, id: FileId, stored: u64, source: Source, now: u64) -> WriteBuffer {
         let known = self.lock().remove(&(name, id)).filter(|known| known.offset == stored);
-        let (bytes, cuts) = known.map(|known| (known.bytes, known.cuts)).unwrap_or_default();
+        let (bytes, boundaries) = known.map(|known| (known.bytes, known.boundaries)).unwrap_or_default();
         WriteBuffer {
             offset: stored,
             bytes,
-            cuts,
+            boundaries,
             source,
             modified: now,
         }
@@ -113,9 +113,9 @@ impl WriteBuffer {
             return false;
         }
         let new = bytes.get((self.end() - offset) as usize..).unwrap_or_default();
-        let last_piece = self.bytes.len() - self.cuts.last().unwrap_or(&0);
+        let last_piece = self.bytes.len() - self.boundaries.last().unwrap_or(&0);
         if !new.is_empty() && last_piece as u64 >= PIECE_BYTES_MIN {
-            self.cuts.push(self.bytes.len());
+            self.boundaries.push(self.bytes.len());
         }
         self.bytes.reserve_exact(new.len());
         self.bytes.extend_from_slice(new);
@@ -125,7 +125,7 @@ impl WriteBuffer {
     pub(super) fn truncate(&mut self, length: usize) {
         self.bytes.truncate(length);
         self.bytes.shrink_to_fit();
-        self.cuts.retain(|cut| *cut < length);
+        self.boundaries.retain(|boundary| *boundary < length);
     }
 }
 
@@ -145,9 +145,9 @@ mod tests {
         for (offset, length) in [(7, 10), (17, 69_990), (17, 69_990), (70_007, 70_000), (140_007, 5)] {
             assert!(buffer.append(offset, &vec![0; length]));
         }
-        assert_eq!(buffer.cuts, [70_000, 140_000]);
+        assert_eq!(buffer.boundaries, [70_000, 140_000]);
         buffer.truncate(140_000);
-        assert_eq!(buffer.cuts, [70_000]);
+        assert_eq!(buffer.boundaries, [70_000]);
         assert!(!buffer.append(6, &[0]) && !buffer.append(140_008, &[0]));
     }
 

@@ -9,7 +9,7 @@ import { FRAME } from './world.js';
 export const FIELDS = ['title', 'group', 'rank', 'likes', 'tags', 'style', 'any'];
 export const TABS = [0, 1, 2, 3];
 
-/** The most rows of a schedule. A view of a few must refill and cut its window with so many. */
+/** The most rows of a schedule. A view of a few must refill and trim its window with so many. */
 export const IDS = Array.from({ length: 56 }, (_, n) => `r${n}`);
 
 /** Rows that all tabs change at once. */

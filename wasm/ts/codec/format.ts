@@ -25,7 +25,7 @@ export const FILE_TEXT_LENGTH_MAX = 300;
 
 /**
  * Inside how many containers a file may lie. The engine finds a file only as the value of an entry,
- * so this is the depth at which it will cut the encoding into entries.
+ * so this is the depth at which it will split the encoding into entries.
  */
 export const NO_FILES = -1;
 export const FILE_DEPTH_IN_ROW = 2;

@@ -80,7 +80,7 @@ function bigintKey(magnitude: bigint, mask: number): string {
 /** Returns bytes that end with 0. The bytes 0 and 1 become 1, 1 and 1, 2. */
 function escaped(bytes: Uint8Array): string {
   const significant = [...bytes.subarray(0, SIGNIFICANT_BYTES_MAX)];
-  // A value that is cut gets another byte, so that it does not equal its beginning.
+  // A value that is truncated gets another byte, so that it does not equal its beginning.
   if (bytes.length > SIGNIFICANT_BYTES_MAX) significant.push(0);
   return String.fromCharCode(...significant.flatMap((byte) => (byte <= 1 ? [1, byte + 1] : byte)), 0);
 }

@@ -205,7 +205,7 @@ export class Table<C extends Cell> {
     for (const slot of this.#singles.size > 0 ? moved : NO_PATCHES) {
       for (const window of this.#singles.get(slot.id) ?? NO_PATCHES) this.#placeIn(window, new Set([slot]), released);
     }
-    for (const window of this.#dirtyWindows) window.cut(released);
+    for (const window of this.#dirtyWindows) window.trim(released);
     for (const slot of [...moved, ...released]) {
       if (slot.holders === 0 && slot.patches.length === 0) this.#slots.delete(slot.id);
     }
@@ -242,7 +242,7 @@ export class Table<C extends Cell> {
   #install(window: Window<C>, load: Load<C>): void {
     this.#loads.delete(window);
     this.#dirtyWindows.add(window);
-    // The window was cut meanwhile, so the page does not follow its end.
+    // The window was trimmed meanwhile, so the page does not follow its end.
     if (load.kind === 'refill' && load.after !== window.end) return;
     const { id: only } = window.selection;
     const patched = [...this.#patched].filter(({ id }) => only === undefined || id === only);

@@ -72,7 +72,9 @@ interface Entry<C> extends Placed {
   readonly slot: Slot<C>;
 }
 
-/** How many items a window has beyond its limit. It is refilled at half, and cut at twice that. */
+/**
+ * How many items a window has beyond its limit. It is refilled at half, and trimmed at twice that.
+ */
 export const SPARE_ITEMS = 16;
 
 /** With more changes than this, sorting all entries is faster than moving each. */
@@ -177,7 +179,7 @@ export class Window<C> {
   }
 
   /** Releases the last items, if the window has far more than it needs. */
-  cut(released: Set<Slot<C>>): void {
+  trim(released: Set<Slot<C>>): void {
     const { limit, holdsAll } = this.selection;
     if (!this.isLoaded || holdsAll || this.size <= limit + 2 * SPARE_ITEMS) return;
     for (const entry of this.#entries.splice(limit + SPARE_ITEMS)) this.#release(entry, released);

@@ -7,7 +7,7 @@ import { type Created, createAccount, keepAllBoards, type Progress } from './dev
 import { Action, Fault, SECRET_FIELD, Step, TaskStatus, WordList } from './parts.js';
 import { useTask } from './task.js';
 
-/** The phrase is cut into this many parts, and one word of each is asked for. */
+/** The phrase is split into this many parts, and one word of each is asked for. */
 const ASKED_WORDS = 3;
 
 interface WelcomeProps {

@@ -1,5 +1,5 @@
-//! Long transfers between members: they go from cut to cut, and keep their stage on the disk
-//! (PROTOCOL.md, "Cuts" and "Interrupted sessions").
+//! Long transfers between members: they go from sync point to sync point, and keep their stage on
+//! the disk (PROTOCOL.md, "Sync points" and "Interrupted sessions").
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -8,15 +8,15 @@ use super::super::{Event, Output, Replica, link::Link, value_fetcher::DISK_TIMEO
 use crate::{
     causality::VersionVector,
     id::Peer,
-    store::Cut,
+    store::SyncPoint,
     sync::Incoming,
     time::Timestamp,
     wire::{AuthorTable, BundleContents, Frame, Tag},
 };
 
-/// Each cut that is sent costs a round trip, so the later sessions take up to this many at once:
-/// 4 MiB. That is half the limit of the receiver's journal.
-const CUTS_PER_SESSION_MAX: u64 = 8;
+/// Each sync point that is sent costs a round trip, so the later sessions take up to this many at
+/// once: 4 MiB. That is half the limit of the receiver's journal.
+const SYNC_POINTS_PER_SESSION_MAX: u64 = 8;
 
 /// After this time without a frame, another member may send the backlog too.
 const STALL_TIME: Duration = Duration::from_secs(5);
@@ -31,7 +31,7 @@ const GOAL_TIPS_MAX: usize = 64;
 pub(super) struct LongAnswer {
     /// The encoded BACKLOG.
     pub(super) frame: Vec<u8>,
-    pub(super) cut: Option<Cut>,
+    pub(super) sync_point: Option<SyncPoint>,
 }
 
 impl Replica {
@@ -44,24 +44,31 @@ impl Replica {
         }
         let events = store.vector().events_beyond(announced);
         let all_events = store.vector().event_count();
-        let lacks_tip = |cut: &Cut| {
+        let lacks_tip = |sync_point: &SyncPoint| {
             store
                 .frontier()
                 .dots()
-                .any(|dot| !announced.covers(&dot) && !cut.vector.covers(&dot))
+                .any(|dot| !announced.covers(&dot) && !sync_point.vector.covers(&dot))
         };
-        // Without a later event, the receiver would take the cut for the present state.
-        let cut = store.next_cut(announced, CUTS_PER_SESSION_MAX).filter(lacks_tip);
-        if cut.is_none() && events.saturating_mul(store.size() / step_bytes) < all_events {
+        // Without a later event, the receiver would take the sync point for the present state.
+        let sync_point = store
+            .next_sync_point(announced, SYNC_POINTS_PER_SESSION_MAX)
+            .filter(lacks_tip);
+        if sync_point.is_none() && events.saturating_mul(store.size() / step_bytes) < all_events {
             return None;
         }
         let tips = store.frontier().dots();
-        let later = tips.filter(|dot| !announced.covers(dot) && cut.as_ref().is_none_or(|cut| !cut.vector.covers(dot)));
+        let later = tips.filter(|dot| {
+            !announced.covers(dot)
+                && sync_point
+                    .as_ref()
+                    .is_none_or(|sync_point| !sync_point.vector.covers(dot))
+        });
         let tips: VersionVector = later.take(GOAL_TIPS_MAX).map(|dot| (dot.author, dot.n)).collect();
         let goal = &mut Vec::new();
         AuthorTable::default().write_counts(&tips, goal);
         let frame = Frame::Backlog { tag, events, goal }.encode();
-        (!tips.is_empty()).then_some(LongAnswer { frame, cut })
+        (!tips.is_empty()).then_some(LongAnswer { frame, sync_point })
     }
 
     /// Returns whether a replay or a session may be bringing a backlog.
@@ -90,12 +97,12 @@ impl Replica {
     pub(super) fn end_declined_session(&mut self, peer: Peer, now: Timestamp) {
         if let Some(link) = self.links.get_mut(&peer).filter(|link| link.declines_backlog) {
             self.sessions.stages.discard(link.incoming.take());
-            self.request_next_cut(peer, now);
+            self.request_next_sync_point(peer, now);
         }
     }
 
-    /// Opens the session for the next cut as soon as the disk allows it.
-    pub(in crate::replica) fn request_next_cut(&mut self, peer: Peer, now: Timestamp) {
+    /// Opens the session for the next sync point as soon as the disk allows it.
+    pub(in crate::replica) fn request_next_sync_point(&mut self, peer: Peer, now: Timestamp) {
         let has_room = !self.is_disk_behind(now);
         if let Some(link) = self.links.get_mut(&peer) {
             link.audit.on_interrupted();
@@ -105,8 +112,8 @@ impl Replica {
         self.open_sessions(now);
     }
 
-    /// Asks for the next cuts, if the disk has caught up.
-    pub(in crate::replica) fn advance_next_cuts(&mut self, now: Timestamp) {
+    /// Asks for the next sync points, if the disk has caught up.
+    pub(in crate::replica) fn advance_next_sync_points(&mut self, now: Timestamp) {
         let is_waiting = |link: &Link| link.backlog_due_at.is_some();
         if !self.is_disk_behind(now) && self.links.values().any(is_waiting) {
             // The digests of a HELLO are not valid during a step. A tick follows it.

@@ -208,20 +208,20 @@ impl Replica {
         let Some(incoming) = link.incoming.take() else {
             return Ok(());
         };
-        let is_cut = incoming.goal().is_some_and(|goal| !delta.vector.dominates(goal));
-        if is_cut && incoming.announced().dominates(&delta.vector) {
-            return Err(SessionError::Protocol("a cut without new events"));
+        let is_sync_point = incoming.goal().is_some_and(|goal| !delta.vector.dominates(goal));
+        if is_sync_point && incoming.announced().dominates(&delta.vector) {
+            return Err(SessionError::Protocol("a sync point without new events"));
         }
         link.failures = 0;
         let fetched = (link.values_requested, link.values_fetched);
-        if !is_cut {
+        if !is_sync_point {
             link.agreement.set(digest, delta.content_digest & !INCOMPLETE, now);
             self.compare_with_writer(Some(&delta.vector), now);
         }
         self.on_fetch_done(peer, fetched);
         self.inspect_delta(&mut delta);
-        self.merge = Some(match is_cut {
-            true => Merge::of_cut(peer, delta, now),
+        self.merge = Some(match is_sync_point {
+            true => Merge::of_sync_point(peer, delta, now),
             false => Merge::of_session(peer, incoming.tag(), delta, now),
         });
         Ok(())

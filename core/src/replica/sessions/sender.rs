@@ -124,15 +124,15 @@ impl Replica {
             salt: self.random.next_u64(),
             mutated: self.config.mutated,
         };
-        let (backlog, cut) = long.map(|LongAnswer { frame, cut }| (frame, cut)).unzip();
-        link.cut = cut.flatten();
+        let (backlog, sync_point) = long.map(|LongAnswer { frame, sync_point }| (frame, sync_point)).unzip();
+        link.sync_point = sync_point.flatten();
         let (announced, peer_dots) = (Arc::clone(&vector), (request.have.clone(), request.lost.clone()));
         link.outgoing = Some(
             Outgoing::new(
                 request.tag,
                 announced,
                 peer_dots,
-                Arc::clone(link.cut.as_ref().map_or(&ours, |cut| &cut.vector)),
+                Arc::clone(link.sync_point.as_ref().map_or(&ours, |sync_point| &sync_point.vector)),
                 options,
             )
             .with_backlog(backlog, request.flags.declines_backlog),
@@ -194,7 +194,7 @@ impl Replica {
         let mut budget = Budget::of(events.saturating_mul(ENCODED_PER_UNIT));
         let (tag, mut ended) = (outgoing.tag(), None);
         if outgoing.fill(
-            &StoreAt::new(&self.store, &mut link.cut),
+            &StoreAt::new(&self.store, &mut link.sync_point),
             &mut frames,
             frames_max,
             &mut budget,
@@ -217,7 +217,11 @@ impl Replica {
         if let Some(tag) = ended {
             let (digest, content_digest) = (self.digest(), self.content_digest());
             if let Some(link) = self.links.get_mut(&peer) {
-                link.last_end = link.cut.take().is_none().then_some((tag, digest, content_digest));
+                link.last_end = link
+                    .sync_point
+                    .take()
+                    .is_none()
+                    .then_some((tag, digest, content_digest));
             }
         }
     }

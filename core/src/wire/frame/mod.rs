@@ -69,7 +69,7 @@ pub enum Frame<'a> {
         /// The events, for [`super::read_leaves`] with a table of authors of their own.
         leaves: &'a [u8],
     },
-    /// Precedes a long answer, which may end at a cut.
+    /// Precedes a long answer, which may end at a sync point.
     Backlog {
         /// The tag of the HELLO answered.
         tag: Tag,

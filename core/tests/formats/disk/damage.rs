@@ -15,7 +15,7 @@ fn reports_damage_of_every_kind_of_record() {
     stored.transact((0..100).map(|n| put(format!("{n:03}"), vec![n; 30])));
     stored.transact([put("large", vec![7; 10_000]), delete("099")]);
     stored.settle();
-    // The disk has pages, and a journal that no checkpoint has cut yet.
+    // The disk has pages, and a journal that no checkpoint has truncated yet.
     for n in 0..5 {
         stored.transact([put(format!("{n:03}"), vec![9]), delete("050")]);
         stored.flush(false);

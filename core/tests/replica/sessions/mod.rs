@@ -18,7 +18,7 @@ use crate::support::{Driver, PEER, config, connect, deliver, disconnect, gossip,
 
 fn filled(seed: u8, keys: usize) -> Driver {
     let mut driver = Driver::with(Config {
-        // So large that the store has no cuts.
+        // So large that the store has no sync points.
         bundle_bytes: 1 << 28,
         ..config(seed)
     });

@@ -83,7 +83,7 @@ async fn a_new_member_sees_all_keys_first_and_reads_wait_for_values() {
     let relay = RunningRelay::start().await;
     let old = Member::open("larger than memory", &[&relay]);
     fill(&old).await;
-    // This ends all cuts, so the store arrives in one step.
+    // This ends all sync points, so the store arrives in one step.
     old.put("key 0", "changed").await;
     let options = Options::new("larger than memory")
         .secret(Secret::from_name("larger than memory"))

@@ -285,7 +285,7 @@ async fn a_member_uploads_no_entries_whose_values_it_still_lacks() {
     for n in 0..100 {
         author.put(&n.to_string(), &format!("{n:02}").repeat(50_000)).await;
     }
-    // This ends all cuts, so the store arrives in one step.
+    // This ends all sync points, so the store arrives in one step.
     author.put("0", "changed").await;
     let options = Options::new("mailbox")
         .secret(Secret::from_name("mailbox"))

@@ -39,7 +39,7 @@ const BUGS: [(Mutation, u64); 5] = [
     (Mutation::KnownBundlesRead, 17),
     (Mutation::StageNotStored, 5),
     (Mutation::UploadNeedsItsParent, 3),
-    (Mutation::CutOutlivesEntry, 12),
+    (Mutation::SyncPointOutlivesEntry, 12),
 ];
 
 type Checked<T = ()> = Result<T, String>;

@@ -105,14 +105,14 @@ impl Mailbox {
     }
 
     /// Stores the bytes that a file lacks of these. `admit` gets the present size of all files and
-    /// the room that the bytes add, and may refuse them. For `cuts`, see
+    /// the room that the bytes add, and may refuse them. For `boundaries`, see
     /// [`Self::append_pieces`].
     pub(in crate::mailboxes) fn write_file(
         &mut self,
         id: FileId,
         offset: u64,
         bytes: &[u8],
-        cuts: &[usize],
+        boundaries: &[usize],
         admit: impl FnOnce(u64, u64) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         if self.index.shards.is_empty() {
@@ -149,8 +149,8 @@ impl Mailbox {
             at
         });
         self.repair(&mut table[at].data, offset, bytes)?;
-        let cuts = if known == 0 { cuts } else { &[] };
-        table[at].data = self.append_pieces(&table[at].data, new, cuts)?;
+        let boundaries = if known == 0 { boundaries } else { &[] };
+        table[at].data = self.append_pieces(&table[at].data, new, boundaries)?;
         table[at].garbage_since = None;
         if !self.dropped.is_empty() {
             // A replaced piece may have shared its object with others.

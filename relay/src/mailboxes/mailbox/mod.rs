@@ -237,9 +237,9 @@ impl Mailbox {
         self.append_pieces(blob, bytes, &[])
     }
 
-    /// Like [`Self::append`], and begins a further piece at each of the `cuts`: ascending positions
-    /// inside the bytes.
-    fn append_pieces(&mut self, blob: &[Piece], bytes: &[u8], cuts: &[usize]) -> io::Result<Blob> {
+    /// Like [`Self::append`], and begins a further piece at each of the `boundaries`: ascending
+    /// positions inside the bytes.
+    fn append_pieces(&mut self, blob: &[Piece], bytes: &[u8], boundaries: &[usize]) -> io::Result<Blob> {
         if bytes.is_empty() {
             return Ok(blob.into());
         }
@@ -255,7 +255,11 @@ impl Mailbox {
         let mut pieces = kept.to_vec();
         let rewritten_length = object.len() - bytes.len();
         let mut start = 0;
-        for end in cuts.iter().map(|cut| rewritten_length + cut).chain([object.len()]) {
+        for end in boundaries
+            .iter()
+            .map(|boundary| rewritten_length + boundary)
+            .chain([object.len()])
+        {
             pieces.push(Piece {
                 bytes: id.0.into(),
                 object_offset: start as u64,
