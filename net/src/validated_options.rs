@@ -91,7 +91,7 @@ impl ValidatedOptions {
         let config = self.config();
         Config {
             bundled_value_bytes_max: config.value_bytes_max.min(BUNDLED_VALUE_BYTES_MAX),
-            spills: true,
+            saves_stage: true,
             ..config
         }
     }

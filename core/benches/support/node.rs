@@ -159,7 +159,7 @@ fn name(input: &Input) -> &'static str {
         Input::Mailbox { .. } | Input::Uploaded { .. } | Input::CopiesLost => "mailbox",
         Input::AwaitValues { .. } => "await",
         Input::SetRights(_) | Input::WriterRemoved | Input::MailboxRead { .. } | Input::StoreRoster(_) => "roster",
-        Input::Tick | Input::SpillEnded | Input::Expire | Input::RelayClock { .. } | Input::ClockSetBack { .. } => {
+        Input::Tick | Input::BundleSaved | Input::Expire | Input::RelayClock { .. } | Input::ClockSetBack { .. } => {
             "tick"
         }
     }

@@ -75,8 +75,9 @@ pub struct Config {
     /// The length of a bundle in a pack, up to the default of 128 KiB. The steps of long transfers
     /// are multiples of it. Only simulations use less, to get long transfers from few events.
     pub bundle_bytes: usize,
-    /// Whether the driver keeps the stage on a disk: see [`Event::Spilled`](super::Event::Spilled).
-    pub spills: bool,
+    /// Whether the driver keeps the stage on a disk: see
+    /// [`Event::SaveBundle`](super::Event::SaveBundle).
+    pub saves_stage: bool,
     /// How many siblings of a key are kept. If there are more for some seconds, a merge event
     /// removes those of the lowest rank.
     pub siblings_max: usize,
@@ -122,7 +123,7 @@ impl Config {
             value_bytes_max: 64 * 1024 * 1024,
             bundled_value_bytes_max: usize::MAX,
             bundle_bytes: BUNDLE_BYTES,
-            spills: false,
+            saves_stage: false,
             siblings_max: 16,
             authors_max: AUTHORS_MAX,
             tips_max: FRONTIER_MAX,

@@ -75,8 +75,8 @@ pub(super) struct ReceiveWindow {
 /// Writes to the disk that received bytes wait for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Writes {
-    /// The number of spills that must have ended.
-    pub(super) spills: u64,
+    /// The number of bundles that must have been saved.
+    pub(super) bundles: u64,
     /// The batch that must be durable.
     pub(super) batch: Option<BatchId>,
 }
@@ -145,7 +145,10 @@ mod tests {
 
     #[test]
     fn no_sender_gets_more_than_the_largest_window_beyond_a_stalled_disk() {
-        let writes = Writes { spills: 1, batch: None };
+        let writes = Writes {
+            bundles: 1,
+            batch: None,
+        };
         let frame = [kind::EVENTS; GRANT_BYTES as usize];
         let mut window = ReceiveWindow::default();
         window.open(Timestamp(0));

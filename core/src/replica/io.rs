@@ -125,8 +125,8 @@ pub enum Input {
         /// The version vector of the mailbox.
         vector: Arc<VersionVector>,
     },
-    /// The oldest [`Event::Spilled`] is durable, or cannot be stored.
-    SpillEnded,
+    /// The oldest [`Event::SaveBundle`] is durable, or cannot be stored.
+    BundleSaved,
     /// Declines the long answers of members for a while, because their events are being replayed.
     DeclineBacklogs {
         /// The end of that time. It replaces that of an earlier input.
@@ -353,8 +353,8 @@ pub enum Event {
         result: Result<bool, SessionError>,
     },
     /// A session has staged the events of an encoded [`Bundle`](crate::wire::Bundle). If the next
-    /// opening replays it, they need not be sent again. Answer with [`Input::SpillEnded`].
-    Spilled(Vec<u8>, BundleContents),
+    /// opening replays it, they need not be sent again. Answer with [`Input::BundleSaved`].
+    SaveBundle(Vec<u8>, BundleContents),
     /// The events that were staged so far must not be replayed, unless they are visible.
     StageDiscarded,
     /// A session ended: all events of the peer, or of one of its sync points, are applied here.

@@ -215,7 +215,7 @@ impl Replica {
                 self.durability.on_failed(failure, &mut self.outputs);
                 self.grant_credit();
             }
-            Input::SpillEnded => self.on_spill_ended(),
+            Input::BundleSaved => self.on_bundle_saved(),
             Input::Expire => {}
             Input::ClockSetBack { by_ms } => self.on_clock_set_back(by_ms, now),
             Input::SetRights(rights) => self.commands.rights = rights,
@@ -309,7 +309,7 @@ impl Replica {
                 | Input::Request { .. }
                 | Input::Persisted { .. }
                 | Input::PersistFailed { .. }
-                | Input::SpillEnded
+                | Input::BundleSaved
                 | Input::Expire
                 | Input::ClockSetBack { .. }
                 | Input::SetRights(_)

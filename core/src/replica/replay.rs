@@ -66,7 +66,7 @@ impl Replica {
     pub(super) fn discard_stage(&mut self) {
         self.sessions.stages.discard_kept();
         // Until a removal has had its turn, the removed writer's events may still be staged.
-        if self.config.spills && !self.inbox.has_removal() {
+        if self.config.saves_stage && !self.inbox.has_removal() {
             self.outputs.push_back(Output::Emit(Event::StageDiscarded));
         }
     }

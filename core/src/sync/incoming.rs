@@ -6,7 +6,7 @@ use super::{
     Deletions, Delta, SessionError, Source, Staged,
     comparison::Comparison,
     descent::Responder,
-    stage::{STAGED_EVENT_BYTES, Spill, Stage},
+    stage::{Bundler, STAGED_EVENT_BYTES, Stage},
     trie::Trie,
 };
 use crate::{
@@ -80,20 +80,20 @@ impl Incoming {
         }
     }
 
-    /// Copies the staged events into bundles of this length, for [`Self::take_spilled`].
-    pub fn spill(&mut self, bundle_bytes: usize) {
-        self.stage.spill = Some(Spill::new(bundle_bytes).into());
+    /// Copies the staged events into bundles of this length, for [`Self::take_bundles`].
+    pub fn collect_bundles(&mut self, bundle_bytes: usize) {
+        self.stage.bundler = Some(Bundler::new(bundle_bytes).into());
     }
 
     /// Returns the bundles that were completed since the last call, or with `is_last` all.
-    pub fn take_spilled(&mut self, is_last: bool) -> Vec<(Vec<u8>, BundleContents)> {
-        let Some(spill) = &mut self.stage.spill else {
+    pub fn take_bundles(&mut self, is_last: bool) -> Vec<(Vec<u8>, BundleContents)> {
+        let Some(bundler) = &mut self.stage.bundler else {
             return Vec::new();
         };
         if is_last {
-            spill.flush();
+            bundler.flush();
         }
-        core::mem::take(&mut spill.bundles)
+        core::mem::take(&mut bundler.bundles)
     }
 
     /// Returns the events that BACKLOG has named. An END without them is that of a sync point.

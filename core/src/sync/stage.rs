@@ -59,7 +59,7 @@ pub(super) struct Stage {
     awaited: OrderedMap<u64, AwaitedValue>,
     offered_count: u64,
     /// Set if the events are copied for the disk.
-    pub(super) spill: Option<Box<Spill>>,
+    pub(super) bundler: Option<Box<Bundler>>,
 }
 
 #[derive(Clone, Debug)]
@@ -73,14 +73,14 @@ struct AwaitedValue {
 
 /// The staged events as bundles.
 #[derive(Clone, Debug)]
-pub(super) struct Spill {
+pub(super) struct Bundler {
     bundle_bytes: usize,
     writer: BundleWriter,
     /// The full bundles that were not taken yet.
     pub(super) bundles: Vec<(Vec<u8>, BundleContents)>,
 }
 
-impl Spill {
+impl Bundler {
     pub(super) fn new(bundle_bytes: usize) -> Self {
         Self {
             bundle_bytes,
@@ -128,7 +128,7 @@ impl Stage {
             counts: EventCounts::default(),
             awaited: OrderedMap::new(),
             offered_count: 0,
-            spill: None,
+            bundler: None,
         }
     }
 
@@ -159,10 +159,10 @@ impl Stage {
         }
         self.track(&event)?;
         if let EventRecord::Live(entry) = &mut event {
-            if let Some(spill) = &mut self.spill
+            if let Some(bundler) = &mut self.bundler
                 && (entry.deferred || entry.value.loaded().is_some())
             {
-                spill.write(|writer| writer.push(&entry.as_ref()));
+                bundler.write(|writer| writer.push(&entry.as_ref()));
             }
             let Entry { value, deferred, .. } = entry;
             let excess = (self.value_bytes + value.len()).saturating_sub(self.value_bytes_max);
@@ -260,10 +260,10 @@ impl Stage {
         let offset = awaited.value.len();
         let value = awaited.value.push(bytes)?;
         // A missing value is stored as soon as it is complete.
-        if let Some(spill) = &mut self.spill
-            && (awaited.position.is_some() || awaited.entry.value.len() > spill.bundle_bytes)
+        if let Some(bundler) = &mut self.bundler
+            && (awaited.position.is_some() || awaited.entry.value.len() > bundler.bundle_bytes)
         {
-            spill.write(|writer| writer.push_piece(&awaited.entry, offset, bytes));
+            bundler.write(|writer| writer.push_piece(&awaited.entry, offset, bytes));
         }
         let Some(value) = value else { return Ok(()) };
         let dot = awaited.entry.dot;

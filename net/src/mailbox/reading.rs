@@ -186,7 +186,7 @@ impl<'a> Reading<'a> {
                     segment_length,
                 } => {
                     if segment_length > self.short_bytes {
-                        written = store.spill(text, bundle.contents.clone());
+                        written = store.save_bundle(text, bundle.contents.clone());
                     }
                     Replay::Bundle(bundle)
                 }

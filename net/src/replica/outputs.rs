@@ -47,7 +47,7 @@ impl State {
                     Output::Reply { id, result } => self.waiters.reply(id, result.map_err(StoreError::from)),
                 }
             }
-            inputs.extend(self.files.stage.pop_ended_spill());
+            inputs.extend(self.files.stage.pop_saved_bundle());
         }
         // A write that changes no value has to be uploaded, too.
         let is_unreported = self.revision == revision && self.replica.last_event() != last_event;
@@ -89,9 +89,9 @@ impl State {
                 self.waiters.replays.on_replayed(peer, result);
                 has_new_events.then_some(NodeEvent::StatusChanged)
             }
-            Event::Spilled(bytes, contents) => {
-                let written = self.spill(bytes, contents);
-                self.files.stage.track_spill(written);
+            Event::SaveBundle(bytes, contents) => {
+                let written = self.save_bundle(bytes, contents);
+                self.files.stage.track_bundle(written);
                 None
             }
             Event::StageDiscarded => {

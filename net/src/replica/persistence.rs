@@ -149,7 +149,7 @@ impl SharedReplica {
             StorageEvent::Files(result) => {
                 let mut state = self.lock();
                 state.on_files_written(result);
-                if let Some(ended) = state.files.stage.pop_ended_spill() {
+                if let Some(ended) = state.files.stage.pop_saved_bundle() {
                     state.feed(ended);
                 }
             }

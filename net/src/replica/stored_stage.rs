@@ -38,8 +38,8 @@ pub(super) struct StoredStage {
     /// By their numbers, which are in the order of arrival.
     bundles: OrderedMap<u64, StoredBundle>,
     next_number: u64,
-    /// The writes of the bundles that sessions have spilled, oldest first.
-    spills: VecDeque<OptionFuture<Pending<Result<(), StoreError>>>>,
+    /// The writes of the bundles that sessions have staged, oldest first.
+    writes: VecDeque<OptionFuture<Pending<Result<(), StoreError>>>>,
     /// The `Roster::writer_removals` that the replica has dealt with. A removal voids the stage,
     /// also if the process ends before the files are deleted.
     writer_removals: u64,
@@ -75,15 +75,15 @@ impl BundleState {
 }
 
 impl StoredStage {
-    /// Takes the result of [`State::spill`] for a bundle of a session.
-    pub(super) fn track_spill(&mut self, written: Option<Pending<Result<(), StoreError>>>) {
-        self.spills.push_back(written.into());
+    /// Takes the result of [`State::save_bundle`] for a bundle of a session.
+    pub(super) fn track_bundle(&mut self, written: Option<Pending<Result<(), StoreError>>>) {
+        self.writes.push_back(written.into());
     }
 
     /// Returns the input for the oldest of these writes, if it has ended.
-    pub(super) fn pop_ended_spill(&mut self) -> Option<Input> {
-        self.spills.front_mut()?.now_or_never()?;
-        self.spills.pop_front().map(|_| Input::SpillEnded)
+    pub(super) fn pop_saved_bundle(&mut self) -> Option<Input> {
+        self.writes.front_mut()?.now_or_never()?;
+        self.writes.pop_front().map(|_| Input::BundleSaved)
     }
 
     /// Wakes the task, because events or values have become visible.
@@ -97,7 +97,7 @@ impl StoredStage {
 
 impl State {
     /// Stores a bundle that the replica has taken. If that fails, it is only transferred again.
-    pub(super) fn spill(
+    pub(super) fn save_bundle(
         &mut self,
         bytes: Vec<u8>,
         contents: BundleContents,
@@ -201,9 +201,13 @@ impl SharedReplica {
         }
     }
 
-    /// Like [`State::spill`]. Resolves when the bundle is durable, or cannot be stored.
-    pub(crate) fn spill(&self, bytes: Vec<u8>, contents: BundleContents) -> Option<Pending<Result<(), StoreError>>> {
-        let written = self.lock().spill(bytes, contents);
+    /// Like [`State::save_bundle`]. Resolves when the bundle is durable, or cannot be stored.
+    pub(crate) fn save_bundle(
+        &self,
+        bytes: Vec<u8>,
+        contents: BundleContents,
+    ) -> Option<Pending<Result<(), StoreError>>> {
+        let written = self.lock().save_bundle(bytes, contents);
         self.node.wake();
         written
     }

@@ -19,9 +19,9 @@ pub(super) struct ReceivedStep {
 }
 
 impl Replica {
-    /// Handles [`Input::SpillEnded`](super::super::Input::SpillEnded).
-    pub(in crate::replica) fn on_spill_ended(&mut self) {
-        self.sessions.ended_spills += 1;
+    /// Handles [`Input::BundleSaved`](super::super::Input::BundleSaved).
+    pub(in crate::replica) fn on_bundle_saved(&mut self) {
+        self.sessions.saved_bundles += 1;
         self.grant_credit();
     }
 
@@ -38,7 +38,7 @@ impl Replica {
         });
         if let Some(link) = source.and_then(|peer| self.links.get_mut(&peer)) {
             link.receive_window.wait_for(Writes {
-                spills: self.sessions.started_spills,
+                bundles: self.sessions.requested_bundles,
                 batch: Some(batch),
             });
         }
@@ -65,7 +65,7 @@ impl Replica {
                 .is_some_and(|incoming| Some(incoming.tag()) == tag)
         {
             let writes = Writes {
-                spills: self.sessions.started_spills,
+                bundles: self.sessions.requested_bundles,
                 // Fetched values are not staged, but go into batches at once.
                 batch: last_change.filter(|_| link.values_requested > 0),
             };
@@ -78,7 +78,7 @@ impl Replica {
     pub(in crate::replica) fn grant_credit(&mut self) {
         let skips_disk = self.durability.failure().is_some() || self.config.mutated.is(Mutation::CreditBeforeDisk);
         let is_done = |writes: &Writes| {
-            skips_disk || writes.spills <= self.sessions.ended_spills && self.durability.is_durable(writes.batch)
+            skips_disk || writes.bundles <= self.sessions.saved_bundles && self.durability.is_durable(writes.batch)
         };
         let is_long = self.upkeep.backlog.is_some();
         for (peer, link) in &mut self.links {

@@ -131,7 +131,7 @@ impl Replica {
     /// Keeps the stage of an interrupted session, so that later sessions resume from it.
     pub(in crate::replica) fn keep_stage(&mut self, interrupted: Option<Incoming>, now: Timestamp) {
         if let Some(mut incoming) = interrupted {
-            self.report_spilled(incoming.take_spilled(true));
+            self.save_bundles(incoming.take_bundles(true));
             self.sessions.stages.keep(incoming.into_staged(), now);
         }
     }
@@ -140,11 +140,11 @@ impl Replica {
         self.sessions.stages.expires_at().filter(|_| self.backlog().is_none())
     }
 
-    pub(super) fn report_spilled(&mut self, bundles: Vec<(Vec<u8>, BundleContents)>) {
-        self.sessions.started_spills += bundles.len() as u64;
+    pub(super) fn save_bundles(&mut self, bundles: Vec<(Vec<u8>, BundleContents)>) {
+        self.sessions.requested_bundles += bundles.len() as u64;
         let events = bundles
             .into_iter()
-            .map(|(bytes, contents)| Event::Spilled(bytes, contents));
+            .map(|(bytes, contents)| Event::SaveBundle(bytes, contents));
         self.outputs.extend(events.map(Output::Emit));
     }
 }

@@ -47,9 +47,9 @@ pub(super) struct Sessions {
     pub(super) replaying_until: Timestamp,
     last_step: Option<ReceivedStep>,
     pub(super) stages: Stages,
-    /// The numbers of `Event::Spilled` and of `Input::SpillEnded` so far.
-    started_spills: u64,
-    ended_spills: u64,
+    /// The numbers of `Event::SaveBundle` and of `Input::BundleSaved` so far.
+    requested_bundles: u64,
+    saved_bundles: u64,
     pub(super) known_vectors: KnownVectors,
     /// When the store last changed.
     pub(super) changed_at: Timestamp,
@@ -66,8 +66,8 @@ impl Sessions {
             replaying_until: Timestamp::default(),
             last_step: None,
             stages: Stages::default(),
-            started_spills: 0,
-            ended_spills: 0,
+            requested_bundles: 0,
+            saved_bundles: 0,
             known_vectors: KnownVectors::default(),
             changed_at: now,
             digest_due_at: None,

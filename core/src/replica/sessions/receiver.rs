@@ -79,8 +79,8 @@ impl Replica {
             self.config.value_bytes_max,
             sample_rate,
         );
-        if self.config.spills {
-            incoming.spill(self.config.bundle_bytes);
+        if self.config.saves_stage {
+            incoming.collect_bundles(self.config.bundle_bytes);
         }
         link.declines_backlog = declines_backlog;
         link.backlog_due_at = None;
@@ -173,7 +173,7 @@ impl Replica {
         let tag = incoming.tag();
         let progress = incoming.progress();
         let fetched = incoming.take_fetched();
-        let spilled = incoming.take_spilled(false);
+        let bundles = incoming.take_bundles(false);
         // Another session may have brought some of its events.
         let overtaken = incoming
             .goal()
@@ -181,7 +181,7 @@ impl Replica {
         self.store_fetched(peer, fetched, now);
         let delta = received?;
         self.outputs.extend(send_outputs(peer, replies));
-        self.report_spilled(spilled);
+        self.save_bundles(bundles);
         if let Some(delta) = delta {
             self.add_expected_events(progress.expected);
             return self.on_end(peer, delta, now);
