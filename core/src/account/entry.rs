@@ -84,7 +84,7 @@ impl Entry {
         Some(note::seal(&out, account))
     }
 
-    /// Reads a note. `None` for a marker, and for one that modified software has written.
+    /// Reads a note. `None` for a sentinel, and for one that modified software has written.
     pub fn read(note: Note) -> Option<Self> {
         let mut reader = Reader::new(&note.contents);
         // A claim to a later generation would keep a lock-out away, once the note is renewed.
@@ -107,10 +107,10 @@ impl Entry {
     }
 
     /// Seals an entry again for the present generation, which all devices that are signed in can
-    /// read. A marker stays in its own. `None` for any other note.
+    /// read. A sentinel stays in its own. `None` for any other note.
     pub fn renew(note: Note, account: &Keys) -> Option<Vec<u8>> {
         match note.contents.is_empty() {
-            true => Some(Note::marker(&account.at(note.generation)?)),
+            true => Some(Note::sentinel(&account.at(note.generation)?)),
             false => Some(note::seal(&Self::read(note)?.note.contents, account)),
         }
     }

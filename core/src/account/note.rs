@@ -26,7 +26,7 @@ pub struct Note {
 
 impl Note {
     /// Returns the sealed note that marks the present generation of an account's keys.
-    pub fn marker(account: &Keys) -> Vec<u8> {
+    pub fn sentinel(account: &Keys) -> Vec<u8> {
         seal(&[], account)
     }
 

@@ -129,8 +129,8 @@ impl Roster {
         }
         let later = self.keys.delegation().later.iter().map(|(generation, _)| *generation);
         let all_keys = later.chain([0]).filter_map(|generation| self.keys.at(generation));
-        let markers: Vec<_> = all_keys.map(|keys| Note::marker(&keys)).collect();
-        lost.retain(|note| note.len() >= ENTRY_NOTE_BYTES_MIN || markers.iter().any(|marker| marker == note));
+        let sentinels: Vec<_> = all_keys.map(|keys| Note::sentinel(&keys)).collect();
+        lost.retain(|note| note.len() >= ENTRY_NOTE_BYTES_MIN || sentinels.iter().any(|sentinel| sentinel == note));
         let room = LOST_NOTES_MAX.saturating_sub(self.record.lost_notes.len());
         self.record
             .lost_notes

@@ -79,7 +79,7 @@ fn derived_values_match_the_golden_vectors() {
             "membership in the account",
             root.sign_in(&Log::default(), [].into_iter()).to_text(),
         ),
-        ("marker", hex(&Note::marker(&story.account))),
+        ("sentinel", hex(&Note::sentinel(&story.account))),
         ("note with an entry", hex(&story.note)),
         ("slot", story.entry.slot.to_string()),
         ("delegated membership", story.delegated().to_text()),

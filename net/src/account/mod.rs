@@ -97,7 +97,7 @@ impl Account {
     pub async fn find(&self, root: &Root, creates: bool) -> Result<Membership, AccountError> {
         let reading = self.handle.members().merge_logs().await;
         let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
-        // Any note counts, because a thief's notes can displace the markers from the log.
+        // Any note counts, because a thief's notes can displace the sentinels from the log.
         if !self.is_complete() {
             reading
                 .require_all(None)
@@ -118,7 +118,7 @@ impl Account {
         let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
         let membership = root.sign_in(&log, rows.iter().map(|row| &row[..]));
         self.handle.members().use_keys(&membership)?;
-        self.publish(Note::marker(&self.keys())).await
+        self.publish(Note::sentinel(&self.keys())).await
     }
 
     /// Returns whether the list has arrived. It lacks only after an interrupted first sign-in.
@@ -219,7 +219,7 @@ impl Account {
             };
             members.lock_out(&owner, options).await?;
         }
-        self.publish(Note::marker(&self.keys())).await
+        self.publish(Note::sentinel(&self.keys())).await
     }
 
     /// Returns a listed member with the authority over it, for [`Members::lock_out`] and

@@ -41,7 +41,7 @@ impl Account {
         let is_new = !self.is_complete();
         match proof {
             FirstSignIn::Create(root) => self.sign_in(root).await?,
-            // Its marker would make a list that has not arrived look like an empty one.
+            // Its sentinel would make a list that has not arrived look like an empty one.
             FirstSignIn::Root(_) if is_new => {}
             FirstSignIn::Root(root) => self.sign_in(root).await?,
             FirstSignIn::Link => {}

@@ -67,7 +67,7 @@ pub(super) const STORIES: [(Story, usize, Bugs); 9] = [
     ),
 ];
 
-/// Neither the rekeys nor the policies of an owner pile up. Each lock-out adds only its marker.
+/// Neither the rekeys nor the policies of an owner pile up. Each lock-out adds only its sentinel.
 pub(super) fn the_owner_locks_out_again_and_again(world: &mut World) -> Flow {
     let store = world.create(0)?;
     let mut counts = Vec::new();
