@@ -12,7 +12,7 @@
 //! 0, 2                   clock       by how much the clock of a relay is ahead
 //! 0, 3, number (1 byte)  catalog     the files that have parts here
 //! 0, 4                   roster      the membership log
-//! 0, 5                   sync points        past states by which a long transfer can proceed
+//! 0, 5                   sync points past states by which a long transfer can proceed
 //! 0, 6                   backlog     how much an unfinished first sync has yet to bring
 //! 0, 7                   patch       the changes of the preview, and the state that it fits
 //! 1, number (8 bytes)    commit      one or more batches, or a part of a long one

@@ -90,7 +90,7 @@ pub struct DiskContents {
     pub idempotency_log: IdempotencyLog,
     /// By how many milliseconds the clock of a relay was last ahead.
     pub relay_ahead_ms: i64,
-    /// The last [`Batch::sync_points`](crate::store::Batch::sync points).
+    /// The last [`Batch::sync_points`](crate::store::Batch::sync_points).
     pub sync_points: Vec<u8>,
     /// The entries that were not taken before.
     pub entries: Vec<DiskEntry>,

@@ -42,7 +42,7 @@ pub struct Batch {
     /// The new record of the [backlog](crate::replica::Replica::backlog). Such a batch has nothing
     /// else.
     pub backlog: Option<Vec<u8>>,
-    /// The new record of the [sync points](super::Sync point), if the step has made one.
+    /// The new record of the [sync points](super::SyncPoint), if the step has made one.
     pub sync_points: Option<Vec<u8>>,
     /// Whether the store begins anew, without events. Such a batch only names the `removed`
     /// entries.

@@ -133,10 +133,11 @@ impl Members {
     pub async fn hand_over_with(
         &self,
         authority: Authority,
-        heir: MemberId,
+        successor: MemberId,
         options: ChangeOptions,
     ) -> Result<(), MembersError> {
-        self.apply(Change::HandOverWith(heir, authority), options.force).await
+        self.apply(Change::HandOverWith(successor, authority), options.force)
+            .await
     }
 
     /// Exchanges the log with all mailboxes. That also keeps relays from deleting them as unused.

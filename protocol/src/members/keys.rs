@@ -129,6 +129,7 @@ impl Credential {
 impl PublicKey {
     /// Returns the id by which a table names a witness.
     pub fn id(&self) -> OperationId {
+        // The label is part of the format: see "witness" in PROTOCOL.md, "The log".
         OperationId::hash("gossipstore 1 door", &[&self.0])
     }
 

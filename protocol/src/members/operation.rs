@@ -4,7 +4,7 @@
 //! operation = kind (1), member (16), signer's key (32), body, signature (64)
 //! join      1   identity key (32), encryption key (32), inviter (16), invitation (16)
 //!               after the signature: count, count x (key (32), signature (64))
-//! policy     2   length, statements, count, count x pack (16)
+//! policy    2   length, statements, count, count x pack (16)
 //! rekey     3   generation, two keys (64), has a policy (1), count, count x pack (16)
 //! handover  4   the first two keys (64), previous (16), invitation (16), member (16), policy (16)
 //! leave     5   invitation (16)

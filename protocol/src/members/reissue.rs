@@ -201,7 +201,7 @@ impl Edit<'_> {
             };
             if !is_needed && statement.value == Value::Removed && invitations.contains(&statement.enrollment.invitation)
             {
-                // Otherwise its attestation would enrollment the forgotten member again.
+                // Otherwise its attestation would enroll the forgotten member again.
                 self.close(statement.enrollment.invitation);
             }
             is_needed.then(|| statement.clone())

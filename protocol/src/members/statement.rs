@@ -1,8 +1,8 @@
 //! The statements of a table.
 //!
 //! ```text
-//! statement   = value + flags (1), [invitation (16)], [subject (16)], [time], [length, data]
-//! flags   16, 32, 64 and 128: these four fields follow
+//! statement = value + flags (1), [invitation (16)], [subject (16)], [time], [length, data]
+//! flags       16, 32, 64 and 128: these four fields follow
 //! ```
 //!
 //! A missing id is that of the previous statement, but a new invitation begins with a subject of
@@ -33,7 +33,7 @@ pub enum Column {
     Note,
     /// Orders the lists of packs of one signer.
     Revision,
-    /// The tenure of office of an admin. It counts only from the owner.
+    /// The tenure of an admin: the time for which it has its rights. It counts only from the owner.
     Tenure,
 }
 

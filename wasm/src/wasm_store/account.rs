@@ -184,9 +184,9 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             let rekey = members.lock_out(&member, LockOutOptions { skip_silent_relays }).await?;
             return convert::to_js(&Bytes(rekey.bytes().into()));
         }
-        AccountCall::HandOver(authority, heir, force) => {
+        AccountCall::HandOver(authority, successor, force) => {
             members
-                .hand_over_with(authority_of(&authority)?, id_of(&heir)?, ChangeOptions { force })
+                .hand_over_with(authority_of(&authority)?, id_of(&successor)?, ChangeOptions { force })
                 .await?;
         }
         AccountCall::Visit => members.visit().await?,

@@ -59,7 +59,7 @@ fn a_batch_above_the_bound_is_stored_with_its_pages_or_not_at_all() {
 }
 
 #[test]
-fn short_visits_add_up_until_the_journal_is_truncate() {
+fn short_visits_add_up_until_the_journal_is_truncated() {
     let mut stored = StoredReplica::with(low_memory(), SMALL);
     stored.transact(scattered(0..500));
     stored.settle();

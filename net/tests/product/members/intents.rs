@@ -359,7 +359,7 @@ fn check_roles(meaning: &Meaning, before: &Log, log: &Log) -> Checked {
         .iter()
         .flat_map(|member| &member.joins)
         .filter(|join| join.witness().is_some())
-        // Only a forged statement enrollments the holder of a public link, and it has nothing to
+        // Only a forged statement enrolls the holder of a public link, and it has nothing to
         // wait for.
         .filter(|join| {
             meaning

@@ -9,7 +9,7 @@
 //! * `intents` and `oracle` have the invariants.
 //!
 //! `GOSSIPSTORE_SEED=42 cargo test --test product members::no` prints the steps of one schedule.
-//! `GOSSIPSTORE_BUG=NoLapse,AnyWitness` limits the search for deliberate bugs to these.
+//! `GOSSIPSTORE_BUG=NoLapse,UsesUnchecked` limits the search for deliberate bugs to these.
 
 mod admins;
 mod adversary;
