@@ -80,6 +80,7 @@ fn resolve(options: &Options, found: Option<StoredMembership>) -> Result<StoredM
     {
         return Err(OpenError::MemberNameTooLong);
     }
+    // A membership fits unless an option names another member or another store.
     let fits = |known: &Membership| {
         options
             .secret
@@ -96,13 +97,19 @@ fn resolve(options: &Options, found: Option<StoredMembership>) -> Result<StoredM
     };
     let mut stored = match found {
         Some(found) if fits(&found.membership) => found,
+        // The data under this name belongs to another store, or to another member. Replacing the
+        // record would lose the only secret that can upload it.
         Some(_) => {
             return Err(OpenError::NameTaken {
                 name: options.name.clone(),
             });
         }
         None => {
+            // The storage is empty, perhaps because the browser has cleared it. A membership from
+            // an account or from the recovery copy lets the device come back as the same member.
             let recovered = options.membership.clone().or(options.recovery.clone().filter(fits));
+            // Without a secret or an invitation, the store is created here, so no relay can have
+            // its log. In any other case the log may exist, and the device has to get it first.
             let is_new =
                 options.is_new_store || recovered.is_none() && options.secret.is_none() && options.invitation.is_none();
             StoredMembership {

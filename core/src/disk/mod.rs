@@ -1,7 +1,26 @@
 //! The storage format of a replica: records under ordered keys, written in atomic transactions.
 //!
+//! # Example
+//!
+//! A store has two *pages*, with the keys before `m` and from `m` on. Its *journal* is empty.
+//!
+//! ```text
+//! step               journal                 dirty pages    on the disk
+//! put jam            8                       first          commit 8 is added
+//! put tea            8, 9                    first, second  commit 9 is added
+//! checkpoint         9                       second         the first page is replaced,
+//!                                                           and commit 8 is deleted
+//! crash and opening  9                       second
+//! ```
+//!
+//! Each put is durable with its small commit, and leaves its page *dirty*: out of date on the disk.
+//! The *checkpoint* writes the first page. Only that page needed commit 8, so the same transaction
+//! deletes the commit. After the crash, the opening finds `jam` in a page, and `tea` in commit 9.
+//!
+//! # Records
+//!
 //! A storage is an ordered map from bytes to bytes. It executes a [`Transaction`] as a whole or not
-//! at all, and returns its records in the order of their keys. IndexedDB, redb and a `OrderedMap`
+//! at all, and returns its records in the order of their keys. IndexedDB, redb and an `OrderedMap`
 //! all do this; nothing else is required.
 //!
 //! ```text
@@ -16,7 +35,7 @@
 //! 0, 6                   backlog     how much an unfinished first sync has yet to bring
 //! 0, 7                   patch       the changes of the preview, and the state that it fits
 //! 1, number (8 bytes)    commit      one or more batches, or a part of a long one
-//! 2, number (8 bytes)    ring        records of removals: what recently dead events had removed
+//! 2, number (8 bytes)    ring        the dots that recently dead events had removed
 //! 3, text                page        the live entries of the keys from this text to the next page
 //! 4, author, n (8 bytes) body        a value that is too large for a commit or page
 //! 5, id, n (4 bytes)     part        a part of a file

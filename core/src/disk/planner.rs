@@ -199,7 +199,9 @@ impl StoragePlanner {
         let is_checkpoint_due = match last {
             // Encoding and writing a long batch has taken enough time already.
             Some(_) if is_long => false,
+            // Pages would delay this write, so they go along only if the journal is half full.
             Some(_) => fill.bytes > fill.limit / 2,
+            // No write waits, so the journal is kept short for the next opening.
             None => maintenance == Maintenance::Full || fill.bytes > self.sizes.journal_bytes_soft_max.min(fill.limit),
         };
         // Pages must match the state that is durable with them, so none is written while a step is
@@ -376,6 +378,7 @@ impl StoragePlanner {
     /// Returns a transaction with the batch that it reports, unless it is held back or has no
     /// effect.
     fn release(&mut self, transaction: Transaction, is_closing: bool) -> Option<(Option<BatchId>, Transaction)> {
+        // Backpressure waits for pages. If their values cannot be read, it would never end.
         let expects_pages = !self.is_unreadable;
         if expects_pages && self.backpressure.holds_transaction(self.fill()) {
             self.draft = transaction;
@@ -383,6 +386,7 @@ impl StoragePlanner {
         }
         self.backpressure.on_stored(self.fill());
         self.unconfirmed.append(&mut self.draft_values);
+        // A writer awaits the report that its batch is durable, so a later report slows it down.
         let is_delayed = expects_pages && !is_closing && self.backpressure.delays_reports(&self.sizes);
         let last = self.unreported.take_if(|_| !is_delayed);
         (last.is_some() || !transaction.is_empty()).then_some((last, transaction))

@@ -73,7 +73,7 @@ impl Comparison {
         Ok(())
     }
 
-    /// Returns whether the descent is neither complete nor still to begin.
+    /// Returns whether the descent has begun, and has not ended.
     pub(super) fn is_running(&self) -> bool {
         self.requester.is_some()
     }
@@ -118,7 +118,8 @@ impl Comparison {
         let Some(mut requester) = self.requester.take() else {
             return;
         };
-        // The bitmap of a block precedes its fingerprints.
+        // A block of dots has two keys in the trie. The even one has the bitmap of its live dots,
+        // and the next one has the fingerprints of their events. So the bitmap comes first here.
         for (key, item) in requester.take_differences() {
             let Some((author, block)) = block_of(key, authors) else {
                 continue;
@@ -126,6 +127,7 @@ impl Comparison {
             let first = Dot::new(author, block * block_dots + 1);
             let theirs = match &item {
                 Some(LiveItem::Dots(live)) => Some(*live),
+                // The sender has no bitmap for this block, so all its dots are dead there.
                 None if key & 1 == 0 => Some(Bits::default()),
                 _ => None,
             };
@@ -135,6 +137,8 @@ impl Comparison {
                     Some(LiveItem::Dots(live)) => *live,
                     _ => Bits::default(),
                 };
+                // In an audit, a dot that is live at only one end shows a fork. A replica keeps one
+                // fork for each author, so the first such dot is enough.
                 let is_recorded = self.removals.last().is_some_and(|dot| dot.author == author);
                 if let Some(bit) = first_difference(&ours, &theirs).filter(|_| !is_recorded) {
                     self.removals.push(Dot::new(author, first.n + bit));
@@ -143,6 +147,8 @@ impl Comparison {
                 && let Some(LiveItem::Dots(ours)) = requester.own(key ^ 1)
                 && let Some(LiveItem::Fingerprints(fingerprints)) = requester.own(key)
             {
+                // The fingerprints differ. Only a bitmap tells to which dots they belong. If the
+                // descent has found no difference in the bitmap, the sender's equals ours.
                 let their_dots = differences.get(&author, block).unwrap_or(*ours);
                 self.conflicts
                     .extend(conflicts(first, (ours, fingerprints), (&their_dots, &theirs)));

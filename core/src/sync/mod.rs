@@ -1,5 +1,22 @@
 //! Sessions: one-way catch-up between two peers. A session is a value that is fed frames.
 //!
+//! # Example
+//!
+//! Ada and Ben both have Ada's first two events: A1 puts `tea`, and A2 puts `milk`. While Ben is
+//! offline, Ada puts `jam` (A3) and deletes `tea` (A4). Ben puts `rice` (B1). Then they meet:
+//!
+//! ```text
+//! Ben -> Ada  HELLO   my version vector is {A: 2, B: 1}
+//! Ada -> Ben  EVENTS  A3 is live, and puts jam; A4 is dead, and has removed A1
+//! Ada -> Ben  END     my version vector is {A: 4}
+//! ```
+//!
+//! Ben *stages* the events: he holds them apart from his store. At END, he adds A3, removes A1 and
+//! raises his vector to {A: 4, B: 1}, all in one step. Ada's vector does not cover B1, so she
+//! cannot have deleted `rice`, and it stays. She gets it by a session in the other direction.
+//!
+//! # Algorithm
+//!
 //! The receiver sends HELLO with its version vector. The sender answers with every event that the
 //! vector does not cover: live ones with their entry, dead ones with the dots that they removed.
 //! Events that reach the sender meanwhile are sent the same way before END, so it need not keep a

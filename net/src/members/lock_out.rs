@@ -1,4 +1,24 @@
-//! The calls for a member of an account, which need its root or take its keys.
+//! The lock-out, and the other calls for a member that belongs to an account (PROTOCOL.md, section
+//! 13).
+//!
+//! # Example
+//!
+//! Ada's account lists the store "trip". A thief takes her phone, which has the keys of generation
+//! 0 for the account and for that store. It lacks the *root*, from which all generations derive.
+//!
+//! 1. On her laptop, Ada enters her phrase, which is the root, and calls `signOutOthers`.
+//! 2. The laptop derives the keys of a new generation. It signs a *rekey* for the account's own
+//!    store first, so that the thief cannot read any store that she adds later. "trip" is now
+//!    *exposed*: the old keys still work there.
+//! 3. For "trip", [`Members::lock_out`] merges the log of each mailbox, so that the rekey loses no
+//!    decision. It lists the valid packs, because those that the old key has signed would become
+//!    void. Then it signs the rekey, and waits until the mailboxes have it.
+//! 4. The laptop notes that rekey in the account, so "trip" is no longer exposed. If the laptop
+//!    stops before, the next sign-in repeats step 3.
+//!
+//! Relays and members now refuse the phone's keys. The thief cannot answer with a rekey, because
+//! only the root yields the key that signs rekeys. `wasm/ts/account/lock-out.ts` drives these
+//! steps.
 
 use std::sync::Arc;
 
@@ -65,16 +85,21 @@ impl Members {
         let (log, me) = self
             .store
             .read_roster(|roster, _| (Arc::clone(roster.log()), roster.keys().identity()));
-        // One that has left waits, too, if the thief has asked to join in its name.
+        // `access` alone is not enough here: a member that has left also counts as waiting, if the
+        // thief has asked to join in its name. The log has that member, and stores its rekey.
         let is_logged = log.member(&me).is_some();
         if !is_logged && matches!(access, Access::Joining | Access::Waiting) && !is_blind {
             // No log would store the rekey, and the old keys would count once it is accepted.
             return Err(MembersError::NotAccepted);
         }
         if member.is_shared && is_logged && !log.has_had_others() && !options.skip_silent_relays {
-            // The owner's new key would undo all invitations that its log lacks.
+            // The account knows of other members, and this log of none: the relays have lost it. A
+            // rekey would void the owner's lost policy, and so remove all members that it had
+            // invited.
             return Err(MembersError::MembersLost);
         }
+        // The rekey lists the valid packs, or those of the old key would become void. A removed
+        // member has none to keep, and a device that is signed out cannot list them.
         let mut packs = Vec::new();
         if is_logged && access != Access::SignedOut && !is_blind {
             let reading = ask(Question::Headers).await;

@@ -113,6 +113,9 @@ impl<'a> Evaluation<'a> {
             Body::Handover(handover) if handover.previous == previous => Some((operation, handover)),
             _ => None,
         }));
+        // Two handovers by one owner have no order that all logs would agree on. So the offer is
+        // refused, and the log keeps the one that it has. A forged one must not look like that
+        // case.
         if let [(one, _), (rival, _), ..] = all[..]
             && !self.log.bugs.has(LogBug::LaterHandoverWins)
         {
@@ -133,6 +136,7 @@ impl<'a> Evaluation<'a> {
         if self.admins.is_empty() {
             return Ok(false);
         }
+        // The owner's own policy has replaced that of the handover, so the table starts again.
         if self.log.has_reissued_handover() {
             self.log.table = self
                 .log
@@ -270,7 +274,9 @@ impl<'a> Evaluation<'a> {
             let is_attested = self.best_attested(join).witness().is_some();
             let invitation = log.invitation(&enrollment.invitation);
             let waits = match log.role(&enrollment.member) {
+                // A newcomer waits if its invitation is open, or if somebody has attested its join.
                 None => invitation.map_or(is_attested, |invitation| !invitation.terms.is_public()),
+                // A member waits only for a higher role than it has.
                 Some(role) => is_attested && role < invitation.map_or(Role::Writer, |invitation| invitation.terms.role),
             };
             if waits && !log.bugs.has(LogBug::NobodyWaits) {
@@ -377,6 +383,7 @@ impl<'a> Evaluation<'a> {
                 continue;
             };
             let key = next.id();
+            // The rekey waits until the new key's policy is here, or another admin has seen it.
             let is_complete = !(has_statements && rekey.has_policy) || signers.contains(&key) || self.names_key(key);
             if is_complete && (greatest < (rekey.generation, operation.id) || bugs.has(LogBug::LastRekeyWins)) {
                 greatest = (rekey.generation, operation.id);
@@ -427,6 +434,7 @@ impl<'a> Evaluation<'a> {
 
 /// Adds a policy in place of those of its signer that it covers, unless it is covered or too long.
 pub(super) fn add_to_quota(quota: &mut Vec<Arc<Operation>>, policy: &Arc<Operation>) {
+    // Of two policies with the same statements, the lower id stays, so that all logs agree.
     let replaces = |one: &Operation, other: &Operation| {
         one.signer == other.signer
             && one.table().covers(other.table())
@@ -449,6 +457,7 @@ pub(super) fn insert_sorted<T: Ord>(list: &mut Vec<T>, item: T, max: usize) {
     list.truncate(max);
 }
 
+/// Returns the member id, which is the first half of an identity, twice: as a key for [`Groups`].
 fn half(identity: &Identity) -> OperationId {
     OperationId(core::array::from_fn(|at| identity.0[at % 8]))
 }

@@ -61,8 +61,8 @@ pub const OFFER_BYTES_MAX: usize = 900 * KIB;
 pub const LOG_BYTES_MAX: usize = (APPOINTMENTS_MAX + 3) * QUOTA_BYTES + ENROLLMENTS_MAX * 2 * KIB;
 
 /// A relay announces operations above this length before it sends them, so that a device on a slow
-/// line can allow for their time.
-/// They must arrive within the timeout of a short request, also on a slow line that is shared.
+/// connection can wait longer for them. Shorter ones must arrive within the timeout of a short
+/// request, even if that connection is shared.
 pub const UNANNOUNCED_BYTES_MAX: usize = 32 * KIB;
 
 /// No log has more operations: four for each enrollment, and those of admins.

@@ -1,8 +1,27 @@
 //! The membership log: signed operations that say who may read, write and administer a store
 //! (`core/PROTOCOL.md`, section 10). Members and relays evaluate it with this code.
 //!
-//! Each admin signs a *policy* with all its statements. The policies of the present admins form one
-//! *table*, in which the greatest value of each statement counts.
+//! # Example
+//!
+//! Ada creates a store. Her *join* is its first operation, and makes her the owner.
+//!
+//! 1. Ada invites a writer. She signs a *policy* with all her decisions so far, as *statements*:
+//!    "invitation 7 is open, for one writer, until Friday", and "this relay is a witness for it".
+//! 2. Ben opens the link on Thursday, while Ada is offline. He signs a join, with his own key and
+//!    with the key in the link.
+//! 3. The relay checks the invitation against its clock, and signs the join, too. That
+//!    *attestation* by a *witness* lets all devices accept the join later, without a clock. Ben now
+//!    has the *enrollment* (invitation 7, Ben), as a writer.
+//! 4. Ada removes Ben. Her next policy says "(invitation 7, Ben) is removed" and "invitation 7 is
+//!    closed". It includes or outranks each of her earlier statements, so logs drop her first
+//!    policy. They also drop Ben's join, which has no effect any more.
+//! 5. A removal outranks every other role, and so is final. But Ada can invite Ben again: the new
+//!    invitation gives him another enrollment.
+//!
+//! With several admins, their policies are merged into one *table*. Of two statements on the same
+//! matter, the one with the higher rank counts. So the order of their arrival does not matter.
+//!
+//! # Modules
 //!
 //! * `keys`, `operation`, `statement` and `invitation`: the values, and their bytes.
 //! * `table`: sorted statements, and their union.

@@ -1,5 +1,11 @@
-//! Saves the statements of a key that ends: the signer of the end *reissues* them into its own
-//! policy.
+//! Keeps the decisions of an admin whose key ends, by a removal, a demotion or a rekey.
+//!
+//! Only the policies of present keys count. Suppose that the admin Ben has let Cy in and removed
+//! Dan, and the owner Ada then removes Ben. Without Ben's policy, Cy would be out and Dan could
+//! come back. So Ada *reissues* Ben's statements: she copies them into her own policy.
+//!
+//! Ben may be hostile, and his policy full of made-up statements. So long copies are *trimmed* to
+//! the statements that still matter. A *purge* also leaves out the rights that he has given.
 
 use alloc::vec::Vec;
 
@@ -32,10 +38,12 @@ impl Edit<'_> {
         self.set(Enrollment::uninvited(next.id()), Value::Key);
     }
 
-    /// Ends the keys of admins. The owner also ends the handover policy.
+    /// Ends the keys of admins, and copies their statements into this policy. The owner also ends
+    /// the policy of the last handover.
     pub(super) fn reissue(&mut self, ended: &[&Member], purges: bool) {
         let log = self.log;
         let is_ended = |identity| ended.iter().any(|admin| admin.identity == identity);
+        // Trimming must keep each removal that outranks a grant in a policy that remains.
         let remaining = log.policies.iter().filter(|policy| !is_ended(policy.draft.member));
         let mut others: Vec<&Table> = remaining.map(|policy| policy.table()).collect();
         let handed = self.reissue_handover_statements(&others);
@@ -47,6 +55,8 @@ impl Edit<'_> {
             for key in [admin.credential(), admin.root_credential()] {
                 self.set_key(key, if purges { Value::MutedKey } else { Value::Key });
             }
+            // If the admin is appointed again, its key counts again. The end of its tenure keeps
+            // its former policies void then. An admin that replaces its own key stays in office.
             if admin.identity != self.admin {
                 self.set_dated(Enrollment::uninvited(admin.identity), Value::Tenure);
             }
@@ -57,6 +67,8 @@ impl Edit<'_> {
         let statements = self
             .repeatable(&statements)
             .filter_map(&mut |statement| match statement.value {
+                // `Edit::remove` has banned the used invitations, and spared the admins among their
+                // members. An unused one is banned here, because a join by it may still arrive.
                 Value::Open if purges && !used.contains(&statement.enrollment.invitation) => {
                     Some(Statement::new(statement.enrollment, Value::Banned))
                 }
@@ -103,6 +115,7 @@ impl Edit<'_> {
             log.enrollments_of(&enrollment.member).contains(&enrollment) || log.bugs.has(LogBug::UnseenGrantReissued)
         };
         statements.filter_map(&mut |statement| match statement.value {
+            // Closed invitations need no witness, and a revision orders only its signer's policies.
             Value::Witness | Value::Revision => None,
             value if !value.applies_to(log.is_account()) => None,
             // Otherwise an admin could leave an enrollment behind, and join by it after its
@@ -141,6 +154,7 @@ impl Edit<'_> {
         others.iter().for_each(|other| table.merge(other));
         statements.filter_map(&mut |statement| {
             let Some(role) = statement.value.role() else {
+                // The states of invitations and the removals stay, because they only take rights.
                 return (statement.value.column() < Column::Admin).then(|| statement.clone());
             };
             let join = self
@@ -149,6 +163,7 @@ impl Edit<'_> {
                 .joins
                 .iter()
                 .find(|join| join.enrollment() == statement.enrollment)?;
+            // The member keeps at most the role that it would have without the purged admin.
             let given = table.role(statement.enrollment).or_else(|| table.attested_role(join))?;
             Some(if role <= given {
                 statement.clone()

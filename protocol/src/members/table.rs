@@ -67,6 +67,8 @@ impl Table {
             );
         }
         self.0.extend(own);
+        // The state of an invitation sorts before the other statements under it. So one pass can
+        // drop those that the state makes needless.
         let mut state = (OperationId::default(), Value::Open);
         self.0.retain(|statement| {
             if statement.value.column() == Column::Invitation {

@@ -1,5 +1,5 @@
 //! Witnesses: the relays and members that let newcomers in. Only a witness looks at its clock. Its
-//! *attestation* then proves to everybody, and for ever, that a join came in time.
+//! *attestation* then proves to everybody, and permanently, that a join came in time.
 
 use alloc::{sync::Arc, vec::Vec};
 
@@ -72,14 +72,22 @@ impl Log {
             let Some(invitation) = log.invitation(&enrollment.invitation) else {
                 continue;
             };
+            // Other logs ignore the attestation of a key that the inviter has not named.
             if log.is_witness(invitation.id, key.public())
+                // In a mailbox that the inviter has not named, no admin would see the newcomer.
                 && mailbox.is_none_or(|mailbox| log.is_witness(invitation.id, mailbox))
+                // This is the only check of the expiry: evaluating a log uses no clock.
                 && invitation.is_usable(now)
+                // `used` lacks the joins that this loop has attested, so they are added.
                 && invitation.used + by_invitation.get(&invitation.id).len() < invitation.terms.uses as usize
+                // A member that opens a link again must not spend a use, unless its role rises.
                 && log.role(&enrollment.member) < Some(invitation.terms.role)
+                // A removal is final, so the attestation would have no effect.
                 && !log.table.removes(enrollment)
+                // The size of a log is bounded by the number of its members.
                 && !log.is_full(attested.len())
             {
+                // The merge above has not stored this join, and so has not verified it.
                 if !join.verify(self.store()) {
                     return Err(LogError::Signature);
                 }
@@ -90,7 +98,8 @@ impl Log {
         if attested.is_empty() {
             return Ok(merged);
         }
-        // A newcomer's name counts only now.
+        // A log drops the name of a non-member. The newcomers are members now, so the offer is
+        // merged again.
         attested.extend_from_slice(offered);
         Ok(log.merge(&attested)?.or(merged))
     }

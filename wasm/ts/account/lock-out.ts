@@ -1,4 +1,7 @@
-/** A lock-out: gives the account and each of its stores keys that no other device has. */
+/**
+ * A lock-out: gives the account and each of its stores keys that no other device has.
+ * `net/src/members/lock_out.rs` has a worked example.
+ */
 import { unlessAborted } from '../abort.js';
 import { GossipStoreError } from '../errors.js';
 import { call, forEach, type ProgressOptions, type StoreFailures, toFailures, withStore } from './calls.js';

@@ -67,10 +67,13 @@ impl Packs {
             let is_built_on = events
                 .iter()
                 .any(|(_, child, _): &(_, Header<'_>, _)| child.parent == hash);
+            // A child names its parent by its hash, so the signer of a valid child has endorsed it.
             match is_built_on || log.endorses(&hash) || is_signed() {
                 true => events.push((listed, header, hash)),
                 false => {
-                    // The log has no former keys, so their signatures cannot be checked.
+                    // The pack is late if a former writer may have signed it. The log lacks the
+                    // keys of removed members and those before a rekey, so such a signature cannot
+                    // be checked.
                     if log.member(&header.signer).is_none_or(|signer| signer.rekey.is_some())
                         || header.is_signed(listed.summary, listed.id, listed.parent, log, None)
                     {
@@ -124,6 +127,7 @@ impl Packs {
         let is_newer = matches!(summary, Some(Err(WireError::Version(_))));
         let has_unread_parent = self.unread.iter().any(|(id, _)| Some(*id) == listed.parent);
         match (since, key, summary) {
+            // Another device can read this pack, so it must never be replaced from here.
             _ if is_newer || self.is_locked(&header.key) || has_unread_parent => {
                 self.has_newer |= is_newer;
                 let is_shared = |pack: &ListedKeys| pack.is_valid && pack.keys.contains(&header.key);
@@ -153,6 +157,7 @@ impl Packs {
                     key,
                 });
             }
+            // Its parent or its key is missing, or its summary is malformed. Nobody can read it.
             _ => return self.void.push(listed.id),
         }
         self.mark_used(header.key);

@@ -1,4 +1,4 @@
-//! The receiving side: sends HELLO, and applies what the answer brings.
+//! The receiving side: sends HELLO, and applies the events of the answer.
 
 use alloc::{sync::Arc, vec::Vec};
 
@@ -43,6 +43,7 @@ impl Replica {
             // that does not know it finds the differences by a descent.
             (Base::Digest(digest), Arc::clone(&vector))
         } else if differing > vector.len() {
+            // The whole vector is shorter than its differences from the base.
             (Base::Empty, Arc::default())
         } else {
             (base, base_vector)
@@ -208,12 +209,16 @@ impl Replica {
         let Some(incoming) = link.incoming.take() else {
             return Ok(());
         };
+        // BACKLOG has named the goal of a long transfer. An END short of it is a sync point, and
+        // the next HELLO follows at once. If it brought nothing, a sender could repeat that
+        // endlessly.
         let is_sync_point = incoming.goal().is_some_and(|goal| !delta.vector.dominates(goal));
         if is_sync_point && incoming.announced().dominates(&delta.vector) {
             return Err(SessionError::Protocol("a sync point without new events"));
         }
         link.failures = 0;
         let fetched = (link.values_requested, link.values_fetched);
+        // A sync point is a past state, so it does not show whether both ends are in sync now.
         if !is_sync_point {
             link.agreement.set(digest, delta.content_digest & !INCOMPLETE, now);
             self.compare_with_writer(Some(&delta.vector), now);
