@@ -1,7 +1,7 @@
 // Builds a release: the npm package (`wasm/dist`), the relay and the command line
-// (`target/release`) and the site (`dist`). `--dev` builds what `npm start` and `npm test` use: the
-// debug engine, and programs without optimisation. `npm run build -- package` builds only that
-// part. `docs/deploy.md` describes the settings of the site.
+// (`target/release`) and the site (`dist`). `--dev` builds the parts that `npm start` and `npm
+// test` use: the debug engine, and programs without optimisation. `npm run build -- package` builds
+// only that part. `docs/deploy.md` describes the settings of the site.
 import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { bindgen, buildEngine, buildNative, DEBUG_ENGINE_ENV } from '../wasm/scripts/engine.mjs';

@@ -24,7 +24,7 @@ export const red = (text) => colour('31', text);
 /** An error whose message is enough for the user. It is shown without a stack trace. */
 export class Failure extends Error {
   /**
-   * @param {string} message what went wrong
+   * @param {string} message the cause
    * @param {string} [remedy] how to fix it
    */
   constructor(message, remedy) {
@@ -210,8 +210,8 @@ export async function outputOf(command, args) {
 let onInterruption = (code) => process.exit(code);
 
 /**
- * Sets what happens when the user presses Ctrl-C, after all child processes got the signal. By
- * default the script exits at once.
+ * Sets the handler that runs when the user presses Ctrl-C, after all child processes got the
+ * signal. By default the script exits at once.
  */
 export function handleInterruption(handler) {
   onInterruption = handler;

@@ -32,7 +32,7 @@ const RUSTFLAGS = [
 ].join(' ');
 
 /**
- * Limits of several times what any input needs. libFuzzer checks the memory only once a second,
+ * Limits far above the needs of any input. libFuzzer checks the memory only once a second,
  * because single allocations cannot be watched without a sanitizer.
  */
 const LIMITS = ['-rss_limit_mb=256', '-timeout=20'];

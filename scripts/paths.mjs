@@ -23,7 +23,7 @@ export const TOOLS_BIN = join(TOOLS, 'bin');
  */
 export const TARGET = resolve(ROOT, process.env.CARGO_TARGET_DIR || 'target');
 
-/** Files that are kept between runs: the relay's identity, and the stamps of what was built. */
+/** Files that are kept between runs: the relay's identity, and the fingerprints of builds. */
 export const STATE = join(ROOT, '.gossipstore');
 
 /** Both licences demand that their text is distributed with the code. */

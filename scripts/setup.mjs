@@ -12,7 +12,7 @@ import { BARE_TARGET, CARGO_TOOLS, RUST_FOR_NPM, WASM32 } from './versions.mjs';
 const NODE_MIN = [20, 19];
 
 /**
- * Installs what every build needs, and the given tools.
+ * Installs the tools of every build, and the given tools.
  * @param {string[]} [tools] those of `system-tools.mjs`, or `wasmTests`, `wasmPack`, `format`,
  * `lint` and `release`
  * @param {{ areOptional?: boolean, compile?: () => Promise<unknown> }} [options] `areOptional`: a

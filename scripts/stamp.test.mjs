@@ -1,4 +1,4 @@
-// Which changes of the sources lead to a new build, and what happens after a failed build.
+// Which changes of the sources lead to a new build, and the run after a failed build.
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -22,7 +22,7 @@ import { TIERS } from './tiers.mjs';
 /** How many lines about a failed test are repeated at the end. */
 const DETAIL_LINES_MAX = 24;
 
-/** The command of each tier, and what it adds. */
+/** The command of each tier, and the tests that it adds. */
 const COMMANDS = {
   merge: '`.ci/run`: lint, all tests of Rust and the API, Chromium on the published engine',
   gate: '`npm run gate`: Firefox, WebKit, wasm-pack, routers, S3, other tools, a rehearsed release',

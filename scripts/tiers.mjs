@@ -1,4 +1,4 @@
-// The four tiers, and the kinds of tests in each. CONTRIBUTING.md says what they prove.
+// The four tiers, and the kinds of tests in each. CONTRIBUTING.md describes them.
 //
 // A kind's `tools` are set up and its `parts` are built before `run`, which resolves to results.
 // With `isPublished` it uses the published engine. Those kinds come last, so that the package and

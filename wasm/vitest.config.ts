@@ -9,7 +9,7 @@ const IN_BROWSER = 'browser,debug,docs,failover,releases,size,tabs,takeover,vite
 const MERGE = `tests/{${IN_BROWSER},account,arrival,groups,package,preview,process,types}.test.ts`;
 const MODELS = 'tests/*model.test.ts';
 
-// A test whose name ends in `@gate` or `@soak` belongs to that tier, whatever its file.
+// A test whose name ends in `@gate` or `@soak` belongs to that tier, in any file.
 const project = (name: string, include: string, ...exclude: string[]) => ({
   extends: true as const,
   test: { name, include: [include], exclude },

@@ -79,7 +79,7 @@ pub(crate) struct Arguments {
     )]
     pub(crate) referral: Vec<String>,
 
-    /// Use no mailboxes: exchange data only with members who are online.
+    /// Use no mailboxes: exchange data only with online members.
     #[arg(long, global = true)]
     pub(crate) no_mailbox: bool,
 
@@ -239,7 +239,7 @@ pub(crate) enum MembersCommand {
     /// Ends an invitation, given its id.
     Revoke {
         id: String,
-        /// Also removes all who came by it, except admins.
+        /// Also removes the members that have joined by it, except admins.
         #[arg(long)]
         remove_members: bool,
         #[command(flatten)]

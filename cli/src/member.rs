@@ -20,7 +20,7 @@ use crate::{
 /// The store's name in its file. It is always the same, so that the file alone opens the store.
 const STORE_NAME: &str = "store";
 
-/// The time in which members who are online are usually linked.
+/// The time in which online members are usually linked.
 const LINK_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// The usual time from the connection to a relay to the first link.
@@ -215,7 +215,7 @@ impl Member {
         self.store.close().await;
     }
 
-    /// Waits for the members who are online. The mailbox is often faster than the links to them.
+    /// Waits for the online members. The mailbox is often faster than the links to them.
     async fn sync_with_online_members(&self) {
         self.wait_until(|status| status.network != Network::Connecting).await;
         let linked = self.wait_until(|status| !status.peers.is_empty());

@@ -1,4 +1,4 @@
-//! Prints what happens in the simulated run of one seed, line by line.
+//! Prints the steps of the simulated run of one seed, line by line.
 //!
 //! ```text
 //! cargo run -p gossipstore-core --features sim --example replay -- \

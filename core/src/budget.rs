@@ -1,7 +1,7 @@
 //! How much work a turn may still do.
 
 /// The work that a turn may still do. Long jobs are done in turns, so that a browser tab stays
-/// responsive. The function that takes the budget says what one unit is, mostly an event.
+/// responsive. The function that takes the budget defines its unit, mostly an event.
 #[derive(Debug)]
 pub struct Budget(usize);
 

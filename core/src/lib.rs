@@ -15,9 +15,9 @@
 //! * [`rows`]: ranges of entries that read as records, and indexes over them.
 //! * [`wire`]: the encoding of every byte that peers exchange.
 //! * [`sync`]: one session between two peers.
-//! * [`presence`]: what open tabs publish about themselves. It is never stored.
+//! * [`presence`]: the data that open tabs publish about themselves. It is never stored.
 //! * [`replica`]: joins the modules above into one state machine.
-//! * [`disk`]: the storage format, and what each storage transaction writes.
+//! * [`disk`]: the storage format, and the records of each storage transaction.
 //! * [`pack`]: recorded events, for mailboxes and backups.
 //! * [`membership`]: secrets, keys, invitations and the handshake.
 //! * [`account`]: the list of a person's stores, and the root that replaces their keys.

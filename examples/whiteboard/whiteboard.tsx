@@ -17,7 +17,7 @@ const shapes = store.collection('shapes');
 function share(board: ExcalidrawImperativeAPI) {
   const sharedVersions = new Map<string, number>();
   board.onChange((elements) => {
-    // A transaction, so that an arrow and its shape change together. It sends only what differs.
+    // A transaction, so that an arrow and its shape change together. It sends only the differences.
     void store.transaction((tx) => {
       for (const { version, versionNonce, updated, ...fields } of elements) {
         if (sharedVersions.get(fields.id) !== version) tx.collection('shapes').upsert(fields.id, fields);

@@ -1,8 +1,8 @@
 //! A libp2p node that runs a GossipStore replica, with the same code in a browser tab (`wasm32`)
 //! and in a native process.
 //!
-//! `gossipstore_core::replica` is a pure state machine. This crate owns what that must not have:
-//! sockets, timers, the clock, storage and random numbers. [`open()`] returns a [`Node`], the
+//! `gossipstore_core::replica` is a pure state machine. This crate owns the parts that it must not
+//! have: sockets, timers, the clock, storage and random numbers. [`open()`] returns a [`Node`], the
 //! future that does the work, and a [`Handle`] to read, write and subscribe from anywhere.
 //!
 //! | module | owns |

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct MemberList {
-    /// The members, with those who have left.
+    /// The members, including those that have left.
     pub members: Vec<MemberInfo>,
     /// The newcomers that wait for an admin.
     pub waiting: Vec<WaitingInfo>,

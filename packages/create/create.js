@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// `npm create gossipstore [folder] -- [--template name]`. It asks for whatever is missing.
+// `npm create gossipstore [folder] -- [--template name]`. It asks for missing arguments.
 // `--quiet` leaves out the next steps, for a script that takes them itself.
 import { cpSync, existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';

@@ -3,7 +3,7 @@
 //!
 //! * [`mailbox`]: requests to mailboxes, and their responses.
 //! * [`list`]: the part of them by which logs are merged.
-//! * [`members`]: the membership log, which says who may read and write.
+//! * [`members`]: the membership log, which assigns the roles.
 //! * [`admission`]: tokens, for relays that serve only the users of one application.
 //! * [`relay_url`]: conversion between the URL of a relay and its multiaddress.
 //! * `rendezvous`: libp2p's rendezvous messages, with the feature of that name.

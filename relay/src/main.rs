@@ -79,7 +79,7 @@ fn stop_signal() -> io::Result<impl Future<Output = Option<()>>> {
 }
 
 /// Raises the limit of open files to `needed`, as far as the system allows. Without free file
-/// descriptors no client can connect, whatever the relay's own limits are.
+/// descriptors no client can connect, regardless of the relay's own limits.
 fn raise_file_limit(needed: usize) {
     let needed = needed as u64;
     match rlimit::increase_nofile_limit(needed) {

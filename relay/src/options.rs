@@ -26,7 +26,7 @@ pub struct Options {
     /// Whether any two peers may open a circuit. If false, both must have registered or searched
     /// under a common namespace.
     pub carries_any: bool,
-    /// Who may use the relay.
+    /// The conditions for using the relay.
     pub admission: AdmissionOptions,
     /// Limits beyond which the relay refuses, closes or throttles.
     pub limits: Limits,

@@ -18,7 +18,7 @@ async function stop(page: Page, sendsFreeze: boolean): Promise<() => Promise<voi
   const opened = page.waitForEvent('dialog');
   const answered = page.evaluate(async (sendsFreeze) => {
     if (sendsFreeze) document.dispatchEvent(new Event('freeze'));
-    // Let the tab finish what it does at once in response to the event.
+    // Let the tab finish its immediate response to the event.
     await new Promise((resolve) => setTimeout(resolve));
     alert('nothing runs until this is closed');
   }, sendsFreeze);

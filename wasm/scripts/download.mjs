@@ -1,4 +1,4 @@
-// Measures what a page downloads of the built package.
+// Measures the bytes that a page downloads of the built package.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliCompressSync, constants } from 'node:zlib';

@@ -1,4 +1,4 @@
-// Makes the compiled engine a smaller download, without changing what it does.
+// Makes the compiled engine a smaller download, without changing its behavior.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { Failure, kilobytes, run } from '../../scripts/console.mjs';
 import { npmBin } from '../../scripts/paths.mjs';

@@ -41,7 +41,8 @@ impl io::Write for Console {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let line = String::from_utf8_lossy(bytes).trim_end().into();
         match self.0 {
-            // The engine recovers from what it logs. Errors reach the application by other ways.
+            // The engine recovers from the faults that it logs. Errors reach the application by
+            // other ways.
             Level::ERROR | Level::WARN => console::warn_1(&line),
             Level::INFO => console::info_1(&line),
             _ => console::debug_1(&line),

@@ -110,7 +110,7 @@ pub(crate) struct EncodedChange {
     from: Option<f64>,
 }
 
-/// What a batch has done.
+/// The result of a batch.
 #[derive(Debug, Serialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct WriteOutcome {

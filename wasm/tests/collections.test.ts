@@ -1,4 +1,4 @@
-/** Writes of rows: how they merge, their order, and what is refused. */
+/** Writes of rows: how they merge, their order, and invalid input. */
 import { add, assign, increment, type Row, remove } from '@gossipstore/core';
 import { describe, expect, it, vi } from 'vitest';
 import { type Card, card, engineOf, fieldsOf, person, siblings, skipTime, two } from './cards.js';

@@ -1,4 +1,4 @@
-/** Entries: reads return what was written, in the order of the calls. */
+/** Entries: reads return the written values, in the order of the calls. */
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
 import { conflict, failure, open } from './store.js';

@@ -93,7 +93,7 @@ it('does not go back to the state of a replaced leader that runs again', async (
   });
   await open(first, 'list');
   const resume = await freeze(first);
-  // Each of them asks all tabs who leads.
+  // Each of them asks all tabs for the leader.
   const others = [await tab(), await tab()];
   for (const page of others) await set(page, 'k', 1);
   for (const page of others) {

@@ -1,4 +1,4 @@
-/** A save writes what the person has changed, and keeps the concurrent changes of others. */
+/** A save writes the person's changes, and keeps the concurrent changes of others. */
 import { add, type Collection, defineCollection, increment, type Row, remove, typed } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';

@@ -1,4 +1,6 @@
-/** Undo and redo remove only what this device wrote, and put back all that it had replaced. */
+/**
+ * Undo and redo remove only the writes of this device, and put back all that these had replaced.
+ */
 import { add, assign, increment, remove } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { card, person, siblings, skipTime, two } from './cards.js';

@@ -1,6 +1,6 @@
 /**
- * The installed package: what its import does, how it finds the wasm, and its error messages if the
- * wasm is missing.
+ * The installed package: the effects of its import, how it finds the wasm, and its error messages
+ * if the wasm is missing.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

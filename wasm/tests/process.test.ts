@@ -9,7 +9,7 @@ import { expect, it, onTestFinished } from 'vitest';
 
 const START = "import { GossipStore } from '@gossipstore/core';";
 
-/** Runs a module in a process of its own, which must end by itself. Returns what it prints. */
+/** Runs a module in a process of its own, which must end by itself. Returns its output. */
 async function run(script: string): Promise<string> {
   const args = ['--input-type=module', '--eval', `${START}\n${script}`];
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: import.meta.dirname, timeout: 60_000 });

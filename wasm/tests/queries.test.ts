@@ -1,4 +1,4 @@
-/** Queries and views of rows: their order, their ranges, and what they hold and report. */
+/** Queries and views of rows: their order, their ranges, and their contents and reports. */
 import { readFileSync } from 'node:fs';
 import { increment, type Query } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';

@@ -15,7 +15,7 @@ import { failure, open } from './store.js';
 const KIB = 1024;
 const FULL: Failure = { code: 'QuotaExceeded', message: 'no room' };
 
-/** A host that keeps what it is asked. It answers writes with their position. */
+/** A host that records its requests. It answers writes with their position. */
 class RecordingHost implements StoreHost {
   readonly hasEnded = false;
   readonly requests: Request[] = [];

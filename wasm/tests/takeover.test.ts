@@ -19,7 +19,7 @@ function edited(...edits: Edit[]): Serve {
     page.route('**/replicated-store.js', (route) => route.fulfill({ contentType: 'text/javascript', body }));
 }
 
-/** Makes this build what it will be to the next one. */
+/** Makes this build look older than the next one. */
 const LOWER_VERSION: Edit = [/TABS_VERSION = \d+/, '$& - 1'];
 const withLowerVersion = edited(LOWER_VERSION);
 

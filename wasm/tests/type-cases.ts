@@ -1,5 +1,6 @@
 // biome-ignore-all lint/style/noNonNullAssertion: only the types matter.
-// What must compile, and what must not. It is never run; `types.test.ts` reads the errors.
+// Code that must compile, and code that must not. It is never run; `types.test.ts` reads the
+// errors.
 import {
   add,
   assign,

@@ -1,4 +1,7 @@
-/** Live views of entries and values: what they show, when, and as which objects. */
+/**
+ * Live views of entries and values: their contents, their timing, and the identity of their
+ * objects.
+ */
 import { between } from '@gossipstore/core';
 import { connect } from '@gossipstore/core/testing';
 import { expect, it } from 'vitest';

@@ -11,7 +11,7 @@ use crate::member::summary;
 /// How long a store has to be out of reach before that is reported. A retry fits in.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
 
-/// Reports whether a store is being replicated, and tells the account what this device sees of it.
+/// Reports whether a store is being replicated, and records its present state in the account.
 pub(super) async fn watch(account: Account, listed: AccountStore, store: Handle) {
     let mut events = store.events();
     let mut recorded = Sighting::default();

@@ -1,4 +1,4 @@
-//! The cases: for each kind of frame, what makes it expensive.
+//! The cases: the most expensive input for each kind of frame.
 
 use gossipstore_core::{
     causality::{Dots, Event, Kind, Op, Value, VersionVector, counter},

@@ -359,7 +359,7 @@ impl StoragePlanner {
         if !self.has_state {
             self.has_state = true;
             // Nothing is durable before this transaction, so the state record describes an empty
-            // store, whatever the replica holds.
+            // store, even if the replica holds entries.
             transaction.put(RecordKey::State, State::empty(self.store).encode());
         }
         for (dot, record) in mem::take(&mut self.bodies) {

@@ -106,7 +106,7 @@ pub enum Outcome {
     Fenced,
 }
 
-/// The key of a record, which says what the record contains.
+/// The key of a record, which names the kind of its contents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Key<'a> {
     State,

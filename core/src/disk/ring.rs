@@ -1,4 +1,4 @@
-//! Segments of the record ring: what recently dead events had removed, the oldest first.
+//! Segments of the record ring: the dots that recently dead events had removed, the oldest first.
 //!
 //! A segment is a stream of dead events.
 

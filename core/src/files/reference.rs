@@ -35,7 +35,7 @@ const TAG_BYTES: u64 = 16;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct FileKey(pub [u8; 32]);
 
-/// What the engine needs of a reference. Name, type and time are the application's.
+/// The fields of a reference that the engine needs. Name, type and time are the application's.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Reference {
     /// The key of the file.

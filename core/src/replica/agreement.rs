@@ -1,4 +1,4 @@
-//! What is known about the state of one peer, and whether it equals the own.
+//! The last known state of one peer, and whether it equals the own.
 
 use crate::{id::Digest, time::Timestamp};
 

@@ -80,7 +80,7 @@ pub enum Input {
         /// Whether it may write. Only writers are asked for events, and only they count as a copy.
         is_writer: bool,
     },
-    /// Sets what this device may do. A replica begins as a writer.
+    /// Sets the rights of this device. A replica begins as a writer.
     SetRights(Rights),
     /// A member has lost the right to write. All events that have arrived and are not applied yet
     /// are dropped, because it may have sent them.
@@ -260,7 +260,7 @@ impl Input {
     }
 }
 
-/// What a device may do with the data.
+/// The rights of a device to the data.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Rights {
     /// It writes, and answers sessions.
@@ -330,7 +330,7 @@ pub enum Event {
     Executed {
         /// The id of the command.
         id: CommandId,
-        /// What it has done.
+        /// The result of the command.
         outcome: Outcome,
     },
     /// A session or a replay made progress. The numbers are those of the backlog, if there is one.

@@ -21,10 +21,10 @@ use crate::{
 /// events has fewer.
 pub(super) const HAVE_BLOCKS_MAX: usize = 65_536;
 
-/// What a peer is.
+/// The kind of a peer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum PeerKind {
-    /// A device that may write. Gossip reaches it, and it keeps what it is sent.
+    /// A device that may write. Gossip reaches it, and it keeps the events that it receives.
     Writer,
     /// A device that may only read. It is no source of events.
     Reader,

@@ -40,7 +40,7 @@ pub struct Opener {
 pub struct Opened {
     /// The replica.
     pub replica: Replica,
-    /// Tracks the records on its disk and plans what to write.
+    /// Tracks the records on its disk and plans the transactions.
     pub planner: StoragePlanner,
 }
 

@@ -89,7 +89,7 @@ impl Restore {
         self.backup
     }
 
-    /// Returns what the batches so far change.
+    /// Returns the changes of the batches so far.
     pub fn restored(&self) -> Restored {
         self.restored.clone()
     }

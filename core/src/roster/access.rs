@@ -9,7 +9,7 @@ use crate::{
     time::Timestamp,
 };
 
-/// What this device may do.
+/// The access of this device to the store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Access {
     /// No relay and no member has accepted it yet. If its invitation is for a writer, its writes
@@ -37,7 +37,7 @@ pub(super) struct Claim {
 }
 
 impl Roster {
-    /// Returns what this device may do.
+    /// Returns the access of this device to the store.
     pub fn access(&self) -> Access {
         self.access
     }
@@ -111,7 +111,7 @@ impl Roster {
         }
     }
 
-    /// Returns what the replica may do. A newcomer writes locally while it waits.
+    /// Returns the rights of the replica. A newcomer writes locally while it waits.
     pub fn rights(&self) -> Rights {
         let claimed = self.membership.ticket.as_ref().map(|ticket| ticket.role);
         match self.access {

@@ -1,4 +1,4 @@
-//! The changes that people ask for: who may make them, and the operations that they sign.
+//! The changes that people ask for: the roles that they need, and the operations that they sign.
 
 use alloc::{sync::Arc, vec, vec::Vec};
 
@@ -19,7 +19,7 @@ pub enum Change {
     SetRole(MemberId, Role),
     /// Removes members, or newcomers that wait.
     Remove(Vec<MemberId>),
-    /// The same. Admins among them go with all whom they have let in.
+    /// The same. Admins among them are removed with all members that they have invited.
     Purge(Vec<MemberId>),
     /// Closes an invitation. Its members stay.
     Revoke(OperationId),
@@ -59,7 +59,7 @@ pub struct Impact {
 }
 
 impl Roster {
-    /// Checks a change, and returns what it would do.
+    /// Checks a change, and returns its effect.
     ///
     /// # Errors
     /// As [`Self::apply`].

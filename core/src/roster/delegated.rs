@@ -156,7 +156,7 @@ impl Roster {
             Some(me) if me.generation() == authority.generation => Ok(Vec::new()),
             Some(me) => {
                 // A thief can hide a second identity by letting it leave, and take that back by a
-                // rekey. So an admin removes all who have left, as far as it may.
+                // rekey. So an admin removes all members that have left, as far as it may.
                 let is_owner = me.identity == self.log.owner();
                 let is_hidden = |other: &&Member| {
                     other.role.is_none() && other.identity != me.identity && (is_owner || other.granted < Role::Admin)

@@ -148,7 +148,7 @@ impl Roster {
     }
 
     /// Sends all peers the operations that an earlier log lacked. They precede all later data, so
-    /// whoever gets a write knows the removals that its writer knew.
+    /// the receiver of a write knows the removals that its writer knew.
     pub(super) fn announce(&mut self, before: &Log, source: Option<Peer>, now: Timestamp) {
         let known = before.ids(Names::Included);
         for peer in self.peers() {

@@ -1,6 +1,6 @@
 //! The roster: a state machine in front of the replica that keeps the membership log (PROTOCOL.md,
 //! section 10). It merges the log with those of peers and relays, and decides which peers, frames
-//! and gossip reach the replica. The replica itself knows only who may write.
+//! and gossip reach the replica. The replica itself knows only which peers may write.
 //!
 //! ```text
 //! connect, receive, disconnect   links: both ends merge logs and agree on their roles

@@ -9,13 +9,13 @@ use crate::{
     time::Timestamp,
 };
 
-/// A log of up to this many bytes is sent without asking first what the relay lacks.
+/// A log of up to this many bytes is sent without asking first which operations the relay lacks.
 const UNASKED_BYTES_MAX: usize = 4 * 1024;
 
 /// So many joins leave room for all handovers and the longest policy in one request.
 const ADMIN_JOINS_MAX: usize = 100;
 
-/// What a device knows about the log of a relay.
+/// The state of a relay's log, as far as this device knows it.
 #[derive(Clone, Debug, Default)]
 pub struct RelayLog {
     /// Its operations and its digest at the last answer.

@@ -18,7 +18,7 @@ pub const ROW_BYTES_MAX: usize = VALUE_BYTES_MAX;
 /// room, so it is higher than [`ROW_BYTES_MAX`].
 pub(super) const STORED_BYTES_MAX: usize = 4 * ROW_BYTES_MAX;
 
-/// What an entry counts beside its key and value, in bytes. It bounds the number of entries.
+/// The overhead of an entry beside its key and value, in bytes. It bounds the number of entries.
 const ENTRY_BYTES: usize = 64;
 
 /// The answer of a [`ValueSource`].

@@ -160,7 +160,7 @@ impl RowKey {
     }
 }
 
-/// What a key of a row stands for.
+/// The meaning of a key of a row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Place<'a> {
     Head,
@@ -168,7 +168,7 @@ pub(crate) enum Place<'a> {
     Field(&'a str, Part<'a>),
 }
 
-/// What a key of a field stands for.
+/// The meaning of a key of a field.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Part<'a> {
     Whole,

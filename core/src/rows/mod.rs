@@ -5,7 +5,7 @@
 //! a range, and [`Indexes`] is a cache of its results. `replica::write_batch` makes the writes.
 //!
 //! Architecture invariant: reading a row takes O(n log n) time for its size and never panics,
-//! whatever its entries hold.
+//! for any contents of its entries.
 
 pub(crate) mod cbor;
 mod document;

@@ -38,7 +38,7 @@ pub struct Query {
     pub reverse: bool,
     /// The most rows to return. A page may have fewer although there are more.
     pub limit: usize,
-    /// What to return.
+    /// The kind of result.
     pub selection: Selection,
     /// Whether the index is kept for as long as the replica is open.
     pub is_declared: bool,
@@ -55,7 +55,7 @@ pub struct Column {
     pub is_descending: bool,
 }
 
-/// What a query returns.
+/// The kind of result that a query returns.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Selection {
     /// The rows.

@@ -45,7 +45,7 @@ impl World<'_> {
             match self.random.below(10) {
                 0..4 => self.write_own(writer, &mut written)?,
                 4 => self.hand_over(writer)?,
-                // Each new link makes the victim ask the hostile member again what it holds.
+                // Each new link makes the victim open another session with the hostile member.
                 5 => self.cut(victim, hostile)?,
                 6 | 7 => self.connect(victim, hostile)?,
                 8 => {

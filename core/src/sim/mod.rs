@@ -32,7 +32,7 @@
 //!   after a restart;
 //! * beside a hostile member, no replica exceeds the bounds of its memory.
 //!
-//! [`run()`] returns a [`Stats`] of what happened, and [`replay`] reports it line by line.
+//! [`run()`] returns the [`Stats`] of a run, and [`replay`] reports the run line by line.
 //! [`sweep()`] runs many seeds on all cores.
 
 mod client;

@@ -1,4 +1,4 @@
-//! The oracle: what each replica must show, computed from all events ever made.
+//! The oracle: the state that each replica must show, computed from all events ever made.
 //!
 //! It checks a replica after every step, so it works incrementally. For each replica it keeps a
 //! [`Expected`], the expected state at the last checked vector, and applies the events that the
@@ -102,7 +102,7 @@ pub(super) struct Expected {
     removed: BTreeSet<Dot>,
 }
 
-/// The history of events: the dot, the step and replica, and what happened.
+/// The history of events: the dot, the step and replica, and the kind of event.
 type History = Vec<(Dot, Moment, &'static str)>;
 
 /// The set of all events ever made.

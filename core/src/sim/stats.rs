@@ -1,4 +1,4 @@
-//! Counts of what happened in runs. A simulation in which an event never occurs proves nothing
+//! Counts of the events in runs. A simulation in which an event never occurs proves nothing
 //! about it.
 
 use core::fmt;

@@ -111,8 +111,8 @@ impl<'w> World<'w> {
         format!("{:?}, {} live", replica.digest(), replica.live_dots().count())
     }
 
-    /// Returns whether the oracle can predict what replicas show. It cannot where a forged event
-    /// means different things to different replicas.
+    /// Returns whether the oracle can predict the states of replicas. It cannot where a forged
+    /// event means different things to different replicas.
     pub(super) fn is_predictable(&self) -> bool {
         !matches!(
             self.profile.hostility,

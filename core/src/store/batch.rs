@@ -19,7 +19,8 @@ pub struct BatchId(pub u64);
 pub struct Batch {
     /// Entries that became live.
     pub entries: Vec<Entry>,
-    /// Entries that are dead after the step. Each leaves a record of what its event had removed.
+    /// Entries that are dead after the step. Each leaves a record of the dots that its event had
+    /// removed.
     pub removed: Vec<Removed>,
     /// Live entries whose missing values have arrived. The disk has to write them again.
     pub restored: Vec<Entry>,

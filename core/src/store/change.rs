@@ -1,4 +1,4 @@
-//! What a step changes for readers.
+//! The effect of a step, as readers see it.
 
 use super::Winner;
 use crate::causality::Key;

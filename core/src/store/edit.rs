@@ -41,7 +41,7 @@ impl<'a> Edit<'a> {
     }
 
     /// Reserves memory for the given numbers of entries, removals and records, so that a long step
-    /// never copies what it has collected.
+    /// never copies the collected entries.
     pub fn reserve(&mut self, entries: usize, removed: usize, records: usize) {
         let Batch {
             entries: added_entries,
@@ -129,7 +129,7 @@ impl<'a> Edit<'a> {
             for removed in &removes {
                 self.remove(removed);
             }
-            // A delete leaves no entry, only the record of what it removed.
+            // A delete leaves no entry, only the record of the dots that it removed.
             match op {
                 Op::Put {
                     key,

@@ -35,8 +35,8 @@ pub(super) enum State {
 #[derive(Clone, Debug)]
 pub(super) struct EntrySlot {
     pub(super) value: StoredValue,
-    /// What the event superseded. Kept as long as the entry is live, for the record that its
-    /// removal leaves in the ring.
+    /// The dots that the event superseded. Kept as long as the entry is live, for the record that
+    /// its removal leaves in the ring.
     pub(super) removes: Removes,
     pub(super) hlc: Hlc,
     /// The number of the dot. The dot is stored in two parts to avoid padding.

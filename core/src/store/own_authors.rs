@@ -1,7 +1,7 @@
 //! The authors under which this replica has written.
 //!
 //! A replica writes under a new author after each opening, so it may have had many. It needs all of
-//! them for two decisions: a plain write supersedes what the same replica wrote before, and an
+//! them for two decisions: a plain write supersedes the earlier values of the same replica, and an
 //! own event is safe only once it is stored elsewhere (PROTOCOL.md, "Offline writes").
 
 use crate::{causality::VersionVector, id::AuthorId, ordered::OrderedMap};

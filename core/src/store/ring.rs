@@ -1,4 +1,4 @@
-//! The record ring: what the events that died recently had removed.
+//! The record ring: the dots that recently dead events had removed.
 
 use core::{hash::BuildHasher, mem};
 

@@ -22,7 +22,7 @@ pub(super) struct Comparison {
     /// The salt and the share of the fingerprints, once JUDGE has begun the descent.
     salt: Option<(u64, SampleRate)>,
     requester: Option<Requester<LiveItem>>,
-    /// For each author of whom the sender has fewer events than HELLO announced: the number that it
+    /// For each author with fewer events at the sender than HELLO announced: the number that it
     /// has.
     pub(super) limits: OrderedMap<AuthorId, u64>,
     /// The sender's bitmaps of blocks whose live dots differ. `None` until the descent is complete.

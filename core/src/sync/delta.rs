@@ -51,7 +51,7 @@ pub enum Deletions {
     Announced {
         /// The vector of the HELLO.
         announced: Arc<VersionVector>,
-        /// For authors of whom the sender had fewer events than HELLO announced: the number that it
+        /// For authors with fewer events at the sender than HELLO announced: the number that it
         /// had. Dots beyond it are not judged. If they were deleted at the sender since, the event
         /// that removed them was described.
         limits: OrderedMap<AuthorId, u64>,

@@ -41,8 +41,8 @@ pub struct LiveBlock {
 }
 
 /// A set of dots, by author and block. Consecutive full blocks are stored as one run. They take
-/// only a few bytes on the wire, whatever their number, so they must not take more memory than that
-/// here.
+/// only a few bytes on the wire, regardless of their number, so they must not take more memory than
+/// that here.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LiveDots {
     /// By author and first block: the bitmap, and the number of further blocks with the same

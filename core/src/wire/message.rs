@@ -15,7 +15,8 @@ use super::{
     kind::*,
 };
 
-/// A frame of a peer. [`Roster::receive`](crate::roster::Roster::receive) says who may send which.
+/// A frame of a peer. [`Roster::receive`](crate::roster::Roster::receive) lists the permitted
+/// senders of each kind.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Message<'a> {
     /// The sender's key, and its signature of its peer id.

@@ -1,6 +1,6 @@
 //! Tests that a replica can read back everything that it has accepted. A store that is closed and
-//! opened again shows the same, whatever its members send. The tests use sessions and gossip that
-//! no honest replica would send, and read the disk again after each.
+//! opened again shows the same, after any input from its members. The tests use sessions and gossip
+//! that no honest replica would send, and read the disk again after each.
 
 use std::time::Duration;
 

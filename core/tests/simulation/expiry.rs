@@ -1,6 +1,6 @@
 //! The simulation of expiry. Devices or their relay have wrong clocks, but never both. The devices
 //! write, undo, restart and meet. Nothing may be deleted before its true time, each device must
-//! show what its clocks allow, and at rest nothing that has expired is left.
+//! show the entries that its clocks allow, and at rest nothing that has expired is left.
 
 use std::{collections::BTreeSet, time::Duration};
 

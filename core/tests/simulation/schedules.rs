@@ -3,7 +3,7 @@
 //! every repair of the network the replicas agree. The oracle checks each step of seeded runs.
 //!
 //! `GOSSIPSTORE_SEED=42 cargo test --test simulation` runs one schedule, and `npm run replay --
-//! --seed 42` prints what happens in it.
+//! --seed 42` prints its steps.
 
 use std::{io::Write as _, ops::Range};
 

@@ -1,5 +1,5 @@
 // A script: everything that was done in the playground, and when. With its seed it gives the same
-// result again, so it is what a copied link contains.
+// result again, so a copied link contains it.
 import { FIVE, type Layout, NAMES, type Person, THREE } from './layout.js';
 
 export const TEXT_KEYS = ['lunch', 'room'] as const;

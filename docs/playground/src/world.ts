@@ -50,7 +50,7 @@ export class World {
   readonly cut = new Set<string>();
   /** The bytes on each link since it was last mended. */
   readonly bytes = new Map<string, number>();
-  /** What has happened, in sentences. */
+  /** The events so far, in sentences. */
   readonly log: string[] = [];
   replicas: readonly Replica[] = [];
   delay = DELAY_MS;

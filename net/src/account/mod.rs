@@ -3,7 +3,7 @@
 //! and the simulator all call it.
 //!
 //! The log of that store lists the person's stores, because a thief can delete keys but no notes.
-//! Its keys hold only what the devices can make again:
+//! Its keys hold only data that the devices can make again:
 //!
 //! ```text
 //! rekey/<slot>/<generation>   the rekey of a listed member, once its mailboxes have it

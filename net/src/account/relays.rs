@@ -1,4 +1,4 @@
-//! The relays of a listed store, and what the devices of an account have seen of it.
+//! The relays of a listed store, and the state that the devices of an account have recorded for it.
 //!
 //! A thief can write any key of the account's store. So these keys may add relays, but the relays
 //! of the entry and those of the application never depend on them.
@@ -14,7 +14,7 @@ const LATER_RELAYS_MAX: usize = 4;
 /// The most bytes of their addresses that are read.
 const LATER_RELAYS_BYTES_MAX: usize = 2_048;
 
-/// What a device sees of an open store, for [`Account::record`].
+/// The state of an open store, for [`Account::record`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Sighting {
     /// The relays whose mailboxes have the store, although its entry lacks them.
@@ -24,7 +24,7 @@ pub struct Sighting {
 }
 
 impl Sighting {
-    /// Returns what an open store shows now.
+    /// Returns the present state of an open store.
     pub fn of(open: &Handle, listed: &AccountStore) -> Self {
         let mailboxes = open.status().mailboxes.into_iter();
         let saved = mailboxes.filter(|mailbox| mailbox.state == MailboxState::Saved);
@@ -39,7 +39,7 @@ impl Sighting {
 }
 
 impl Account {
-    /// Tells the other devices what this one sees of a store. They then find it after its first
+    /// Tells the other devices the state of a store on this one. They then find it after its first
     /// relays are gone, and notice if the relays have lost its members.
     ///
     /// # Errors

@@ -309,7 +309,7 @@ impl Members {
             return false;
         };
         member.expires_at = member.expires_at.max(until);
-        // A member that has just registered is running, whatever failed before.
+        // A member that has just registered is running, even if earlier dials have failed.
         member.failures = 0;
         member.relays.insert(relay)
     }

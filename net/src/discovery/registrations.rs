@@ -139,8 +139,8 @@ impl Registrations {
     /// Handles a relay's list of members: the next request follows after a while.
     pub(crate) fn on_discovered(&mut self, relay: &PeerId, now: Timestamp, rng: &mut SmallRng) {
         if let Some(registration) = self.relays.get_mut(relay) {
-            // Two requests may be in progress. The answer to one must not delay what is planned for
-            // the other.
+            // Two requests may be in progress. The answer to one must not delay the work that is
+            // planned for the other.
             let next = now + jitter(self.pace.stretch(DISCOVER_INTERVAL), JITTER, rng);
             let planned = registration.discover_at.map_or(next, |planned| planned.min(next));
             registration.discover_at = Some(planned);

@@ -169,7 +169,7 @@ impl Relays {
             .collect()
     }
 
-    /// Returns what is known of the relays.
+    /// Returns the known state of the relays.
     pub(crate) fn known(&self) -> &KnownRelays {
         &self.known
     }

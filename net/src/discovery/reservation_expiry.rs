@@ -4,7 +4,7 @@
 //! v2, `Reservation.expire`). libp2p's client compares that with this device's clock. If the two
 //! relays differ by more than the reservation lasts, the client refuses the reservation, and no
 //! setting changes that. So the relay's answer is rewritten on its way to the client: the date is
-//! converted to this device's clock. The original date also shows what time it is at the relay.
+//! converted to this device's clock. The original date also shows the relay's time.
 //! The same answer lists the relay's further services.
 
 use std::{

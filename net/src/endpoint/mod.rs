@@ -180,7 +180,7 @@ impl Endpoint {
         self.timer.set(deadlines.flatten().min(), now);
     }
 
-    /// Ends the drivers of stores that have gone offline, and passes on what the others want.
+    /// Ends the drivers of stores that have gone offline, and passes on the requests of the others.
     fn follow_stores(&mut self, now: Timestamp) {
         for driver in &mut self.drivers {
             self.have_stores_changed |= driver.follow_settings(self.subject.as_deref(), &mut self.connections, now);

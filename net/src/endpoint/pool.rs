@@ -31,12 +31,12 @@ struct Running {
     arrivals: mpsc::UnboundedSender<Arrival>,
 }
 
-/// What all stores of an endpoint have in common.
+/// The settings that all stores of an endpoint share.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Profile {
     /// The STUN and TURN servers of the options. Without them, the relays serve as STUN servers.
     pub(super) ice: Option<Vec<IceServer>>,
-    /// The user to whom relays charge the connections.
+    /// The user that relays charge for the connections.
     pub(super) subject: Option<Arc<str>>,
 }
 

@@ -22,7 +22,7 @@ const PAUSES_MS: &[u64] = &[
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Files {
-    /// Returns a chunk of a file. It is verified, wherever it comes from. Unless `waits`, each
+    /// Returns a chunk of a file. It is verified, from any source. Unless `waits`, each
     /// source is asked only once.
     ///
     /// # Errors

@@ -152,7 +152,7 @@ impl Files {
                 self.store.load_part(file.id(), part).await?;
                 return write().await;
             }
-            // Room may appear although this fails. The next write reports what remains wrong.
+            // Room may appear although this fails. The next write reports any remaining fault.
             let _ = self.tidy(Some(0)).await;
             self.store.sleep(pause).await;
             written = write().await;

@@ -54,8 +54,8 @@ impl Handle {
         }
     }
 
-    /// Returns the id of the store. It is the same for all members, whatever name the store has on
-    /// each device.
+    /// Returns the id of the store. It is the same for all members, regardless of the name that the
+    /// store has on each device.
     pub fn store(&self) -> StoreId {
         self.read(Replica::id)
     }

@@ -1,5 +1,5 @@
-//! Flow control: the reader of a stream acknowledges what it has read, and the writer waits when
-//! too many bytes are unacknowledged (backpressure). See section 6 of core/PROTOCOL.md.
+//! Flow control: the reader of a stream acknowledges the bytes that it has read, and the writer
+//! waits when too many bytes are unacknowledged (backpressure). See section 6 of core/PROTOCOL.md.
 //!
 //! Browsers do not limit this themselves. On a data channel that has just opened they send more and
 //! more data at once, until the sender's sockets are full and hundreds of packets are dropped. Then

@@ -46,7 +46,7 @@ pub(crate) struct Route {
     pub(crate) wants_circuit: bool,
 }
 
-/// What has happened on a link.
+/// An event of a link.
 #[derive(Debug)]
 pub(super) enum Report {
     /// The link is ready, or its route has changed.

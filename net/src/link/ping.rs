@@ -25,7 +25,7 @@ pub(crate) enum PingResult {
     Unsupported,
 }
 
-/// What the handler of the connection has to do.
+/// The next action for the handler of the connection.
 #[derive(Debug)]
 pub(crate) enum PingAction {
     /// Open a stream, and report it by [`Pings::on_opened`] or [`Pings::on_open_failed`].

@@ -53,7 +53,7 @@ pub(super) struct Client {
     visits: Arc<Mutex<Visits>>,
 }
 
-/// What the visits of one client have found.
+/// The findings of one client's visits.
 #[derive(Default)]
 pub(super) struct Visits {
     pub(super) log: RelayLog,
@@ -96,7 +96,7 @@ impl Client {
         }
     }
 
-    /// Calls `change` with what is known about the relay's log, the roster and the time.
+    /// Calls `change` with the known state of the relay's log, the roster and the time.
     pub(super) fn with_relay_log<T>(
         &self,
         change: impl FnOnce(&mut RelayLog, &mut Roster, Timestamp) -> T,

@@ -21,7 +21,7 @@ const ANSWER_TIMEOUT_MAX: Duration = Duration::from_secs(120);
 /// The slowest line on which the first attempt succeeds: 70 kbit/s.
 const BYTES_PER_MILLISECOND_MIN: usize = 9;
 
-/// What the requests to one address have shown.
+/// Measurements of the requests to one address.
 #[derive(Debug)]
 pub(super) struct Line {
     part_bytes: AtomicUsize,

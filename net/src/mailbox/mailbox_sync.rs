@@ -182,7 +182,7 @@ impl MailboxSync {
             .collect()
     }
 
-    /// Lets the chosen copies forget what they know of their mailboxes, and read them at once.
+    /// Lets the chosen copies forget the state of their mailboxes, and read them at once.
     pub(super) fn visit_anew(&mut self, is_chosen: fn(&RelayCopy) -> bool) {
         let now = self.store.now();
         self.erasure.take_if(|erasure| erasure.has_ended);

@@ -288,7 +288,7 @@ impl RelayCopy {
         match (outcome, self.mailbox.client()) {
             (Ok(Outcome::Located(relays)), _) => return Poll::Ready(relays),
             (Ok(Outcome::Listed(packs)), Some(client)) => self.on_listed(&client, step, *packs, now),
-            // Whatever the status of the GET, nothing at this address has named a key.
+            // Regardless of the status of the GET, nothing at this address has named a key.
             (Err(SyncError::HttpClient(error)), None) => self.on_unreachable(error, now, rng),
             // A step ends with its client, so it has no other result without one.
             (_, None) => {}

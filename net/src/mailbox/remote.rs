@@ -1,4 +1,4 @@
-//! The mailbox at one address. Whichever task first needs it identifies its relay.
+//! The mailbox at one address. The first task that needs it identifies its relay.
 
 use std::{
     pin::pin,
@@ -36,7 +36,7 @@ pub(super) struct RemoteMailbox {
     relay: Arc<Mutex<Relay>>,
 }
 
-/// What is known about the relay at the address.
+/// The known facts about the relay at the address.
 enum Relay {
     Unknown,
     /// It has named its key. A client belongs to one key, so that nothing which it has learned from

@@ -19,7 +19,7 @@ const UPLOAD_DELAY_MAX: Duration = Duration::from_secs(5);
 /// done so by then.
 const REMOTE_UPLOAD_DELAY: Duration = Duration::from_secs(15);
 
-/// How often to ask for new packs, and for the relays of a cluster. Members who are online exchange
+/// How often to ask for new packs, and for the relays of a cluster. Online members exchange
 /// data directly, so this matters only if one has left before it was linked.
 const READ_INTERVAL: Duration = Duration::from_secs(60);
 const LOCATE_INTERVAL: Duration = Duration::from_secs(10 * 60);

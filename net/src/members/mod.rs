@@ -1,5 +1,6 @@
 //! Invitations and changes of roles. `gossipstore_core::roster` has the rules. This module adds
-//! what takes time: it reads the mailboxes before a right is taken away, and waits for the disk.
+//! the steps that take time: it reads the mailboxes before a right is taken away, and waits for the
+//! disk.
 
 mod expiry;
 mod lock_out;
@@ -63,7 +64,7 @@ pub enum MembersError {
         /// The option of this call that goes on without them, if it has one.
         option: Option<&'static str>,
     },
-    /// The store had other members, whom no mailbox shows now. Nothing was changed.
+    /// The store had other members, which no mailbox lists now. Nothing was changed.
     MembersLost,
     /// The store has no mailboxes, and none of its other writers is linked. Nothing was changed.
     NoWriterLinked,

@@ -20,7 +20,7 @@ pub struct RemoveOptions {
 /// The options of [`Members::revoke`](super::Members::revoke).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct RevokeOptions {
-    /// Whether all who came by the invitation are removed, except admins.
+    /// Whether the members that have joined by the invitation are removed, except admins.
     pub remove_members: bool,
     /// See [`ChangeOptions::force`].
     pub force: bool,

@@ -11,7 +11,7 @@ use crate::error::StoreError;
 pub struct Executed {
     /// The first [revision](crate::Handle::revision) that includes the batch.
     pub revision: u64,
-    /// What the batch has done.
+    /// The result of the batch.
     pub outcome: Outcome,
 }
 

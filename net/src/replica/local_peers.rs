@@ -22,7 +22,7 @@ use libp2p::PeerId;
 use super::{LinkedPeer, PathReport, Phase, SharedReplica, State, trace::MessageDirection};
 use crate::{error::StoreError, replica::events::NodeEvent, runtime::yield_now::YieldNow};
 
-/// What waits for a replica in this process.
+/// The messages that wait for a replica in this process.
 #[derive(Debug, Default)]
 pub(super) struct LocalPeer {
     pub(super) frames: VecDeque<Vec<u8>>,

@@ -34,7 +34,7 @@ pub(crate) trait Mailbox: MaybeSend + MaybeSync {
     fn ask(&self, question: Question) -> Pending<Result<Packs, String>>;
 }
 
-/// What a change of members has to know of a mailbox.
+/// A question that a change of members asks each mailbox.
 #[derive(Clone)]
 pub(crate) enum Question {
     /// Only its log, also if this device is no member. The answer has no packs. With an operation,

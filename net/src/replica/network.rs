@@ -79,7 +79,7 @@ impl SharedReplica {
         self.lock().network.settings.clone()
     }
 
-    /// Changes the settings, and tells all who follow them.
+    /// Changes the settings, and notifies their subscribers.
     pub(crate) fn update_settings(&self, update: impl FnOnce(&mut Settings)) {
         {
             let mut state = self.lock();

@@ -8,8 +8,8 @@ use libp2p::PeerId;
 /// How many members are remembered. Forgetting one costs only time: its next session is longer.
 const MEMBERS_MAX: usize = 1_024;
 
-/// Gives a returning member the same number again. The replica stores under this number what the
-/// two agreed on, which makes the next session short.
+/// Gives a returning member the same number again. The replica stores under this number the version
+/// vector that the two agreed on, which makes the next session short.
 #[derive(Debug, Default)]
 pub(super) struct PeerNumbers {
     next: u64,

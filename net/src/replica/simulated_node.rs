@@ -86,7 +86,7 @@ impl SimulatedNode {
         self.update_relay(address, |relay| relay.fail("the connection has failed"));
     }
 
-    /// Returns what another node needs for a link to this one.
+    /// Returns the data that another node needs for a link to this one.
     pub fn credential(&self) -> Credential {
         self.store.credential()
     }

@@ -45,7 +45,7 @@ impl RetryPolicy {
     };
 }
 
-/// The members with whom something is attempted. `Id` identifies an attempt that has begun.
+/// The members for which an attempt is made. `Id` identifies an attempt that has begun.
 #[derive(Debug)]
 pub(crate) struct Attempts<Id> {
     members: HashMap<PeerId, Attempt<Id>>,

@@ -10,7 +10,7 @@ use gossipstore_core::time::Timestamp;
 
 use super::environment::Environment;
 
-/// The timer of the event loop. It may fire early: the loop then checks what is due and sets it
+/// The timer of the event loop. It may fire early: the loop then checks its deadlines and sets it
 /// again.
 pub(crate) struct Timer {
     environment: Environment,

@@ -6,7 +6,7 @@ use gossipstore_core::{
 };
 use serde::Serialize;
 
-/// What this device may do.
+/// The access of this device to the store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]

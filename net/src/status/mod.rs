@@ -42,7 +42,7 @@ pub struct Status {
     pub partial: Option<SyncProgress>,
     /// Whether this tab runs the engine (`leader`) or another tab of the browser profile does.
     pub tab: TabRole,
-    /// What this device may do: the role of its member, or else `joining` (no relay or member has
+    /// The access of this device: the role of its member, or else `joining` (no relay or member has
     /// accepted it yet; writes stay here until then), `waiting` (for an admin), `refused` (its
     /// invitation lets nobody in), `left`, `removed` or `signed-out` (by another device of its
     /// account; writes stay here until it signs in again).
@@ -70,7 +70,7 @@ pub struct Status {
     pub storage: StorageStatus,
     /// The relays, in the order in which they were given, then those that their cluster named.
     pub relays: Vec<RelayStatus>,
-    /// The encrypted copies at relays. They bring members up to date who are never online together.
+    /// The encrypted copies at relays. They sync members that are never online together.
     /// Relays that are known to keep none are left out.
     pub mailboxes: Vec<MailboxStatus>,
     /// The files on this device.

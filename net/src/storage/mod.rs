@@ -1,4 +1,4 @@
-//! The storage interface: what the node requires of a storage.
+//! The storage interface: the operations that the node requires.
 //!
 //! The replica's disk format (`gossipstore_core::disk`) only needs a map from byte keys to byte
 //! records with atomic transactions. A storage need not know the format.

@@ -38,7 +38,7 @@ fn retry_delay(failures: u32) -> Duration {
     RETRY_DELAY.saturating_mul(1 << failures.min(8)).min(RETRY_DELAY_MAX)
 }
 
-/// Writes a replica's batches to the storage. [`Self::plan`] decides what to write, and
+/// Writes a replica's batches to the storage. [`Self::plan`] chooses the records, and
 /// [`Self::poll`] writes it.
 pub(crate) struct StorageWriter {
     storage: Box<dyn Storage>,

@@ -20,8 +20,8 @@ pub(crate) struct RelayAddress {
     pub(crate) text: String,
     /// The address to dial, without the peer id.
     pub(crate) address: Multiaddr,
-    /// The relay's peer id, which the handshake verifies. A URL names none: whoever answers there
-    /// is the relay.
+    /// The relay's peer id, which the handshake verifies. A URL names none: any relay that answers
+    /// there is the relay.
     pub(crate) peer: Option<PeerId>,
 }
 
@@ -149,7 +149,7 @@ pub(crate) fn direct_to(member: PeerId) -> Multiaddr {
     Multiaddr::from_iter([Protocol::WebRTC, Protocol::P2p(member)])
 }
 
-/// Parses a URL or a multiaddress. An error says what is wrong.
+/// Parses a URL or a multiaddress. An error names the fault.
 pub(crate) fn parse_one(text: &str) -> Result<RelayAddress, String> {
     let (address, peer) = match relay_url::to_multiaddress(text.trim()) {
         Some(address) => (parse_location(&address?)?, None),

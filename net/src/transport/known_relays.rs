@@ -106,8 +106,8 @@ impl KnownRelays {
         self.lock().get(index)?.peer
     }
 
-    /// Stores who has answered at an address. Only relays are dialled without an identity, so the
-    /// answer belongs to a relay.
+    /// Stores the peer id that has answered at an address. Only relays are dialled without an
+    /// identity, so the answer belongs to a relay.
     pub(crate) fn set_identity(&self, address: &Multiaddr, peer: PeerId) {
         let mut relays = self.lock();
         if let Some(relay) = relays

@@ -56,9 +56,9 @@ pub(crate) fn build(
 }
 
 /// The longest WebSocket message in bytes. Memory for a message is allocated when its first 14
-/// bytes announce the length, before the other end has authenticated. A relay writes what noise has
-/// buffered, at most 128 KiB plus one message of 64 KiB. The limit is more than twice that, for
-/// relays that buffer more. In a tab the browser handles this.
+/// bytes announce the length, before the other end has authenticated. A relay writes the bytes that
+/// noise has buffered, at most 128 KiB plus one message of 64 KiB. The limit is more than twice
+/// that, for relays that buffer more. In a tab the browser handles this.
 #[cfg(not(target_arch = "wasm32"))]
 const WEBSOCKET_MESSAGE_BYTES_MAX: usize = 512 * 1024;
 

@@ -18,7 +18,7 @@ const HOSTILE: usize = 1;
 const OWNER: usize = 0;
 const NEWCOMER: usize = 1;
 
-/// What the hostile relay does with a request. It names the honest relay's key unless said
+/// The reaction of the hostile relay to a request. It names the honest relay's key unless said
 /// otherwise, so the device signs for both addresses alike.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Attack {

@@ -368,7 +368,7 @@ impl World {
             .collect()
     }
 
-    /// Returns a number that no other value has, whatever increments are added to that.
+    /// Returns a number that no other value has, even after increments.
     fn new_number(&self) -> i64 {
         self.log.len() as i64 * 10_000
     }

@@ -263,7 +263,7 @@ export class Inspector extends LitElement {
     this.#timer = setTimeout(read);
   }
 
-  /** Reads what is shown. */
+  /** Reads the data that the panel shows. */
   async #load(): Promise<void> {
     this.requestUpdate();
     if (!this.#shown) return;

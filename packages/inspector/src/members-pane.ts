@@ -54,7 +54,7 @@ export class MembersPane implements Pane {
     const setRole = ({ target }: Event) => {
       const select = target as HTMLSelectElement;
       const chosen = select.value as MemberRole;
-      // The log decides what is shown.
+      // The log decides the members that are shown.
       select.value = role;
       run(() => members.setRole(id, chosen));
     };

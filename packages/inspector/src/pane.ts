@@ -2,7 +2,7 @@ import { html, type TemplateResult } from 'lit';
 import type { Session } from './session.js';
 import type { Store } from './store.js';
 
-/** What the inspector does for its panes. */
+/** The services of the inspector for its panes. */
 export interface Shell {
   /** Draws the pane again. */
   update(): void;
@@ -15,7 +15,7 @@ export interface Shell {
   add(store: Store, kind: Session['kind']): void;
 }
 
-/** One tab of the inspector for one store. It holds only what it shows. */
+/** One tab of the inspector for one store. It holds only the data that it shows. */
 export interface Pane {
   load?(): Promise<void>;
   render(): TemplateResult;

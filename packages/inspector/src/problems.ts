@@ -1,4 +1,4 @@
-// What is wrong with a store, and what to do about it.
+// The problems of a store, and their remedies.
 import type { Status } from '@gossipstore/core';
 import { accountOf, pastErrors, problemOf, storedRows } from '@gossipstore/core/inspect';
 import { hostOf } from './format.js';

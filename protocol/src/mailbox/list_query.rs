@@ -8,7 +8,7 @@ use crate::bytes::{DecodeError, Reader, Writer as _};
 /// The length of an abridged summary in bytes.
 pub const ABRIDGED_BYTES: usize = 512;
 
-/// What a member needs of a list. The default asks for all summaries, and no packs.
+/// The parts of a list that a member needs. The default asks for all summaries, and no packs.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ListQuery {
     /// The packs that the member knows; up to [`PACKS_MAX`]. The answer only refers to them.

@@ -113,8 +113,8 @@ impl Edit<'_> {
             .for_each(|enrollment| self.set(enrollment, Value::Removed));
     }
 
-    /// Removes members, or newcomers that wait. With `purges`, admins among them go with all whom
-    /// they have let in.
+    /// Removes members, or newcomers that wait. With `purges`, admins among them go with all
+    /// members that they have let in.
     pub fn remove(&mut self, members: &[Identity], purges: bool) {
         for member in members {
             let mut enrollments = self.log.enrollments_of(member);

@@ -1,5 +1,5 @@
 //! Decides which operations count (`core/PROTOCOL.md`, "The rules"). It is a pure function of a log
-//! and the offered operations: it needs no clock, and ignores who offers them.
+//! and the offered operations: it needs no clock, and does not depend on their sender.
 //!
 //! Each step depends only on the earlier ones: the owner, the admins, the table, the enrollments.
 //!

@@ -12,7 +12,7 @@ pub const MEMBERS_MAX: usize = 1_000;
 /// member may have joined twice.
 pub(super) const ENROLLMENTS_MAX: usize = MEMBERS_MAX + MEMBERS_MAX / 4;
 
-/// The most waiting joins that are stored. Anybody who once had an invitation can make some.
+/// The most waiting joins that are stored. Any former holder of an invitation can make some.
 pub const WAITING_MAX: usize = 64;
 
 /// How many admins the owner can appoint.

@@ -188,7 +188,7 @@ impl Log {
         self.digests[Tier::Report as usize + names as usize]
     }
 
-    /// Returns the digest of the operations that decide who may read and write.
+    /// Returns the digest of the operations that decide the roles.
     pub fn rights_digest(&self) -> LogDigest {
         self.digests[Tier::Enrollment as usize]
     }
@@ -284,7 +284,7 @@ impl Log {
         &self.table
     }
 
-    /// Returns the members, with those who have left, in the order of their identities.
+    /// Returns the members, including those that have left, in the order of their identities.
     pub fn members(&self) -> &[Member] {
         &self.members
     }

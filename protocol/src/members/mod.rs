@@ -1,4 +1,4 @@
-//! The membership log: signed operations that say who may read, write and administer a store
+//! The membership log: signed operations that name the readers, writers and admins of a store
 //! (`core/PROTOCOL.md`, section 10). Members and relays evaluate it with this code.
 //!
 //! # Example

@@ -52,13 +52,13 @@ pub enum Value {
     Writer,
     /// The enrollment is a reader's.
     Reader,
-    /// The enrollment is removed, whatever the times of other statements.
+    /// The enrollment is removed, regardless of the times of other statements.
     Removed,
     /// The enrollment is an admin's.
     Admin,
     /// The enrollment is no admin's.
     NoAdmin,
-    /// The same, whatever the times of other statements.
+    /// The same, regardless of the times of other statements.
     NeverAdmin,
     /// The subject is the id of a credential, whose void policies are reported.
     Key,

@@ -1,7 +1,7 @@
 //! Admission: which pages and which users may use the relay (`core/PROTOCOL.md`, section 11).
 //!
 //! [`Admission`] decides, for connections and for HTTP requests alike. `tokens` verifies a JWT with
-//! the `keys` of the application's backend, and `accounts` counts what each subject uses. `gate`
+//! the `keys` of the application's backend, and `accounts` counts the usage of each subject. `gate`
 //! has the state of each connection, whose token arrives by `wire`.
 
 mod accounts;

@@ -4,7 +4,7 @@ use std::{error::Error, fmt, path::PathBuf, str::FromStr};
 
 use hyper::Uri;
 
-/// Who may use a relay. By default, everybody.
+/// The conditions for using a relay. By default, everybody.
 #[derive(Clone, Debug, Default)]
 pub struct AdmissionOptions {
     /// The origins whose pages may use it. If empty, all may.

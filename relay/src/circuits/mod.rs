@@ -2,7 +2,7 @@
 //!
 //! This is a server for libp2p's circuit relay v2 (libp2p specification `relay/circuit-v2.md`). It
 //! replaces the server of libp2p-relay 0.22, which has no limit for bytes per second, does not let
-//! its user decide who may reach whom, and counts a renewal as a second reservation.
+//! its user decide which peers may connect, and counts a renewal as a second reservation.
 //!
 //! The behaviour reports each request of a member as a [`Request`]. The relay knows who is
 //! registered under which namespace. It responds with [`Circuits::reserve`], [`Circuits::connect`]

@@ -1,4 +1,4 @@
-//! Connections between the relays of a cluster: TCP, open only to those who know its secret.
+//! Connections between the relays of a cluster: TCP, open only to the holders of its secret.
 
 use std::{io, net::SocketAddr, time::Duration};
 

@@ -1,4 +1,5 @@
-//! The path `/subjects`, at which an operator sees what each subject uses, and deletes mailboxes.
+//! The path `/subjects`, at which an operator sees the usage of each subject, and deletes
+//! mailboxes.
 
 use std::{cmp::Reverse, collections::HashMap, sync::Arc, time::Instant};
 

@@ -89,7 +89,7 @@ struct RequestService {
     shared: Arc<Shared>,
 }
 
-/// What a connection and its requests tell each other.
+/// The state that a connection shares with its requests.
 #[derive(Default)]
 struct Shared {
     /// Notified when a request does not ask for a WebSocket.

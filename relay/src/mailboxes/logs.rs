@@ -15,7 +15,7 @@ use super::mailbox::Mailbox;
 /// times as many.
 const CACHED_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// What a log counts beside its bytes.
+/// The overhead that is added to the length of a log, in bytes.
 const ENTRY_BYTES: usize = 512;
 
 /// The logs that were used last, by the hash in their index. So an entry is never out of date.

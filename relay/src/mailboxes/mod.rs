@@ -142,7 +142,7 @@ impl Mailboxes {
         self.0.with_lock(name, respond).await
     }
 
-    /// Returns what each subject has stored.
+    /// Returns the stored amounts of each subject.
     pub(crate) fn subjects(&self) -> Result<HashMap<Arc<str>, Stored>, Refusal> {
         let usage = &self.0.quota.usage;
         usage.is_complete().then(|| usage.subjects()).ok_or(Refusal::Measuring)

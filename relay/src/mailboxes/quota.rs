@@ -28,7 +28,7 @@ pub(crate) struct Payer {
     pub(crate) is_guest: bool,
 }
 
-/// What a request wants to add, in bytes.
+/// The growth that a request asks for, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Growth {
     /// The size that is compared with the limit for one mailbox.

@@ -35,7 +35,7 @@ pub(crate) struct Reply {
     pub(crate) length: Option<u64>,
 }
 
-/// What a reply consists of, without its signature.
+/// The contents of a reply, without its signature.
 #[derive(Debug, Default)]
 pub(super) struct Content {
     /// Stored bytes that come next.

@@ -1,5 +1,6 @@
 //! The sizes of all mailboxes and the use of each subject, so that no request has to scan the
-//! storage. The indexes are the source: each request and the sweep report what they have read.
+//! storage. The indexes are the source: each request and the sweep report the indexes that they
+//! have read.
 
 use std::{
     collections::HashMap,
@@ -19,7 +20,7 @@ pub(super) struct Usage {
     metrics: Arc<Metrics>,
 }
 
-/// What one subject has stored.
+/// The stored amounts of one subject.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Stored {
     /// Its part of all mailboxes, in bytes.
@@ -42,7 +43,7 @@ struct Table {
 struct Entry {
     size: u64,
     locator: Option<Box<Locator>>,
-    /// What the mailbox adds to the use of subjects.
+    /// The share of the mailbox in the usage of subjects.
     subjects: Box<[(Arc<str>, Stored)]>,
 }
 

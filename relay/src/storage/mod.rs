@@ -69,7 +69,7 @@ pub(crate) trait Objects: fmt::Debug + Send + Sync {
     /// Returns the mailboxes whose names begin with this byte.
     fn list(&self, first_byte: u8) -> io::Result<Vec<Found>>;
 
-    /// Removes what is left of a mailbox with an empty index.
+    /// Removes the remains of a mailbox with an empty index.
     fn retire(&self, name: Name) -> io::Result<()>;
 
     /// Returns whether so many new bytes leave enough room for other programs.

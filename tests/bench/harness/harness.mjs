@@ -92,7 +92,7 @@ export class Harness {
       format: 'esm',
       target: 'es2022',
       jsx: 'automatic',
-      // One copy for all, whatever versions the other packages ask for.
+      // One copy for all, even if other packages ask for other versions.
       alias: { react: join(ROOT, 'node_modules', 'react') },
       define: { global: 'globalThis', 'process.env.NODE_ENV': '"production"' },
       logLevel: 'error',

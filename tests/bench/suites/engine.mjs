@@ -16,7 +16,7 @@ const EXACT = { exact: true };
 /** A page draws a frame every 16 ms. */
 const STEP_GUARD = processorLimit(16);
 
-/** By criterion's name of a bench in `rates.rs`: what it measures, and the limit of its guard. */
+/** By criterion's name of a bench in `rates.rs`: its title, and the limit of its guard. */
 const RATES = {
   'put/new': ['put of a new key', 150_000],
   'put/overwrite': ['put over a key', 100_000],

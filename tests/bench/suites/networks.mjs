@@ -19,7 +19,7 @@ const restart = (seconds) => async (scene) => {
   scene.router.reconnect();
 };
 
-/** Each row: what it measures, the unit, the limit of its guard, and the scenario. */
+/** Each row: its title, the unit, the limit of its guard, and the scenario. */
 const ROWS = [
   ['from `join` to the first data', 'ms', 900, (lab) => firstData(lab, true)],
   ['the same without the mailbox', 'ms', undefined, (lab) => firstData(lab, false)],

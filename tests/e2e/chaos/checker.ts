@@ -1,4 +1,4 @@
-// Compares the final states with what the logged operations should have produced. An operation that
+// Compares the final states with the expected result of the logged operations. An operation that
 // has failed or has no end may or may not have taken effect.
 import { isDeepStrictEqual } from 'node:util';
 import type { Contents, Entry, Invocation, OperationKind, State, Violation } from './history.ts';

@@ -1,5 +1,5 @@
-// Checks what views and `changes()` show while the operations run: states that never existed, and
-// effects without their cause.
+// Checks the states that views and `changes()` show while the operations run: states that never
+// existed, and effects without their cause.
 
 /** Limits the log of a run that goes wrong. */
 const ANOMALIES_MAX = 200;

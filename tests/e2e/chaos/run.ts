@@ -87,7 +87,7 @@ export class Run {
     return states;
   }
 
-  /** Fails the test unless the states are what the history should have produced. */
+  /** Fails the test unless the states follow from the history. */
   verify(history: Entry[], states: State[]): void {
     const operations = history.filter(({ type }) => type === 'invoke').length;
     console.log(`seed ${this.seed}: ${operations} operations, faults ${JSON.stringify(this.#faults)}`);

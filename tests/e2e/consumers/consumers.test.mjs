@@ -13,7 +13,7 @@ import { pack } from '../../../scripts/tarballs.mjs';
 import { Consumer, visitTwice } from './consumer.mjs';
 
 /**
- * The project, and what is opened: a folder with the built page, or a script of the project that
+ * The project, and its entry point: a folder with the built page, or a script of the project that
  * starts a server. Projects without either only run their script `build`.
  */
 const CASES = [

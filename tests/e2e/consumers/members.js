@@ -1,4 +1,4 @@
-// What each runtime for servers does: two members meet at a real relay, one of them in a folder.
+// The scenario for each server runtime: two members meet at a real relay, one of them in a folder.
 import assert from 'node:assert/strict';
 import process from 'node:process';
 import { GossipStore } from '@gossipstore/core';

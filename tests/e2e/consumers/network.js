@@ -1,4 +1,4 @@
-// What each test runner does: two members of a simulated network write apart, and meet.
+// The scenario for each test runner: two members of a simulated network write apart, and meet.
 import assert from 'node:assert/strict';
 import { increment } from '@gossipstore/core';
 import { createNetwork } from '@gossipstore/core/testing';

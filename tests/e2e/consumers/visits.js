@@ -1,4 +1,5 @@
-// What each project does: it counts its visits in a store, and shows the number as the title.
+// The scenario for each project: it counts its visits in a store, and shows the number as the
+// title.
 import { GossipStore } from '@gossipstore/core';
 
 /** Counts one visit. Resolves to the number of visits when that is stored. */
@@ -10,7 +11,7 @@ export async function visit(options) {
   return visits;
 }
 
-/** Shows the number of visits, or what went wrong. */
+/** Shows the number of visits, or the error. */
 export async function show(options) {
   document.title = await visit(options).then((visits) => `visit ${visits}`, String);
 }

@@ -44,7 +44,7 @@ test('concurrent edits are shown in both windows until one window resolves them 
   expect(siblings[0]).toHaveLength(2);
   expect(siblings[1]).toEqual(siblings[0]);
 
-  // Choose the sibling that `get` does not return, so that both windows must change what they show.
+  // Choose the sibling that `get` does not return, so that both windows must change their value.
   const shown = (await ada.rows.first().locator('.text').textContent()) as string;
   const chosen = shown === 'oat milk' ? 'goat milk' : 'oat milk';
   await ada.page.getByRole('button', { name: chosen, exact: true }).click();

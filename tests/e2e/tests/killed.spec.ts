@@ -199,7 +199,7 @@ for (const [kills, tag] of [
     const runs: Acknowledged[] = [];
     const problems: string[] = [];
 
-    /** Starts the browser and checks what it has stored. */
+    /** Starts the browser and checks its stored data. */
     const start = async (): Promise<Page> => {
       const page = await profile.start(`${origin}/#list=killed`);
       const contents = await readContents(page);

@@ -1,4 +1,4 @@
-// The playground: what it draws is what its replicas hold.
+// The playground: its drawing matches its replicas.
 import type { GossipStore } from '@gossipstore/core';
 import type { Locator, Page } from '@playwright/test';
 import { expect, expectAccessible, SMALL_PHONE, test } from '../board.ts';

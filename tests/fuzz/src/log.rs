@@ -64,7 +64,7 @@ fn play_operations(tape: &mut Tape<'_>) {
     remove_all(&log);
 }
 
-/// Whatever the others have signed, the first owner can purge them while it is the owner.
+/// After any operations of the others, the first owner can purge them while it is the owner.
 fn remove_all(log: &Log) {
     let now = Timestamp::default();
     let mut owner =

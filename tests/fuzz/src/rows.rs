@@ -23,7 +23,7 @@ const STEPS_MAX: usize = 64;
 const IDS: [&str; 3] = ["a", "ab", "b"];
 const FIELDS: [&str; 2] = ["f", "g"];
 
-/// What follows the key of a head. The script may append more.
+/// The suffixes after the key of a head. The script may append more.
 const PLACES: [&str; 9] = ["", "\0", "\0f", "\0g", "\0f\0d", "\0f\0p", "\0f\0e", "\0f\0n", "\0f\0+"];
 
 /// The first byte of each step, for use by the seeds. A byte for the row follows it.

@@ -1,5 +1,5 @@
-//! Does what `wasm-bindgen --target web` does. That program also contains a test runner with a web
-//! server and a TLS client, and takes four times as long to compile.
+//! Does the work of `wasm-bindgen --target web`. That program also contains a test runner with a
+//! web server and a TLS client, and takes four times as long to compile.
 
 use std::env;
 

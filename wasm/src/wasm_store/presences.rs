@@ -25,7 +25,7 @@ struct PresenceChanges {
     changed: Vec<PresenceEntry>,
 }
 
-/// The presence of one tab: its id, and what it publishes.
+/// The presence of one tab: its id, and its published state.
 #[derive(Serialize, Tsify)]
 #[tsify(type = "readonly [id: string, value: Published]")]
 struct PresenceEntry(String, Published);

@@ -71,7 +71,7 @@ export class Client {
     return this.#views.some(({ view }) => view.current.some((row) => row.id === id));
   }
 
-  /** Checks these fields of a row, wherever a view shows it. */
+  /** Checks these fields of a row, in every view that shows it. */
   checkShown(id: string, fields: readonly string[]): void {
     for (const { view } of this.#views) {
       const row = view.current.find((row) => row.id === id);

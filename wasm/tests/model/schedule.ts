@@ -14,7 +14,7 @@ import { FRAME, LONG_SKIP_MS, PAGE, skipTime, type Tab, World } from './world.js
 /** A schedule takes a fraction of a second. One that hangs fails with its calls. */
 const SCHEDULE_TIMEOUT_MS = 30_000;
 
-/** What the schedules of a run have done. */
+/** The counts of the actions in a run's schedules. */
 export interface Counts {
   schedules: number;
   calls: number;
@@ -107,7 +107,7 @@ class Schedule {
     await this.#writeBack();
   }
 
-  /** Writing back what rows show makes no event. */
+  /** Writing back the shown values of rows makes no event. */
   async #writeBack(): Promise<void> {
     const { store, rows } = this.#client(this.#dice.pick(TABS));
     const state = async () => {
@@ -289,7 +289,7 @@ class Schedule {
     this.#counts.failovers += 1;
   }
 
-  /** Returns what `conflicts` must list when the members have met. */
+  /** Returns the rows that `conflicts` must list when the members have met. */
   async #makeConflicts(plan: Plan): Promise<unknown[]> {
     const { contestedRow, doomedRow } = plan;
     const tabs = TABS.filter((tab) => plan.isContestant(tab));

@@ -210,7 +210,8 @@ export class TextSchedule {
         removals.length > 0 ||
         [letter, ...path].some((part) => erased.includes(part)) ||
         this.#all('restore').some(({ saw, content }) => saw.has(act) && !content?.includes(letter));
-      // The stated limit: a delete that was not undone may remove what online typing builds on.
+      // The stated limit: a delete that was not undone may remove the updates that online typing
+      // builds on.
       const isAtRisk = deletes.length > 0 && !act.isOffline;
       if (exists && !isRemoved && !isAtRisk)
         check(content.includes(letter), `a letter stays (${letter} is not in ${content})`);

@@ -160,7 +160,7 @@ export class Account {
     return 'Account';
   }
 
-  /** What this device can do at present. */
+  /** The present state of the account on this device. */
   get status(): AccountStatus {
     return this.#life.status;
   }

@@ -23,7 +23,7 @@ export interface OpenDoc extends AsyncDisposable {
    * `doc.destroy()` does nothing until `close` has ended it.
    */
   readonly doc: Doc;
-  /** The cursors and selections of those who have the document open. */
+  /** The cursors and selections of the people with the document open. */
   readonly awareness: Awareness;
   /**
    * Aborts when `doc` no longer follows the row. The code of its `reason` is `NoSuchRow` after a

@@ -47,7 +47,7 @@ export interface Query<T> {
   orderBy?: Order<T> | readonly Order<T>[] | undefined;
   /**
    * A language tag, to sort texts by `Intl.Collator`. The tab then reads all selected rows,
-   * whatever the `limit`. It does not affect `where`.
+   * regardless of the `limit`. It does not affect `where`.
    */
   locale?: string | undefined;
   /** The highest number of rows. */

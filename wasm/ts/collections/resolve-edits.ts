@@ -18,7 +18,7 @@ export function checkEdits(method: string, format: RowFormat, cell: RowCell | un
 }
 
 /**
- * Returns the edits to store. Writing what the row shows changes nothing.
+ * Returns the edits to store. Writing the present value changes nothing.
  * @param isSeen whether the caller has seen the conflicts of this state
  */
 export function resolveEdits(

@@ -236,7 +236,8 @@ export class RowReads {
   /** Reads after all earlier calls, and before all later writes. */
   async #inTurn<T>(read: () => Promise<T>): Promise<T> {
     const result = await this.#scheduler.read(read);
-    // An update replaces what the views show, so they must not be older than this result.
+    // An update replaces the values that the views show, so they must not be older than this
+    // result.
     if (this.table.hasWindows) await this.#views.settled();
     return result;
   }

@@ -1,4 +1,7 @@
-/** Checks and encodes the writes of rows, and works out what views show until they are stored. */
+/**
+ * Checks and encodes the writes of rows, and computes the rows that views show until they are
+ * stored.
+ */
 
 import { isPlainObject } from '../built-in.js';
 import { checkFlag, checkObject, checkOptions, checkTtl, invalidOptions } from '../check.js';

@@ -73,7 +73,7 @@ export async function openDirectory(path: string, store: string): Promise<Record
 
 /**
  * Lends the records that can be found in the files of a damaged store, and tells whether the latest
- * writes are among them. LevelDB changes what it opens, so it gets a copy.
+ * writes are among them. LevelDB changes the folder that it opens, so it gets a copy.
  */
 export async function salvageDirectory<T>(
   path: string,

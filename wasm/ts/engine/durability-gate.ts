@@ -1,5 +1,5 @@
 /**
- * Holds back what a tab is shown until it is durable.
+ * Holds back the changes that a tab is shown until they are durable.
  *
  * The next leader starts from the stored data. If a tab had seen more than that, its later writes
  * would lose their cause: a reply without its question, or a delete that finds no key.

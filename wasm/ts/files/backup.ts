@@ -13,8 +13,8 @@ export interface ExportOptions extends ReadOptions {
   /** Whether the backup has the bytes of files, and not only their references. Default: `true`. */
   files?: boolean | undefined;
   /**
-   * Called with each file that nobody who can be reached has. The backup is then made without its
-   * bytes. Default: the export rejects with `FileUnavailable`.
+   * Called with each file that no reachable member or mailbox has. The backup is then made without
+   * its bytes. Default: the export rejects with `FileUnavailable`.
    */
   onMissingFile?: ((file: StoredFile) => void) | undefined;
 }
@@ -116,7 +116,7 @@ export async function writeBackup(exported: Exported, store: Files, options: Exp
       if (!onMissingFile)
         throw new GossipStoreError('FileUnavailable', `nobody has the file "${file.name}"; ${remedy}`);
       onMissingFile(file);
-      // Whoever could come has had the time.
+      // Each source has had enough time to connect.
       waits = false;
     }
     done += file.size;

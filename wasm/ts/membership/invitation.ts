@@ -23,7 +23,7 @@ export interface InviteOptions {
   /** How many may join by it, up to 1,000. Default: 10. Further holders wait for an admin. */
   uses?: number | undefined;
   /**
-   * After how many milliseconds it ends, or `Infinity`. Those who have joined by then stay.
+   * After how many milliseconds it ends, or `Infinity`. Its members stay after that.
    * Default: seven days; for a public one `Infinity`.
    */
   ttl?: number | undefined;
@@ -125,7 +125,7 @@ export async function readInvitation(invitation: string, options: EngineOptions 
   return { id, ...readable, ...preview };
 }
 
-/** Returns what `join` adds to the name of a store. */
+/** Returns the suffix that `join` adds to the name of a store. */
 export function nameSuffix(storeId: string): string {
   return ` (${storeId.slice(0, SUFFIX_DIGITS)})`;
 }

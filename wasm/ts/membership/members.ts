@@ -37,7 +37,7 @@ export interface RemoveOptions extends ChangeMemberOptions {
 }
 
 export interface RevokeOptions extends ChangeMemberOptions {
-  /** Whether all who came by the invitation are removed, except admins. */
+  /** Whether the members that have joined by the invitation are removed, except admins. */
   removeMembers?: boolean | undefined;
 }
 

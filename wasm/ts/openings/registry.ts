@@ -22,7 +22,7 @@ export interface EngineHost extends StoreHost {
   readonly state?: StoreState | undefined;
 }
 
-/** What every copy of the package can rely on. */
+/** The interface that every copy of the package can rely on. */
 export interface RegisteredStore {
   readonly host: EngineHost;
 }

@@ -14,7 +14,7 @@ export function isShutOut(access: Status['access']): boolean {
   return ['waiting', 'refused', 'left', 'removed', 'signed-out'].includes(access);
 }
 
-/** Returns what a status says about lost or refused rights, the gravest first. */
+/** Returns the errors in a status that concern lost or refused rights, the gravest first. */
 export function accessErrors(status: Status): GossipStoreError[] {
   const { access, invitationRefused, writesRejected, network, mailboxes, arrived, sync } = status;
   // The first contact may show that the member is back, by an invitation on another device.

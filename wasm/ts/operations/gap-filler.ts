@@ -1,6 +1,7 @@
 /**
  * Finds the changes that a stream misses when another tab becomes the leader. It keeps the keys
- * under the stream's prefix with a hash of their state, and asks the new leader what differs.
+ * under the stream's prefix with a hash of their state, and asks the new leader for the
+ * differences.
  */
 import type { Calls, ChangedEvent } from '../requests/host.js';
 

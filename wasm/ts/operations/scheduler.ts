@@ -62,7 +62,7 @@ export class Scheduler {
     return this.#isClosed;
   }
 
-  /** Whether earlier calls wait, or are deciding what to write. */
+  /** Whether earlier calls wait, or are computing their writes. */
   get isBusy(): boolean {
     return !this.#barrier.isOpen;
   }

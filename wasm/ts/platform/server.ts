@@ -1,4 +1,4 @@
-/** What differs in a server process. */
+/** The parts of the platform that differ in a server process. */
 
 /**
  * Returns whether this is Node, Deno or Bun. They load modules from files, and not all of them can

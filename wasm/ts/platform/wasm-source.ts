@@ -24,7 +24,7 @@ export function locateWasm(method: string, wasm: WasmSource | undefined): void {
   if (wasm !== undefined) configured = checkWasm(method, wasm);
 }
 
-/** Returns what the application has passed as `wasm`. */
+/** Returns the value of the option `wasm`. */
 export function configuredWasm(): URL | Wasm | undefined {
   return configured;
 }

@@ -16,7 +16,7 @@ export interface Present<P = unknown> {
   readonly value: P;
 }
 
-/** What a tab publishes in one channel. */
+/** The state that a tab publishes in one channel. */
 export interface EncodedPresence {
   readonly id: string;
   readonly by: string;

@@ -82,7 +82,7 @@ export class Presences {
   }
 }
 
-/** Reads what a tab publishes. Other members may send anything. */
+/** Reads the state that a tab publishes. Other members may send anything. */
 function readMessage({ by, bytes }: Published): Message {
   const values = fromBytes<unknown>(bytes);
   const entries = Object.entries(typeof values === 'object' && values !== null ? values : {});

@@ -15,7 +15,7 @@ export interface BufferedChange {
   readonly value: ValueBytes | undefined;
   readonly previous: ValueBytes | undefined;
   readonly origin: 'local' | 'remote';
-  /** Who wrote the current value, and when. */
+  /** The writer and the time of the current value. */
   readonly by: string | undefined;
   readonly at: number | undefined;
   /** See `Changes.versions`. */

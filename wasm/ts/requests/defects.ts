@@ -1,5 +1,5 @@
 /**
- * Notices a defect of the engine, wherever it was called from. A panic of the published engine is a
+ * Notices a defect of the engine, in any call. A panic of the published engine is a
  * trap without a message. The engine belongs to the whole page, so a defect ends all its stores.
  */
 import type { Failure } from '../errors.js';

@@ -1,5 +1,5 @@
 /**
- * Converts failures on their way from the engine to the application: from what the engine throws to
+ * Converts failures on their way from the engine to the application: from the engine's exception to
  * plain objects that structured clone can copy, and from those to errors.
  */
 
@@ -38,7 +38,7 @@ export function toError({ code, message, cause }: Failure): GossipStoreError {
   return new GossipStoreError('Internal', engineChoice().debug ? message : `${message}. ${DEBUG_HINT}`, options);
 }
 
-/** Throws what the engine has thrown or rejected with as the application's error. */
+/** Throws an exception or a rejection of the engine as the application's error. */
 export function rethrow(error: unknown): never {
   throw toError(toFailure(error));
 }

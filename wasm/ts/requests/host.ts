@@ -72,7 +72,7 @@ export type WriteReply = WriteOutcome & {
   readonly isPartial?: boolean;
 };
 
-/** What a simulated network gives one of its stores. */
+/** The settings that a simulated network gives one of its stores. */
 export interface Simulation {
   /** 32 bytes, from which the engine draws its random numbers. */
   readonly seed: Uint8Array;

@@ -26,7 +26,7 @@ export interface RowCell {
   readonly version: string | undefined;
   /**
    * For fields with own writes over them: the version that was last shown there. A later write must
-   * not replace what the engine has reported since, because nobody has seen it.
+   * not replace the values that the engine has reported since, because nobody has seen it.
    */
   readonly fieldVersions?: Fields<string | undefined>;
   /** Why the row cannot be read, if it cannot. */

@@ -314,7 +314,9 @@ export class Network {
     return result;
   }
 
-  /** Lets the engines do what is due, and takes their messages. Returns their next timeout. */
+  /**
+   * Lets the engines run their due timers, and takes their messages. Returns their next timeout.
+   */
   #collect(): number {
     const draw = this.#randomOfLinks;
     const conditions: Conditions = {

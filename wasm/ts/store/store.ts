@@ -236,7 +236,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     return upload(options);
   }
 
-  /** @internal What a simulated network needs of this bundle. */
+  /** @internal The parts of this bundle that a simulated network needs. */
   static readonly simulation = {
     open: <S extends Schema>(
       name: string,
@@ -252,7 +252,10 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     whenIdle,
   };
 
-  /** @internal What `/account` needs of this bundle, whose modules have the state of the page. */
+  /**
+   * @internal The parts of this bundle that `/account` needs. Its modules have the state of the
+   * page.
+   */
   static readonly accounts = {
     open: (checked: CheckedOptions) => GossipStore.#open<Schema>(checked),
     allNamesIn,
@@ -356,8 +359,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
 
   /**
    * Undoes the last changes of this tab, in rows and in keys that a view with a subscriber covered.
-   * Changes within half a second are undone together. It removes only what this device wrote, and
-   * puts back all that this had replaced. So an insert stays once somebody else has changed the
+   * Changes within half a second are undone together. It removes only the writes of this device,
+   * and puts back all that this had replaced. So an insert stays once somebody else has changed the
    * row. Batches such as `setMany`, and `clear`, cannot be undone. Resolves when the result is
    * durable.
    */
@@ -469,7 +472,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * Waits until another writer holds everything that is here, and this one holds everything that it
    * has. While no writer is linked, a mailbox counts, unless `peers` asks for a number of writers.
    * That includes the writes of all earlier calls, awaited or not. If there are mailboxes, one
-   * must also have the files of this device. Views then show what has arrived.
+   * must also have the files of this device. Views then show the data that has arrived.
    * Rejects if this member was removed, waits for an admin, or its invitation was refused; and
    * with the error of an edit to a document that cannot be stored.
    */

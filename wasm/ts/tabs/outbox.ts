@@ -28,7 +28,7 @@ export interface OutgoingCall {
 interface PendingCall {
   readonly id: number;
   request: ForwardedRequest;
-  /** Of a `write`: what its last execution has done. */
+  /** Of a `write`: the result of its last execution. */
   outcome?: WriteOutcome;
   /** The term of the leader that it was last sent to, if that is another tab. */
   term?: number | undefined;

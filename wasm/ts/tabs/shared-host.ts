@@ -321,7 +321,10 @@ export class SharedHost implements StoreHost {
     for (const listener of this.#listeners) listener(tabEvent);
   }
 
-  /** Adds to a status what only this tab knows: its role, and whether stored data was lost. */
+  /**
+   * Adds to a status the facts that only this tab knows: its role, and whether stored data was
+   * lost.
+   */
   #withTabState(status: Status): Status {
     // A later leader does not know about the loss.
     const lost = this.#tab?.state?.status.storage.lost ?? status.storage.lost;

@@ -1,4 +1,4 @@
-/** What a browser must offer so that its tabs can share a store. */
+/** The features that a browser must have so that its tabs can share a store. */
 
 /**
  * Returns the missing feature that tabs need for sharing a store. Some browsers throw on access

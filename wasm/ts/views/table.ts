@@ -11,7 +11,7 @@ import { type Cell, type Slot, SPARE_ITEMS, type Window } from './window.js';
 /** The effect of an own write. It sets resulting values, so it may be applied to its own result. */
 export type Patch<C> = (cell: C | undefined) => C | undefined;
 
-/** What differs between rows and keys. */
+/** The parts that differ between rows and keys. */
 export interface CellType<C> {
   /** Returns the cells that an event changes, or `undefined` if it has left some out. */
   changesIn(event: ChangedEvent): ReadonlyMap<string, C | undefined> | undefined;

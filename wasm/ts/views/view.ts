@@ -33,7 +33,7 @@ export interface View<T> {
   readonly subscribe: (listener: (current: T) => void) => () => void;
 }
 
-/** What has changed in a view since a subscriber was last called. The first call has all items. */
+/** The changes of a view since a subscriber was last called. The first call has all items. */
 export interface ViewChanges<Item> {
   /** The items that are new in the view or different, in its order. */
   readonly changed: readonly Item[];
@@ -49,7 +49,7 @@ export interface ListView<T, Item> extends View<T> {
   readonly subscribe: (listener: (current: T, changes: ViewChanges<Item>) => void) => () => void;
 }
 
-/** Turns the items of a window into what the application gets. */
+/** Turns the items of a window into the values that the application gets. */
 export interface Projection<T, Item> {
   /** Returns the result. */
   all(entries: readonly Placed[]): T;

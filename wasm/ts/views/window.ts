@@ -8,7 +8,7 @@ export interface Cell {
   readonly id: string;
 }
 
-/** What a tab knows about a row or a key. It is kept while a window or a patch needs it. */
+/** The state of a row or a key in a tab. It is kept while a window or a patch needs it. */
 export interface Slot<C> {
   readonly id: string;
   /** The state that the engine has reported. `undefined` if there is none, or it is not known. */
@@ -51,8 +51,8 @@ export interface Selection<C> {
   /** Returns a negative number if position `a` is shown before `b`, and 0 if they are equal. */
   compare(a: string, b: string): number;
   /**
-   * Returns what the view shows of a cell: the same object until that changes. `undefined` leaves
-   * the cell out.
+   * Returns the item that the view shows for a cell: the same object until that changes.
+   * `undefined` leaves the cell out.
    */
   itemOf(cell: C): unknown;
   /** @param isFirst whether this is the view's first read, which must show all earlier calls */

@@ -1,6 +1,6 @@
 /**
  * The steps that this tab can undo and redo. A step is a list of the engine's undo records, which
- * alone knows what they mean.
+ * alone knows their meaning.
  */
 
 import type { Failure } from '../errors.js';
@@ -11,7 +11,7 @@ import type { WriteReply } from '../requests/host.js';
  */
 const MERGE_WINDOW_MS = 500;
 
-/** The most steps and bytes that are kept. The latest step is kept whatever its size. */
+/** The most steps and bytes that are kept. The latest step is kept regardless of its size. */
 const STEPS_MAX = 100;
 const BYTES_MAX = 32 * 1024 * 1024;
 

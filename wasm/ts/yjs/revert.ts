@@ -13,8 +13,8 @@ import { applyAll, load } from './updates.js';
 /**
  * Returns the update that undoes the later ones, unless they make no difference.
  *
- * Yjs drops whatever somebody types into a deleted node. So a new node that can hold text is only
- * emptied, and keeps its attributes.
+ * Yjs drops the text that somebody types into a deleted node. So a new node that can hold text is
+ * only emptied, and keeps its attributes.
  */
 export function revert(backup: readonly Uint8Array[], later: readonly Uint8Array[]): Uint8Array | undefined {
   if (readsLike([...backup, ...later], backup)) return undefined;

@@ -12,7 +12,7 @@ import { Photo } from './photo.js';
 import { Cursors, cursorHandlers } from './presence.js';
 import { Versions } from './versions.js';
 
-/** What a card can be dragged over: another card, or without `place` an end of a day. */
+/** A drop target of a card: another card, or without `place` an end of a day. */
 export interface Slot {
   readonly day: number;
   readonly place?: string;

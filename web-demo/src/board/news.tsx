@@ -1,4 +1,4 @@
-// What others did while they were apart from this device.
+// The changes that others made while they were apart from this device.
 import { Sparkles, X } from 'lucide-react';
 import { use, useEffect, useState } from 'react';
 import type { Card } from '../data/board.js';

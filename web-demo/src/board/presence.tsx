@@ -1,4 +1,4 @@
-// What others do right now: their cursors, and the card that they drag. None of it is stored.
+// The presence of others: their cursors, and the card that they drag. None of it is stored.
 import type { PresenceChannel } from '@gossipstore/core';
 import { type PointerEvent, useSyncExternalStore } from 'react';
 import * as z from 'zod/mini';

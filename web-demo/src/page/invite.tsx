@@ -7,7 +7,7 @@ import { describeError } from './words.js';
 
 const LOOPBACK = ['localhost', '127.0.0.1', '[::1]'];
 
-/** The kinds of links: their options, and what they allow. */
+/** The kinds of links: their options, and their rights. */
 const KINDS = {
   'Can edit': [{}, 'For some days, the first ten who open the link join this board and can change it.'],
   'Can view': [{ role: 'reader' }, 'For a week, the first ten who open the link join this board and can view it.'],

@@ -1,4 +1,4 @@
-// What an admin can do with the other people of a board, and with its links.
+// The controls of an admin for the people and the links of a board.
 import type { Member, MemberRole } from '@gossipstore/core';
 import { useView } from '@gossipstore/core/react';
 import { useState } from 'react';

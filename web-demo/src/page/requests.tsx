@@ -1,4 +1,4 @@
-// The cases that an admin has to decide: people who wait, who are back, and who have left.
+// The cases that an admin has to decide: waiting newcomers, and members that have returned or left.
 import type { ReactNode } from 'react';
 import { nameOf, useBoard } from '../board/context.js';
 import type { Change } from './question.js';

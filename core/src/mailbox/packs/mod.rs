@@ -1,4 +1,4 @@
-//! The packs in a mailbox, as a member sees them: decides which to read, and what to upload.
+//! The packs in a mailbox, as a member sees them: chooses the packs to read and to upload.
 //!
 //! A pack has the events beyond the vector of its *parent*, or all for a snapshot. So a replica
 //! can read a pack as soon as it has all events of the parent.
@@ -261,7 +261,7 @@ impl Packs {
     }
 
     /// Returns whether the mailbox has nothing that is invalid, damaged or locked, and its key is
-    /// current. Only then does it show what the writers have.
+    /// current. Only then does it show all events of the writers.
     pub fn is_complete(&self) -> bool {
         self.is_fully_known() && (self.current.is_some() || self.packs.is_empty())
     }

@@ -1,4 +1,4 @@
-//! Decides what a new pack builds on, and which packs it replaces.
+//! Chooses the parent of a new pack, and the packs that it replaces.
 //!
 //! New events go first, in a pack of their own. Merging is another upload, which nothing waits for.
 //! All lengths are those before compression.
@@ -31,7 +31,7 @@ const FINAL_BYTES: RangeInclusive<u64> = 512 * 1024..=8 * 1024 * 1024;
 /// The most recent counts in a summary. They have to fit an abridged header.
 const RECENT_COUNTS_MAX: usize = 16;
 
-/// Above this number, the packs beyond half of it are merged whatever their lengths.
+/// Above this number, the packs beyond half of it are merged regardless of their lengths.
 const PACKS_UNMERGED_MAX: usize = 128;
 
 /// Fewer dead or superseded bytes are not worth an upload.

@@ -3,7 +3,7 @@
 //!
 //! The operations work on drafts, which are copies of the entries that they touch. Only
 //! the difference becomes events, so twenty updates of a field make one put. The same difference is
-//! what an undo reverses.
+//! the unit that an undo reverses.
 
 mod causal_view;
 mod draft;
@@ -93,7 +93,7 @@ pub enum Operation {
     Rewrite(Key, Vec<Entry>, Arc<VersionVector>),
 }
 
-/// What a [`WriteBatch`] has done.
+/// The result of a [`WriteBatch`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Outcome {
     /// The operations that were left out, by their indexes.

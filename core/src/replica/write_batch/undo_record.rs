@@ -47,7 +47,7 @@ impl Recorded {
     }
 }
 
-/// What several batches together have done to a key.
+/// The combined effect of several batches on a key.
 #[derive(Debug, Default)]
 pub(super) struct Difference {
     pub(super) added: Vec<Recorded>,
@@ -169,8 +169,8 @@ impl Difference {
                 None => added.push(entry),
             }
         }
-        // An earlier value that this batch did not remove was replaced by somebody else. What that
-        // value had replaced stays replaced.
+        // An earlier value that this batch did not remove was replaced by somebody else. So the
+        // values that it had replaced must not come back either.
         let is_written = !added.is_empty() || !removed.is_empty() || self.added.len() < count;
         if is_written && self.added.iter().any(|earlier| earlier.kind == Kind::Value) {
             self.added.clear();

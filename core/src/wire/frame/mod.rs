@@ -150,9 +150,9 @@ pub enum Frame<'a> {
         /// The nodes, for [`super::NodeReader`].
         nodes: &'a [u8],
     },
-    /// The sender begins a descent through the live dots. For each author of whom it has fewer
-    /// events than HELLO announced, it names the number that it has. If these limits do not fit one
-    /// frame, several frames name them.
+    /// The sender begins a descent through the live dots. For each author with fewer events
+    /// at the sender than HELLO announced, it names the number that it has. If these limits do not
+    /// fit one frame, several frames name them.
     Judge {
         /// The tag of the HELLO answered.
         tag: Tag,

@@ -1,9 +1,9 @@
 //! The simulation of rows. Real replicas with small caches make random calls, lose gossip, meet in
-//! sessions and restart. After each step, `oracle` computes from the calls alone what the replica
-//! must show, and each query must equal filtering and sorting all rows.
+//! sessions and restart. After each step, `oracle` computes from the calls alone the rows that the
+//! replica must show, and each query must equal filtering and sorting all rows.
 //!
 //! The simulation of `schedules` proves that replicas agree on entries under every fault. This one
-//! proves that the entries mean what the callers wrote.
+//! proves that the entries reflect the writes of the callers.
 //!
 //! `GOSSIPSTORE_SEED=42 cargo test --test simulation rows` runs one schedule.
 

@@ -1,5 +1,5 @@
-//! What a row must show, computed from the calls and from what each caller had seen. Nothing here
-//! looks at entries.
+//! The expected state of a row, computed from the calls and from the state that each caller had
+//! seen. Nothing here looks at entries.
 
 use std::collections::BTreeSet;
 

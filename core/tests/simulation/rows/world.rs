@@ -36,7 +36,7 @@ pub(super) struct World {
     calls: Vec<(usize, Call)>,
     /// The call that wrote each entry.
     writers: BTreeMap<Dot, usize>,
-    /// What the caller on a device has last read of a row.
+    /// The state of a row that the caller on a device has last read.
     reads: BTreeMap<(usize, &'static str), (RowVersion, Calls)>,
     values: usize,
 }
@@ -288,7 +288,7 @@ impl World {
     }
 
     /// Checks a call that has made no event: the row must show its value already, unless the call
-    /// has not seen what it would remove.
+    /// has not seen the entries that it would remove.
     fn check_unchanged(&self, at: usize, id: &str, kind: &Kind) -> Result<(), String> {
         let shown = |field| {
             self.devices[at]

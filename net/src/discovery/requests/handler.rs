@@ -24,7 +24,7 @@ use crate::link::framing::Reader;
 /// The longest answer in bytes, as in libp2p's client. Our relay's answers have a tenth of it.
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
-/// How many requests may be in progress: half of what our relay allows.
+/// How many requests may be in progress: half of our relay's limit.
 const IN_PROGRESS_MAX: usize = 16;
 
 /// The handler of one connection.

@@ -1,4 +1,4 @@
-//! Files and long packs: their way through mailboxes and between members, and what it costs.
+//! Files and long packs: their way through mailboxes and between members, and its cost.
 
 use std::{
     fs,

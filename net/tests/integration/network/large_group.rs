@@ -1,4 +1,4 @@
-//! Many members of one store at once: 24, and 200 in the soak. Prints what a write costs.
+//! Many members of one store at once: 24, and 200 in the soak. Prints the cost of a write.
 
 use std::{collections::HashMap, sync::atomic::Ordering, time::Instant};
 

@@ -158,7 +158,7 @@ impl RunningRelay {
         self.files().into_iter().max_by_key(|(_, bytes)| bytes.len()).unwrap().0
     }
 
-    /// Stops the relay. Returns what is needed to start it again.
+    /// Stops the relay. Returns the settings for a restart.
     pub(crate) async fn stop(self) -> StoppedRelay {
         self.stop.send(()).unwrap();
         self.task.await.unwrap();

@@ -1,6 +1,6 @@
-//! Goal: acknowledged writes are present when a store is opened again, whatever the storage does.
-//! Method: stores without a network, on storages that work, that fail at every possible point, that
-//! lose their connection, and that are damaged.
+//! Goal: acknowledged writes are present when a store is opened again, after any fault of the
+//! storage. Method: stores without a network, on storages that work, that fail at every possible
+//! point, that lose their connection, and that are damaged.
 
 mod cache;
 mod disconnected;

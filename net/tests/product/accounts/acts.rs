@@ -1,4 +1,4 @@
-//! The acts of a thief before the lock-out. "What a thief can do" in `docs/security-reference.md`
+//! The acts of a thief before the lock-out. "Acts of a thief" in `docs/security-reference.md`
 //! has a statement for each.
 
 use gossipstore_core::{

@@ -2,7 +2,7 @@
 //!
 //! The oracle is one sentence of `docs/security.md`: "If `failed` is empty, the thief's keys read
 //! nothing new and change nothing, in any store of the account." It knows nothing of the single
-//! acts. The person does what the guide asks, and removes the strangers that the app shows.
+//! acts. The person follows the guide, and removes the strangers that the app shows.
 
 use gossipstore_core::{
     id::MemberId,

@@ -25,7 +25,7 @@ pub(super) struct Store {
     /// The node of the friend, who owns the store unless the person does.
     pub(super) friend: Option<usize>,
     pub(super) is_owned: bool,
-    /// The role of the one who is not the owner.
+    /// The role of the member that is not the owner.
     pub(super) guest_role: Option<Role>,
     /// Whether the guest has lost the right to write since the last rest.
     pub(super) is_demoting: bool,

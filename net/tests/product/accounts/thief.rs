@@ -230,7 +230,7 @@ impl World {
         }
     }
 
-    /// Offers the relays the whole log, whatever they have.
+    /// Offers the relays the whole log, even if they have it.
     fn offer_log(&self, thief: usize) {
         self.offer(thief, &self.log_of(thief).encode(&[], Names::Included));
     }

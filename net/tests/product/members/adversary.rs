@@ -1,5 +1,5 @@
 //! The adversary: members, former members, thieves and finders of links with modified software. It
-//! sees all operations and all packs, and signs whatever its keys can sign.
+//! sees all operations and all packs, and signs anything that its keys can sign.
 
 use std::{collections::BTreeSet, rc::Rc, sync::Arc, time::Duration};
 
@@ -101,7 +101,7 @@ impl Adversary {
         self.driver(intruder).feed(Input::PeerDown { peer });
     }
 
-    /// Returns its answers to a frame. It agrees to whatever the device says about logs and roles.
+    /// Returns its answers to a frame. It agrees to every claim of the device about logs and roles.
     pub(super) fn receive(&mut self, intruder: Peer, peer: Peer, mut frame: Vec<u8>) -> Vec<Vec<u8>> {
         let (driver, mut answers) = (self.driver(intruder), Vec::new());
         match Message::parse(&frame).unwrap() {

@@ -1,4 +1,4 @@
-//! Judges each change of each honest log by what people have asked for.
+//! Judges each change of each honest log by the requests that people have made.
 //!
 //! * A policy states the intents of its person's calls, no more and no fewer.
 //! * The roles are those that the intents of the admins give. A merge loses none of them.

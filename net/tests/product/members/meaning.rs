@@ -1,5 +1,6 @@
-//! A model of the log: who is a member, by the intents of those in office. It shares no code with
-//! `Log`, and takes a set of operations in any order. So it leaves open who gets a last enrollment.
+//! A model of the log: the members that follow from the intents of the admins. It shares no code
+//! with `Log`, and takes a set of operations in any order. So it leaves open which newcomer gets a
+//! last enrollment.
 
 use std::collections::{BTreeMap, BTreeSet};
 

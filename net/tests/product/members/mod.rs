@@ -172,7 +172,7 @@ struct World {
     may_lose_writes: bool,
     /// The first is the owner's.
     devices: Vec<Member>,
-    /// What is on its way from one party to another.
+    /// A message on its way from one party to another.
     wires: BTreeMap<(Peer, Peer), Wire>,
     relays: Vec<Relay>,
     invitations: Vec<Invitation>,

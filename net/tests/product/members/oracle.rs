@@ -290,7 +290,7 @@ impl World {
         Ok(())
     }
 
-    /// Notes what a new holder of an invitation can read.
+    /// Notes the packs that a new holder of an invitation can read.
     pub(super) fn learn_old_packs(&mut self) {
         for pack in self.readable_packs() {
             self.oracle
@@ -308,7 +308,7 @@ impl World {
         self.packs.iter().filter(is_readable).cloned().collect()
     }
 
-    /// Invariants 4 and 5: each honest member turns hostile, and signs whatever it can.
+    /// Invariants 4 and 5: each honest member turns hostile, and signs anything that it can.
     pub(super) fn probe(&mut self) -> Checked {
         let log = self.devices[self.owner()].log();
         for at in 0..self.devices.len() {

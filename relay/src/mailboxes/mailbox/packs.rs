@@ -183,7 +183,8 @@ impl Mailbox {
         list(self).reverse();
     }
 
-    /// Returns what a part adds to the mailbox, of which `stored` bytes are there already.
+    /// Returns the bytes that a part adds to the mailbox, of which `stored` bytes are there
+    /// already.
     fn growth(&self, part: &Part<'_>, stored: u64, replaced: &HashSet<PackId>) -> Growth {
         let summary = part.listing.as_ref().map_or(0, |listing| listing.summary.len());
         let size = in_blocks(part.offset + (part.bytes.len() + summary) as u64);
@@ -201,7 +202,7 @@ impl Mailbox {
                 is_exempt: false,
             };
         };
-        // A full mailbox still takes a new key pack, which is longer by what the log has grown.
+        // A full mailbox still takes a new key pack, which is longer by the growth of the log.
         let may_be_keys = listing.parent.is_none() && !replaced.is_empty();
         let allowance = u64::from(may_be_keys) * 2 * in_blocks(blob::length(&self.index.log));
         let credit = sum(packs, &|id| replaced.contains(&id));

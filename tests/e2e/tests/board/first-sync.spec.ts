@@ -1,4 +1,4 @@
-// What an invited person sees while a large board arrives.
+// The page of an invited person while a large board arrives.
 import type { Page } from '@playwright/test';
 import { expect, SMALL_PHONE, skipTour, test } from '../../board.ts';
 import { synced } from '../../store.ts';
