@@ -108,8 +108,8 @@ fn resolve(options: &Options, found: Option<StoredMembership>) -> Result<StoredM
             // The storage is empty, perhaps because the browser has cleared it. A membership from
             // an account or from the recovery copy lets the device come back as the same member.
             let recovered = options.membership.clone().or(options.recovery.clone().filter(fits));
-            // Without a secret or an invitation, the store is created here, so no relay can have
-            // its log. In any other case the log may exist, and the device has to get it first.
+            // The store is new if the caller says so, or if there is no membership, secret or
+            // invitation. Otherwise its log may exist, and the device has to get it first.
             let is_new =
                 options.is_new_store || recovered.is_none() && options.secret.is_none() && options.invitation.is_none();
             StoredMembership {

@@ -14,8 +14,9 @@
 //! ```
 //!
 //! Each put is durable with its small commit, and leaves its page *dirty*: out of date on the disk.
-//! The *checkpoint* writes the first page. Only that page needed commit 8, so the same transaction
-//! deletes the commit. After the crash, the opening finds `jam` in a page, and `tea` in commit 9.
+//! Suppose that a *checkpoint* has room only for the first page. Only that page needed commit 8, so
+//! half the journal is now obsolete, and the same transaction deletes it. After the crash, the
+//! opening finds `jam` in a page, and `tea` in commit 9.
 //!
 //! # Records
 //!

@@ -13,9 +13,9 @@
 //!
 //! 1. Ada finds an empty list. She uploads a *key pack*, which has a new key encrypted to each
 //!    member and invitation. Then she uploads pack 1, encrypted with that key.
-//! 2. Ben lists the mailbox, and decrypts the version vector in each header. He lacks the events of
-//!    pack 1, so he downloads it and replays it like a session. Then he uploads only his own
-//!    events.
+//! 2. Ben lists the mailbox, opens the key pack, and decrypts each header. That has the counts
+//!    beyond the parent's version vector. He lacks the events of pack 1, so he downloads it and
+//!    replays it like a session. Then he uploads only his own events.
 //! 3. Ada comes back. She has pack 1 already, and downloads only pack 2.
 //! 4. When the list has grown, any writer uploads one pack that replaces several. The relay cannot
 //!    merge them, because it has no key.

@@ -4,7 +4,7 @@
 //! # Example
 //!
 //! Ada's account lists the store "trip". A thief takes her phone, which has the keys of generation
-//! 0 for the account and for that store. It lacks the *root*, from which all generations derive.
+//! 0 for the account and for that store. It lacks the *root*, from which later generations derive.
 //!
 //! 1. On her laptop, Ada enters her phrase, which is the root, and calls `signOutOthers`.
 //! 2. The laptop derives the keys of a new generation. It signs a *rekey* for the account's own
@@ -16,9 +16,9 @@
 //! 4. The laptop notes that rekey in the account, so "trip" is no longer exposed. If the laptop
 //!    stops before, the next sign-in repeats step 3.
 //!
-//! Relays and members now refuse the phone's keys. The thief cannot answer with a rekey, because
-//! only the root yields the key that signs rekeys. `wasm/ts/account/lock-out.ts` drives these
-//! steps.
+//! Relays and members that have the rekey refuse the phone's keys. The thief cannot answer with a
+//! rekey, because only the root yields the key that signs rekeys. `wasm/ts/account/lock-out.ts`
+//! drives these steps.
 
 use std::sync::Arc;
 

@@ -274,7 +274,8 @@ impl<'a> Evaluation<'a> {
             let is_attested = self.best_attested(join).witness().is_some();
             let invitation = log.invitation(&enrollment.invitation);
             let waits = match log.role(&enrollment.member) {
-                // A newcomer waits if its invitation is open, or if somebody has attested its join.
+                // A newcomer waits if its invitation is open and no public link. If the invitation
+                // is not open, the join needs an attestation.
                 None => invitation.map_or(is_attested, |invitation| !invitation.terms.is_public()),
                 // A member waits only for a higher role than it has.
                 Some(role) => is_attested && role < invitation.map_or(Role::Writer, |invitation| invitation.terms.role),

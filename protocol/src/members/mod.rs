@@ -15,8 +15,8 @@
 //! 4. Ada removes Ben. Her next policy says "(invitation 7, Ben) is removed" and "invitation 7 is
 //!    closed". It includes or outranks each of her earlier statements, so logs drop her first
 //!    policy. They also drop Ben's join, which has no effect any more.
-//! 5. A removal outranks every other role, and so is final. But Ada can invite Ben again: the new
-//!    invitation gives him another enrollment.
+//! 5. The owner's removal outranks every role of that enrollment, and so is final. But Ada can
+//!    invite Ben again: the new invitation gives him another enrollment.
 //!
 //! With several admins, their policies are merged into one *table*. Of two statements on the same
 //! matter, the one with the higher rank counts. So the order of their arrival does not matter.

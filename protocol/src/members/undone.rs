@@ -126,7 +126,7 @@ impl Log {
             }
     }
 
-    /// Returns whether a member would have a lower role, or none, if these statements counted.
+    /// Returns whether these statements would lower or remove one of a member's enrollments.
     fn would_lower(&self, statements: &Table, member: &Member) -> bool {
         let column = if member.granted == Role::Admin {
             Column::Admin

@@ -76,7 +76,7 @@ impl Log {
             if log.is_witness(invitation.id, key.public())
                 // In a mailbox that the inviter has not named, no admin would see the newcomer.
                 && mailbox.is_none_or(|mailbox| log.is_witness(invitation.id, mailbox))
-                // This is the only check of the expiry: evaluating a log uses no clock.
+                // Only here does the expiry decide on a join: evaluating a log uses no clock.
                 && invitation.is_usable(now)
                 // `used` lacks the joins that this loop has attested, so they are added.
                 && invitation.used + by_invitation.get(&invitation.id).len() < invitation.terms.uses as usize
@@ -87,7 +87,8 @@ impl Log {
                 // The size of a log is bounded by the number of its members.
                 && !log.is_full(attested.len())
             {
-                // The merge above has not stored this join, and so has not verified it.
+                // The merge above verifies only the joins that it stores, and may have left this
+                // one out.
                 if !join.verify(self.store()) {
                     return Err(LogError::Signature);
                 }

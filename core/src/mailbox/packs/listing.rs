@@ -127,7 +127,7 @@ impl Packs {
         let is_newer = matches!(summary, Some(Err(WireError::Version(_))));
         let has_unread_parent = self.unread.iter().any(|(id, _)| Some(*id) == listed.parent);
         match (since, key, summary) {
-            // Another device can read this pack, so it must never be replaced from here.
+            // Another device may be able to read this pack, so it must never be replaced from here.
             _ if is_newer || self.is_locked(&header.key) || has_unread_parent => {
                 self.has_newer |= is_newer;
                 let is_shared = |pack: &ListedKeys| pack.is_valid && pack.keys.contains(&header.key);

@@ -88,7 +88,8 @@ impl Packs {
             return None;
         }
         let is_dead = self.bytes() > 2 * store.snapshot_bytes() + WASTE_BYTES_MIN && self.packs.len() > 1;
-        // The new pack replaces all others except its ancestors, so the parent decides the merge.
+        // The new pack replaces all others except its ancestors and the pinned ones, so the parent
+        // decides the merge.
         let parent = match self.superseding(store).filter(|_| pinned.is_empty()) {
             Some(pack) => Some(pack),
             // Most bytes are of dead entries, so a snapshot without a parent is the shortest.
