@@ -20,9 +20,10 @@ pub struct MemberList {
     pub waiting: Vec<WaitingInfo>,
     /// The invitations that are neither revoked nor used up.
     pub invitations: Vec<InvitationInfo>,
-    /// Whether a relay or a peer follows another owner.
+    /// Whether a relay or a peer has shown a membership log with another owner than this device's.
     pub has_owner_conflict: bool,
-    /// Whether the log has a removal, so that statements may name a former member.
+    /// Whether the log records a removal. A removed member is not in `members`, but may still be
+    /// the writer of some data. So the package then loads the names of former members.
     pub has_removals: bool,
 }
 
@@ -63,7 +64,8 @@ pub struct MemberInfo {
     pub invited_by: Option<String>,
     /// Whether the member of this device may change its role or remove it.
     pub can_change: bool,
-    /// Whether a former admin has removed or demoted it, which does not count any more.
+    /// Whether it is back, or has its higher role back, although an admin had removed or demoted
+    /// it. That decision became void when the admin lost its rights or replaced its keys.
     pub returned: bool,
 }
 
@@ -82,7 +84,7 @@ pub struct WaitingInfo {
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct InvitationInfo {
-    /// Its id, by which it is revoked. It lets nobody in.
+    /// Its id, by which it is revoked. The id is no secret: nobody can join with it.
     pub id: String,
     /// The role that it gives.
     pub role: MemberRole,
@@ -96,7 +98,8 @@ pub struct InvitationInfo {
     /// When it ends, in milliseconds since 1970. Absent if it does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires: Option<u64>,
-    /// Whether it has expired or lapsed. Its holders can still ask to be accepted.
+    /// Whether it has expired. It also ends early when a member who has joined by it replaces its
+    /// keys, because a thief may have it then. Its holders can still ask an admin to accept them.
     pub expired: bool,
     /// Whether anybody can read with it, without joining.
     pub public: bool,
@@ -106,6 +109,7 @@ impl MemberList {
     pub(crate) fn of(roster: &Roster, now: Timestamp) -> Self {
         let log = roster.log();
         let member = |member: &Member| {
+            // The first owner has joined without an invitation. Its join has the default id there.
             let join = member
                 .joins
                 .last()
@@ -126,6 +130,7 @@ impl MemberList {
             id: invitation.id.to_string(),
             role: invitation.terms.role.into(),
             by: MemberId::of(&invitation.inviter).to_string(),
+            // In the log, 0 uses stand for a public link, and the time `u64::MAX` for "never".
             uses: Some(invitation.terms.uses).filter(|uses| *uses > 0),
             used: invitation.used,
             expires: invitation
@@ -136,6 +141,7 @@ impl MemberList {
             expired: !invitation.is_usable(roster.seconds(now)),
             public: invitation.terms.is_public(),
         };
+        // A newcomer may have tried several invitations. It is listed once.
         let mut waiting: Vec<WaitingInfo> = Vec::new();
         for enrollment in log.waiting().map(|join| join.enrollment()) {
             let id = MemberId::of(&enrollment.member).to_string();

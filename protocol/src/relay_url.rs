@@ -51,6 +51,8 @@ fn parse_after_scheme(rest: &str, scheme: &str, default_port: u16) -> Result<Str
     };
     let socket = match path {
         "" | "/" => scheme.to_owned(),
+        // `x-parity-ws` is libp2p's name for a WebSocket with a path. The path is percent-encoded,
+        // because a slash would begin the next part of the multiaddress.
         path => format!("x-parity-{scheme}/{}", utf8_percent_encode(path, NON_ALPHANUMERIC)),
     };
     Ok(format!("{host}/tcp/{port}/{socket}"))
@@ -87,7 +89,8 @@ fn split_port(authority: &str) -> Result<(String, Option<&str>), String> {
 /// # Errors
 /// If it is no name, returns the reason.
 pub fn check_host(host: &str) -> Result<(), String> {
-    // The browser checks international names. Unicode's tables would add to the download.
+    // Nearly all characters beyond ASCII pass, and the browser checks such international names.
+    // A full check needs Unicode's tables, which would make the WebAssembly module larger.
     let is_allowed = |char: char| match char {
         '-' | '_' | '.' => true,
         '\u{a1}'.. => char != char::REPLACEMENT_CHARACTER && !char.is_whitespace(),

@@ -1,4 +1,5 @@
-//! Reads invitations and recovery copies. That needs no open store.
+//! Reads invitations and recovery copies. That needs no open store. A *recovery copy* is the text
+//! of a member's secrets, which a browser keeps in `localStorage` in case it loses the database.
 
 use gossipstore_core::{
     id::{MemberId, StoreId},
@@ -40,8 +41,12 @@ pub fn read_recovery_copy(text: &str) -> Option<String> {
     Membership::from_text(text).map(|copy| copy.store.to_string())
 }
 
-/// Returns whether a secret is that of a member. The first owner's keys also depend on the name
-/// under which it has created the store, which an invitation stands for.
+/// Returns whether `secret` yields the id `member` in a store.
+///
+/// The keys of most members derive from their secret and the store's id. Those of the first owner
+/// derive from its secret and the discovery secret. An invitation contains both the id and the
+/// discovery secret. Without one, the id is `store`, and the discovery secret is derived from
+/// `secret` and `name`, as it was when the first owner created the store.
 #[wasm_bindgen(js_name = isSecretOf)]
 pub fn is_secret_of(
     secret: &[u8],
@@ -53,6 +58,8 @@ pub fn is_secret_of(
     let secret = secret_of(secret)?;
     let membership = match invitation {
         Some(text) => Membership::by_invitation(secret, Invitation::decode(&text)?),
+        // This also suits other members: `keys` tries the first owner's keys, and derives those of
+        // an ordinary member if they do not match the store's id.
         None => Membership {
             store: StoreId(
                 u128::from_str_radix(store, 16)

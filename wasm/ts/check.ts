@@ -21,7 +21,7 @@ export function checkKey(key: unknown, limits: Limits): string {
     const remedy = 'use whole characters, or encode binary keys as hexadecimal';
     throw new GossipStoreError('InvalidKey', `the key holds half of a surrogate pair; ${remedy}`);
   }
-  // One UTF-16 code unit is at most three bytes of UTF-8.
+  // One UTF-16 code unit is at most three bytes of UTF-8, so a short key need not be encoded.
   if (key.length * 3 > limits.keyBytes) {
     const bytes = encoder.encode(key).length;
     if (bytes > limits.keyBytes) {

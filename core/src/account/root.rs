@@ -1,4 +1,8 @@
 //! The root of an account: the entropy of its phrase, or the secret of an application's login.
+//!
+//! The account is a store, and the root derives the *seed* of that store's owner. The seed derives
+//! one *device seed* for each generation of keys. A device that signs in keeps only device seeds.
+//! So a thief who has a device cannot derive the next generation, and a lock-out excludes it.
 
 use super::{Entry, Note};
 use crate::{
@@ -14,9 +18,12 @@ const STORE_NAME: &str = "account";
 pub struct Root {
     /// The id and the discovery secret of the account's store.
     owner: Membership,
+    /// The first keys of the owner of the account's store.
     keys: Keys,
     /// The seed of that owner.
     seed: Secret,
+    /// Each entry of the account has the seed of the person's member in one store, sealed to this
+    /// pair. Devices know only the public key, so they can add entries but cannot read the seeds.
     recovery: KeyPair,
 }
 
@@ -27,6 +34,7 @@ impl Root {
         let recovery = KeyPair::new(Secret::new(derive(bytes, b"gossipstore 1 recovery")).bytes());
         let mut owner = Membership::of_owner(secret, STORE_NAME);
         let keys = owner.keys().into_account(recovery.public.encryption);
+        // A store's id is its first owner's identity, and `into_account` has just changed that.
         owner.store = StoreId(keys.identity().0);
         let seed = keys.seed().expect("a secret yields its seed").clone();
         Self {
@@ -42,8 +50,9 @@ impl Root {
         self.owner.store
     }
 
-    /// Returns the membership of a stranger with a random secret. It can read the account's log at
-    /// a relay and offers nothing, so a wrong phrase leaves no trace there.
+    /// Returns a membership that can find the account's store, but has the keys of a random secret
+    /// and so is no member. It can read the account's log at a relay, and uploads nothing. So a
+    /// mistyped phrase does not create an empty account there.
     pub fn stranger(&self, secret: Secret) -> Membership {
         Membership {
             source: KeySource::Secret(secret),
@@ -51,8 +60,10 @@ impl Root {
         }
     }
 
-    /// Returns the membership of a device that signs in. It has the present generation of the log,
-    /// and each one that has sealed an authentic note there or in `rows`.
+    /// Returns the membership of a device that signs in. It has the device seed of the present
+    /// generation. It also has that of each generation that has sealed an authentic note, so that
+    /// the device can open all notes. `rows` are the notes that are stored as values, because the
+    /// log had no room for them.
     pub fn sign_in<'a>(&self, log: &'a Log, rows: impl Iterator<Item = &'a [u8]>) -> Membership {
         let mut delegation = self.keys.delegation().clone();
         let notes = log.notes().chain(rows).filter_map(|note| Note::open(note, &self.keys));
@@ -69,7 +80,8 @@ impl Root {
         }
     }
 
-    /// Returns the authority over the account's own store, for a lock-out to a generation.
+    /// Returns the seeds with which a lock-out signs the rekey of the account's own store.
+    /// `generation` is that of the new keys.
     pub fn own_authority(&self, generation: u64) -> Authority {
         Authority {
             member: self.seed.clone(),
@@ -78,7 +90,8 @@ impl Root {
         }
     }
 
-    /// Returns the authority over the member of an entry. `None` if the entry is forged.
+    /// As [`Self::own_authority`], but for the person's member in the store that an entry lists.
+    /// `None` if the entry is forged.
     pub fn authority(&self, entry: &Entry, generation: u64) -> Option<Authority> {
         Some(Authority {
             member: entry.member_seed(&self.recovery)?,

@@ -30,6 +30,8 @@ impl Frontier {
     /// equivocated. Then the greater hash is kept, so that all replicas that know both tips agree.
     pub fn new(tips: impl IntoIterator<Item = Tip>) -> Self {
         let mut tips: Vec<Tip> = tips.into_iter().collect();
+        // Ascending by dot, and descending by hash: the hashes are swapped on purpose. The next
+        // step keeps the first tip of each dot.
         ordered::sort_by(&mut tips, |one, other| (one.dot, other.hash) < (other.dot, one.hash));
         tips.dedup_by_key(|tip| tip.dot);
         Self {
@@ -113,18 +115,18 @@ impl Frontier {
     }
 
     /// Adds the tips of another replica with an equal vector. The two frontiers differ only if a
-    /// member has lied to one of the replicas. A surplus tip does no harm: the next transaction
-    /// joins it.
+    /// member has lied to one of the replicas. A surplus tip does no harm: the next own transaction
+    /// depends on all tips, and so replaces it.
     pub fn union_with(&mut self, other: &Self) {
         *self = Self::new(self.tips.iter().chain(&other.tips).copied());
     }
 
-    /// Merges the frontier of another closed event set, so that this is the frontier of the union.
-    /// Each set is given by its vector and frontier.
+    /// Makes this the frontier of the union of two sets of events. Each set is given by its vector
+    /// and frontier, and must contain all dependencies of its events.
     ///
-    /// A tip of one set is dominated in the union exactly if the other set covers it and does not
-    /// have it as a tip: then it has a successor there. See PROTOCOL.md, section 3, Why this is
-    /// right.
+    /// A tip of one set is dropped exactly if the other set covers it and does not have it as a
+    /// tip: then a transaction of the other set depends on it. See PROTOCOL.md, section 3, Why this
+    /// is right.
     pub fn merge(&mut self, vector: &VersionVector, other: &Self, other_vector: &VersionVector) {
         let kept = |tips: &[Tip], counterpart: &Self, covered: &VersionVector| -> Vec<Tip> {
             tips.iter()

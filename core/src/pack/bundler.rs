@@ -1,4 +1,8 @@
-//! Puts the live events of a segment into bundles.
+//! Puts the live events of a segment into bundles. A *segment* is the part of a pack that leads to
+//! one sync point (see the parent module).
+//!
+//! The work is done in slices, and the caller continues it with [`Bundler::fill`]. A value that is
+//! too long to be inside its event is split into *pieces*, which may span several bundles.
 
 use alloc::vec::Vec;
 
@@ -11,18 +15,21 @@ use crate::{
     wire::{BundleWriter, INLINE_VALUE_BYTES_MAX},
 };
 
-/// The shortest piece of a large value, in bytes. Each piece repeats its event.
+/// The shortest piece of a large value in bytes, except for its last. Each piece repeats its event,
+/// so tiny pieces would waste space. A bundle may exceed its size by this much.
 const PIECE_BYTES_MIN: usize = 8 * 1024;
 
 /// One pass over the authors that have new events.
 #[derive(Debug)]
 pub(super) struct Bundler {
     pub(super) writer: BundleWriter,
-    /// The next author is the last.
+    /// The authors that are not done yet, as a stack: the one with the oldest events is on top.
     authors: Vec<AuthorId>,
+    /// The value whose pieces are being written. No other event is written until it is complete.
     large: Option<LargeValue>,
-    /// The values that must be read before the next call, and those that were. `None`: it is lost.
+    /// The evicted values that the caller must read from the disk before it calls `fill` again.
     pub(super) loads: Vec<ValueRef>,
+    /// The values that the caller has read. `None` means that the disk has lost the value.
     pub(super) loaded: OrderedMap<Dot, Option<Value>>,
 }
 
@@ -49,7 +56,7 @@ impl Bundler {
     }
 
     /// Adds the next events beyond `done` to the bundle, and raises `done`. Returns whether the
-    /// pass is complete.
+    /// pass is complete. If not, the bundle is full, `loads` has values, or the budget is spent.
     pub(super) fn fill(&mut self, source: &impl Source, done: &mut VersionVector, budget: &mut Budget) -> bool {
         while self.writer.room() > 0 && self.loads.is_empty() && !budget.is_spent() {
             if let Some(mut large) = self.large.take() {
@@ -70,7 +77,8 @@ impl Bundler {
         false
     }
 
-    /// Returns the number up to which the author's events are done.
+    /// Writes the author's live events above the number `after`, until it has to pause. Returns the
+    /// number up to which they are done. Removes the author from the stack if all are done.
     fn write_author(&mut self, source: &impl Source, author: AuthorId, after: u64, budget: &mut Budget) -> u64 {
         let upto = source.vector().get(&author);
         for entry in source.live(author, after, upto) {
@@ -92,6 +100,8 @@ impl Bundler {
         let value = loaded.as_ref().unwrap_or(entry.value);
         match value.loaded() {
             Some(large) if large.len() > INLINE_VALUE_BYTES_MAX => {
+                // `fill` writes the bytes as pieces. The event of each piece has only the hash and
+                // the length of the value, and `Evicted` is the variant that holds just these.
                 let value = StoredValue::Evicted(entry.value.content_id().into());
                 self.large = Some(LargeValue {
                     entry: Entry { value, ..entry.into() },
@@ -99,6 +109,8 @@ impl Bundler {
                     offset: 0,
                 });
             }
+            // A short value goes inside its event. If this replica has no bytes, because they are
+            // deferred or lost, the event is marked as deferred, and its reader fetches them later.
             bytes => self.writer.push(&EntryRef {
                 value,
                 deferred: bytes.is_none(),

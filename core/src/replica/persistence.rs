@@ -1,4 +1,8 @@
-//! Batches for the storage, and its answers.
+//! Hands changes to the storage, and handles its answers.
+//!
+//! A *step* is a change of the store, by a local command or by a merge of a peer's events. Its
+//! *batch* is the data that the storage must write atomically. The replica does no I/O: it emits
+//! the batch as an output, and learns from a later input that the batch is durable.
 
 use alloc::vec::Vec;
 
@@ -17,6 +21,8 @@ impl Replica {
         self.report_changes(changes);
         let id = self.persist(batch);
         self.durability.mark_changed();
+        // The step may have left a key with too many siblings, or the frontier with too many tips.
+        // Both are reduced later by an own event. "Join" refers to tips here, not to members.
         self.schedule_crowded(now);
         self.schedule_join(now);
         self.invalidate_digests();
@@ -52,6 +58,8 @@ impl Replica {
         self.durability.mark_changed();
     }
 
+    /// Handles the news that a batch is durable. Replies and transfers that have waited for the
+    /// disk continue. Once all changes are durable, the peers that wait for that are told.
     pub(super) fn on_persisted(&mut self, id: BatchId, now: Timestamp) {
         self.durability.on_persisted(id, &mut self.outputs);
         self.grant_credit();
@@ -61,7 +69,8 @@ impl Replica {
         }
         self.advance_next_sync_points(now);
         if self.merge.is_some() || self.commands.job.is_some() {
-            // The digests are not valid before the end of this work.
+            // A report contains the digests, and they are not valid in the middle of a merge or a
+            // command. So schedule a digest for later, which tells the peers the same.
             self.sessions
                 .digest_due_at
                 .get_or_insert(now + self.config.digest_delay);
@@ -72,6 +81,7 @@ impl Replica {
         }
     }
 
+    /// Handles the news that these values can be read from the disk, so they may be evicted.
     pub(super) fn on_values_persisted(&mut self, dots: &[Dot]) {
         for dot in dots {
             self.store.mark_persisted(dot);
@@ -80,6 +90,7 @@ impl Replica {
     }
 
     /// Takes values that were read from the disk. `None` marks a value that the disk has lost.
+    /// `peer` is set if they were read for a session that sends them to this peer.
     pub(super) fn on_loaded(&mut self, peer: Option<Peer>, values: Vec<(Dot, Option<Value>)>, now: Timestamp) {
         let mut has_new_losses = false;
         for (dot, value) in &values {
@@ -88,7 +99,8 @@ impl Replica {
                     self.store.supply(dot, Value::clone(value));
                     self.fetcher.lost.dots.remove(dot);
                 }
-                // If the entry is not evicted, it was removed in the meantime or never existed.
+                // The value is lost only if the disk should have it. If the entry is not evicted,
+                // it is gone or has its value in memory. A deferred value was never on the disk.
                 None => {
                     let is_lost = self.store.is_evicted(dot) && !self.store.is_deferred(dot);
                     has_new_losses |= is_lost && self.fetcher.lost.dots.insert(*dot);
@@ -105,7 +117,8 @@ impl Replica {
     }
 
     /// Returns whether the present state must not leave this device yet: it contains a request that
-    /// is not durable, and would be executed again after a crash.
+    /// is not durable. After a crash the caller would repeat that request. If peers had already
+    /// received its write, it would take effect twice.
     pub fn is_output_gated(&self) -> bool {
         self.durability.is_gated()
     }

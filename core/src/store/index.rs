@@ -1,4 +1,5 @@
-//! A hash index of numbers that grows in parts.
+//! A hash index that finds the number (slot) of an item. It is resized one part at a time, so that
+//! a large store never pauses for long.
 
 use alloc::vec::Vec;
 
@@ -55,6 +56,7 @@ impl<const PARTS: usize> Index<PARTS> {
         part.find_entry(spread(hash), |other| *other == number)
             .map(OccupiedEntry::remove)
             .ok();
+        // Shrink at a quarter full to half full, so that the next inserts do not grow it again.
         if part.len() < part.capacity() / 4 {
             part.shrink_to(part.len() * 2, |number| spread(hash_of(*number)));
         }

@@ -9,6 +9,9 @@
 //! announcement = kind 17, version, varint epoch, author (16), varint last
 //! presence     = kind 20, version, presences (see the `presence` module) to the end
 //! ```
+//!
+//! `first` and `last` are the numbers of the transaction's first and last event. The tips are its
+//! dependencies. The epoch is reserved for later versions, and is always [`EPOCH`].
 
 use alloc::vec::Vec;
 
@@ -171,6 +174,7 @@ impl TxnWriter {
         let length = entry.value.len();
         self.too_long |= length > INLINE_VALUE_BYTES_MAX || self.out.len() + length > self.bytes_max;
         if !self.too_long {
+            // `false`: always send the key. A receiver may lack the entry that this one replaces.
             self.events.live(&entry.as_ref(), false, &mut self.out);
         }
         self.next.n += 1;
@@ -214,6 +218,7 @@ fn decode_txn(first: Dot, mut reader: Reader<'_>) -> Result<Txn, WireError> {
     let mut events = Vec::new();
     EventReader::new(authors, hlc).read(
         reader.rest(),
+        // Gossip always contains its keys, so there is no key to look up by a dot.
         |_| None,
         |described| {
             let at = first.n + events.len() as u64;
@@ -245,6 +250,7 @@ fn decode_txn(first: Dot, mut reader: Reader<'_>) -> Result<Txn, WireError> {
                     op: Op::Delete,
                     removes,
                 },
+                // Only a session may give a value by its hash, or omit the removed dots.
                 EventRecord::Live(_) | EventRecord::Forgotten { .. } => {
                     return Err(WireError::OutOfRange("mark in a transaction"));
                 }

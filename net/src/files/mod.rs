@@ -1,5 +1,9 @@
 //! Files: adds them to the disk, and reads their parts from there, from members or from mailboxes
 //! (PROTOCOL.md, section 9). `crate::mailbox` uploads them.
+//!
+//! A *part* is a chunk or the *index*, which lists the hashes of all chunks. The hash of a file is
+//! that of its index. A file of one chunk has no index, and has the hash of that chunk. The
+//! *catalog* lists the parts that are on this disk.
 
 mod fetching;
 mod maintenance;
@@ -16,11 +20,11 @@ use gossipstore_core::{
 pub use self::writer::FileWriter;
 use crate::{error::StoreError, replica::SharedReplica};
 
-/// How many verified indexes stay in memory. One of a file of 1 GB has 64 KB.
+/// How many verified indexes stay in memory. The index of a 1 GB file takes 64 KB.
 const INDEXES_MAX: usize = 8;
 
-/// The pauses before a part is written to a full disk again. A mailbox has to confirm the files
-/// that make room, and browsers free their space with a delay.
+/// The pauses between attempts to write a part to a full disk. Making room takes time: a file may
+/// be evicted only after a mailbox has confirmed its copy, and browsers free space with a delay.
 const FULL_PAUSES_MS: [u64; 4] = [0, 500, 1_000, 3_000];
 
 /// The files of a store. Cheap to clone.
@@ -47,16 +51,19 @@ impl Files {
             return Err(StoreError::FileDamaged);
         }
         let hash = ContentHash::of(&bytes);
+        // If this is the only chunk, the catalog takes its hash as that of the file. Otherwise the
+        // catalog ignores the hash, and takes that of the index later.
         self.add_part(Reference { hash, ..file }, chunk, bytes).await?;
         Ok(hash)
     }
 
     /// Completes a file, given the hashes of all its chunks. Returns its reference, whose bytes are
-    /// durable.
+    /// durable. `given.hash` is [`Reference::UNFINISHED`] for a new file. For a known file, such as
+    /// one from a backup, it is the hash that the bytes must have.
     ///
     /// # Errors
-    /// Fails if a chunk is missing, if the storage refuses the index, or if `file` has a hash and
-    /// that is another one.
+    /// Fails if a chunk is missing, if the storage refuses the index, or if the bytes do not have
+    /// the expected hash.
     pub async fn finish(&self, given: Reference, hashes: Vec<u8>) -> Result<Reference, StoreError> {
         let hash = match given.index() {
             None => ContentHash(hashes[..].try_into().map_err(|_| StoreError::FileDamaged)?),
@@ -65,7 +72,9 @@ impl Files {
         };
         let file = Reference { hash, ..given };
         if given.hash != Reference::UNFINISHED && given != file {
-            // The wrong bytes would stand in the way of the right ones.
+            // The chunks are not those of the expected file. Delete them, because `add_part` skips
+            // stored parts, and would never replace them. But if the catalog has another hash or
+            // size under this id, the record belongs to a file that was here before, and stays.
             if self.store.with_files(|files, _, _| files.catalog.accepts(&file)) {
                 self.store
                     .update_files(vec![(Update::Remove(file.id()), Vec::new())])
@@ -76,7 +85,8 @@ impl Files {
         if let Some(index) = file.index() {
             self.add_part(file, index, hashes).await?;
         }
-        // The caller is about to write the first reference, so the file must not pass for garbage.
+        // No entry refers to the file until the caller writes the reference. Mark the file as used,
+        // so that it is not deleted as garbage before then.
         self.store
             .with_files(|files, _, now| files.catalog.touch(&file.id(), now));
         self.has_all(&file).then_some(file).ok_or(StoreError::FileDamaged)
@@ -102,6 +112,8 @@ impl Files {
 
     /// Reads a part from the disk and verifies it. `None` if it is not there, or damaged.
     pub(crate) async fn read_stored(&self, file: &Reference, part: u32) -> Result<Option<Vec<u8>>, StoreError> {
+        // The last part is verified by the hash in the reference, so an empty index will do. Any
+        // other part needs the real index, from memory or else from the disk.
         let index = match file.index().filter(|_| file.needs_index(part)) {
             None => Some(Arc::default()),
             Some(index) => match self.known_index(file) {
@@ -137,7 +149,8 @@ impl Files {
                 .get(&file.id())
                 .is_some_and(|record| record.has_part(part))
         });
-        // After a crash, the catalog may list parts that were purged.
+        // Check the disk too. When it is full, parts are deleted first and the catalog is written
+        // later. After a crash in between, the catalog lists parts that are gone.
         if is_stored && self.store.load_part(file.id(), part).await?.is_some() {
             return Ok(());
         }
@@ -148,11 +161,13 @@ impl Files {
                 break;
             };
             if !failure.is_full {
-                // A read restores a lost connection to the storage.
+                // The connection to the storage may be lost. A read reopens it, so read anything,
+                // and then try once more.
                 self.store.load_part(file.id(), part).await?;
                 return write().await;
             }
-            // Room may appear although this fails. The next write reports any remaining fault.
+            // A limit of 0 bytes deletes all files that may be deleted. Its error is ignored: room
+            // may appear anyway, and the next write reports any remaining fault.
             let _ = self.tidy(Some(0)).await;
             self.store.sleep(pause).await;
             written = write().await;

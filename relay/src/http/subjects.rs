@@ -1,5 +1,5 @@
 //! The path `/subjects`, at which an operator sees the usage of each subject, and deletes
-//! mailboxes.
+//! mailboxes. A *subject* is a user of the application: the claim `sub` of an admission token.
 
 use std::{cmp::Reverse, collections::HashMap, sync::Arc, time::Instant};
 
@@ -23,7 +23,8 @@ struct Row {
     traffic_bytes: u64,
 }
 
-/// `secret` is the hash of the operator's secret. Hashes are compared in constant time.
+/// Answers a request of the operator. `secret` is the hash of the operator's secret. `blake3::Hash`
+/// compares in constant time, so the time of a refusal reveals nothing about the secret.
 pub(super) async fn respond(
     request: &Parts,
     secret: blake3::Hash,
@@ -70,6 +71,7 @@ fn list(only: Option<&str>, admission: &Admission, mailboxes: Option<&Mailboxes>
             },
         );
     }
+    // An `Account` here is the relay's usage counter for one subject, not a person's account.
     for account in admission.accounts().into_iter().flat_map(Accounts::all) {
         let row = rows.entry(Arc::clone(&account.subject)).or_default();
         row.connections = account.connections();

@@ -61,6 +61,7 @@ pub struct Relay {
     carries_any: bool,
     /// Holds the lock on the identity file, so that no second relay uses the same identity.
     _identity: Identity,
+    /// Holds back the requests of each connection until the connection is admitted.
     gate: Gate<Request>,
     rendezvous: Rendezvous,
     refused: Refusals,
@@ -69,6 +70,7 @@ pub struct Relay {
     /// The address that most members can reach, without the peer id.
     public: Multiaddr,
     cluster_port: Option<u16>,
+    /// How long a stopping relay still serves, so that a load balancer can notice and avoid it.
     drain: Duration,
     /// The tasks for STUN, the certificate, the keys of tokens and the cluster.
     tasks: JoinSet<()>,
@@ -111,6 +113,7 @@ impl Relay {
         let drain = self.drain;
         let mut stop = std::pin::pin!(async move {
             stop.await;
+            // This only makes `/readyz` fail. The loop below goes on serving during the sleep.
             http.stop();
             tokio::time::sleep(drain).await;
         });
@@ -135,7 +138,8 @@ impl Relay {
                 () = &mut stop => break,
             }
         }
-        // Leave the cluster first, because members now ask it for a replacement.
+        // Leave the cluster before disconnecting. A disconnected member asks the other relays for a
+        // replacement, and they should not refer it to this one.
         self.tasks.shutdown().await;
         for peer in self.swarm.connected_peers().copied().collect::<Vec<_>>() {
             // This cannot fail: the peer is in the list of connected peers.
@@ -208,6 +212,9 @@ impl Relay {
                 ..
             } => {
                 let address = endpoint.get_remote_address();
+                // The listener marks the address if the connection comes from a page whose origin
+                // is not allowed. The gate admits a connection at once only if it has no such mark
+                // and the relay requires no tokens.
                 let barred = listener::barred(address);
                 if let Some(admitted) =
                     self.gate
@@ -261,6 +268,7 @@ fn is_full(error: &io::Error) -> bool {
         .is_some_and(|inner| inner.is::<Full>() || inner.downcast_ref().is_some_and(is_full))
 }
 
+/// Appends the peer id to an address, unless the address already ends with one.
 fn with_identity(address: Multiaddr, peer: PeerId) -> Multiaddr {
     address.with_p2p(peer).unwrap_or_else(|address| address)
 }

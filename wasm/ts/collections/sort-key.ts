@@ -2,6 +2,10 @@
  * Sort keys: texts of bytes that sort in the order of queries. They are those of the engine's
  * indexes (`core/src/rows/sort_key.rs`, and "Queries" in PROTOCOL.md), so a tab can place a changed
  * row without asking the engine.
+ *
+ * Each character of a key stands for one byte. The first gives the type of the value, and so orders
+ * values of different types. No key is a prefix of another, so keys can be concatenated. The
+ * *position* of a row is the key of each sorted column, followed by the row's id.
  */
 import { classOf } from '../built-in.js';
 import { FILES_ANYWHERE } from '../codec/format.js';
@@ -36,10 +40,14 @@ export function sortKey(value: unknown): string {
     case 'number':
       return NUMBER + numberKey(value);
     case 'bigint':
+      // As in CBOR, a negative number n is stored as -1 - n. Its bytes are inverted, because a
+      // greater magnitude must sort first.
       return value < 0n ? NEGATIVE_BIGINT + bigintKey(-1n - value, 0xff) : BIGINT + bigintKey(value, 0);
     case 'string': {
       const isPlain = value.length <= SIGNIFICANT_BYTES_MAX && PRINTABLE_ASCII.test(value);
-      // One more, in case the cut splits a surrogate pair, and to tell that there is more.
+      // Plain text needs no encoding and no escapes. Other text is shortened first, to save time.
+      // Two extra code units stay: that may split a surrogate pair and so change the last bytes,
+      // and `escaped` must still see that the text is too long.
       return isPlain ? `${TEXT}${value}\0` : TEXT + escaped(encodeWtf8(value.slice(0, SIGNIFICANT_BYTES_MAX + 2)));
     }
     default:
@@ -59,7 +67,11 @@ export function compareBytes(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** -0 equals 0, and NaN comes last. */
+/**
+ * Returns 8 bytes that sort like the number. The bytes of a big-endian float sort by magnitude. So
+ * a negative number has all bits inverted, which reverses its order. Any other number has its sign
+ * bit set, which puts it after the negative ones. -0 equals 0, and NaN comes last.
+ */
 function numberKey(number: number): string {
   float.setFloat64(0, number);
   if (Number.isNaN(number)) floatBytes.fill(0xff);
@@ -68,7 +80,10 @@ function numberKey(number: number): string {
   return String.fromCharCode(...floatBytes);
 }
 
-/** Returns length and digits. `mask` inverts both for a negative number. */
+/**
+ * Returns the length of the magnitude in 4 bytes, and then its big-endian bytes. The length comes
+ * first, so that a longer number sorts later. `mask` inverts both for a negative number.
+ */
 function bigintKey(magnitude: bigint, mask: number): string {
   const hex = magnitude === 0n ? '' : magnitude.toString(16);
   const length = Math.ceil(hex.length / 2);
@@ -77,10 +92,13 @@ function bigintKey(magnitude: bigint, mask: number): string {
   return digits.replace(/../g, (pair) => String.fromCharCode(Number.parseInt(pair, 16) ^ mask));
 }
 
-/** Returns bytes that end with 0. The bytes 0 and 1 become 1, 1 and 1, 2. */
+/**
+ * Returns the bytes with a terminating 0, so that a value sorts before its extensions. No other 0
+ * may occur, so the byte 0 is escaped as (1, 1), and the byte 1 as (1, 2). That keeps their order.
+ */
 function escaped(bytes: Uint8Array): string {
   const significant = [...bytes.subarray(0, SIGNIFICANT_BYTES_MAX)];
-  // A value that is truncated gets another byte, so that it does not equal its beginning.
+  // A truncated value gets one more byte. It then sorts after a value that has exactly these bytes.
   if (bytes.length > SIGNIFICANT_BYTES_MAX) significant.push(0);
   return String.fromCharCode(...significant.flatMap((byte) => (byte <= 1 ? [1, byte + 1] : byte)), 0);
 }

@@ -56,16 +56,27 @@ async function refuseUnsaved(store: string, place: Place): Promise<void> {
   );
 }
 
-/** Returns whether all is saved. If the store is in use and is saving, waits a little for that. */
+/**
+ * Returns whether all writes have a copy on another device or in a mailbox. If they are being sent,
+ * waits a little for that.
+ * @param wasOpen whether this page had the store open before `forget` was called
+ */
 async function untilSettled(host: StoreHost, wasOpen: boolean): Promise<boolean> {
+  // A file that is still being added has no copy, and the status does not count it yet.
   if (await host.call({ call: 'addingFiles' })) return false;
   const signal = AbortSignal.timeout(SAVING_TIMEOUT_MS);
+  // Stop waiting when the time is up, nothing is pending, or nothing is being sent. Also stop if
+  // the store was not open here and this tab is its leader. Then no other tab runs it, and it is
+  // open only for this check, which stays offline.
   const isSettled = ({ sync, pending, tab }: Status) =>
     signal.aborted || pending === 0 || (sync !== 'saving' && sync !== 'checking') || (!wasOpen && tab === 'leader');
   return hasCopy(await untilStatus(host, isSettled, signal));
 }
 
-/** A store in memory is closed, and one in the database with the same name stays. */
+/**
+ * Closes a store that is kept in memory or in a folder, and deletes the folder. A store in
+ * IndexedDB with the same name is another store, and stays.
+ */
 async function removeFromProcess(store: string, place: Exclude<Place, 'indexeddb'>): Promise<void> {
   const host = unregister(store, place);
   if (host && !host.hasEnded) await host.call({ call: 'close' });
@@ -85,6 +96,7 @@ async function removeFromBrowser(store: string): Promise<void> {
     // The lock is stolen because a tab that the browser has frozen would never release it.
     await navigator.locks.request(name, { steal: true }, remove);
   } catch (error) {
+    // `remove` throws only this class. Any other error comes from the request for the lock.
     if (error instanceof GossipStoreError) throw error;
     // This browser has no locks, so there is no other tab to wait for.
     await remove();

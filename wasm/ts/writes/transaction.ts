@@ -1,4 +1,13 @@
-/** The reads and writes of one run of a transaction's callback. */
+/**
+ * The reads and writes of one run of a transaction's callback.
+ *
+ * Transactions are optimistic. Writes are buffered, and each read records the version that it saw.
+ * The commit checks these versions, and `transactions.ts` runs the callback again if one differs.
+ *
+ * A *step* is one call on a key or a row, such as an update. It may have to wait for a read, and
+ * the callback need not await it. So the steps of each key or row are queued in the order of their
+ * calls, and the commit waits for all of them.
+ */
 
 import { checkKey } from '../check.js';
 import { fromBytes, toBytes, UnreadableValue } from '../codec/payload.js';
@@ -47,9 +56,15 @@ export class Transaction<S extends Schema = Schema> {
   readonly #limits: Limits;
   /** @internal */
   readonly read: Access['read'];
-  /** @internal The copies that were pending when the transaction was called. */
+  /**
+   * @internal The writes that were copying rows when the transaction was called. A delete of a row
+   * waits for its copies, so that moving a row cannot lose it. See `rows/copies.ts`.
+   */
   readonly copies: readonly Copy[];
-  /** @internal The arguments of its inserts and upserts, which may be copies of rows. */
+  /**
+   * @internal The arguments of its inserts and upserts. If one is a copy of a stored row, a later
+   * delete of that row has to wait for this transaction.
+   */
   readonly givenRows: unknown[] = [];
   /** @internal Called when this attempt has ended. */
   readonly outcomeListeners: ((isCommitted: boolean) => void)[] = [];
@@ -78,6 +93,7 @@ export class Transaction<S extends Schema = Schema> {
    * stored.
    */
   set<K extends Key<S>>(key: K, value: NoInfer<Written<ValueOf<S, K>>>, options?: SetOptions): void {
+    // A file depth of 0: the value may be a file, but must not contain one.
     this.#write(key, put(key, toBytes(value, 0), checkSet(options)));
   }
 
@@ -95,7 +111,8 @@ export class Transaction<S extends Schema = Schema> {
   async get<T>(key: never): Promise<T | undefined> {
     const written = this.#bufferedWrite(key);
     const value = written ? fromBytes<T>(written.put[1]) : (await this.getSiblings<T>(key)).values[0]?.value;
-    // A write that is computed from the placeholder would destroy the value for all members.
+    // `UnreadableValue` is a placeholder for a lost or corrupt value. If the callback computed a
+    // write from it, that write would replace the real value for all members.
     if (value instanceof UnreadableValue) throw value.error;
     return value;
   }
@@ -126,7 +143,10 @@ export class Transaction<S extends Schema = Schema> {
     return this.#collection(name).inTransaction(this as never);
   }
 
-  /** @internal Returns the state that `owner` has in this transaction. */
+  /**
+   * @internal Returns the state that `owner`, such as a collection, keeps for this transaction. The
+   * first call creates it.
+   */
   participant<State>(owner: object, create: () => State): State {
     this.checkOpen();
     if (!this.#participants.has(owner)) this.#participants.set(owner, create());
@@ -144,7 +164,7 @@ export class Transaction<S extends Schema = Schema> {
     return result;
   }
 
-  /** @internal Makes the transaction fail if a step does, which the callback may not await. */
+  /** @internal Makes the transaction fail if a step fails, even if the callback ignores it. */
   require<R>(step: R): R {
     if (step instanceof Promise) step.catch((error) => (this.#failure ??= { error }));
     return step;
@@ -164,6 +184,8 @@ export class Transaction<S extends Schema = Schema> {
   /** @internal Reads a row. If it changes before the commit, the callback is run again. */
   async readRow(request: RowQueryRequest, id: string): Promise<EncodedRow | undefined> {
     const [row] = (await this.read({ call: 'query', ...request, isExpected: true })).rows;
+    // The version '' expects that the row is still absent. An unreadable row has no version, so the
+    // commit cannot check it.
     if (!row || 'version' in row) this.#expectedRows.push([request.collection, id, row?.version ?? '']);
     return row;
   }
@@ -208,6 +230,7 @@ export class Transaction<S extends Schema = Schema> {
   }
 
   async #readSiblings(key: string): Promise<EncodedSiblings> {
+    // `isExpected`: the commit checks this read, so it need not wait until the value is durable.
     const siblings = await this.read({ call: 'siblings', key, isExpected: true });
     // Keep the context of the first read. If a second read returns another one, the key has changed
     // and the commit must fail.

@@ -11,7 +11,7 @@ import type { DocumentSource } from '../documents/document-format.js';
 import type { Failure } from '../errors.js';
 import type { PresenceChannel } from '../presence/presence-channel.js';
 
-/** The state of one editor. */
+/** The awareness state of one tab, as Yjs encodes it. `client` is the id of the tab in Yjs. */
 interface Cursor {
   readonly client: number;
   readonly update: Uint8Array;
@@ -65,6 +65,7 @@ export class Cursors {
       try {
         const update = modifyAwarenessUpdate(value.update, (state) => sanitize(state, this.#source.nameOf(by)));
         applyAwarenessUpdate(this.awareness, update, this);
+        // Never list the own id. If another tab claimed it and left, the own state would go too.
         if (value.client !== this.awareness.clientID) clients.add(value.client);
       } catch (cause) {
         unreadable.add(id);
@@ -75,14 +76,19 @@ export class Cursors {
     }
     const departed = [...this.#clients].filter((client) => !clients.has(client));
     removeAwarenessStates(this.awareness, departed, this);
-    // A tab returns with the same clock, and Yjs would ignore a state that it remembers.
+    // Yjs remembers the last clock of a removed client, and ignores states that are not newer. A
+    // tab that reconnects sends the same state again, so its clock has to be forgotten.
     for (const client of departed) this.awareness.meta.delete(client);
     this.#clients = clients;
     this.#unreadable = unreadable;
   }
 }
 
-/** Editors put the colours of `user` into a `style` attribute, and even a reader has a cursor. */
+/**
+ * Makes the state of another tab safe to show. Editors copy the colours of `user` into a `style`
+ * attribute, so any member, even a reader, could inject CSS. Hence invalid colours are dropped.
+ * The name is replaced by the one in the list of members, if there is one.
+ */
 function sanitize(state: { user?: object } | null, name: string | undefined): unknown {
   if (!state?.user || typeof state.user !== 'object') return state;
   const isSafe = ([key, value]: [string, unknown]) =>

@@ -1,8 +1,16 @@
 //! The stream of events inside a session or a gossiped transaction.
 //!
-//! A stream describes events in runs. A run begins with its author and continues with rising
-//! numbers. Numbers that are skipped belong to dead events without a record. Each event begins with
-//! one varint:
+//! An event is *live* while its value is in the store. It is *dead* if it is a delete, or if a
+//! later event has superseded its value. An event *removes* the dots that it supersedes.
+//!
+//! A stream describes events in *runs*. A run begins with its author and continues with rising
+//! numbers. Skipped numbers belong to dead events that have no record in the record ring.
+//!
+//! To save bytes, most fields are differences to the previous event. The *form* of a timestamp is
+//! the varint that encodes this difference. It often repeats, and then one bit replaces it.
+//!
+//! Each event begins with one varint, its header. *Marks* may precede it: they begin a run, or give
+//! a property that few events have. The two lowest bits tell a mark (3) from a header (0 to 2).
 //!
 //! ```text
 //! header = gap << 5 | steady << 4 | removes << 2 | kind
@@ -35,7 +43,7 @@
 //!
 //! So a new key costs about five bytes beyond itself and its value, an overwrite four beyond its
 //! value, and a delete three. "Previous" refers to the whole stream, across frames. Before the
-//! first live event, the form of the timestamp is 0.
+//! first live event, the previous form is 0, which stands for an unchanged timestamp.
 
 mod reader;
 mod timestamp;
@@ -65,7 +73,7 @@ pub enum EventRecord {
         removes: Dots,
     },
     /// A dead event without a record of the dots that it superseded. Sent only for events that the
-    /// receiver has staged as live.
+    /// receiver has staged as live in an interrupted session: it must learn that they have died.
     Forgotten {
         /// The dot of the event.
         dot: Dot,
@@ -117,6 +125,7 @@ impl Previous {
         Self { hlc, ..Self::default() }
     }
 
+    /// Resets the state as [`Self::new`] does, but keeps the allocation of the key.
     fn restart(&mut self, hlc: Hlc) {
         let mut key = core::mem::take(&mut self.key);
         key.clear();

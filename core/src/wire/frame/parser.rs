@@ -1,4 +1,6 @@
 //! The parser of frames. Its input comes from a peer, which may be hostile.
+//!
+//! The parent module shows the layout of each frame, and `wire::kind` has the numbers of the kinds.
 
 use super::{CHOICE_BYTES, Frame, LOST, MORE, SampleRate, Tag};
 use crate::{
@@ -33,11 +35,15 @@ impl<'a> Frame<'a> {
                 host: PresenceHost(reader.array().map(u64::from_le_bytes)?),
                 presences: reader.rest(),
             }),
+            // `ACK..=CHOOSE` is ACK, WANT, HAVE, ASK, VECTOR, NODES, EXPAND, JUDGE and CHOOSE.
+            // `EVENTS..=END` is EVENTS, BODY, LEAVES and END.
             ACK..=CHOOSE | EVENTS..=END | NOTHING | EQUAL | ENOUGH | BACKLOG | CREDIT => Self::tagged(kind, reader),
             other => Err(WireError::UnknownFrame(other)),
         }
     }
 
+    /// Parses a frame that belongs to a session. It begins with the session's tag. Some kinds then
+    /// have a sequence number, some a byte of flags, and NODES has both.
     fn tagged(kind: u8, mut reader: Reader<'a>) -> Result<Self, WireError> {
         let tag = Tag::read(&mut reader)?;
         let sequence = match kind {
@@ -49,6 +55,7 @@ impl<'a> Frame<'a> {
             _ => 0,
         };
         let (more, lost) = (flags & MORE != 0, flags & LOST != 0);
+        // MORE and LOST are the two lowest bits, so a greater value has an unknown flag.
         if flags > MORE | LOST || lost && kind != HAVE {
             return Err(WireError::OutOfRange("flags"));
         }
@@ -56,6 +63,8 @@ impl<'a> Frame<'a> {
             return Err(WireError::Truncated);
         }
         Ok(match kind {
+            // The lowest bit of `sequence` tells whether the number of remaining events follows.
+            // The encoder omits that number if it is 0, so an explicit 0 is invalid.
             EVENTS => Self::Events {
                 tag,
                 sequence: sequence >> 1,
@@ -140,6 +149,7 @@ impl<'a> Frame<'a> {
                     EQUAL => Self::Equal(tag),
                     ENOUGH => Self::Enough(tag),
                     CREDIT => Self::Credit(tag),
+                    // Of the kinds that `parse` passes to this function, only ACK is left.
                     _ => Self::Ack(tag),
                 }
             }
