@@ -30,7 +30,7 @@ impl<const PARTS: usize> Index<PARTS> {
     /// Returns the number with this hash for which `eq` returns `true`.
     pub(super) fn find(&self, hash: u32, eq: impl Fn(u32) -> bool) -> Option<u32> {
         let part = &self.parts[hash as usize % PARTS];
-        part.find(spread(hash), |number| eq(*number)).copied()
+        part.find(Self::spread(hash), |number| eq(*number)).copied()
     }
 
     /// Returns the table entry of the number with this hash for which `eq` returns `true`. The
@@ -42,40 +42,54 @@ impl<const PARTS: usize> Index<PARTS> {
         hash_of: impl Fn(u32) -> u32,
     ) -> Entry<'_, u32> {
         let part = self.part(hash);
-        part.entry(spread(hash), |number| eq(*number), |number| spread(hash_of(*number)))
+        part.entry(
+            Self::spread(hash),
+            |number| eq(*number),
+            |number| Self::spread(hash_of(*number)),
+        )
     }
 
     /// Adds a number that is not in the index.
     pub(super) fn insert(&mut self, hash: u32, number: u32, hash_of: impl Fn(u32) -> u32) {
         let part = self.part(hash);
-        part.insert_unique(spread(hash), number, |number| spread(hash_of(*number)));
+        part.insert_unique(Self::spread(hash), number, |number| Self::spread(hash_of(*number)));
     }
 
     pub(super) fn remove(&mut self, hash: u32, number: u32, hash_of: impl Fn(u32) -> u32) {
         let part = self.part(hash);
-        part.find_entry(spread(hash), |other| *other == number)
+        part.find_entry(Self::spread(hash), |other| *other == number)
             .map(OccupiedEntry::remove)
             .ok();
         // Shrink at a quarter full to half full, so that the next inserts do not grow it again.
         if part.len() < part.capacity() / 4 {
-            part.shrink_to(part.len() * 2, |number| spread(hash_of(*number)));
+            part.shrink_to(part.len() * 2, |number| Self::spread(hash_of(*number)));
         }
     }
 
     fn part(&mut self, hash: u32) -> &mut HashTable<u32> {
         &mut self.parts[hash as usize % PARTS]
     }
-}
 
-/// Spreads 32 bits of hash over the 64 that hashbrown uses: it takes the position from the low bits
-/// and the tag from the high bits.
-fn spread(hash: u32) -> u64 {
-    u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    /// Returns the hash for the table of a part. hashbrown takes the position from its low bits,
+    /// and a tag from its high bits. All hashes of a part have the same remainder, which would
+    /// leave them only a few positions. So the remainder is dropped, and the rest is spread.
+    fn spread(hash: u32) -> u64 {
+        u64::from(hash / PARTS as u32).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use alloc::collections::BTreeSet;
+
     use super::*;
+
+    #[test]
+    fn the_hashes_of_one_part_reach_all_its_positions() {
+        let hashes = (0..512).map(|n| n * 256 + 7);
+        let positions = BTreeSet::from_iter(hashes.map(|hash| Index::<256>::spread(hash) % 512));
+        assert_eq!(positions.len(), 512);
+    }
 
     #[test]
     fn finds_numbers_and_releases_memory_after_removals() {
