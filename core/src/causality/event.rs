@@ -82,6 +82,18 @@ pub struct Txn {
 }
 
 impl Txn {
+    /// Returns the size of its events and dependencies in memory, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        let events = self.events.iter().map(|event| {
+            let payload = match &event.op {
+                Op::Put { key, value, .. } => key.len() + value.len(),
+                Op::Delete => 0,
+            };
+            payload + size_of::<Event>() + size_of_val(&*event.removes)
+        });
+        size_of_val(&*self.deps) + events.sum::<usize>()
+    }
+
     /// Returns the dot of the last event, which identifies the transaction in a frontier.
     pub fn last(&self) -> Dot {
         // Cannot underflow or overflow: a transaction has at least one event, and decoding rejects

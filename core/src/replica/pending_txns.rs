@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::{
-    causality::{Event, Op, Txn, VersionVector},
+    causality::{Txn, VersionVector},
     id::{AuthorId, Dot, Peer},
     ordered::{OrderedMap, OrderedSet},
     time::Timestamp,
@@ -105,14 +105,7 @@ impl PendingTxns {
     /// Adds a transaction that is not [ready](is_ready). If the buffer is full, drops the oldest
     /// transactions of the peer that sent the most.
     pub(super) fn push(&mut self, txn: Txn, from: Option<Peer>, applied: &VersionVector, now: Timestamp) {
-        let events = txn.events.iter().map(|event| {
-            let payload = match &event.op {
-                Op::Put { key, value, .. } => key.len() + value.len(),
-                Op::Delete => 0,
-            };
-            payload + size_of::<Event>() + size_of_val(&*event.removes)
-        });
-        let bytes = size_of::<PendingTxn>() + size_of_val(&*txn.deps) + events.sum::<usize>();
+        let bytes = size_of::<PendingTxn>() + txn.memory_bytes();
         let id = (txn.author, txn.first);
         if self.txns.contains_key(&id) {
             return;

@@ -118,13 +118,7 @@ impl Gossip {
     /// and a kilobyte in memory.
     pub fn memory_bytes(&self) -> usize {
         match self {
-            Self::Txn(txn) => {
-                let events = txn.events.iter().map(|event| match &event.op {
-                    Op::Put { key, value, .. } => size_of_val(event) + key.len() + value.len(),
-                    Op::Delete => size_of_val(event),
-                });
-                events.sum()
-            }
+            Self::Txn(txn) => txn.memory_bytes(),
             Self::Announce(dot) => size_of_val(dot),
             Self::Present(presences) => {
                 let presences = presences.iter().map(|presence| {

@@ -160,7 +160,7 @@ impl TokenBucket {
 mod tests {
     use gossipstore_core::{
         causality::{Dots, Event, Kind, Op, Tips, Txn},
-        id::AuthorId,
+        id::{AuthorId, Dot},
         time::Hlc,
         wire::Gossip,
     };
@@ -275,5 +275,24 @@ mod tests {
         let sent = Gossip::encode(&txn, 64 * 1024);
         assert!(sent.len() < 3_000, "{}", sent.len());
         assert!(Gossip::decode(&sent).unwrap().memory_bytes() > 50 * 1_000);
+    }
+
+    #[test]
+    fn charges_the_removed_dots_in_memory() {
+        let author = AuthorId([1; 16]);
+        let delete = Event {
+            op: Op::Delete,
+            removes: (1..=1_000).map(|n| Dot::new(author, n)).collect(),
+        };
+        let txn = Txn {
+            author,
+            first: 1_001,
+            hlc: Hlc::default(),
+            deps: Tips::default(),
+            events: [delete].into(),
+        };
+        let sent = Gossip::encode(&txn, 64 * 1024);
+        assert!(sent.len() < 1_100, "{}", sent.len());
+        assert!(Gossip::decode(&sent).unwrap().memory_bytes() > 1_000 * size_of::<Dot>());
     }
 }
