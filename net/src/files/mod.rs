@@ -41,19 +41,33 @@ impl Files {
         Self { store }
     }
 
-    /// Stores a chunk of a file, and returns its hash. The hash of `file` is not used. Repeating
-    /// the call is harmless. After all chunks, call [`Self::finish`].
+    /// Stores a chunk of a file, and returns its hash. The hash of `file` is
+    /// [`Reference::UNFINISHED`] for a new file. Repeating the call is harmless. After all chunks,
+    /// call [`Self::finish`].
     ///
     /// # Errors
-    /// Fails if the bytes have the wrong length, or if the storage refuses them.
+    /// Fails if the bytes have the wrong length, if a known hash shows that they are wrong, or if
+    /// the storage refuses them.
     pub async fn add_chunk(&self, file: Reference, chunk: u32, bytes: Vec<u8>) -> Result<ContentHash, StoreError> {
         if chunk >= file.chunks() || file.part_len(chunk) != Some(bytes.len()) {
             return Err(StoreError::FileDamaged);
         }
+        let is_known = file.hash != Reference::UNFINISHED;
+        if is_known
+            && let Some(index) = self.index_for(&file, chunk).await?
+            && !file.verifies(chunk, &bytes, &index)
+        {
+            return Err(StoreError::FileDamaged);
+        }
+        // A chunk that was stored without the index is unverified, and may be from a damaged
+        // backup. So other bytes replace it. But a reference that repeats the key of another file
+        // must not change that file.
+        let replaces = is_known && self.store.with_files(|files, _, _| files.catalog.accepts(&file));
         let hash = ContentHash::of(&bytes);
         // If this is the only chunk, the catalog takes its hash as that of the file. Otherwise the
         // catalog ignores the hash, and takes that of the index later.
-        self.add_part(Reference { hash, ..file }, chunk, bytes).await?;
+        self.add_part(Reference { hash, ..file }, chunk, bytes, replaces)
+            .await?;
         Ok(hash)
     }
 
@@ -72,9 +86,9 @@ impl Files {
         };
         let file = Reference { hash, ..given };
         if given.hash != Reference::UNFINISHED && given != file {
-            // The chunks are not those of the expected file. Delete them, because `add_part` skips
-            // stored parts, and would never replace them. But if the catalog has another hash or
-            // size under this id, the record belongs to a file that was here before, and stays.
+            // The chunks are not those of the expected file. Delete them, so that they do not count
+            // as stored. But if the catalog has another hash or size under this id, the record
+            // belongs to a file that was here before, and stays.
             if self.store.with_files(|files, _, _| files.catalog.accepts(&file)) {
                 self.store
                     .update_files(vec![(Update::Remove(file.id()), Vec::new())])
@@ -83,7 +97,7 @@ impl Files {
             return Err(StoreError::FileDamaged);
         }
         if let Some(index) = file.index() {
-            self.add_part(file, index, hashes).await?;
+            self.add_part(file, index, hashes, false).await?;
         }
         // No entry refers to the file until the caller writes the reference. Mark the file as used,
         // so that it is not deleted as garbage before then.
@@ -112,20 +126,23 @@ impl Files {
 
     /// Reads a part from the disk and verifies it. `None` if it is not there, or damaged.
     pub(crate) async fn read_stored(&self, file: &Reference, part: u32) -> Result<Option<Vec<u8>>, StoreError> {
-        // The last part is verified by the hash in the reference, so an empty index will do. Any
-        // other part needs the real index, from memory or else from the disk.
-        let index = match file.index().filter(|_| file.needs_index(part)) {
-            None => Some(Arc::default()),
-            Some(index) => match self.known_index(file) {
-                None => self
-                    .load(file, index, &[])
-                    .await?
-                    .map(|index| self.remember_index(file, index)),
-                known => known,
-            },
+        match self.index_for(file, part).await? {
+            Some(index) => self.load(file, part, &index).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Returns the index that verifies a part, from memory or from the disk. It is empty for the
+    /// last part, which the hash in the reference verifies.
+    async fn index_for(&self, file: &Reference, part: u32) -> Result<Option<Arc<[u8]>>, StoreError> {
+        let Some(index) = file.index().filter(|_| file.needs_index(part)) else {
+            return Ok(Some(Arc::default()));
         };
-        let Some(index) = index else { return Ok(None) };
-        self.load(file, part, &index).await
+        if let Some(known) = self.known_index(file) {
+            return Ok(Some(known));
+        }
+        let loaded = self.load(file, index, &[]).await?;
+        Ok(loaded.map(|index| self.remember_index(file, index)))
     }
 
     async fn load(&self, file: &Reference, part: u32, index: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
@@ -141,7 +158,8 @@ impl Files {
         Ok(bytes)
     }
 
-    async fn add_part(&self, file: Reference, part: u32, bytes: Vec<u8>) -> Result<(), StoreError> {
+    /// Stores a part. One that is stored with other bytes stays, unless `replaces`.
+    async fn add_part(&self, file: Reference, part: u32, bytes: Vec<u8>, replaces: bool) -> Result<(), StoreError> {
         let is_stored = self.store.with_files(|files, _, now| {
             files.catalog.touch(&file.id(), now);
             files
@@ -151,7 +169,10 @@ impl Files {
         });
         // Check the disk too. When it is full, parts are deleted first and the catalog is written
         // later. After a crash in between, the catalog lists parts that are gone.
-        if is_stored && self.store.load_part(file.id(), part).await?.is_some() {
+        if is_stored
+            && let Some(stored) = self.store.load_part(file.id(), part).await?
+            && (!replaces || stored == bytes)
+        {
             return Ok(());
         }
         let write = || self.store.update_files(vec![(Update::Add(file, part), bytes.clone())]);

@@ -234,6 +234,28 @@ async fn a_member_that_keeps_all_files_fetches_them_and_serves_others_without_a_
 }
 
 #[tokio::test]
+async fn the_chunks_of_a_damaged_backup_give_way_to_the_right_ones() {
+    let bytes = contents(8, 2 * MB);
+    let file = Member::open("mailbox", &[]).add_file("file", &bytes).await;
+    let member = Member::open("mailbox", &[]);
+    let files = member.handle.files();
+    let add_all = async |bytes: &[u8]| {
+        let mut hashes = Vec::new();
+        for (chunk, bytes) in (0..).zip(bytes.chunks(CHUNK_BYTES)) {
+            hashes.extend(files.add_chunk(file, chunk, bytes.into()).await?.0);
+        }
+        Ok::<_, StoreError>(hashes)
+    };
+    // The first restore is interrupted before it can compare the hash of the file.
+    add_all(&contents(9, 2 * MB)).await.unwrap();
+    files.finish(file, add_all(&bytes).await.unwrap()).await.unwrap();
+    assert!(member.read_file(file).await.unwrap() == bytes);
+    // Now the index is here, and shows each wrong chunk at once.
+    assert_eq!(add_all(&contents(9, 2 * MB)).await, Err(StoreError::FileDamaged));
+    assert!(member.read_file(file).await.unwrap() == bytes);
+}
+
+#[tokio::test]
 async fn no_read_returns_the_wrong_bytes_of_a_member_or_a_relay() {
     let relay = start().await;
     let author = open(&relay);
