@@ -3,6 +3,7 @@ import { GossipStore } from '@gossipstore/core';
 import { Account } from '@gossipstore/core/account';
 import { addMember, connect } from '@gossipstore/core/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { Awareness, encodeAwarenessUpdate } from 'y-protocols/awareness';
 import { Doc, type Text, XmlElement, XmlText, Map as YMap } from 'yjs';
 import { Relay } from './accounts.js';
 import { engineOf, skipTime } from './cards.js';
@@ -246,6 +247,30 @@ it('skips cursors that it cannot read, and shows others again when their tab ret
     await expect.poll(shown).toBeUndefined();
   }
   expect(errors).toMatchObject([{ code: 'ValueCorrupt' }]);
+  await Promise.all([mine.close(), theirs.close()]);
+});
+
+it.each(['own', 'other', 'smuggled'])('lets no member set the cursor of another (%s)', async (kind) => {
+  const [ada, ben, eve] = [await notebook(), await notebook(), await notebook()];
+  errorsOf(ada);
+  const [mine, theirs] = [await editor(ada), await editor(ben)];
+  mine.awareness.setLocalState({ name: 'Ada' });
+  theirs.awareness.setLocalState({ name: 'Ben' });
+  await connect(ada, ben);
+  const names = () => [...mine.awareness.getStates().values()].map(({ name }) => name);
+  await expect.poll(names).toEqual(['Ada', 'Ben']);
+
+  const victim = (kind === 'own' ? mine : theirs).doc.clientID;
+  const forger = new Awareness(Object.assign(new Doc(), { clientID: victim }));
+  onTestFinished(() => forger.destroy());
+  // The greater clock wins in Yjs.
+  for (let clock = 0; clock < 9; clock += 1) forger.setLocalState({ name: 'Eve' });
+  forger.meta.set(7, { clock: 1, lastUpdated: 0 });
+  const update = encodeAwarenessUpdate(forger, kind === 'smuggled' ? [7, victim] : [victim]);
+  eve.presence.channel(CURSORS).set({ update });
+  await connect(ada, eve);
+  await expect.poll(() => ada.presence.channel(CURSORS).others.current).toHaveLength(2);
+  expect(names()).toEqual(['Ada', 'Ben']);
   await Promise.all([mine.close(), theirs.close()]);
 });
 

@@ -11,9 +11,8 @@ import type { DocumentSource } from '../documents/document-format.js';
 import type { Failure } from '../errors.js';
 import type { PresenceChannel } from '../presence/presence-channel.js';
 
-/** The awareness state of one tab, as Yjs encodes it. `client` is the id of the tab in Yjs. */
+/** The awareness state of one tab, as Yjs encodes it. */
 interface Cursor {
-  readonly client: number;
   readonly update: Uint8Array;
 }
 
@@ -25,8 +24,8 @@ export class Cursors {
   readonly #channel: PresenceChannel<Cursor>;
   readonly #source: DocumentSource;
   readonly #unsubscribe: () => void;
-  /** The clients whose cursors are shown. */
-  #clients = new Set<number>();
+  /** The clients whose cursors are shown, each with the id of its member. */
+  #clients = new Map<number, string>();
   /** The tabs whose cursors cannot be read. Each is reported once. */
   #unreadable = new Set<string>();
 
@@ -49,7 +48,7 @@ export class Cursors {
     try {
       if (removed.includes(client)) this.#channel.set(undefined);
       else if (added.includes(client) || updated.includes(client)) {
-        this.#channel.set({ client, update: encodeAwarenessUpdate(this.awareness, [client]) });
+        this.#channel.set({ update: encodeAwarenessUpdate(this.awareness, [client]) });
       }
     } catch (error) {
       // Yjs also renews the state from a timer, where nobody could catch this.
@@ -59,14 +58,18 @@ export class Cursors {
 
   /** Shows the cursors of others, and removes those of tabs that have left. */
   #show(): void {
-    const clients = new Set<number>();
+    const clients = new Map<number, string>();
     const unreadable = new Set<string>();
     for (const { id, by, value } of this.#channel.others.current) {
       try {
+        // Any member can name any client. So a client belongs to the first member that has shown
+        // it.
+        const client = clientOf(value.update);
+        const owner = clients.get(client) ?? this.#clients.get(client) ?? by;
+        if (client === this.awareness.clientID || owner !== by) continue;
         const update = modifyAwarenessUpdate(value.update, (state) => sanitize(state, this.#source.nameOf(by)));
         applyAwarenessUpdate(this.awareness, update, this);
-        // Never list the own id. If another tab claimed it and left, the own state would go too.
-        if (value.client !== this.awareness.clientID) clients.add(value.client);
+        clients.set(client, by);
       } catch (cause) {
         unreadable.add(id);
         const message = `the cursor of the tab ${id} cannot be shown and is skipped; that tab may need an update`;
@@ -74,7 +77,7 @@ export class Cursors {
           this.#source.reportError({ code: 'ValueCorrupt', message, cause } satisfies Failure);
       }
     }
-    const departed = [...this.#clients].filter((client) => !clients.has(client));
+    const departed = [...this.#clients.keys()].filter((client) => !clients.has(client));
     removeAwarenessStates(this.awareness, departed, this);
     // Yjs remembers the last clock of a removed client, and ignores states that are not newer. A
     // tab that reconnects sends the same state again, so its clock has to be forgotten.
@@ -82,6 +85,16 @@ export class Cursors {
     this.#clients = clients;
     this.#unreadable = unreadable;
   }
+}
+
+/**
+ * Returns the client of an update. That begins with two varints: the number of states, and the
+ * first client.
+ */
+function clientOf(update: Uint8Array): number {
+  if (update[0] !== 1) throw new RangeError('a cursor has exactly one state');
+  const digits = update.subarray(1, 2 + update.subarray(1).findIndex((byte) => byte < 128));
+  return digits.reduceRight((client, byte) => client * 128 + (byte % 128), 0);
 }
 
 /**
