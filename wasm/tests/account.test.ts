@@ -251,6 +251,18 @@ it('gives its stores a relay that is added later, and signs others out there, to
   await failure('SignedOut', () => there.synced());
 });
 
+it('gives a store new keys although a thief has hidden it', async () => {
+  const { account: thief, phrase } = await create();
+  const stolen = await saved('notes', { account: thief });
+  await thief.hide('notes');
+  await thief.upload();
+
+  const phone = await signIn({ phrase });
+  expect(phone.stores.current).toMatchObject([{ name: 'notes', hidden: true }]);
+  expect(await phone.signOutOthers({ phrase })).toMatchObject({ failed: [] });
+  await failure('SignedOut', () => stolen.set('key', 'late').then(() => stolen.synced()));
+});
+
 it('finds a store whose first relay is gone', async () => {
   const first = await new Relay().start();
   onTestFinished(() => first.destroy());
