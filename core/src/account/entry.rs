@@ -5,8 +5,10 @@
 //!         the member's seed, sealed to the recovery key by HPKE (80)
 //! ```
 //!
-//! All bytes before the last field are its associated data. So a thief cannot give
-//! the member of a real store another name or other relays, because it lacks the member's seed.
+//! HPKE authenticates all bytes before the sealed seed as associated data. A stolen device can
+//! write entries, but it lacks the seed of a real member and so cannot seal that again. If the
+//! thief changes the name or the relays in a copy of an entry, its seed no longer decrypts. Only
+//! the root can detect that, because no device stores the private recovery key.
 
 use alloc::{string::String, sync::Arc, vec::Vec};
 
@@ -37,7 +39,8 @@ pub struct Entry {
     pub slot: Slot,
     /// The facts that the adding device has chosen.
     pub head: EntryHead,
-    /// The generation of the account at that time. Devices of older ones never had its keys.
+    /// The generation of the account's keys when the entry was added. Devices that were locked out
+    /// before then cannot decrypt the entry, so only a later lock-out has to rekey this store.
     pub generation: u64,
     membership: Membership,
     note: Note,
@@ -87,7 +90,8 @@ impl Entry {
     /// Reads a note. `None` for a sentinel, and for one that modified software has written.
     pub fn read(note: Note) -> Option<Self> {
         let mut reader = Reader::new(&note.contents);
-        // A claim to a later generation would keep a lock-out away, once the note is renewed.
+        // A lock-out skips each entry whose generation is not below the account's. So a thief must
+        // not be able to claim a later generation than that of the keys that have sealed the note.
         let generation = reader.varint().ok().filter(|claimed| *claimed <= note.generation)?;
         let head = EntryHead {
             added: reader.varint().ok()?,

@@ -22,8 +22,11 @@ use super::Sizes;
 /// megabytes of scattered writes would rewrite the whole store, however large it is.
 const PAGE_BYTES_PER_JOURNAL_BYTE: usize = 8;
 
-/// How many bytes of pages are due for a byte beyond the limit: enough for all present pages, for
-/// the byte itself, and for a margin.
+/// How many bytes of pages must be written for each byte of the journal beyond its limit.
+///
+/// The journal must be truncated before it has grown by another limit, which may need all pages.
+/// They are at most `PAGE_BYTES_PER_JOURNAL_BYTE` times the limit. Of the further 2 bytes, one is
+/// for the new data, which goes into pages too, and one is a margin.
 const DEBT_PER_BYTE: usize = PAGE_BYTES_PER_JOURNAL_BYTE + 2;
 
 /// The length of a journal and its limit, in bytes.
@@ -36,10 +39,12 @@ pub(super) struct Fill {
 /// Decides whether batches have to wait for pages.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Backpressure {
-    /// The bytes of pages that are due for the commits beyond the limit.
+    /// How many bytes of pages must still be written because of the commits beyond the limit. It
+    /// is reset to 0 when a checkpoint leaves the journal within the limit.
     debt: usize,
-    /// Whether the journal on the disk is above twice its limit already, as after an opening with
-    /// a smaller cache. Holding a transaction back would then only put its progress at risk.
+    /// Whether the journal on the disk is above twice its limit already, for example after an
+    /// opening with a smaller cache, which lowers the limit. No transaction is held back then: it
+    /// is too late to keep the bound, and a crash would lose the pages in a held transaction.
     is_overfull: bool,
 }
 

@@ -7,8 +7,7 @@
 //!          flags (1 byte): 1 a request that may be retried follows, 2 totals follow,
 //!          4 hashes follow, 8 forks follow, 16 own authors follow
 //!          the request that was executed: its client (8 bytes) and varint number
-//!          the size of the store afterwards: varint keys, varint bytes of them and of the values
-//!          that they show
+//!          the totals (the size of the store afterwards), as in the state record
 //!          the hashes of the transactions of the frontier, as in the state record
 //!          the forks that became known, as in the state record
 //!          the own authors that changed, as in the state record
@@ -16,7 +15,8 @@
 //!          varint length, the events: those that became live, and those that were never live here
 //! ```
 //!
-//! Dots that an event of the batch removes are dead without being listed.
+//! An event *names* the dots in its own `removes`. These dots are dead too, so the list of removed
+//! dots does not repeat them.
 //!
 //! A long batch is split into several commits, which are written in one transaction. All but the
 //! last contain nothing but events, with an empty frontier and no totals; the frontier and totals

@@ -20,7 +20,8 @@ pub struct StoredMembership {
 }
 
 impl StoredMembership {
-    /// Returns three keys. [`Self::read`] needs the last record up to each of them.
+    /// Returns the keys of the state, membership and roster records. For each, the caller fetches
+    /// the last record at or before that key, and passes the three results to [`Self::read`].
     pub fn keys() -> [Vec<u8>; 3] {
         [Key::State, Key::Membership, Key::Roster].map(Key::bytes)
     }
@@ -36,6 +37,8 @@ impl StoredMembership {
         }
         let payload = match last {
             Some((key, record)) if key == Key::Membership.bytes() => unseal(key, record, Key::Membership.name())?,
+            // The lookup has found an earlier record. So the disk is not empty, but it has no
+            // membership.
             Some(_) => return Err(DiskError::MembershipMissing),
             None => return Ok(None),
         };

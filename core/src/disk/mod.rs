@@ -182,8 +182,9 @@ pub const FORMAT: u8 = 12;
 /// own. It is then written once, and not again with every change of its page.
 pub const INLINE_BYTES_MAX: usize = 4 * 1024;
 
-/// Returns whether a value belongs into the commit or page of its entry, but is not in memory. If
-/// it cannot be read, it must be fetched from a peer, like a deferred one.
+/// Returns whether a value is short enough to be stored inside a commit or page, but is not in
+/// memory. Such a value has no record of its own. So if a commit or page has only its hash, the
+/// entry is marked as deferred, and the value is fetched from a peer.
 fn is_missing(value: &StoredValue) -> bool {
     value.loaded().is_none() && value.len() <= INLINE_BYTES_MAX
 }

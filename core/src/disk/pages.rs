@@ -30,6 +30,8 @@ pub(super) struct Pages {
     /// written.
     pending_loads: Vec<ValueRef>,
     is_loading: bool,
+    /// The values that were read for the next checkpoint. `Evicted` stands for a value that the
+    /// disk has lost: its page gets only the hash and length.
     loaded: OrderedMap<Dot, StoredValue>,
 }
 
@@ -113,7 +115,7 @@ impl Pages {
 
     /// Takes the values that were read, with `None` for those that could not be read.
     pub(super) fn supply(&mut self, values: impl IntoIterator<Item = (ValueRef, Option<Value>)>) {
-        // Otherwise the store was reset meanwhile.
+        // If no read is expected, the store was reset during the read, and the values are obsolete.
         if !mem::take(&mut self.is_loading) {
             return;
         }
@@ -150,7 +152,8 @@ impl Pages {
         }
         let written = bytes - checkpoint.budget.remaining();
         if written == 0 {
-            // Keep the values that were read, because others may be evicted while the rest is read.
+            // The page needs further values, perhaps because they were evicted during the last
+            // read. Keep those that were read. Otherwise the page might never have all at once.
             self.loaded = loaded;
         }
         if !is_readable {
@@ -163,9 +166,10 @@ impl Pages {
     /// Writes the entries of a page that is dirty since the commit `since`. Returns `false` if it
     /// stopped at a value that has to be read first.
     ///
-    /// A page that has become too large is split from its end. A reader ignores the entries of a
-    /// page that belong to the keys of later pages, so the rest of the page can follow in other
-    /// transactions.
+    /// A page that has become too large is split from its end: the greatest keys become new pages
+    /// first, and the record under `first` is replaced last. The split may take several
+    /// transactions. Meanwhile the old record still has entries of keys that have moved. This is
+    /// safe, because a reader ignores the entries of a page from the first key of the next page on.
     fn write_page(&mut self, first: Key, since: u64, checkpoint: &mut Checkpoint<'_>) -> bool {
         let Checkpoint { store, loaded, .. } = *checkpoint;
         let mut chunk = Chunk::default();

@@ -18,8 +18,9 @@ use crate::{
 /// The cost of an entry beyond its bytes, expressed as the number of bytes that take the same time.
 const ENTRY_COST_BYTES: usize = 200;
 
-/// In this many consecutive turns, the slice grows by its initial length. It therefore outgrows the
-/// writes that arrive meanwhile, however many they are.
+/// After this many consecutive turns that leave work undone, a turn encodes twice as much as at
+/// first, and the amount keeps growing at this rate. No commit is handed out until all batches are
+/// encoded. With a fixed amount, a fast writer could therefore delay all commits for ever.
 const TURNS_TO_GROW: usize = 8;
 
 /// The waiting batches, and the commits made of them so far.
@@ -178,9 +179,11 @@ impl PartialBatch {
 }
 
 impl<'a> BatchItem<'a> {
-    /// Returns the item at an index. The removed entries come first, so that it is known whether a
-    /// later entry is among them. If one commit said that an event is removed and a later commit of
-    /// the same batch said that it is live, a reader would take it for live.
+    /// Returns the item at an index, in the order `removed`, `entries`, `restored`, `records`.
+    ///
+    /// A batch can both add and remove an entry. Such an entry must not be encoded as live: if the
+    /// batch is split, its removal may be in an earlier commit, and a reader would then keep it.
+    /// The removals come first, so that `is_removed` is complete before any entry is encoded.
     fn at(mut at: usize, batch: &'a Batch, is_removed: &OrderedMap<Dot, bool>) -> Option<Self> {
         let Batch {
             removed,

@@ -43,7 +43,8 @@ pub struct StoragePlanner {
     /// Entries whose values are on the disk once the current transaction is done.
     unconfirmed: Vec<Dot>,
     backpressure: Backpressure,
-    /// The last batch that is in a transaction, and was not returned with one yet.
+    /// The last batch that was put into a transaction, but whose id `next_transaction` has not
+    /// returned yet. Backpressure delays the id, so that the writer of the batch has to wait.
     unreported: Option<BatchId>,
     /// Whether the values for a checkpoint could not be read. No batch waits for pages then.
     is_unreadable: bool,
@@ -51,8 +52,10 @@ pub struct StoragePlanner {
     /// The preview that is not written yet.
     preview: Option<Preview>,
     relay_ahead_ms: Option<i64>,
-    /// The changes of the next transaction so far: a reset, and the records beside the data. It has
-    /// a guard if it is a whole transaction that is held back.
+    /// The changes that the next transaction begins with. Without a guard, they come from `push`:
+    /// a reset, or the records of the roster, the backlog and the sync points. With a guard, this
+    /// is a complete transaction that `release` has held back, because it would leave the journal
+    /// above twice its limit. Later turns add pages to it until it can truncate the journal.
     draft: Transaction,
     /// Like `unconfirmed`, for the draft.
     draft_values: Vec<Dot>,
@@ -204,8 +207,9 @@ impl StoragePlanner {
             // No write waits, so the journal is kept short for the next opening.
             None => maintenance == Maintenance::Full || fill.bytes > self.sizes.journal_bytes_soft_max.min(fill.limit),
         };
-        // Pages must match the state that is durable with them, so none is written while a step is
-        // under way.
+        // Pages are built from the store in memory, and must contain exactly the changes of the
+        // commits so far. The replica applies a long change (a step) over several turns, and hands
+        // over its batch at the end. So no page is written while a step is under way.
         if is_checkpoint_due && self.has_state && self.can_write_pages(store) {
             self.checkpoint(store, &mut transaction);
         }
@@ -310,8 +314,12 @@ impl StoragePlanner {
         })
     }
 
-    /// Deletes all records of the data. The numbers of commits continue, because they fence.
+    /// Replaces the stored entries by an empty store, with the next transaction. The membership,
+    /// the roster and the files stay. Commit numbers do not restart, because they are the guards
+    /// of transactions: a process that takes over puts its fence under the next number.
     fn reset(&mut self, batch: &Batch) {
+        // The waiting batches are dropped below. Encoding them first adds the large values that
+        // they remove to `removed_bodies`, so that the records of these values are deleted too.
         while !self.prepare() {}
         let mut draft = mem::take(&mut self.draft);
         let next = self.journal.next();

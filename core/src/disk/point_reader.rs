@@ -15,8 +15,8 @@ use crate::{
     store::{BLOCK_DOTS_MAX, Origin, Store},
 };
 
-/// Reads single keys: holds the changes of the journal. Together with the page of a key,
-/// they give its value.
+/// Reads single keys. It holds the entries that the journal has added and the dots that the journal
+/// has removed, and applies both to the stored page of a key.
 #[derive(Clone, Debug)]
 pub struct PointReader {
     /// In no order. Few keys are read, so a search for each is cheaper than sorting.
@@ -89,6 +89,8 @@ impl PointReader {
         let page_key = RecordKey::Page(first);
         let payload = unseal(record_key, record, page_key.name())?;
         let (next, mut entries) = page::decode(payload).map_err(|error| page_key.damaged(error))?;
+        // This is the last stored page at or before the key. If it names a next page that also
+        // begins at or before the key, the record of that page is lost.
         if let Some(next) = next.filter(|next| next.as_str() <= key) {
             return Err(DiskError::PageMissing(next));
         }

@@ -39,7 +39,7 @@ pub struct DiskReader {
     /// The entries that the journal added and did not remove again, each with its commit. If an
     /// entry is in a page as well, it is taken from there.
     added: OrderedMap<Dot, (Entry, u64)>,
-    /// The size of the store, if the version that wrote last recorded it.
+    /// The size of the store, from the state record or from the last commit that has totals.
     totals: Option<Totals>,
     /// Records of removals that the caller has not taken yet, the oldest first.
     records: VecDeque<(Dot, Dots)>,
@@ -194,6 +194,7 @@ impl DiskReader {
                     self.close_page(Some(&Key::from(first)));
                     self.next_page = Some(None);
                 }
+                // Count the damaged commit, so that a rescue does not also report it as missing.
                 RecordKey::Commit(number) => self.layout.journal.push_back((number, 0)),
                 _ => {}
             }
@@ -254,8 +255,8 @@ impl DiskReader {
         &self.vector
     }
 
-    /// Returns the size of the store, once all commits are read, or `None` if the version that
-    /// wrote last did not record it.
+    /// Returns the size of the store, once all commits are read. `None` if neither a state record
+    /// nor a commit with totals was read, as on an empty disk.
     pub fn totals(&self) -> Option<Totals> {
         self.totals
     }
@@ -443,8 +444,11 @@ impl DiskReader {
         }
     }
 
-    /// Checks that no page is missing before the page `layout`, or before the end if that is
-    /// `None`.
+    /// Checks that no page is missing before the page with the first key `found`, or before the end
+    /// of the pages if that is `None`.
+    ///
+    /// Each page names the first key of the next one. A smaller key is no error: it belongs to a
+    /// page that was split off later. A greater key, or the end, means that the named page is lost.
     fn expect_page(&mut self, found: Option<&Key>) -> Result<(), DiskError> {
         let expected = match &self.next_page {
             Some(next) => next.clone(),
@@ -475,6 +479,7 @@ impl DiskReader {
 
     fn add(&mut self, entry: Entry, in_page: bool) {
         self.entries.push_back(DiskEntry {
+            // A value that is neither deferred nor loaded is large, and has a record of its own.
             persisted: !entry.deferred && (in_page || entry.value.loaded().is_none()),
             entry,
         });

@@ -1,4 +1,7 @@
 //! Transactions, record keys, and the checksum at the end of each record.
+//!
+//! Here, to *seal* a payload only means to append its checksum, and to *unseal* a record means to
+//! check and remove it. Nothing is encrypted: `RecordCipher` does that in a separate layer.
 
 use alloc::vec::Vec;
 
@@ -30,8 +33,9 @@ impl Transaction {
         self.changes.is_empty()
     }
 
-    /// Adds the changes of the next transaction. The guard of this one is enough, because the other
-    /// was built to follow it.
+    /// Adds the changes of the next transaction, and drops its guard. The guard of this one is
+    /// enough: neither is on the disk yet, so a process that takes over would put its fence under
+    /// the earlier of the two commit numbers.
     pub fn merge(&mut self, next: Self) {
         self.changes.extend(next.changes);
     }
@@ -53,7 +57,12 @@ impl Transaction {
     ///
     /// Checking whether there is a record under the guard's key would not be enough. Another
     /// process may have taken the disk over since, and may have truncated this transaction's
-    /// commits from the journal. The fence of that process stays on the disk.
+    /// commits from the journal. The fence of that process stays on the disk. So the last commit or
+    /// fence on the disk decides:
+    ///
+    /// * It is before the guard: no other process has written, and the transaction can be retried.
+    /// * It equals a commit of this transaction: the transaction was executed.
+    /// * Otherwise another process has written it.
     pub fn outcome(&self, last: Option<(&[u8], &[u8])>) -> Outcome {
         let Some((key, record)) = last.filter(|(key, _)| self.guard.as_deref().is_some_and(|guard| *key >= guard))
         else {

@@ -222,6 +222,8 @@ pub(super) fn write_own_authors(authors: impl Iterator<Item = (AuthorId, Deliver
     out.varint(authors.clone().count() as u64);
     for (author, delivery) in authors {
         out.extend(author.0);
+        // The format has a count of sent events, but only two values are written: 0 for all
+        // events, and 1 for none.
         out.varint((!delivery.is_sent).into());
         // `Delivery::ALL` is the greatest number, so it wraps around to 0.
         out.varint(delivery.confirmed.wrapping_add(1));

@@ -1,7 +1,12 @@
 //! The files on one device, and the rules by which they leave it.
 //!
-//! The disk is an LRU cache with one exception: a file stays until a mailbox has just confirmed it.
-//! The copy of a member does not count, because that member may evict it at the same moment.
+//! The disk is an LRU cache with one exception: a file that an entry refers to is evicted only if a
+//! mailbox has confirmed in the last ten minutes that it has the whole file. The copy of a member
+//! does not count, because that member may evict it at the same moment.
+//!
+//! A file that no entry refers to is *garbage*, and is deleted after a delay. A *note* marks a file
+//! that the engine keeps for itself: a pack that waits for its upload, or a bundle of the stage.
+//! The catalog is stored in *buckets*: one record for each range of file ids.
 //!
 //! ```text
 //! bucket = to the end: id (16), size, hash (32), flags (1 = unsent), last use,
@@ -72,7 +77,8 @@ pub struct FileRecord {
 /// A change of the disk. It enters the catalog when it is durable.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Update {
-    /// Stores a part of a file that is being added. The reference's hash counts with the last part.
+    /// Stores a part of a file that is being added. The hash in the reference is ignored unless
+    /// this is the last part, because the hash of a file is that of its last part.
     Add(Reference, u32),
     /// Stores a part that was fetched.
     Cache(Reference, u32),
@@ -207,7 +213,9 @@ impl Catalog {
         }
     }
 
-    /// Notes that no mailbox is known to have a file. One has lost it, if it was confirmed.
+    /// Notes that no mailbox is known to have a file. An earlier confirmation no longer allows its
+    /// eviction. If this device has written the file (`is_own`) and has all its parts, the file is
+    /// unsent again.
     pub fn on_missing(&mut self, file: &Reference, is_own: bool) {
         let id = file.id();
         self.confirmed.remove(&id);
@@ -250,11 +258,12 @@ impl Catalog {
             .fold(self.dirty, |dirty, id| dirty | 1 << bucket_of(id));
     }
 
-    /// Returns the files that have to leave the disk: garbage, and the least recently used ones
-    /// above `bytes_max`. Also returns those that stay only because no mailbox has just confirmed
-    /// them.
+    /// Returns two lists. The first has the files to delete: garbage whose delay has passed, and
+    /// then the least recently used files with a recent confirmation, until the rest fits into
+    /// `bytes_max`. The second has the files that would be evicted if a mailbox confirmed them.
     ///
-    /// `is_referenced` is `None` while references may be among values that have yet to arrive.
+    /// `is_referenced` is `None` while deferred values have yet to arrive. Any of them may be a
+    /// reference, so all files count as referenced then.
     pub fn tidy(
         &mut self,
         is_referenced: Option<&dyn Fn(&FileId) -> bool>,
@@ -263,6 +272,7 @@ impl Catalog {
     ) -> (Vec<FileId>, Vec<FileId>) {
         let mut order = Vec::new();
         for (id, record) in &mut self.files {
+            // `None`: unknown. `Some(None)`: referenced. `Some(Some(time))`: garbage since then.
             let since =
                 is_referenced.map(|is_referenced| (!is_referenced(id)).then(|| record.unreferenced_at.unwrap_or(now)));
             if let Some(since) = since.filter(|since| *since != record.unreferenced_at) {

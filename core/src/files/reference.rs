@@ -15,8 +15,8 @@ use chacha20poly1305::{AeadInPlace as _, ChaCha20Poly1305, KeyInit as _};
 use super::FileId;
 use crate::id::ContentHash;
 
-/// The length of each chunk but the last, in bytes. A range costs at most two chunks more than its
-/// length.
+/// The length of each chunk but the last, in bytes. Chunks are fetched whole, so reading a range of
+/// bytes also fetches the rest of its first and its last chunk.
 pub const CHUNK_BYTES: usize = 512 * 1024;
 
 /// The largest file, 8 GiB. Its index is as long as a chunk.
@@ -53,7 +53,9 @@ impl FileKey {
         FileId(core::array::from_fn(|at| hash.as_bytes()[at]))
     }
 
-    /// Encrypts a part. The result is the same on every device, so each can continue an upload.
+    /// Encrypts a part. The nonce is the number of the part, so the result is the same on every
+    /// device, and each can continue an upload. This is safe only because a key belongs to one
+    /// content: never encrypt different bytes with the same key and number.
     pub fn seal(&self, part: u32, mut bytes: Vec<u8>) -> Vec<u8> {
         let sealed = self.cipher().encrypt_in_place(&nonce(part).into(), b"", &mut bytes);
         sealed.expect("a part is much shorter than the cipher's limit of 256 GiB");

@@ -77,7 +77,8 @@ impl<'a> Header<'a> {
                     expires: reader.varint()?,
                     keys: reader.rest().as_chunks().0,
                 },
-                // The version in the summary tells whether a later kind can be read.
+                // An unknown kind is no error, because a pack with a malformed header is void and
+                // gets replaced. A newer format is recognised by the version in its summary.
                 _ => Contents::Events(reader.rest()),
             },
         })
@@ -100,8 +101,9 @@ impl<'a> Header<'a> {
         [&signature.0[..], &out].concat()
     }
 
-    /// Returns whether a member with at least this role has signed the header, whose encoding is
-    /// `bytes`.
+    /// Returns whether a member with at least this role has signed the header with its present key.
+    /// `bytes` is the encoded header. A `role` of `None` accepts any member. A member that has left
+    /// keeps its granted role here, so its packs stay valid.
     pub(super) fn is_signed(
         &self,
         bytes: &[u8],

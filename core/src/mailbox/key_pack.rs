@@ -6,8 +6,9 @@
 //! contents  = count, count x older key (32), the membership log without names
 //! ```
 //!
-//! The contents are sealed with the new key, so nobody learns a key without the removals that its
-//! maker knew.
+//! The contents are sealed with the new key, and include the writer's membership log. A device
+//! merges that log before it uses the keys. So it knows the removals that the writer knew before it
+//! reads any pack under these keys.
 
 use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
@@ -26,13 +27,15 @@ use crate::{
     wire::bytes::{DecodeError, Reader, Writer as _},
 };
 
-/// How many keys a key pack keeps although no listed pack uses them. Uploads under way do.
+/// How many recent keys a key pack keeps even if no listed pack uses them. An unfinished upload may
+/// be encrypted with one of them.
 pub(super) const RECENT_KEYS: usize = 8;
 
 /// The most older keys in a key pack.
 const KEYS_MAX: usize = PACKS_MAX + RECENT_KEYS;
 
-/// How many recipients with an own id are tried: the member, and its invitations.
+/// The most HPKE decryptions for one key pack. An honest one addresses a device as a member and by
+/// its invitations. A hostile one could repeat the device's id in every entry.
 const ATTEMPTS_MAX: usize = 8;
 
 const HINT_BYTES: usize = 16;
@@ -45,8 +48,8 @@ pub type KeyId = [u8; 8];
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct PackKey(pub(super) Zeroizing<[u8; 32]>);
 
-/// A member or an invitation. With the generation, a member's secret opens the packs of its old
-/// keys.
+/// A member or an invitation. The generation tells a member which of its key pairs to derive from
+/// its secret, so it can also open a key pack from before a rekey.
 #[derive(Debug)]
 pub(super) struct Recipient {
     pub(super) id: OperationId,
@@ -121,7 +124,8 @@ impl KeyPackWriter {
             let random = Zeroizing::new(derive(self.seed.bytes(), &info));
             match hpke::seal(&recipient.key, &random, binding(&self.id), &*self.key.0) {
                 Some(sealed) => self.bytes.put(&sealed),
-                // With a weak key, everybody could read it.
+                // The recipient's public key is weak: anybody could compute the shared secret. The
+                // entry gets zeros in place of the sealed key.
                 None => self.bytes.put(&[0; RECIPIENT_BYTES - HINT_BYTES]),
             }
         }

@@ -24,11 +24,12 @@ pub struct Keyring {
 
 #[derive(Clone, Debug)]
 pub(super) enum Opened {
-    /// Its keys, the new one first, and whether its bytes are those of its header.
+    /// Its keys, the new one first, and whether its bytes had the length and the hash in the header
+    /// with which it was read. The signature is checked later, in `Packs::new`.
     Keys(Vec<PackKey>, bool),
-    /// It is for others.
+    /// It is intact but not encrypted to this device, or its log could not be merged.
     Locked,
-    /// Nobody can be expected to read it.
+    /// It is malformed, or it yields no key here and does not match the hash in its header.
     Damaged,
 }
 

@@ -94,8 +94,11 @@ impl KnownList {
         }
     }
 
-    /// Computes the ends of abridged headers from the previous list, or from the own vector.
-    /// Returns `false` if one cannot be computed. Such items are removed.
+    /// Restores the abridged headers, of which the relay has sent only the first bytes. The missing
+    /// end holds the sealed counts of the pack's version vector. Two guesses for that vector are
+    /// tried: the union of the previous list, and the replica's vector `own`.
+    ///
+    /// Removes the items that cannot be restored, and returns `false` if there are any.
     pub fn complete(&mut self, previous: &Self, own: &VersionVector, keyring: &Keyring, log: &Log) -> bool {
         let count = self.0.len();
         if self.0.iter().any(|item| item.is_abridged) {
@@ -157,7 +160,12 @@ impl Item {
         Some(Summary::open(sealed, keyring.key(&header.key)?, self.id).ok()?.counts)
     }
 
-    /// Returns the item with its whole header, if the signature shows that the guess is right.
+    /// Returns the item with its whole header, if `guess` is the pack's vector apart from the
+    /// recent counts in its summary. `since` is the vector of its parent.
+    ///
+    /// Sealing is deterministic, so a right guess gives the original bytes, and the signature fits.
+    /// A wrong guess uses the same key and nonce for another text, so it must never be stored or
+    /// sent.
     fn complete(
         &self,
         guess: &VersionVector,

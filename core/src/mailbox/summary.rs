@@ -58,7 +58,8 @@ impl Summary {
         self.reports.iter().for_each(|id| facts.put(&id.0));
         facts.put(&encode(&self.recent));
         let counts = encode(&self.counts);
-        // A resumed upload may get another summary, which must not repeat a nonce.
+        // The nonces are fixed, and a resumed upload may get another summary under the same pack
+        // id. So the cipher's key also depends on a salt, which is a keyed hash of the plaintext.
         let texts = [&id.0[..], blake3::hash(&facts).as_bytes(), &counts].concat();
         let mut out = blake3::keyed_hash(&key.0, &texts).as_bytes()[..8].to_vec();
         let cipher = cipher(key, id, &out);

@@ -14,8 +14,9 @@ use crate::wire::{
     bytes::{Reader, Writer as _},
 };
 
-/// The device seeds of a member, without the seed that replaces them. Its holder can do all that
-/// the member can, except sign a rekey or a handover.
+/// The device seeds of a member: each yields the signing key and the encryption key of one
+/// generation. The member's own seed, which yields the private identity key, is not included. So
+/// the holder can act as the member, but cannot sign a rekey or a handover.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Delegation {
     /// The public half of the member's identity key.

@@ -5,8 +5,8 @@
 //! sealed = encapsulated key (32), ciphertext, tag (16)
 //! ```
 //!
-//! The crate `hpke` needs another version of ChaCha20-Poly1305 than libp2p's Noise, so each visitor
-//! would download the cipher twice.
+//! The crate `hpke` is not used, because it needs another version of ChaCha20-Poly1305 than
+//! libp2p's Noise. The WebAssembly module would then contain that cipher twice.
 
 use alloc::vec::Vec;
 

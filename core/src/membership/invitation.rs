@@ -52,7 +52,8 @@ pub struct Invitation {
     pub discovery: DiscoverySecret,
     /// The store, whose id makes its log verifiable.
     pub store: StoreId,
-    /// The last handover that its maker knew.
+    /// The last handover of ownership that its maker knew. The newcomer accepts no first log
+    /// without it, so a former owner cannot pass for the present one.
     pub handover: Option<OperationId>,
     /// Lets its holder join or read.
     pub ticket: Ticket,

@@ -1,4 +1,11 @@
 //! The private keys of a member or an invitation.
+//!
+//! A member's secret yields one *seed* for each store. That seed yields the *identity key*, which
+//! signs rekeys and handovers, and one *device seed* for each generation. A device seed yields the
+//! key pair for all other signatures and for decryption.
+//!
+//! A device of an account has only device seeds. After a lock-out, these derive from the account's
+//! keys and not from the member's seed (PROTOCOL.md, section 13).
 
 use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
@@ -33,7 +40,7 @@ pub struct Keys {
     generation: u64,
     root: RootKeys,
     identity: Identity,
-    /// The root of the other keys. A device of an account lacks it.
+    /// The member's seed, which yields the identity key. A device of an account lacks it.
     seed: Option<Secret>,
     /// The device seeds that do not follow from [`Self::seed`], and that of generation 0.
     delegation: Delegation,

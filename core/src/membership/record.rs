@@ -36,7 +36,8 @@ pub struct Membership {
     pub discovery: DiscoverySecret,
     /// The store.
     pub store: StoreId,
-    /// The last known handover. An empty log takes no other that lacks it.
+    /// The last known handover of ownership. While the own log is empty, the device refuses a log
+    /// without this handover, in which a former owner would still be the owner.
     pub handover: Option<OperationId>,
     /// The invitation that the device was given.
     pub ticket: Option<Ticket>,

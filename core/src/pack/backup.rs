@@ -73,6 +73,7 @@ pub struct Backup {
 impl Export {
     /// Takes the snapshot. `value` returns the values that are not in memory.
     pub fn new(id: StoreId, store: &Store, value: &mut dyn FnMut(&ValueRef) -> Option<Value>) -> Self {
+        // If all values are in memory, `take_while` skips the pass over the entries.
         let entries = store.entries(&Scan::default()).take_while(|_| !store.is_fully_loaded());
         let evicted =
             entries.filter_map(|entry| Some((entry.dot, value(&ValueRef::of(entry.dot, entry.key, entry.value)?)?)));
@@ -133,6 +134,8 @@ impl Import {
         let bytes = &self.file[HEAD_BYTES + span.bytes.start as usize..];
         match self.reader.read_chunk(&span, bytes, span.chunks.start) {
             Ok(Chunk::Bundle { bundle, .. }) => {
+                // The target replica is not known here, so stage the whole bundle: the empty vector
+                // covers no event, and with `usize::MAX` no value is deferred.
                 let applied = Applied {
                     vector: &VersionVector::new(),
                     lacks_value: &|_| false,
@@ -140,6 +143,7 @@ impl Import {
                 let staged = self.staged.add_bundle(bundle, applied, usize::MAX);
                 staged.map(|_| None).map_err(|_| BackupError::Damaged)
             }
+            // A backup has one session, which must be its last chunk.
             Ok(Chunk::Session(recording)) if self.reader.next_span(None, 0).is_none() => Ok(Some(Backup {
                 store: self.id,
                 replay: Replay::Backup(recording, mem::take(&mut self.staged)),

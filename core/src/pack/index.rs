@@ -23,8 +23,8 @@ use crate::{
 /// The longest session or index in bytes. Both name authors, of which a million take 20 MB.
 pub(super) const CHUNK_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// The most sessions of a pack: twice the sync points of a store. Each costs a pass over the
-/// vector.
+/// The most sessions of a pack: twice as many as a store has sync points. The limit bounds the work
+/// of a reader, which computes a version vector for each session.
 pub(super) const SESSIONS_MAX: usize = 256;
 
 /// The most chunks, blocks of dots and counts in an index. Each takes about 100 bytes of memory.
@@ -50,6 +50,7 @@ pub(super) type ChunkHash = [u8; 16];
 #[derive(Clone, Debug)]
 pub(super) enum Contents {
     Bundle(BundleContents),
+    /// A session, with the new count of each author whose count its segment raises.
     Session(VersionVector),
 }
 

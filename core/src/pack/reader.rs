@@ -134,8 +134,9 @@ impl PackReader {
         Ok(())
     }
 
-    /// Returns the next chunks that a replica needs, or with `None` the next of all: at least one,
-    /// and more up to `bytes_max`. The last span need not be replayed before.
+    /// Returns the next adjacent chunks that `replica` needs. Without a replica, no chunk is
+    /// skipped. The span has at most `bytes_max` bytes, unless its first chunk alone is longer.
+    /// No chunk is returned twice, so the caller may ask before it has replayed the previous span.
     pub fn next_span(&mut self, replica: Option<&Replica>, bytes_max: u64) -> Option<Span> {
         let is_needed = |at: &usize| replica.is_none_or(|replica| self.is_needed(*at, replica));
         let first = (self.next..self.chunks.len()).find(is_needed)?;
@@ -178,6 +179,9 @@ impl PackReader {
         })
     }
 
+    /// Returns whether the replica has to read chunk `at`. It needs a session if it lacks an event
+    /// of that segment. It also needs it if it has an event of the segment without the value, and
+    /// the event is in none of the segment's bundles: then only the session can contain the value.
     fn is_needed(&self, at: usize, replica: &Replica) -> bool {
         let store = replica.store();
         let has_deferred = |counts| {
@@ -195,6 +199,7 @@ impl PackReader {
         }
     }
 
+    /// Returns the vector that the pack builds on, raised by all sessions before chunk `at`.
     fn vector_before(&self, at: usize) -> Arc<VersionVector> {
         let mut vector = Arc::clone(&self.since);
         for chunk in &self.chunks[..at] {
@@ -205,6 +210,7 @@ impl PackReader {
         vector
     }
 
+    /// Returns the dots of the bundles between the previous session and chunk `at`.
     fn bundled_before(&self, at: usize) -> DotSet {
         let mut dots = DotSet::default();
         for chunk in self.chunks[..at].iter().rev() {

@@ -23,8 +23,9 @@ use crate::{
 /// How many frames are recorded in one step.
 const FRAMES_PER_STEP: usize = 4;
 
-/// From this many bundles' length on, a pack names the vector that it builds on. So its upload can
-/// resume after its parent was merged away.
+/// A pack that is at least as long as this many bundles writes its starting vector into its index.
+/// A shorter pack starts at its parent's vector. If a merge replaces the parent during the upload,
+/// the long pack can take another parent that covers this vector, and need not be recorded again.
 const SELF_CONTAINED_BUNDLES_MIN: usize = 2;
 
 /// Records the events beyond a vector.
@@ -60,11 +61,13 @@ pub struct Recorded {
 struct Segment {
     since: Arc<VersionVector>,
     sync_point: Option<SyncPoint>,
-    /// The events in its bundles, and the vector up to which these are all live ones.
+    /// The events in its bundles.
     bundled: DotSet,
+    /// How far the events of each author were searched for live ones to put into bundles.
     bundled_upto: Arc<VersionVector>,
-    /// A longer session is given up for more bundles. This doubles each time, so that the pack ends
-    /// although the store keeps changing.
+    /// If the session grows beyond this length and there are events beyond `bundled_upto`, the
+    /// session is discarded, these events go into bundles, and the session begins again. The limit
+    /// doubles each time. Otherwise steady writes to the store could repeat this without end.
     session_bytes_max: usize,
     phase: Phase,
 }
@@ -90,6 +93,7 @@ impl Recorder {
             segment: Segment::new(Arc::clone(&since), sync_point, store, bundle_bytes),
             since,
             bundle_bytes,
+            // The first and the last segment are not counted.
             sync_points_left: SESSIONS_MAX - 2,
             index: Index::default(),
             buffer: Vec::new(),
@@ -114,6 +118,8 @@ impl Recorder {
             return None;
         }
         if let Some(SyncPoint { vector: mut since, .. }) = self.segment.sync_point.take() {
+            // The segment has ended at a sync point, so another one follows. By then a reader has
+            // the events of the sync point, and also the events that this segment built on.
             Arc::make_mut(&mut since).merge(&self.segment.since);
             let sync_point = store.next_sync_point(&since, 0).filter(|_| self.sync_points_left > 0);
             self.sync_points_left = self.sync_points_left.saturating_sub(1);
@@ -125,6 +131,7 @@ impl Recorder {
         if is_self_contained {
             self.index.since = VersionVector::clone(&self.since);
         }
+        // A short pack whose only chunk is this session needs no index.
         if is_self_contained || start > 0 {
             hash = self.append(&self.index.encode());
         }
@@ -235,7 +242,8 @@ impl Phase {
     /// Begins the answer to a receiver that cannot ask questions.
     fn session(since: &Arc<VersionVector>, bundled: &DotSet, source: &impl Source) -> Self {
         let options = AnswerOptions {
-            // The receiver may have removed the event that names the key.
+            // An overwrite may usually omit its key, which the receiver takes from the overwritten
+            // entry. The reader of a pack may no longer have that entry, and cannot ask again.
             full_keys: true,
             audit: false,
             event_bytes_max: Frame::PAYLOAD_BYTES_MAX,

@@ -141,8 +141,9 @@ fn fill(
     loader.finish(vector, frontier, Vec::new(), OwnAuthors::default())
 }
 
-/// Rewrites the entries as events of one author. Skips entries that another one has superseded, and
-/// sums up the subtotals of each counter.
+/// Rewrites the entries as events of one author. Skips each entry that another entry has
+/// superseded: it can reappear if the record of its removal is lost. An author has at most one
+/// subtotal under a key, so the subtotals of each counter are replaced by their sum.
 fn reauthor(author: AuthorId, entries: &[Entry]) -> Vec<Entry> {
     let superseded: OrderedSet<&Dot> = entries.iter().flat_map(|entry| entry.removes.iter()).collect();
     let mut sums: OrderedMap<&Key, counter::Sum> = OrderedMap::new();

@@ -67,8 +67,9 @@ impl Roster {
         self.role().is_some() || self.is_visitor() && self.log.invitation(&self.requester().0).is_some()
     }
 
-    /// Takes another invitation to this store. A member keeps it until it has heard whether it is
-    /// still one, and joins again only for a higher role.
+    /// Stores the ticket of another invitation to this store. The device joins by it only if that
+    /// gives a higher role. A member that has the role stores the ticket, too: it may have been
+    /// removed without knowing that yet, and then needs the ticket to join again.
     pub fn use_ticket(&mut self, ticket: &Ticket, now: Timestamp) {
         let is_known = self.record.tickets.last() == Some(ticket) && !self.record.is_ticket_spent;
         let enrollments = self.log.enrollments_of(&self.keys.identity());
@@ -90,7 +91,8 @@ impl Roster {
         self.outputs.push_back(RosterOutput::Changed);
     }
 
-    /// Returns the operations that relays have to be offered beside the log.
+    /// Returns the *application*: the join, the last rekey and the first name with which this
+    /// device asks to be enrolled. It is offered to relays and peers in addition to the log.
     pub fn application(&self) -> &[Arc<Operation>] {
         &self.application
     }
@@ -150,7 +152,8 @@ impl Roster {
             .and(self.first_name.as_ref())
             .map(|name| self.name_operation(&self.keys, self.first_name_counter, name));
         self.application = [join, rekey, name].into_iter().flatten().collect();
-        // The end of the invitation that a removed member came by is no news.
+        // A removal also closes the invitation by which the member has joined. That is not reported
+        // as a refusal in addition to the removal.
         let refusal = refusal.filter(|refusal| access != Access::Removed || *refusal != Refusal::Revoked);
         let was_granted = matches!(self.access, Access::Granted(_));
         if (self.access, self.refusal) != (access, refusal) {
@@ -159,13 +162,15 @@ impl Roster {
             self.outputs.push_back(RosterOutput::Changed);
         }
         let rights = self.rights();
-        // A newcomer may write, and then become a reader.
+        // A newcomer writes locally before it is accepted, and may then get only the role of a
+        // reader. No writer would have its events then. The flag stays set for that case.
         self.record.may_need_reload = !self.is_writer() && (self.record.may_need_reload || rights == Rights::Write);
         let has_new_rights = self.fed_rights.replace(rights) != Some(rights);
         if has_new_rights {
             self.feed(Input::SetRights(rights));
         }
-        // A leaver's packs stay valid.
+        // After a removal or a lock-out, packs that this device has signed may be void, so its
+        // events count as unconfirmed again. The packs of a member that has left stay valid.
         if was_granted && !matches!(access, Access::Granted(_) | Access::Left) {
             self.feed(Input::CopiesLost);
         }
@@ -174,8 +179,10 @@ impl Roster {
         }
     }
 
-    /// Lets this member wait where admins see it, if the policy that had accepted it is void. A
-    /// join by a closed invitation waits only with an attestation, which may be anybody's.
+    /// Puts this member back among the waiting joins, if the policy that had accepted it has become
+    /// void. An admin may have accepted its join without an attestation, but logs drop such a join
+    /// once its invitation is closed. An attestation by any key is enough to wait, so the member
+    /// attests its own join. That gives no role unless the key is a witness of an open invitation.
     pub(super) fn ask_again(&mut self, before: &Log, now: Timestamp) {
         let me = self.keys.identity();
         let had = before
@@ -212,6 +219,8 @@ impl Roster {
         (!self.record.is_ticket_spent && !self.log.contains(&join.id) && role < Some(offered)).then_some(join)
     }
 
+    /// Derives the access from the log. `join` is the own join that has no enrollment yet, and
+    /// `refusal` says why its invitation cannot be used.
     fn access_by(&self, join: Option<&Operation>, refusal: Option<Refusal>) -> Access {
         let me = self.keys.identity();
         let table = self.log.table();
@@ -233,7 +242,8 @@ impl Roster {
             (_, Some(refusal)) if self.is_visitor() || refusal == Refusal::Revoked && !self.record.had_enrollment => {
                 Access::Refused(refusal)
             }
-            // The join is on its way, or a flood of others has displaced it.
+            // An admin can still accept the join. The log does not list it as waiting: no peer or
+            // relay has sent it back yet, or the list of waiting joins is full.
             _ => Access::Waiting,
         }
     }

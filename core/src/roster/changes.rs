@@ -39,9 +39,10 @@ pub enum Change {
     /// Adds a note to the store of an account, of up to 12 KiB. Relays and former members can read
     /// it.
     AddNote(Vec<u8>),
-    /// Ends the present reports of undone removals.
+    /// Stops reporting the members that a void policy would remove or demote. They keep their
+    /// roles.
     KeepReturned,
-    /// Only makes packs valid.
+    /// Changes no role. It only lists the given packs in the own policy, which makes them valid.
     Endorse,
 }
 
@@ -66,6 +67,9 @@ impl Roster {
     pub fn preview(&self, change: &Change, now: Timestamp) -> Result<Impact, MemberError> {
         let merged = self.log.merge(&self.operations_for(change, &[], now)?).ok().flatten();
         let after = merged.as_ref().unwrap_or(&self.log);
+        // A new role can fail to take effect in two ways. If a member would vanish, it is an admin
+        // whose enrollment another admin has removed, and only its appointment keeps it in.
+        // Otherwise an existing statement outranks the new one.
         let is_overruled = match change {
             Change::SetRole(id, _) if self.log.find_member(&id.0).is_some() && after.find_member(&id.0).is_none() => {
                 return Err(MemberError::RemovalPending);
@@ -90,7 +94,9 @@ impl Roster {
                 .removed
                 .extend(loses(Role::Reader).then(|| MemberId::of(&member.identity)));
         }
-        // The policy of a handover may grant enrollments that only one mailbox has.
+        // A change by the owner can also end the policy of the last handover. That drops its grants
+        // to members whose joins this log lacks. Any one mailbox may have such a join, so all must
+        // be read, as when a key ends.
         impact.ends_key |= self.log.table().statements().iter().any(|statement| {
             statement.value.role().is_some()
                 && after
@@ -236,7 +242,8 @@ impl Roster {
     }
 
     fn rekey(&self, random: u32, packs: &[PackHash], now: Timestamp) -> Result<Vec<Arc<Operation>>, MemberError> {
-        // A new key would take back a leave.
+        // A leave counts only if the present key has signed it. So a member that has left must not
+        // rekey here, or it would get its role back.
         let me = self.log.member(&self.keys.identity()).filter(|me| me.role.is_some());
         let me = me.ok_or(MemberError::NotAMember)?;
         let next = self.keys.at(self.next_generation(&[], random, now)?);

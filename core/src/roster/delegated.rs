@@ -14,7 +14,8 @@ use crate::{
 /// room for, and those that it has added to a full log.
 const LOST_NOTES_MAX: usize = 8_192;
 
-/// No note with an entry is shorter. A thief could sign more short ones than a device keeps.
+/// No note with an entry is shorter. Of the shorter notes, a device keeps only sentinels. Otherwise
+/// a thief could write so many tiny notes that no room is left for the real entries.
 const ENTRY_NOTE_BYTES_MIN: usize = 256;
 
 /// How far a generation may be ahead of the relay's time although no clock is wrong. Each rekey
@@ -41,14 +42,17 @@ impl Roster {
         self.outputs.push_back(RosterOutput::Changed);
     }
 
-    /// Takes the keys that the log names, so that a lock-out can read the mailboxes. Another
-    /// lock-out may have chosen a generation that this device has never heard of.
+    /// If this device is signed out, tries to derive the keys of the member's last rekey from the
+    /// authority. A lock-out needs them to list the packs in the mailboxes. The account may not
+    /// have given them to this device, if a concurrent lock-out has chosen that generation.
     pub fn use_authority(&mut self, authority: &Authority, now: Timestamp) {
         let Some(rekey) = self.record.rekey.clone().filter(|_| self.is_signed_out()) else {
             return;
         };
         let generation = rekey.generation();
-        // The second is for an adopted member, whose former secret is still in use somewhere.
+        // A lock-out derives the device seed from the account. But a device that still has the
+        // secret of an adopted member can rekey, too, and derives it from the member's seed. The
+        // public keys in the rekey show which of the two is right.
         for seed in [
             authority.device_seed(generation),
             device_seed(&authority.member, generation),
@@ -76,8 +80,9 @@ impl Roster {
     /// Returns the generation for a rekey now. `random` keeps two devices from choosing the same,
     /// and the clock lets the later choice win.
     ///
-    /// The result also exceeds `others`: the generations of the members that will get the same
-    /// one. Those from the future are left out, because a thief can list any number.
+    /// A lock-out gives all members of an account the same generation, so the result also exceeds
+    /// `others`, the generations in their entries. Those dated in the future are ignored: a thief
+    /// could add an entry with the greatest generation, and so make every lock-out fail.
     ///
     /// # Errors
     /// If modified software has used the last generation.
@@ -155,15 +160,16 @@ impl Roster {
         match self.log.member(&keys.identity()) {
             Some(me) if me.generation() == authority.generation => Ok(Vec::new()),
             Some(me) => {
-                // A thief can hide a second identity by letting it leave, and take that back by a
-                // rekey. So an admin removes all members that have left, as far as it may.
+                // A thief can invite a second member of its own and let it leave, so that it looks
+                // harmless. A later rekey of that member voids the leave, and its role returns. So
+                // an admin removes all members that have left. Only the owner can remove admins.
                 let is_owner = me.identity == self.log.owner();
                 let is_hidden = |other: &&Member| {
                     other.role.is_none() && other.identity != me.identity && (is_owner || other.granted < Role::Admin)
                 };
                 let hidden = Vec::from_iter(self.log.members().iter().filter(is_hidden).map(|other| other.identity));
                 let mut operations = self.rekey_to(&next, me, &hidden, packs, now)?;
-                // A new key takes the own leave back, too.
+                // The rekey also voids this member's own leaves, so the new key signs them again.
                 if me.role.is_none() {
                     operations.extend(self.leaves(&next, me));
                 }

@@ -133,8 +133,12 @@ impl Roster {
         }
     }
 
-    /// Returns whether an envelope of a peer may be looked at. If not, another peer or a session
-    /// brings its events.
+    /// Returns whether the link is authorized, and the peer's LOG frame with the envelope's version
+    /// or a later one has arrived. Versions wrap at 256, so "later" means by less than 128.
+    ///
+    /// Gossip and the log use different streams, so an envelope can overtake a removal that the
+    /// peer has sent before it. Such an envelope is dropped. Another peer or a session brings its
+    /// events.
     pub fn is_in_turn(&self, peer: Peer, envelope: &Envelope<'_>) -> bool {
         let link = self.links.get(&peer).filter(|link| link.authorized.is_some());
         link.and_then(|link| link.received).is_some_and(|last| {
@@ -142,8 +146,12 @@ impl Roster {
         })
     }
 
-    /// Returns the messages of an envelope, if its signer may send them. An envelope that is not
-    /// forwarded needs no verification if `peer` has signed it.
+    /// Returns the messages of an envelope, if its signer may send them. `is_forwarded` says
+    /// whether this device will pass it on.
+    ///
+    /// The signature is not verified if `peer` is the signer and the envelope is not passed on: the
+    /// link already proves the sender. Before forwarding it is always verified, because the next
+    /// peer would blame this device for a wrong one.
     ///
     /// # Errors
     /// If it must be neither used nor forwarded.

@@ -13,8 +13,9 @@ use crate::{
 const DEFAULT_USES: u32 = 10;
 const DEFAULT_SECONDS: u64 = 7 * 24 * 60 * 60;
 
-/// The inviter, and two statements for each of 16 relays. A hostile one could show a new key at
-/// each visit.
+/// The most witness statements of an invitation: the inviter's key, and for each of 16 relays its
+/// own key and the access key of its mailbox. Without a limit, a hostile relay could fill the
+/// inviter's policy by showing a new key at each visit.
 const WITNESSES_MAX: usize = 33;
 
 /// How many writers become witnesses in a store without mailboxes.
@@ -36,7 +37,8 @@ impl Roster {
     /// If this member is no admin, the terms are invalid, or the store or the log is full.
     pub fn invite(&mut self, terms: Terms, nonce: [u8; 16], now: Timestamp) -> Result<Ticket, MemberError> {
         self.check_admin()?;
-        // By the later clock, because this device gives no key to a link that has expired by that.
+        // The expiry must be in the future by the own clock and by the relay's. This device leaves
+        // an invitation out of its key packs as soon as it has expired by either.
         if !terms.is_valid() || terms.expires <= self.latest_seconds(now) {
             return Err(MemberError::InvalidTerms);
         } else if !terms.is_public() && self.log.members().len() >= MEMBERS_MAX {
@@ -79,7 +81,8 @@ impl Roster {
                 && (earlier.terms.role, earlier.terms.uses) == (terms.role, terms.uses)
                 && earlier.terms.expires.abs_diff(terms.expires) <= DEFAULT_SECONDS / 2
                 && earlier.used <= DEFAULT_USES as usize / 2
-                // It could not bring back a member who has left.
+                // A member that has left would get the same enrollment again, to which its leave
+                // still applies. It needs a new invitation to come back.
                 && self.log.joins_by(earlier.id).all(|join| self.log.role(&join.draft.member).is_some())
         };
         match self.log.invitations().iter().find(is_reusable) {
@@ -113,8 +116,9 @@ impl Roster {
         }
     }
 
-    /// Signs the only statements that need no call. They change no role by themselves, and they let
-    /// an invitation work that was made offline.
+    /// Adds missing witnesses to this admin's usable invitations. An invitation that was made
+    /// offline may lack the keys of the relays, which could then attest no join by it. These are
+    /// the only statements that a device signs without a call by the application.
     pub(super) fn update_witnesses(&mut self, now: Timestamp) {
         if self.check_admin().is_err() {
             return;

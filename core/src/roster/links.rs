@@ -180,7 +180,9 @@ impl Roster {
                 link.received = Some(state);
                 self.ask(peer);
             }
-            // Each link has room for a usual log, and all share the room for the longest one.
+            // Limits the memory for unfinished messages, which non-members can send, too. Each link
+            // may buffer twice the length of an offer. It may buffer more only while all links
+            // together hold no more than the longest possible log.
             LogFrame::Part(..) if link.buffer.len() > 2 * OFFER_BYTES_MAX && buffered > LOG_BYTES_MAX => {
                 link.buffer = Vec::new();
                 return Err(WireError::OutOfRange("length of a log"));
@@ -229,14 +231,18 @@ impl Roster {
         let is_allowed = link.answers <= ANSWERS_MAX;
         self.send_parts(peer, PartKind::Answer, if is_allowed { &missing } else { &[] });
         self.offer_application(peer);
-        // An operation that was dropped here may have become valid.
+        // The peer has operations that this log lacks. An earlier merge may have dropped them, such
+        // as a policy that came before the appointment of its admin. `ask` requests them again if
+        // either log has changed since the last request.
         if known.iter().any(|id| !self.log.contains(id)) {
             self.ask(peer);
         }
     }
 
     fn on_operations(&mut self, peer: Peer, message: &[u8], is_answer: bool, now: Timestamp) -> Result<(), WireError> {
-        // The link to the followers of another owner is never authorized.
+        // If an owner has signed two handovers and the peer has the other one, the merge fails with
+        // `OwnerConflict`. That is not the peer's fault, so it is no violation. But its log does
+        // not count as merged, so the link is not authorized.
         let merged = self.merge_from(&read_offer(message)?, Some(peer), now);
         if let Some(link) = self.links.get_mut(&peer).filter(|link| is_answer && link.is_asking) {
             link.is_asking = false;
@@ -256,6 +262,9 @@ impl Roster {
         link.is_merged |= link
             .received
             .is_some_and(|state| state.digests[0] == self.log.decisions_digest());
+        // This end reports no roles while it may be missing a removal: until it has merged the
+        // peer's log, and while the log of a relay is awaited. The wait for a relay does not
+        // interrupt a link whose roles are already reported.
         let is_waiting = !link.is_merged || self.is_awaiting_relay && link.sent.is_none_or(|sent| sent.roles.is_none());
         let stays = link
             .authorized

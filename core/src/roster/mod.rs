@@ -156,7 +156,9 @@ impl Roster {
         roster.follow_log();
         roster.update_access(now);
         roster.take_first_name(now);
-        // Only now, so that opening makes no writer a witness.
+        // `None` means that the store has no mailboxes, and makes writers the witnesses of this
+        // admin's invitations. That is not known yet, and the steps above can sign witnesses. So
+        // they have run with an empty list of relays.
         roster.relay_witnesses = None;
         Ok(roster)
     }
@@ -281,7 +283,9 @@ impl Roster {
 
     /// Notes that a relay or a writer has all decisions of this log.
     pub fn on_log_copied(&mut self, now: Timestamp) {
-        // With the invitation, the log also has the earlier removals of its admin.
+        // A ticket is needless if the member already has its role. But an admin may have removed
+        // the member and then invited it again, so the role alone proves nothing. A policy repeats
+        // its admin's earlier statements: once the log has the invitation, it has that removal.
         let is_needless = self
             .claim
             .as_ref()
@@ -298,8 +302,9 @@ impl Roster {
         self.update_access(now);
     }
 
-    /// New invitations and statements are dated by this time, so that a relay cannot make them
-    /// last.
+    /// Returns the earlier of the own and the relay's time, which dates new invitations and
+    /// statements. So a relay that reports a future time can neither extend an invitation nor make
+    /// a statement outrank later ones.
     fn earliest_seconds(&self, now: Timestamp) -> u64 {
         self.seconds(now).min(now.0 / 1_000)
     }
@@ -321,10 +326,14 @@ impl Roster {
         let Some(merged) = merged? else {
             return Ok(());
         };
-        // A former owner could show a newcomer a log in which it still decides.
+        // A former owner could send a newcomer the log from before its handover, in which it is
+        // still the owner. The invitation names the last handover. So a log without handovers
+        // accepts a merge only if the result has that one.
         let has_handover =
             self.membership.handover.is_none_or(|id| merged.contains(&id)) || !self.log.handovers().is_empty();
         if has_handover && self.throttle.admit(&self.log, &merged, self.keys.identity()) {
+            // The new operations are not sent back to `source`, unless this device may just have
+            // attested a join. `source` lacks that attestation.
             let may_have_attested = operations
                 .iter()
                 .any(|join| join.join().is_some() && join.witness().is_none());
@@ -368,7 +377,8 @@ impl Roster {
         self.store();
         self.announce(&before, source, now);
         if is_writer_removed {
-            // After the links, so that it also drops the stages that they leave.
+            // This must follow `announce`, which ends the sessions with the removed writer. An
+            // interrupted session keeps its stage, and this input drops those stages, too.
             self.feed(Input::WriterRemoved);
         }
         self.outputs.push_back(RosterOutput::Changed);

@@ -17,7 +17,9 @@ use crate::{
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Record {
-    /// Whether this device may hold events that no writer has, until it has agreed with one.
+    /// Whether this device may hold events that no writer has, such as the last ones of a removed
+    /// writer. It is cleared when a writer or a mailbox turns out to have them all, or when this
+    /// member becomes a writer.
     pub(super) may_need_reload: bool,
     /// Whether an own decision has no copy elsewhere.
     pub(super) has_unsent_change: bool,

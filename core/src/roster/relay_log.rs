@@ -21,8 +21,9 @@ pub struct RelayLog {
     /// Its operations and its digest at the last answer.
     ids: Option<Vec<OperationId>>,
     digest: Option<LogDigest>,
-    /// The own digest, the relay's and the number of applying operations after an exchange that
-    /// has changed nothing. Another one is useless until one of them changes.
+    /// The own digest, the relay's digest and the length of the own application, after an exchange
+    /// that has left nothing to do. The two logs may never become equal, so no further offer is
+    /// made until one of these three changes.
     settled: Option<(LogDigest, Option<LogDigest>, usize)>,
     /// The same three when the last offer was made, if it had all that the relay lacked.
     offered: Option<(LogDigest, Option<LogDigest>, usize)>,
@@ -80,8 +81,9 @@ impl RelayLog {
         (!self.is_level(roster) || !roster.application().is_empty()) && self.settled != Some(self.state(roster))
     }
 
-    /// Returns whether the own log has all that the relay had at its last answer. Otherwise packs
-    /// may be valid that do not seem so.
+    /// Returns whether the own log has all operations that the relay had at its last answer. If
+    /// not, a pack may look void only because the join of its signer, or the policy that lists it,
+    /// is missing here.
     pub fn is_covered(&self, roster: &Roster) -> bool {
         self.is_level(roster)
             || self
@@ -145,8 +147,10 @@ impl RelayLog {
                 .offered
                 .is_some_and(|(own, ..)| own == roster.log().digest(Names::Included));
             roster.merge(&read_offer(operations).map_err(|_| LogError::Malformed)?, now)?;
-            // Any member can change its name or its keys all the time, and anybody can wait. The
-            // packs must not wait until the two logs agree on those.
+            // Packs are read only after this exchange. Any member can keep sending new names or
+            // rekeys, and anybody with a ticket new waiting joins, so the logs might never agree.
+            // So the exchange also ends if the relay lacks only names, waiting joins, void
+            // policies, or rekeys of other members that are no admins.
             let log = Arc::clone(roster.log());
             let is_foreign_rekey = |operation: &Operation| {
                 let member = operation.draft.member;
@@ -163,8 +167,9 @@ impl RelayLog {
             let state = self.state(roster);
             let is_settled = self.offered == Some(state) || has_offered_all && has_all_rights();
             self.settled = (is_settled && head.withheld_bytes == 0).then_some(state);
-            // The relay may never be level: it hides names from a leaver, and may differ on an
-            // enrollment.
+            // The digests may never become equal: the relay sends no names to a member that has
+            // left, and may have given the last use of an invitation to another join. So the own
+            // changes count as copied once the relay has all decisions that this member has signed.
             if !log
                 .missing_in(ids)
                 .any(|operation| log.is_decision(operation) && operation.draft.member == roster.keys().identity())

@@ -58,8 +58,9 @@ impl Comparison {
         if self.requester.is_some() || self.differences.is_some() {
             return Err(SessionError::Protocol("second descent in one session"));
         }
-        // Compare no more than this end intends to hash. If the sender sends no fingerprints, none
-        // are compared.
+        // Use the smaller of the two shares, so that the sender cannot make this end hash more than
+        // it intends. A higher `SampleRate` is a smaller share, hence `max`. The exception is the
+        // default, 0, which means that no fingerprints are compared.
         let sample_rate = if sample_rate == SampleRate::default() {
             sample_rate
         } else {
@@ -96,8 +97,8 @@ impl Comparison {
             None => {
                 let salt = self.salt.ok_or(SessionError::Protocol("node outside a descent"))?;
                 let trie = Trie::of_leaves(salt, source, authors, announced, &self.limits);
-                // Keys that are unknown here are not requested. So the local trie bounds the
-                // descent.
+                // No limit on the nodes is needed. Only subtrees in which this end has keys are
+                // requested, so a hostile sender cannot lead the descent beyond the local trie.
                 self.requester.insert(Requester::new(trie, false, usize::MAX))
             }
         };
@@ -176,7 +177,8 @@ fn conflicts(first: Dot, ours: (&Bits, &[u64]), theirs: (&Bits, &[u64])) -> Vec<
                 .map(move |bit| 64 * word + bit)
         });
         let numbers: Vec<u64> = numbers.collect();
-        // If the numbers differ, the fingerprints cannot be assigned to dots.
+        // The n-th fingerprint belongs to the n-th live dot. If there are not equally many of both,
+        // they cannot be paired, and the block yields no conflict.
         let fits = numbers.len() == fingerprints.len();
         let pairs = numbers.into_iter().zip(fingerprints.iter().copied());
         pairs.filter(|_| fits).collect::<OrderedMap<u64, u64>>()

@@ -23,7 +23,9 @@ pub struct Delta {
     pub events: Vec<Vec<EventRecord>>,
     /// Events from interrupted sessions. The sender may not have all of them.
     pub resumed: Vec<Arc<Vec<EventRecord>>>,
-    /// The live events that the sender has omitted, unless they were dead or unknown there.
+    /// The staged live events that HAVE has named, and that the sender therefore did not send
+    /// again. Such an event counts as live at the sender if `vector` covers it, and no event in
+    /// `events` describes it as dead or removes it.
     pub resumed_dots: DotSet,
     /// The numbers of events of each kind in `events`.
     pub counts: EventCounts,

@@ -110,8 +110,8 @@ pub(super) struct Requester<I> {
     choices: Vec<u16>,
     /// Whether keys that are missing here are requested too.
     wants_unknown: bool,
-    /// How many further nodes may be requested. This ends a descent through an endless trie that a
-    /// hostile peer invents.
+    /// How many further nodes may be requested and differing items be stored, together. This ends a
+    /// descent through an endless trie that a hostile peer invents.
     nodes_left: usize,
     /// The differences: the responder's item, or `None` if it has none under the key.
     differences: Vec<(u128, Option<I>)>,
@@ -220,6 +220,8 @@ impl<I: TrieItem> Requester<I> {
         children: &[Option<u64>; RADIX],
     ) -> Result<(), SessionError> {
         let ours = below(&self.trie.items, requested);
+        // All of the responder's keys below `requested` begin with `prefix`, which may be longer.
+        // So it lacks our keys that do not begin with it.
         let outside = ours.iter().filter(|(key, _)| !prefix.keys().contains(key));
         self.differences.extend(outside.map(|(absent, _)| (*absent, None)));
         let mut choice = 0;

@@ -287,6 +287,8 @@ impl Incoming {
         if self.stage.awaits_values() {
             return Err(SessionError::UnexpectedBody);
         }
+        // With the flag *named*, LEAVES has listed all live dots. That replaces the result of the
+        // descent, so only then may the sender leave a descent unfinished.
         if self.comparison.is_running() && !part.named {
             return Err(SessionError::Protocol("END before the descent is complete"));
         }
@@ -295,6 +297,8 @@ impl Incoming {
 
     fn complete(&mut self, source: &impl Source) -> Result<Delta, SessionError> {
         let (ours, has_forks) = (source.vector(), source.forks().next().is_some());
+        // Compute the sender's vector. END has only the counts that differ from the announced
+        // vector raised by the events received. They may also be lower, so `set` is used.
         let mut vector = self.stage.vector();
         for (author, n) in self.end.vector.drain(..) {
             vector.set(author, n);
@@ -352,8 +356,9 @@ impl Incoming {
             })
         } else if let Some(found) = found.filter(|found| is_audit && !found.is_empty()) {
             if !has_forks && forks.is_empty() {
-                // A member has told one of the two replicas of a removal without an event, or a
-                // disk has lost an entry. Record it as a fork, so that callers and all other
+                // Both ends have the same events but different live dots, and no known fork can
+                // explain that. So a member has told one of them of a removal without an event, or
+                // a disk has lost an entry. Record it as a fork, so that callers and all other
                 // replicas learn of it.
                 let removals = core::mem::take(&mut self.comparison.removals).into_iter();
                 forks.extend(removals.map(Equivocation::of_removal).take(FORKS_MAX));

@@ -172,7 +172,9 @@ impl Stage {
                     let (index, offset) = (self.next_value_index(), u64::from(content_id.length));
                     replies.push(Frame::Want { tag, index, offset }.encode());
                 }
-                // A value that the sender sent before ENOUGH reached it need not come twice.
+                // The sender continues to send values inside events until ENOUGH reaches it. Keep
+                // them up to a margin beyond the budget, so that they need not be fetched again.
+                // Of a value beyond the margin, or a declined one, keep only the hash and length.
                 if value.loaded().is_none() || excess > self.value_bytes_max.min(IN_FLIGHT_BYTES_MAX) {
                     *value = StoredValue::Evicted(value.content_id().into());
                     *deferred = true;
@@ -259,7 +261,9 @@ impl Stage {
         let awaited = self.awaited.get_mut(&index).ok_or(SessionError::UnexpectedBody)?;
         let offset = awaited.value.len();
         let value = awaited.value.push(bytes)?;
-        // A missing value is stored as soon as it is complete.
+        // Copy the piece to the disk, so that an interrupted transfer can resume. The missing value
+        // of a visible entry (no `position`) is stored anyway once it is complete. So its pieces
+        // are copied only if it is longer than a bundle.
         if let Some(bundler) = &mut self.bundler
             && (awaited.position.is_some() || awaited.entry.value.len() > bundler.bundle_bytes)
         {
@@ -313,8 +317,9 @@ impl Stage {
         self.described + self.resumed.live.count_between(from, Some(to)) - self.redescribed
     }
 
-    /// Finds a dot that a resumed event removes, although `vector` covers the event and not the
-    /// dot. No closed state contains such an event, so a member has invented it.
+    /// Checks the events of interrupted sessions against the sender's `vector`. An event can only
+    /// remove dots in its own past, so a vector that covers the event must cover these dots too.
+    /// Returns a removed dot for which this fails, which shows that a member has lied.
     pub(super) fn unknown_reference(&self, vector: &VersionVector) -> Option<Dot> {
         if vector.dominates(&self.resumed.mentioned) {
             return None;

@@ -125,7 +125,8 @@ impl Staged {
         }
     }
 
-    /// Adds the events of another stage, and returns those that were staged already.
+    /// Adds the events of another stage, frame by frame. A frame that adds no complete live event
+    /// is left out. Returns these frames as a stage, so that the caller can free them in slices.
     pub fn merge(&mut self, mut other: Self) -> Self {
         let is_known = |event: &EventRecord| !other.live.contains(&event.dot()) || self.live.contains(&event.dot());
         let known = other
@@ -195,7 +196,9 @@ impl Staged {
         }
     }
 
-    /// Returns the event once its value is complete. A piece after a gap is of no use.
+    /// Appends a piece to its partial value, without the bytes that are there already. Ignores a
+    /// piece that begins beyond the end of those. A partial value with another hash or length is
+    /// replaced. Returns the event once its value is complete.
     fn add_piece(&mut self, Piece { entry, offset, bytes }: Piece) -> Result<Option<Entry>, SessionError> {
         let id = entry.value.content_id();
         let known = self.partial_values.remove(&entry.dot);

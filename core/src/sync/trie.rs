@@ -111,6 +111,8 @@ impl Trie<LiveItem> {
             };
             let live = masked(&leaf.live, leaf.block, source.block_dots(), upto);
             if live != Bits::default() {
+                // A block has up to two keys: `2 * half` for the bitmap of its live dots, and
+                // `2 * half + 1` for the fingerprints of their events.
                 let half = u128::from(number) << BLOCK_BITS | u128::from(leaf.block);
                 items.push((half << 1, LiveItem::Dots(live)));
                 let is_suspect = forked_budget > 0 && forked.contains(&leaf.author);
@@ -151,6 +153,7 @@ pub(super) fn is_sampled(sample_rate: SampleRate, salt: u64, half_key: u128) -> 
             bytes[8..].copy_from_slice(&half_key.to_le_bytes());
             let hash = blake3::hash(&bytes);
             let random = hash.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes);
+            // One hash in 2^k ends with k zero bits, so each step of the rate halves the share.
             random.trailing_zeros() >= u32::from(sample_rate - 1)
         }
     }

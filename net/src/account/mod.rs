@@ -2,8 +2,9 @@
 //! This module has the rules that need the mailboxes and the disk. The package, the command line
 //! and the simulator all call it.
 //!
-//! The log of that store lists the person's stores, because a thief can delete keys but no notes.
-//! Its keys hold only data that the devices can make again:
+//! The person's stores are listed as notes in the membership log of that store. A stolen device can
+//! delete any key-value pair of the store, but cannot take a note out of the log. So the key-value
+//! pairs, called *keys* here, hold only data that the devices can write again:
 //!
 //! ```text
 //! rekey/<slot>/<generation>   the rekey of a listed member, once its mailboxes have it
@@ -97,7 +98,9 @@ impl Account {
     pub async fn find(&self, root: &Root, creates: bool) -> Result<Membership, AccountError> {
         let reading = self.handle.members().merge_logs().await;
         let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
-        // Any note counts, because a thief's notes can displace the sentinels from the log.
+        // Any note proves that the account exists. A sentinel is not required, because a thief's
+        // notes can displace the sentinels from the log. Without a note, the account counts as
+        // missing only if all mailboxes have answered.
         if !self.is_complete() {
             reading
                 .require_all(None)
@@ -312,7 +315,8 @@ impl Account {
         let generation = u64::from_be_bytes(note.first_chunk().copied().unwrap_or_default());
         let key = format!("{NOTE_PREFIX}{generation}/{}", OperationId(nonce.unwrap_or_default()));
         if self.store.read_roster(|roster, _| roster.log().has_note(&note)) {
-            // The keys that have sealed it may be new.
+            // The note is there, but this device may just have got the keys that open it. This
+            // change signs nothing, and waits until those keys are durable.
             return Ok(self.handle.members().commit(&Change::Endorse, &[]).await?);
         }
         if self.handle.get(&key).await?.is_some_and(|stored| *stored == *note) {
@@ -322,7 +326,8 @@ impl Account {
         let is_logged = self.store.read_roster(|roster, _| roster.log().has_note(&note));
         match added {
             Ok(()) if is_logged => Ok(()),
-            // A thief can also fill the room for policies, which then takes no further one.
+            // The log is full. With `Ok`, the policy was signed, but the merge has dropped it: a
+            // thief has filled the owner's quota with other policies.
             Ok(()) | Err(MembersError::Refused(MemberError::LogFull)) => {
                 self.store.update_roster(|roster, _| roster.keep_note(&note))?;
                 self.put(key, &note).await

@@ -73,7 +73,8 @@ impl Account {
         // The account's come first, so that no flood of others displaces them.
         let mut relays = Vec::from(if follows { own } else { &[] });
         if follows && self.store.settings().needs_token {
-            // The token is for no other relay.
+            // The token must not be sent to other relays. So a store gets it only if all its relays
+            // are the account's, and one further relay would keep the store from being admitted.
             return Ok(relays);
         }
         for relay in known {

@@ -13,8 +13,8 @@ use crate::{
 /// How long a first sign-in waits after the mailboxes have failed. One more attempt fits in.
 const RETRY_TIME: Duration = Duration::from_secs(5);
 
-/// How long it waits for the keys of the account's store, once the log has brought the list. A
-/// thief may have filled the mailboxes with junk.
+/// How long it waits for the key-value pairs of the account's store, once the log has brought the
+/// list. The wait is limited because a thief may have filled the mailboxes with junk.
 const KEYS_TIME: Duration = Duration::from_secs(10);
 
 /// The proof with which a device signs in for the first time.
@@ -41,7 +41,8 @@ impl Account {
         let is_new = !self.is_complete();
         match proof {
             FirstSignIn::Create(root) => self.sign_in(root).await?,
-            // Its sentinel would make a list that has not arrived look like an empty one.
+            // No note has arrived. `sign_in` would write a sentinel, and `is_complete` takes any
+            // note as proof that the list has arrived. The account would then look empty.
             FirstSignIn::Root(_) if is_new => {}
             FirstSignIn::Root(root) => self.sign_in(root).await?,
             FirstSignIn::Link => {}
@@ -55,6 +56,7 @@ impl Account {
             let is_busy = has_mailbox(status, MailboxState::Reading) || has_mailbox(status, MailboxState::Saving);
             is_done(status) || !is_busy
         };
+        // Wait for the running attempt, allow time for a retry to begin, and wait for that one.
         self.store.wait_until(&is_at_rest, None).await;
         self.store.wait_until(&is_done, Some(RETRY_TIME)).await;
         self.store.wait_until(&is_at_rest, None).await;

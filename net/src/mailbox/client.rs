@@ -129,8 +129,9 @@ impl Client {
         self.store.read_roster(|roster, _| roster.is_writer())
     }
 
-    /// Takes the relay's time, in seconds since 1970. Returns whether the last request may have had
-    /// a wrong one.
+    /// Takes the relay's time, in seconds since 1970. Later requests carry that time. Returns
+    /// whether the known offset has changed so much that the relay may have denied the last request
+    /// for its timestamp.
     pub(super) fn set_time(&self, time: u64) -> bool {
         self.store
             .set_relay_time(&self.route.url, Timestamp(time.saturating_mul(1_000)));
@@ -150,9 +151,9 @@ impl Client {
         self.visits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends bytes in as many requests as the line needs. `action` makes one from its offset in the
-    /// bytes, its share of them, and whether it is the last. `tail` more bytes go with the last
-    /// one.
+    /// Sends bytes in one or more requests, and retries with shorter ones after status 413.
+    /// `action` builds a request from an offset in `bytes`, the slice at that offset, and whether
+    /// it is the last. `tail` is the length of further data that `action` adds to the last request.
     pub(super) async fn send<'a>(
         &self,
         bytes: &'a [u8],
@@ -189,7 +190,8 @@ impl Client {
 
     /// Returns the other relays of the cluster that serve this store, each with its peer id.
     pub(super) async fn locate(&self) -> Result<Vec<RelayAddress>, SyncError> {
-        // The relay serves the store in its cluster only if it knows this member as a writer.
+        // The relay announces the store to its cluster only if a writer asks. It learns the roles
+        // from the log, so a LIST merges the logs first. A denied member may still send LOCATE.
         let has_merged_logs = self.visits().has_merged_logs;
         if !has_merged_logs
             && let Err(error) = self.list(None).await

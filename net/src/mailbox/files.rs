@@ -33,7 +33,8 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 /// How long such an upload may stall before this device continues it.
 const HELP_DELAY: Duration = Duration::from_secs(60);
 
-/// How often each file is named again. Another member may have taken it for garbage.
+/// How often each file is *named* again, that is, sent in a FILES request. If another member has
+/// left the file out of its complete list, the relay deletes it a day later unless it is named.
 const NAMING_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 
 /// The task that keeps the files of one mailbox up to date.
@@ -47,7 +48,8 @@ pub(super) struct FileSync {
     version: u64,
     /// Whether the mailbox was told all files since the last one lost its reference.
     is_complete: bool,
-    /// The list that the mailbox has called outdated.
+    /// The digest of the list of packs for which the relay has refused the complete list of files,
+    /// because its packs had changed. That request is not repeated for this digest.
     outdated: Option<ListDigest>,
 }
 
@@ -123,6 +125,8 @@ impl FileSync {
                 is_due.then(|| packs.all_files(store)).flatten(),
             )
         });
+        // `all` is the complete list of files, which lets the relay delete the others. `asked` only
+        // asks how many bytes the relay has. Before a request names every file, a digest is tried.
         let names_all = self.listed.len() > 1 && (all.is_some() || asked.len() == self.listed.len());
         match all.filter(|all| all.len() <= NAMED_FILES_MAX) {
             _ if names_all && self.confirm_by_digest().await? => self.is_complete = true,
@@ -136,7 +140,7 @@ impl FileSync {
             },
             None => self.name(&asked, None).await?,
         }
-        // No version with files is 0.
+        // 0 means "not checked": a store that has files has a higher version.
         store.set_files_checked(&self.client.route.url, if are_all_listed { self.version } else { 0 });
         match is_writer {
             true => self.upload_missing().await,
@@ -239,7 +243,9 @@ impl FileSync {
         }
     }
 
-    /// Uploads the files that have no copy, and then the others.
+    /// Uploads the files that the mailbox lacks, first those that no mailbox has confirmed. While
+    /// a writer is linked, the file of another device waits until its upload has stalled. Returns
+    /// the longest pause before the next visit.
     async fn upload_missing(&mut self) -> Result<Duration, SyncError> {
         let store = self.client.store.clone();
         let is_alone = !store.has_writers();

@@ -29,9 +29,9 @@ pub enum FillError {
 }
 
 impl Mailboxes {
-    /// Reads all mailboxes anew, and gives each the writes and files that it lacks. When it
-    /// returns, each of `relays` has all that this device and the others of them have. Without
-    /// `relays`, those of the options count. [`Self::run`] must be running.
+    /// Reads all mailboxes anew, and gives each the writes and files that it lacks. On success,
+    /// each mailbox at `relays` has the data of this device and of the other mailboxes at `relays`.
+    /// `None` means the relays of the options. [`Self::run`] must be running.
     ///
     /// # Errors
     /// Fails if this member is no writer, and if one of these relays cannot be read or written.

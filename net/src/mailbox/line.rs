@@ -25,7 +25,8 @@ const BYTES_PER_MILLISECOND_MIN: usize = 9;
 #[derive(Debug)]
 pub(super) struct Line {
     part_bytes: AtomicUsize,
-    /// The number of timeouts, less the answers that came in the shortest time allowed.
+    /// How often the timeout is doubled. Each timeout adds one, and each request that ends within
+    /// `ANSWER_TIMEOUT_MIN` subtracts one.
     timeouts: AtomicU32,
     /// Whether an answer has arrived since the last [`Self::take_has_answered`].
     has_answered: AtomicBool,

@@ -12,8 +12,9 @@ use super::{
     sync_error::SyncError,
 };
 
-/// The longest pack that comes with the list. A newcomer needs all. Others may have the events
-/// already, and then it would only repeat them.
+/// The longest pack whose bytes the relay sends with the list, which saves a request. The first
+/// limit is for a device without a known list, which probably needs every pack. The second is low,
+/// because a device may have the events already. With a linked writer that is likely, so it is 0.
 const FIRST_INCLUDED_BYTES_MAX: u64 = 64 * 1024;
 const INCLUDED_BYTES_MAX: u64 = 1024;
 
@@ -42,6 +43,8 @@ impl Client {
             self.visits().has_files = head.has_files;
             let is_denied = head.is_denied;
             let mut list = known.decode_next(list)?;
+            // The logs still differ, or the request was denied for a reason that has just ended. A
+            // list with whole headers is kept, so that the next answer need not repeat them.
             if !is_last {
                 if !abridges && !is_denied {
                     known = list;
@@ -102,7 +105,9 @@ impl Client {
         ))
     }
 
-    /// Lets the relay check the items that may have rotted, once for each client.
+    /// Asks the relay to compare each invalid header or key pack with its checksums. If it finds
+    /// damage, members with a stored copy learn of it, and replace the pack. An item is reported
+    /// only once while it stays suspect.
     async fn report_suspects(&self, packs: &Packs, list: &KnownList) -> Result<(), SyncError> {
         let mut suspects = list.listed();
         suspects.retain(|listed| packs.is_suspect(listed.id));

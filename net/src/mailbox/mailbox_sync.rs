@@ -290,7 +290,9 @@ impl MailboxSync {
         self.report();
     }
 
-    /// Lets new links wait while a relay may be about to report a removal.
+    /// Delays the authorization of new links until the relays have sent their logs, or have failed
+    /// or timed out. A relay may know of a removal that this device has missed, and the removed
+    /// member would otherwise get data over its link.
     fn await_logs(&mut self, now: Timestamp) {
         let awaited = self
             .copies
@@ -381,7 +383,7 @@ impl MailboxSync {
             };
             let from = Arc::clone(&copy.mailbox.route);
             if was_reachable && copy.reach.error().is_some() {
-                // A cluster names a replacement.
+                // This relay has just failed. Ask the clusters, which may name another one.
                 self.copies
                     .iter_mut()
                     .for_each(|copy| copy.schedule.request(Step::Locate, now));

@@ -2,10 +2,15 @@
 //! exchange their data (PROTOCOL.md, section 7).
 //!
 //! The relays store the copies as *packs* and cannot read them. `gossipstore_core::mailbox` decides
-//! which packs to read and to upload. Here, `mailbox_sync` has a `relay_copy` for each relay. That
-//! identifies its `remote` mailbox, by the HTTP of a `route`. Its `schedule` chooses the times, and
-//! its `client` does the `log_exchange`, `listing`, `reading` and `uploading`. Merges and `files`
-//! run beside these steps, so that no small write waits for them.
+//! which packs to read and to upload. This module sends the requests:
+//!
+//! * `mailbox_sync` is the task. It has a `relay_copy` for each address of a relay.
+//! * A `relay_copy` runs one *step* at a time: locate other relays, read, or upload. A read and the
+//!   upload after it are a *visit*. The `schedule` decides when each step is due.
+//! * `remote` asks the relay for its key and creates the `client`, which signs requests and
+//!   verifies answers. `route` sends them by HTTP.
+//! * `log_exchange`, `listing`, `reading` and `uploading` implement the steps. Merges and `files`
+//!   run beside the steps, so that no small write waits for them.
 
 mod client;
 mod downloads;

@@ -1,8 +1,11 @@
 //! Reads packs: downloads the chunks that the replica lacks, and replays them.
 //!
-//! An interruption loses the window, that is, the spans that are being downloaded or stored, and
-//! the beginning of a short segment. On a slow line these are at most 7 times the length of a
-//! bundle: 896 KiB. On a fast one, the window is the bytes of one second.
+//! A *span* is a run of adjacent chunks that are downloaded together. The *window* is the spans
+//! that are being downloaded or stored. A *segment* is the chunks that become visible together.
+//!
+//! After an interruption, the window is downloaded again. So is the beginning of a segment of up to
+//! 2 bundles, because such a segment is not stored on the disk. On a slow line the window is 5
+//! bundles, so at most 896 KiB are repeated. On a fast one, it is the bytes of one second.
 
 use std::{ops::Range, sync::Arc};
 
@@ -25,7 +28,8 @@ const ATTEMPTS_MAX: usize = 3;
 /// connections to uploads and files.
 const WINDOW_BYTES_MAX: u64 = 5 * PART_BYTES_MAX as u64;
 
-/// The reading of one list. Readers wait for its values until this is dropped.
+/// The reading of the packs of one list. Until this is dropped, a read of a deferred value waits,
+/// because a pack may bring the value.
 struct Reading<'a> {
     client: &'a Client,
     /// `None` if there are so few bytes that another source may bring them, too.
@@ -47,7 +51,8 @@ impl Client {
         self.store.stored_stage_settled().await;
         while let Some(pack) = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned()) {
             match reading.read(&packs, &pack, &mut meter).await {
-                // The signature of the answers has shown that the relay stores these very bytes.
+                // The relay has signed its answers, so the bytes were not changed in transit, and
+                // the fault is taken to be in the stored pack.
                 Err(SyncError::Invalid(_) | SyncError::Refused(_)) => packs.mark_damaged(pack.id),
                 Ok(()) if !self.store.read(|replica| replica.vector().dominates(&pack.vector)) => {
                     packs.mark_void(pack.id)
@@ -55,7 +60,8 @@ impl Client {
                 read => read?,
             }
         }
-        // The disk had no room for their bundles, or the member that deferred them has left.
+        // Applied entries may still lack their values: the disk had no room for their bundles, or
+        // the member that deferred them is no longer linked. Search each pack once for them.
         while let Some(pack) = self.next_with_values(&packs) {
             match reading.read(&packs, &pack, &mut meter).await {
                 Err(SyncError::Invalid(_) | SyncError::Refused(_)) => packs.mark_damaged(pack.id),

@@ -104,7 +104,8 @@ struct Work {
     files: Option<Pending<()>>,
     /// The list, once all its packs have been read.
     packs: Option<Packs>,
-    /// The last own log that a visit has dealt with completely.
+    /// The digest of the own log when the relay last had all of it that it accepts, or last denied
+    /// this device. Another digest makes an upload step due.
     log: Option<LogDigest>,
     error: Option<String>,
 }
@@ -163,7 +164,8 @@ impl RelayCopy {
             _ => Socket::Lost,
         };
         match (std::mem::replace(&mut self.socket, socket), socket) {
-            // Such a relay may be another vendor's, whose HTTP errors a browser does not show.
+            // The relay announces no mailboxes. HTTP may never tell that: another vendor's relay
+            // does not send the expected status, and a browser hides its errors from the page.
             (_, Socket::Connected) if status.services.is_some_and(|services| !services.has_mailboxes) => {
                 self.stop();
                 self.mailbox.set_missing();
@@ -420,6 +422,8 @@ impl RelayCopy {
             .packs
             .as_ref()
             .is_none_or(|before| before.digest() != packs.digest());
+        // An own upload begins the busy time, except in the first visit, when `work.log` is `None`.
+        // Any change of the list extends it. At its end, the delayed short merges are due.
         if is_changed && (step == Step::Upload && work.log.is_some() || work.busy_until.is_some()) {
             work.busy_until = Some(now + BUSY_TIME);
         }
@@ -432,7 +436,8 @@ impl RelayCopy {
         work.set_packs(client, packs);
         if step == Step::Upload {
             self.schedule.on_succeeded();
-            // The packs of other members are left to them.
+            // Only a change in an upload step makes a merge due. Packs that a read step has found
+            // are merged by the members that have added them.
             work.is_merged &= !is_changed;
             work.start_merge(client);
         }

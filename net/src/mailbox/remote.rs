@@ -161,6 +161,11 @@ impl Mailbox for RemoteMailbox {
     }
 }
 
+/// Returns the packs that the policy of a change has to list (PROTOCOL.md, "Notices").
+///
+/// The first list merges the relay's log, which shows the writers that the change demotes. After
+/// the notice they cannot replace the packs of others. The second list has any packs that they have
+/// added or merged before the notice.
 async fn list_with_notice(client: &Client, change: &Change) -> Result<Packs, SyncError> {
     let mut listed = client.list(client.last_packs()).await?;
     let impact = client
@@ -174,8 +179,11 @@ async fn list_with_notice(client: &Client, change: &Change) -> Result<Packs, Syn
     Ok(read_briefly(client, Some(listed.clone())).await.unwrap_or(listed))
 }
 
-/// Reads the packs, as far as that is quick. Unknown newcomers and the own former key get no
-/// notice, and may replace them. Then this device uploads their events again.
+/// Reads the missing packs for at most `READ_TIMEOUT`, before a removal or a rekey.
+///
+/// No notice restrains a newcomer that this log does not know yet, or a holder of this member's
+/// former key. Either may still replace valid packs with a pack that becomes void. If this device
+/// has read their events, it can upload them again.
 async fn read_briefly(client: &Client, listed: Option<Packs>) -> Option<Packs> {
     match select(pin!(client.read_missing(listed)), client.store.sleep(READ_TIMEOUT)).await {
         Either::Left((read, _)) => read.ok(),

@@ -102,8 +102,9 @@ impl Schedule {
         self.upload_at = Some((now + UPLOAD_DEBOUNCE).min(since + UPLOAD_DELAY_MAX));
     }
 
-    /// Handles events of other members that the mailbox is not known to hold. If this member is
-    /// alone, nobody else will upload them.
+    /// Handles events of other members that the mailbox is not known to hold. A read comes first,
+    /// because their authors may have uploaded them. An upload follows each read. `is_alone` means
+    /// that no writer is linked, so this device does not wait for another one to upload them.
     pub(super) fn on_remote_write(&mut self, is_alone: bool, now: Timestamp, rng: &mut SmallRng) {
         let delay = if is_alone {
             UPLOAD_DEBOUNCE

@@ -59,7 +59,8 @@ impl Client {
         if let Some(uploaded) = self.resume(&packs, false).await? {
             uploaded.add_to(&mut packs);
         }
-        // A pack may only seem invalid, if the relay has operations that are missing here.
+        // If the relay has operations that this log lacks, a pack that seems void here may be by a
+        // writer that this log does not know yet. The new pack must not replace any pack then.
         let is_covered = self.with_relay_log(|log, roster, _| log.is_covered(roster))?;
         let mut has_all_values = is_covered && self.store.read(|replica| replica.store().deferred_count() == 0);
         let signer = self.signer();
@@ -84,9 +85,11 @@ impl Client {
                     uploaded.add_to(&mut packs);
                     return Ok(packs);
                 }
+                // An old pack may have the only copy of the lost value, so plan without replacing.
                 Err(SyncError::ValueLost) if has_all_values && !mode.is_merge => has_all_values = false,
                 Err(SyncError::Spool) if mode.may_spool => mode.may_spool = false,
-                // Even deletes take room, until the dead entries are merged away.
+                // A full mailbox refuses even a pack of deletes. A snapshot leaves out the dead
+                // entries and replaces the old packs, so it may fit.
                 Err(error) if error.is_full() && !mode.is_merge => {
                     mode.is_merge = true;
                     is_full = Some(error);
@@ -306,8 +309,9 @@ impl Client {
         Ok(Uploaded { upload, sealed })
     }
 
-    /// Waits until the recorded requests of other tabs are durable. After a crash they would be
-    /// executed again, so they must not leave the device before.
+    /// Waits until the calls of other tabs whose writes may be in the pack are durable. After a
+    /// crash, a tab repeats a call that was not stored. If the mailbox already had its write, the
+    /// write would take effect twice.
     async fn wait_until_ungated(&self) -> Result<(), SyncError> {
         let gated = |replica: &Replica| replica.last_change().filter(|_| replica.is_output_gated());
         let Some(batch) = self.store.read(gated) else {
@@ -381,7 +385,8 @@ fn record_last(
     now: Timestamp,
 ) -> Option<(Upload, Sealed, Vec<u8>)> {
     let has_key = roster.is_writer() && packs.has_current_key(roster.log(), roster.latest_seconds(now));
-    // A withheld write is of another tab, which takes over, and uploads everything.
+    // Gated output has a write of another tab that is not durable, and must not be sent yet. That
+    // tab is open, so a new leader will upload the missing events.
     if !has_key || replica.is_output_gated() || packs.would_lack_values(replica.store()) {
         return None;
     }

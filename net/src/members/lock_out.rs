@@ -98,8 +98,9 @@ impl Members {
             // invited.
             return Err(MembersError::MembersLost);
         }
-        // The rekey lists the valid packs, or those of the old key would become void. A removed
-        // member has none to keep, and a device that is signed out cannot list them.
+        // Packs that the old key has signed become void unless the rekey lists them. Two cases get
+        // no list: no log stores the rekey of a removed member, and relays show no packs to a
+        // device that is signed out.
         let mut packs = Vec::new();
         if is_logged && access != Access::SignedOut && !is_blind {
             let reading = ask(Question::Headers).await;

@@ -110,7 +110,8 @@ impl Members {
     pub async fn invite(&self, options: InviteOptions) -> Result<String, MembersError> {
         let nonce = self.random_bytes()?;
         self.change(|roster, now| {
-            // A name that is too long must not leave an invitation behind.
+            // Encode a trial invitation first. If the store's name or its relays do not fit, the
+            // call then fails before the log has an open invitation.
             let terms = options.terms(roster, now)?;
             let mut invitation = roster.invitation_for(&self.name, roster.keys().ticket(nonce, terms));
             invitation.encode()?;
@@ -198,7 +199,8 @@ impl Members {
             .await
     }
 
-    /// Lets the members stay whose removals were undone; see
+    /// Stops reporting the members whose removal or demotion does not count, because the key of the
+    /// admin who signed it has ended. They keep their roles; see
     /// [`MemberInfo::returned`](crate::MemberInfo::returned).
     ///
     /// # Errors

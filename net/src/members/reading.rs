@@ -60,7 +60,8 @@ impl Members {
         };
         let mut reading = self.read_mailboxes(change).await;
         if reading.count > 1 && preview().is_ok_and(|impact| impact.demoted != announced) {
-            // The first mailboxes have got no notice about the writers that a later one has named.
+            // Merging the logs has changed which writers this change demotes. A mailbox that has
+            // answered early may have got its notice for the former set, so all are asked again.
             reading = self.read_mailboxes(change).await;
         }
         if !force {
@@ -85,8 +86,9 @@ impl Members {
         self.ask(Question::Log(None), &[]).await
     }
 
-    /// Asks all mailboxes. If some are at the relays `trusted`, the others count only beside one of
-    /// those: a thief can add a relay of its own, which answers at once and forgets everything.
+    /// Asks all mailboxes. Those at the relays `trusted` are trusted, or all if none is there. Only
+    /// a trusted answer satisfies `require_one`, and shortens the wait for the others. Otherwise a
+    /// thief could add a relay of its own, which confirms a rekey at once and does not store it.
     pub(super) async fn ask(&self, question: Question, trusted: &[String]) -> Reading {
         self.store
             .wait_until(&|_: &Status| !self.store.is_awaiting_token(), None)
@@ -129,7 +131,8 @@ impl Members {
             "it takes too long"
         };
         Reading {
-            // Relays that keep no mailboxes must not pass for relays that all have the log.
+            // With a count of 0, `require_one` and `require_all` succeed. If the store has relays
+            // but none keeps mailboxes, no relay has the log, so a question for it must fail.
             count: count.max(usize::from(is_for_log && !self.store.relays().is_empty())),
             lists,
             has_trusted,
@@ -146,6 +149,12 @@ impl Members {
             .ok_or(MembersError::UnsavedWrites)
     }
 
+    /// Fails if a change could lose joins, decisions or writes that this device has not seen:
+    ///
+    /// * A key ends, and a mailbox has not answered. It may have acts of that key.
+    /// * A member is removed that has stranded writes.
+    /// * The store has no mailbox, and other writers remain, but none has sent its log. They may
+    ///   have let newcomers in.
     async fn check_informed(&self, reading: &Reading, impact: &Impact) -> Result<(), MembersError> {
         let vector = self.store.read(|replica| replica.vector().clone());
         let has_stranded = |member| reading.lists.iter().any(|list| list.has_stranded_of(member, &vector));
@@ -220,7 +229,8 @@ impl Reading {
         }
     }
 
-    /// Returns the newest packs of each mailbox first: they also keep their parents valid.
+    /// Returns the valid packs, from each mailbox in turn, newest first. A policy or a rekey may
+    /// have room for only the first ones, and a listed pack also keeps its ancestors valid.
     pub(super) fn valid_packs(&self) -> Vec<PackHash> {
         let mut lists: Vec<_> = self.lists.iter().map(Packs::hashes).collect();
         let mut packs = Vec::new();

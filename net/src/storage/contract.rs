@@ -205,7 +205,9 @@ async fn assert_matches_model(storage: &mut impl Storage, model: &OrderedMap<Vec
         longest = longest.max(bytes.sum());
         read.extend(records);
     }
-    // The records that `read` may leave out are found from the last to the first.
+    // `read` may leave out the records from `FIRST_PART_KEY` on. So fetch these with `last`,
+    // backwards. Each next bound is just below the key found: the last byte is decremented and
+    // 0xff bytes are appended, or the last byte is dropped if it is 0.
     read.retain(|(key, _)| key[..] < FIRST_PART_KEY[..]);
     let (count, mut upto) = (read.len(), vec![u8::MAX; 4]);
     while let Some(record) = storage.reader().last(&upto).await.expect("records can be read")

@@ -1,7 +1,8 @@
 //! Labels: keys for encrypted pages that have the order of the real keys, and none of their bytes.
 //!
-//! A label is a list of numbers, as in the Dewey order. A new page gets one between those of its
-//! neighbours. So a storage still returns the pages in their order, and needs no index.
+//! A label is a list of numbers, and labels sort like section numbers: `5 < 5.7 < 5.8 < 6`. A new
+//! page gets a label between those of its neighbours. So a storage still returns the pages in their
+//! order, and needs no index.
 
 use gossipstore_core::{disk::PAGE_KIND, ordered::OrderedMap};
 
@@ -51,11 +52,14 @@ impl Labels {
 
 /// Finds the page of a key without any known label, by reading a few pages.
 ///
-/// Labels form a tree: `5.7` is a child of `5`, and lies between `5` and `6`. A probe reads the
-/// last page of a subtree, and the caller says whether that page is beyond the key. At each depth,
-/// the search finds the first subtree that ends beyond the key, and descends into it. Numbers of
-/// siblings are adjacent, so it gallops down from the greatest and then bisects. The result is the
-/// last page that was not beyond the key.
+/// Labels form a tree: `5.7` is a child of `5`, and lies between `5` and `6`. A *probe* reads the
+/// last page up to the end of a subtree. The caller decrypts that page, and says whether its real
+/// key is greater than the wanted key (*beyond*) or not (*within*).
+///
+/// At each depth, the search finds the first subtree that ends beyond the key, and descends into
+/// it. The numbers at one depth are close together. So the search *gallops*: it steps down from the
+/// least number known to be beyond, by 1, 8, 64 and so on, until a probe is within. Then it
+/// bisects. The wanted page is the one that the last probe within has read.
 #[derive(Debug, Default)]
 pub(super) struct Search {
     /// The least label known to be beyond the key.
@@ -73,7 +77,8 @@ impl Search {
     /// to read next, or `None` at the end.
     pub(super) fn on_beyond(&mut self, label: &[u8]) -> Option<Vec<u8>> {
         let label = numbers(label);
-        // Each probe is below the last such page, unless the storage has malformed labels.
+        // Each probe ends before `self.beyond`, so this label must be smaller. If it is not, the
+        // storage has malformed labels. Stop then, because the search might never end.
         if !self.beyond.is_empty() && label >= self.beyond {
             return None;
         }
@@ -115,7 +120,19 @@ fn numbers(label: &[u8]) -> Vec<u32> {
     numbers.iter().copied().map(u32::from_be_bytes).collect()
 }
 
-/// An empty list stands for no neighbour. A number overflows only after 2^31 pages at one place.
+/// Returns a label between `low` and `high`. An empty list stands for no neighbour. With M for
+/// `MIDDLE`:
+///
+/// ```text
+/// low   high  result
+/// none  none  M
+/// 5     5.7   5.6     `high` extends `low`: the number before that of `high`
+/// 5     6     5.M     no number is free at this depth: go one deeper
+/// 5.7   6     5.8
+/// 5.7   9     6       a number is free: the one after that of `low`
+/// ```
+///
+/// Numbers begin at M and move by 1, so one overflows only after 2^31 pages at one place.
 fn between(low: &[u32], high: &[u32]) -> Vec<u32> {
     let depth = low.iter().zip(high).take_while(|(low, high)| low == high).count();
     let with = |head: &[u32], last: u32| [head, &[last]].concat();

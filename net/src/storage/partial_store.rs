@@ -42,7 +42,8 @@ impl PartialStore {
     /// Returns the value of a key.
     ///
     /// # Errors
-    /// Fails if the key expires, or if the stored data cannot be read. Then loading fails too.
+    /// Fails if an entry of the key has an expiry, if its value is not on the disk, or if the
+    /// stored data cannot be read. The caller should then read the key again after loading.
     pub async fn get(&self, key: &str) -> Result<Option<Value>, OpenError> {
         let page = self.last(&PointReader::page_key(key)).await?;
         let page = page.as_ref().map(|(record_key, record)| (&record_key[..], &record[..]));

@@ -66,7 +66,9 @@ fn lanes(refs: Vec<ValueRef>) -> Vec<Vec<ValueRef>> {
     lanes
 }
 
-/// Reads sorted values. Those of an index or a scan fill adjacent pages, which are read together.
+/// Reads values that are sorted by key. The values for an index or a scan usually lie in adjacent
+/// pages. So each read also fetches `ahead` following pages: an estimate of how many pages the
+/// values fill.
 async fn load_in_order(reader: Arc<dyn StorageReader>, refs: Vec<ValueRef>) -> Result<Vec<Loaded>, StorageError> {
     let bytes: usize = refs.iter().map(|value_ref| value_ref.content_id.length as usize).sum();
     let mut ahead = (bytes / HALF_PAGE_BYTES + refs.len() / HALF_PAGE_VALUES).min(PAGES_AHEAD_MAX);
@@ -76,7 +78,8 @@ async fn load_in_order(reader: Arc<dyn StorageReader>, refs: Vec<ValueRef>) -> R
     let mut count = 0;
     for value_ref in refs {
         if !values.contains_key(&value_ref.dot) {
-            // If most values of the last pages were not wanted, the wanted ones are scattered.
+            // The last read returned `count` values, and `values` has the unused ones. If these are
+            // more than half, the wanted values are scattered, and reading ahead is a waste.
             if values.len() > count / 2 {
                 ahead = 0;
             }
@@ -175,8 +178,9 @@ impl Values {
         }
     }
 
-    /// Keeps the values that were read out of the cache. The steps that build an index read each
-    /// value once, and would evict all others.
+    /// Drops the values that were read from the storage, so that they do not enter the cache.
+    /// Building an index reads each value once, and would evict all others. Does nothing while
+    /// values are missing, because the read function is then called again and needs them all.
     pub(crate) fn skip_cache(&mut self) {
         if self.missing.is_empty() {
             self.read.retain(|_, value| value.is_none());

@@ -21,7 +21,8 @@ const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records
 #[derive(Clone)]
 pub struct RedbStorage {
     path: Arc<Path>,
-    /// `None` after an I/O error: redb refuses all work from then on, until it is opened again.
+    /// After an I/O error, redb refuses all work until the file is opened again. `None` if that
+    /// reopening has failed.
     database: Arc<RwLock<Option<Database>>>,
 }
 
@@ -113,7 +114,8 @@ impl RedbStorage {
         }
         let result = shared().as_ref().map_or(Err(redb::Error::PreviousIo), work);
         if matches!(result, Err(redb::Error::Io(_) | redb::Error::PreviousIo)) {
-            // At once, so that the file stays locked. If this fails, the next call tries again.
+            // Close and open in one step. Closing releases the file's lock, so another process
+            // could take the file if the opening waited. If it fails, the next call tries again.
             let _ = self.reopen();
         }
         result

@@ -26,7 +26,9 @@ use super::{
 };
 use crate::{runtime::environment::Environment, status::StorageKind};
 
-/// A storage whose records are encrypted. The number and the sizes of the records stay visible.
+/// A storage whose records are encrypted. The number and the sizes of the records stay visible, and
+/// so do the keys of all records except pages. Each record is authenticated alone, with its stored
+/// key. So this layer does not detect that a record was deleted or replaced by an older version.
 #[derive(Debug)]
 pub struct SealedStorage {
     inner: Box<dyn Storage>,
@@ -88,7 +90,8 @@ impl Storage for SealedStorage {
         };
         let (written, sealer) = (self.inner.write(Arc::new(sealed)), Arc::clone(&self.sealer));
         Box::pin(async move {
-            // After a failure the labels stay, so that a repetition changes the same records.
+            // Forget the labels of deleted pages only after success. A retry must use the same
+            // labels, or it would not delete the stored records.
             written.await?;
             let deleted = transaction.changes.iter().filter(|(_, record)| record.is_none());
             deleted.for_each(|(key, _)| sealer.labels().remove(key));
@@ -145,13 +148,15 @@ impl StorageReader for SealedReader {
 }
 
 impl Sealer {
-    /// Returns the stored key that takes the place of `upto` as the end of a range. It is exact
-    /// once all pages are known.
+    /// Translates `upto`, the inclusive end of a range of real keys, into a stored key. For a page
+    /// key, this is the label of the last page at or before it. If no known page follows `upto`,
+    /// it is the end of all pages instead. That is exact once all pages are known. Until then, a
+    /// read may return a page after `upto`, and `last` goes on with a search.
     fn stored_bound(&self, upto: &[u8]) -> Vec<u8> {
         match self.labels().around(upto) {
             _ if !is_page(upto) => upto.into(),
             [before, Some(_)] => before.cloned().unwrap_or(vec![PAGE_KIND]),
-            // Pages that are not read yet may follow. The last one of the storage shows that.
+            // Pages that are not read yet may lie on both sides of `upto`.
             [_, None] => vec![PAGE_KIND + 1],
         }
     }

@@ -165,14 +165,17 @@ impl StorageWriter {
         self.is_free() && self.planner.waits_for_step(store)
     }
 
-    /// Returns whether a transaction of files can start. It may pass a failed transaction, because
-    /// deleting files can make room for that.
+    /// Returns whether a transaction of files can start. It may run before the retry of a failed
+    /// transaction, because deleting files can make room for that one. But it waits while the
+    /// outcome of that transaction is unknown, because the right guard depends on the outcome.
     pub(crate) fn takes_files(&self) -> bool {
         !self.is_writing() && self.current.as_ref().is_none_or(|current| !current.is_in_doubt)
     }
 
     /// Starts a transaction of files, after [`Self::takes_files`].
     pub(crate) fn write_files(&mut self, transaction: Transaction) {
+        // The planner has already counted the commits of a failed transaction, but they are not on
+        // the disk. A fence would be under the guard of that transaction, so use the same guard.
         let failed = self
             .current
             .as_ref()
@@ -334,7 +337,8 @@ impl StorageWriter {
                     continue;
                 }
                 Ok(Outcome::Fenced) => StorageError::Superseded,
-                // Usually it is enough to connect again.
+                // A new connection usually works, so the first loss is not reported. The write may
+                // have been applied, so the next attempt first reads whether it was.
                 Err(StorageError::Disconnected { .. }) if current.failures == 0 => {
                     current.failures = 1;
                     current.is_in_doubt = true;

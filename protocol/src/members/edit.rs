@@ -82,7 +82,8 @@ impl Edit<'_> {
 
     /// Closes an open invitation. Its known members stay, and the others will wait.
     pub fn close(&mut self, invitation: OperationId) {
-        // Also if another admin has closed it, whose policy may become void.
+        // This looks at each policy, not at the merged table. If another admin has closed the
+        // invitation, it is closed here again, because that admin's policy may become void.
         let is_open = self
             .log
             .policies
@@ -106,7 +107,9 @@ impl Edit<'_> {
         if admins.is_empty() {
             return self.set(Enrollment::of_invitation(invitation), Value::Banned);
         }
-        // A ban would remove these admins as soon as they become writers again.
+        // A ban removes all enrollments by the invitation for good. An appointment overrides it, so
+        // these admins would stay at first, but a demotion would remove them. So the invitation is
+        // only closed, and the other enrollments are removed one by one.
         self.close(invitation);
         enrollments()
             .filter(|enrollment| !admins.contains(enrollment))
@@ -162,8 +165,9 @@ impl Edit<'_> {
         for &enrollment in &enrollments {
             let has_enrollment = member.is_some_and(|member| member.enrollments().any(|own| own == enrollment));
             if !has_enrollment && !log.bugs.has(LogBug::AcceptKeepsNobody) {
-                // Another log may have given this newcomer the last enrollment, in place of one of
-                // these.
+                // Each log gives the uses of an invitation to the joins in the order of their
+                // arrival. In another log, this newcomer may take the last use from a member that
+                // is enrolled here. A statement with its role keeps that member in every log.
                 self.confirm_enrollments(enrollment.invitation);
             }
             self.set_dated(enrollment, role.min(Role::Writer).into());
@@ -182,7 +186,9 @@ impl Edit<'_> {
     /// Makes this the policy of a handover: it has all statements of the owner, who becomes an
     /// admin.
     pub fn hand_over(&mut self, owner: &Member, successor: &Member) {
-        // The policies of a former owner may have appointments that came too late, and would count.
+        // The successor may be a former owner, whose policies have appointments that its handover
+        // did not include. They have no effect from an admin, but would count once it is the owner
+        // again. So its tenure is ended, and its statements are copied without the appointments.
         let was_owner = self
             .log
             .handovers
@@ -192,7 +198,8 @@ impl Edit<'_> {
             (was_owner && is_admin(Some(successor))).then_some(successor).as_slice(),
             false,
         );
-        // A thief may have written this statement, which had no effect on an owner.
+        // A thief with the owner's key may have written `NeverAdmin` for the owner. That has no
+        // effect on an owner, but it would outrank the appointment below.
         self.signed = self
             .signed
             .filter(&|statement| *statement != Statement::new(self.log.owner, Value::NeverAdmin));
@@ -208,6 +215,7 @@ impl Edit<'_> {
         });
         let all_bytes: usize = self.log.notes().chain([note]).map(note_bytes).sum();
         if note.len() > DATA_BYTES_MAX || all_bytes > NOTES_BYTES_MAX {
+            // This makes `finish` fail.
             self.bytes_max = 0;
         }
     }
@@ -265,23 +273,28 @@ impl Edit<'_> {
         self.name_keys(admin);
     }
 
-    /// Lets the policies of a new admin be reported, if its appointment becomes void.
+    /// Writes the signing key and the identity key of a new admin into the policy. If its policies
+    /// become void later, logs keep and report them only because a table names these keys.
     fn name_keys(&mut self, admin: &Member) {
         let key = Enrollment::uninvited(admin.credential().id());
         let table = &self.log.table;
         let is_muted = table.value(key, Column::Key) == Some(Value::MutedKey);
         if is_muted && admin.granted < Role::Admin && table.tenure(admin.identity).is_none() {
-            // Its last appointment became void, and a person has decided against its acts.
+            // Its last appointment became void without a tenure statement, and an admin has
+            // dismissed the reports of its policies. The new appointment would make those policies
+            // count again. Ending the former tenure keeps them void.
             self.set_dated(Enrollment::uninvited(admin.identity), Value::Tenure);
         }
-        // Without a time, so that the policies of an earlier tenure stay muted.
+        // With the time 0, this loses against an existing `MutedKey`. So the dismissed policies of
+        // an earlier tenure are not reported again.
         self.set(key, Value::Key);
         self.set_key(admin.root_credential(), Value::Key);
     }
 
     fn remove_enrollment(&mut self, enrollment: Enrollment) {
         self.set(enrollment, Value::Removed);
-        // Another device of the owner may have appointed it.
+        // An appointment overrides `Removed`, and another device of the owner may concurrently
+        // appoint this member. So the owner also writes `NeverAdmin`, even if it is no admin here.
         let is_spared =
             self.log.bugs.has(LogBug::StaleRemovalSparesAdmin) && !is_admin(self.log.member(&enrollment.member));
         if self.admin == self.log.owner() && !is_spared {
@@ -289,8 +302,8 @@ impl Edit<'_> {
         }
     }
 
-    /// Closes the invitations by which a member could come back: its own, and those that it
-    /// attests.
+    /// Closes the invitations that a removed or demoted member could misuse. It has the tickets of
+    /// those by which it has joined, and it can attest late joins for those that name it a witness.
     fn close_known_to(&mut self, identity: &Identity) {
         let log = self.log;
         if log.bugs.has(LogBug::InvitationStaysOpen) {
@@ -307,7 +320,7 @@ impl Edit<'_> {
             let witness = keys.signing.id();
             let has_witness =
                 |id: &OperationId| log.table.get(Enrollment::new(*id, witness), Column::Witness).is_some();
-            // The end of an admin's key decides on the invitations that it has made.
+            // The member's own invitations are left to `reissue`, which closes or bans them.
             let others = log
                 .invitations
                 .iter()

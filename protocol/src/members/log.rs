@@ -41,7 +41,8 @@ pub enum LogError {
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     store: Identity,
-    /// The joins are in the order of their arrival, which decides on the last enrollment.
+    /// The joins are in the order of their arrival. If an invitation has more attested joins than
+    /// uses, the earlier ones are enrolled.
     operations: Vec<Arc<Operation>>,
     /// Their positions, by the ids that are announced to others.
     index: Groups,
@@ -129,7 +130,9 @@ impl Log {
         Ok(Some(merged))
     }
 
-    /// Fails unless an operation is stored here, or has the right signatures.
+    /// Fails unless an operation is stored here, or has the right signatures. An id does not cover
+    /// the signatures, so an offered copy with the id of a stored operation may be forged. Only the
+    /// stored object itself skips the verification.
     pub(super) fn check_signature(&self, operation: &Arc<Operation>) -> Result<(), LogError> {
         let stored = self.index.first(&operation.id);
         let stored = stored.or_else(|| self.index.first(&waiting_id(operation)));
@@ -193,8 +196,8 @@ impl Log {
         self.digests[Tier::Enrollment as usize]
     }
 
-    /// The same without the joins. Logs that have met agree on it, even if not on a last
-    /// enrollment.
+    /// The same without the joins. Two logs that have merged each other agree on this digest, even
+    /// if they have given the last use of an invitation to different joins.
     pub fn decisions_digest(&self) -> LogDigest {
         self.digests[Tier::Decision as usize]
     }
@@ -423,7 +426,8 @@ impl Log {
         }
         let spent = self.invitations.iter().filter(|invitation| !invitation.is_usable(now));
         spent.for_each(|invitation| text.put(&invitation.id.0));
-        // A member can lose a contested enrollment.
+        // A member whose enrollment rests only on an attestation can lose it to another join that
+        // takes the invitation's last use. No statement records that, but its join then waits.
         self.waiting().for_each(|join| text.put(&join.id.0));
         RevocationDigest(blake3::hash(&text).into())
     }
@@ -480,7 +484,9 @@ impl Log {
                 .is_some_and(|last| policies.any(|policy| policy.table().tenure(last.id).is_some()))
     }
 
-    /// Returns whether the signer of a policy knew of the last end of its rights as an admin.
+    /// Returns whether a policy was signed in its admin's present tenure. The owner writes a tenure
+    /// statement when an admin's rights end, and the admin repeats it in each later policy. So the
+    /// earlier policies, which lack it, stay void if the admin is appointed again.
     pub(super) fn is_of_present_tenure(&self, policy: &Operation) -> bool {
         let admin = policy.draft.member;
         policy.table().tenure(admin) >= self.table.tenure(admin) || self.bugs.has(LogBug::FormerTenureCounts)

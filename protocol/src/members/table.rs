@@ -153,7 +153,9 @@ impl Table {
     }
 }
 
-/// Returns whether the state of an invitation makes a statement under it needless.
+/// Returns whether the state of an invitation makes a statement under it needless. Witnesses matter
+/// only while it is open, and roles only until it is banned. No statement can reopen an invitation
+/// or lift a ban, so these never matter again.
 fn supersedes(state: Value, statement: &Statement) -> bool {
     match statement.value.column() {
         Column::Witness => state != Value::Open,

@@ -40,13 +40,15 @@ impl Log {
                 .for_each(|key| rekeys.add(key.id(), at));
         }
         let rekey_of = |policy: &Operation| rekeys.first(&policy.credential().id()).map(|at| &pool[at]);
-        // A table names a key that it has never seen by the identity key that has signed its rekey.
+        // An admin may have rekeyed without the signer of a table knowing, so the table lacks the
+        // new key. The state of the key that has signed that rekey applies then.
         let state_in = |table: &Table, policy: &Operation| {
             key_state(table, policy).or_else(|| key_state(table, rekey_of(policy)?))
         };
         let mut quota: Vec<Arc<Operation>> = Vec::new();
-        // The second round finds the admins whose appointments are in the void policies of the
-        // first.
+        // The first round takes the policies by keys that the table names and has not muted. These
+        // void policies may name further keys, of admins that they appoint. The second round takes
+        // the policies by those keys.
         for is_second in [false, true] {
             let is_named = |policy: &Operation| match state_in(&self.table, policy) {
                 Some(state) => !is_second && state == Value::Key,
@@ -68,7 +70,9 @@ impl Log {
                     .any(|statement| self.is_lost(statement))
                     && !self.bugs.has(LogBug::VoidPolicyDropped)
                 {
-                    // Admins can mute only the keys that they are told of, so those come first.
+                    // Policies that would lower a present member get room first. Only those are
+                    // reported, and admins can mute only reported keys. Otherwise unreported
+                    // policies could fill the quota, and no admin could free it.
                     let is_silent = !self
                         .members
                         .iter()
@@ -102,8 +106,9 @@ impl Log {
             && self.is_of_present_tenure(policy)
     }
 
-    /// Returns whether a void statement may matter. It does not look at the members: a log that had
-    /// applied a removal has yet to get the join again.
+    /// Returns whether a void statement would lower a right that the table grants, or names a new
+    /// key. It looks only at the table, not at the members: a log that had applied a removal while
+    /// its policy counted has dropped the member's join, and may not have got it back yet.
     fn is_lost(&self, statement: &Statement) -> bool {
         let table = &self.table;
         let is_open = || table.state(statement.enrollment.invitation) == Some(Value::Open);
@@ -148,7 +153,8 @@ impl Edit<'_> {
         let log = self.log;
         for policy in log.members.iter().flat_map(|member| log.undone_policies(member)) {
             self.set_key(policy.credential(), Value::MutedKey);
-            // A former admin could go on with ever new keys.
+            // A former admin can sign further rekeys, and cause a new report with each new key.
+            // Muting the key that has signed the rekey covers all keys that the table lacks.
             let is_former = log.role(&policy.draft.member) != Some(Role::Admin);
             let mut all = log.operations().iter();
             if is_former && let Some(rekey) = all.find(|rekey| rekey.next_credential() == Some(policy.credential())) {

@@ -1,4 +1,7 @@
-//! The connections and the traffic of each subject. They exist in memory only.
+//! Counts the connections and the traffic of each subject, in memory only.
+//!
+//! A *subject* is the user that a token names in its claim `sub`. An *account* is here the set of
+//! counters of one subject. It is unrelated to the accounts that list a person's stores.
 
 use std::{
     collections::HashMap,
@@ -55,6 +58,8 @@ impl Accounts {
     pub(super) fn open(&self, subject: &Arc<str>, now: Instant) -> Arc<Account> {
         let mut accounts = lock(&self.accounts);
         if accounts.len() >= PRUNE_THRESHOLD && accounts.len() == accounts.capacity() {
+            // Make room before the table grows. Removing an account resets its limits, so it stays
+            // while a connection or a request holds it, and until its traffic allowance is full.
             accounts.retain(|_, account| Arc::strong_count(account) > 1 || !lock(&account.traffic).is_full(now));
         }
         let new = || {

@@ -52,7 +52,8 @@ struct Connection<R> {
 
 #[derive(Debug)]
 enum State<R> {
-    /// No token can admit it.
+    /// Its origin is not allowed, so no token can admit it. It stays open until its deadline, so
+    /// that the member can read the reason.
     Barred(Denial, Vec<R>),
     Waiting(Vec<R>),
     Admitted(Option<(Arc<Account>, Permit)>),
@@ -102,8 +103,11 @@ impl<R> Gate<R> {
         self.connections.remove(&id);
     }
 
-    /// Handles a token. Returns `None` if the connection was admitted before. A refusal leaves it
-    /// admitted for as long as its last token says.
+    /// Handles a token. The first valid one admits the connection until the token expires. A later
+    /// one must have the same subject, and can only extend that time.
+    ///
+    /// Returns `None` if the connection was admitted before. A refused token changes neither the
+    /// state of the connection nor its deadline.
     pub(crate) fn on_token(&mut self, id: ConnectionId, token: &[u8]) -> Result<Option<Admitted<R>>, Denial> {
         let Some(connection) = self.connections.get_mut(&id) else {
             return Err(Denial::Expired);
@@ -138,7 +142,9 @@ impl<R> Gate<R> {
     pub(crate) fn pass(&mut self, id: ConnectionId, request: R) -> Option<R> {
         match &mut self.connections.get_mut(&id)?.state {
             State::Admitted(_) => return Some(request),
-            // A dropped request could fail before the member has read the reason.
+            // The requests of a barred connection are kept too, although they never run. Dropping
+            // one ends its stream, and the member could see that error before the real reason,
+            // which is in the answer to its token.
             State::Waiting(requests) | State::Barred(_, requests) if requests.len() < WAITING_MAX => {
                 requests.push(request)
             }

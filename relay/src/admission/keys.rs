@@ -19,7 +19,8 @@ use super::options::TokenKeys;
 /// Minimum length of a secret in bytes: that of the hash of HS256 (RFC 7518, section 3.2).
 const SECRET_BYTES_MIN: usize = 32;
 
-/// A key set is read at this interval, and earlier for an unknown key, but never within the pause.
+/// A key set is downloaded again at this interval, or earlier if no key verifies a token. Any
+/// client can send such a token, so two downloads are at least `REFRESH_PAUSE` apart.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10 * 60);
 const REFRESH_PAUSE: Duration = Duration::from_secs(10);
 
@@ -33,7 +34,7 @@ pub(super) type Key = (Option<String>, DecodingKey);
 #[derive(Debug)]
 pub(super) struct Keys {
     pub(super) current: watch::Receiver<Arc<[Key]>>,
-    /// Notified when a token names an unknown key.
+    /// Notified when no key verifies a token. With keys from a URL, that starts a new download.
     pub(super) is_outdated: Arc<Notify>,
 }
 
@@ -61,7 +62,8 @@ async fn refresh(url: String, mut last: blake3::Hash, keys: watch::Sender<Arc<[K
         // Either outcome is a reason to read the keys.
         let _ = tokio::time::timeout(REFRESH_INTERVAL, is_outdated.notified()).await;
         match fetch(url.clone()).await {
-            // New keys empty the cache of tokens, and any client can cause a refresh.
+            // An unchanged set is not sent again, because that would empty the cache of verified
+            // tokens. Any client could then empty it, by causing a refresh with a forged token.
             Ok((_, hash)) if hash == last => {}
             Ok((new, hash)) => {
                 last = hash;

@@ -24,7 +24,8 @@ const VERIFICATION_RATE: Rate = Rate {
     per_second: 20,
 };
 
-/// How many keys are tried for one token. Only those without a `kid` need more than one.
+/// How many keys are tried for one token, which bounds the cost of a forged one. Several keys can
+/// fit if the token or the keys have no `kid` (key id). Keys from PEM files have none.
 const CANDIDATES_MAX: usize = 4;
 
 /// How many tokens each half of the cache holds.
@@ -96,7 +97,8 @@ impl Tokens {
         (now < verified.expires).then_some(verified).ok_or(Denial::Expired)
     }
 
-    /// Checks everything but the expiry.
+    /// Checks the signature and the claims, except whether the token has expired. The result is
+    /// cached, so `verify` checks the expiry at each use.
     fn decode(&self, token: &[u8], keys: &[Key]) -> Result<Verified, Denial> {
         let header = jsonwebtoken::decode_header(token).map_err(|_| Denial::Malformed)?;
         let mut validation = Validation::new(header.alg);
@@ -128,7 +130,8 @@ impl Tokens {
         Err(Denial::Forged)
     }
 
-    /// Returns the cache for these keys. A key that is gone takes its tokens with it.
+    /// Locks the cache, and empties it if the keys have changed. Otherwise the cached tokens of a
+    /// withdrawn key would still be accepted.
     fn cache(&self, keys: &Arc<[Key]>) -> MutexGuard<'_, Cache> {
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         if !Arc::ptr_eq(&cache.keys, keys) {

@@ -66,8 +66,9 @@ pub(super) struct Blobs {
 
 /// Reads a part of a blob, one object after the other.
 ///
-/// Bytes that the storage has lost read as zeros. Members check all bytes, and replace a pack that
-/// is damaged; an error would keep them from the other packs.
+/// If an object is missing or too short, the reader returns zeros in place of the lost bytes. It
+/// compares no checksums. Members verify the bytes themselves, and replace a damaged pack. An error
+/// would end the whole reply, so one lost object would make the list of all packs unreadable.
 pub(super) struct BlobReader {
     blobs: Blobs,
     current: Box<dyn Read + Send>,
@@ -96,8 +97,9 @@ impl Blobs {
         Ok(bytes)
     }
 
-    /// Compares the pieces in a range of a blob with their checksums. Returns whether the mark of
-    /// one has changed.
+    /// Compares the pieces in a range of a blob with their checksums, and sets or clears their
+    /// `is_damaged`. Returns whether one of these flags has changed. Pieces without an object are
+    /// skipped: the hash of the index protects the bytes that lie in it.
     pub(super) fn mark_damaged(&self, blob: &mut [Piece], range: &Range<u64>) -> io::Result<bool> {
         let mut is_changed = false;
         let mut start = 0;

@@ -15,10 +15,13 @@ const FORMAT_KEY: &[u8; 32] = b"GossipStore mailbox, version two";
 /// The state of a mailbox.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Index {
-    /// New random bytes with each change, because a bucket may derive versions from contents.
+    /// New random bytes with each commit. A bucket may compute the version (ETag) of the index from
+    /// its bytes. Without this field, a commit could leave the version as it was, and the
+    /// compare-and-swap of another relay would not notice that commit.
     #[prost(bytes = "vec", tag = "1")]
     pub(super) revision: Vec<u8>,
-    /// The last visit of a member, to a day.
+    /// The time of the last LIST by a member or a visitor, updated at most once a day. At first,
+    /// the time of the mailbox's creation. The sweep deletes the mailbox when this is too old.
     #[prost(uint64, tag = "2")]
     pub(super) visited: u64,
     /// The name of the store in the cluster, or nothing.
@@ -41,7 +44,8 @@ pub(super) struct Index {
     /// The tables of the files, by their number. Empty if there never was a file.
     #[prost(message, repeated, tag = "9")]
     pub(super) shards: Vec<Shard>,
-    /// Assigns files to tables, so that a writer cannot put all into one.
+    /// Random bytes that are hashed with the id of a file to select its table. Writers do not know
+    /// them, so they cannot choose ids that all fall into one table.
     #[prost(bytes = "vec", tag = "10")]
     pub(super) salt: Vec<u8>,
     /// The subject that has stored the first byte, or nothing.
@@ -78,7 +82,8 @@ pub(super) struct Piece {
     /// The first bytes of the range's BLAKE3 hash.
     #[prost(fixed64, tag = "3")]
     pub(super) checksum: u64,
-    /// Whether the range is missing, or has another checksum. Only VERIFY compares them.
+    /// Whether the range was missing or had another checksum when it was last verified. VERIFY
+    /// updates this flag, and so does a READ that ends after the start of a damaged piece.
     #[prost(bool, tag = "4")]
     pub(super) is_damaged: bool,
     /// The start of the range. Only pieces of one file share an object.

@@ -125,8 +125,10 @@ impl Mailboxes {
             return self.respond_from_storage(name, request, payer).await;
         };
         let cluster = self.0.cluster.as_ref().ok_or(Refusal::NoCluster)?;
-        // Only a writer makes this relay serve a store, unless it is full. All are told where to
-        // go.
+        // Storing the locator succeeds only for a writer, and only if there is room. Only then does
+        // this relay announce that it serves the store. After other refusals, the sender still gets
+        // the addresses of other relays: a newcomer may have to find the relay that has the log.
+        // Only a sender that has exceeded its upload rate gets the refusal itself.
         let is_provider = match self.respond_from_storage(name, request.clone(), payer).await {
             Err(Refusal::OverQuota) => return Err(Refusal::OverQuota),
             stored => stored.is_ok(),
@@ -255,8 +257,11 @@ impl Shared {
         result.await.map_err(io::Error::other)?
     }
 
-    /// Reads a mailbox, lets `change` work on it, and stores the result. A refusal is returned only
-    /// after that, too, because it may have freed room. The caller holds the mailbox's lock.
+    /// Reads a mailbox, lets `change` work on it, and commits. If another relay has written the
+    /// index meanwhile, all three steps are repeated. The caller holds the mailbox's lock.
+    ///
+    /// The commit also happens if `change` returns a refusal, because a refused request may have
+    /// deleted uploads or garbage to make room. Only a failure of the storage skips it.
     fn update<T>(
         &self,
         name: Name,

@@ -14,8 +14,8 @@ const UPLOAD_RATE: Rate = Rate {
     per_second: 2 * GIB / (24 * 60 * 60),
 };
 
-/// By so many bytes, logs that take a right away may exceed the quota of a subject. They may exceed
-/// the limit of the relay by as much, and a sixty-fourth.
+/// A membership log that takes a right away may exceed the quota of a subject by so many bytes. It
+/// may exceed the limit of the relay by so many bytes plus 1/64 of that limit.
 const REVOCATION_RESERVE: u64 = 64 * 1024;
 
 /// The sender of a request.
@@ -34,7 +34,8 @@ pub(super) struct Growth {
     /// The size that is compared with the limit for one mailbox.
     pub(super) mailbox: u64,
     pub(super) added: u64,
-    /// The bytes that the new ones replace, or may replace when their upload ends.
+    /// By so many bytes, the request may exceed the quota of its subject. Usually these are the
+    /// bytes that the new ones replace, or may replace when their upload ends.
     pub(super) credit: u64,
     /// Whether the mailbox does not grow. That is allowed above its limit and that of the subject.
     pub(super) is_exempt: bool,
@@ -105,8 +106,10 @@ impl Quota {
         let max = self.options.subject_bytes;
         let stored = self.usage.of(&payer.subject);
         let fits = |used: u64, max: u64| used.saturating_add(growth.added) <= max.saturating_add(growth.credit);
-        // A device also uploads the writes of other members, and the relay cannot tell whose they
-        // are. So the stores of others must not be able to take a subject's whole quota.
+        // A device also uploads the writes of other members, and its subject is charged for them,
+        // because the relay cannot tell whose they are. So a member of a shared store could use up
+        // another member's quota. To limit that, all mailboxes that a subject has not created get
+        // half of its quota together.
         let has_room = fits(stored.bytes, max) && (!payer.is_guest || fits(stored.guest_bytes, max / 2));
         match payer.subject.is_empty() || growth.is_exempt || has_room {
             true => Ok(()),

@@ -158,7 +158,9 @@ impl Content {
         let Some(pack) = list.packs.next() else {
             return Ok(false);
         };
-        // A member that has stored the intact item has to see the damage, or nobody repairs it.
+        // Members keep the headers of their last list, and normally get only a reference to such a
+        // header. A damaged pack is listed in full. Otherwise a member with an intact copy would
+        // not see the damage, and would not replace the pack.
         let is_intact = !pack.summary.iter().chain(&pack.data).any(|piece| piece.is_damaged);
         let name = PackName::of(pack.pack_id(), pack.parent_id());
         if let Some(position) = list.query.known.iter().position(|known| is_intact && *known == name) {

@@ -93,9 +93,13 @@ async fn sweep(shared: Weak<Shared>, first_byte: u8) -> Result<(), Refusal> {
     result
 }
 
-/// `listed` are the objects that the storage had before the index was read.
+/// Deletes the unused objects and the expired data of one mailbox.
+///
+/// `listed` must have been taken from the storage before the index was read. A later listing could
+/// contain objects that only a newer index refers to, and these would look unused.
 pub(super) fn sweep_one(options: &MailboxOptions, mailbox: &mut Mailbox, listed: &[ObjectId]) -> io::Result<()> {
-    // An operator may still be able to restore the index.
+    // A damaged index reads as empty, so all objects would look unused. They are kept, because the
+    // operator may have a backup of the index.
     if mailbox.is_damaged {
         return Ok(());
     }

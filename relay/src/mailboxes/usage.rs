@@ -1,6 +1,9 @@
 //! The sizes of all mailboxes and the use of each subject, so that no request has to scan the
-//! storage. The indexes are the source: each request and the sweep report the indexes that they
-//! have read.
+//! storage. These figures exist in memory only. Each request and the sweep update them from the
+//! index that they have read or written.
+//!
+//! After a start, the figures lack the mailboxes that have not been read yet. So until the first
+//! sweep has ended, the quotas of subjects and of the relay can be exceeded.
 
 use std::{
     collections::HashMap,

@@ -25,8 +25,9 @@ pub(super) const MERGE_TIME: Rate = Rate {
     per_second: 100_000,
 };
 
-/// A new locator counts as so many bytes of its sender's uploads: about 2,000 stores a day. It
-/// takes memory at several relays.
+/// A new locator is short, but takes memory at several relays of the cluster. So it counts as so
+/// many bytes towards the upload rate of its sender, which allows about 2,000 locators a day.
+/// Towards the quota of a subject, it counts as one block.
 const LOCATOR_COST: u64 = 1024 * 1024;
 
 /// A request that is being answered.
@@ -74,7 +75,8 @@ impl Visit<'_> {
             Action::Read { id, offset, length } => {
                 let (file, end) = (mailbox.file(*id)?, offset.saturating_add(*length as u64));
                 let range = if end <= blob::length(&file) { *offset..end } else { 0..0 };
-                // The operator may have restored the object.
+                // A piece before the end of the range is marked as damaged. The operator may have
+                // restored its object since, so the range is verified again to clear such marks.
                 if blob::intact_length(&file) < range.end {
                     mailbox.verify_file(*id, range.clone())?;
                 }
@@ -114,7 +116,10 @@ impl Visit<'_> {
             }
             Action::Put(part) => {
                 let mut part = part.clone();
-                // The writer may have planned the pack before the notice.
+                // An admin may have announced this writer's removal (PROTOCOL.md, "Notices"). Its
+                // new packs will then become void, so they must not replace the older packs, which
+                // can be the only copy of other members' events. The writer may not know of the
+                // notice yet, so its pack is still added, and replaces nothing.
                 if let Some(listing) = &mut part.listing
                     && !mailbox.may_replace(self.request.signer, &listing.replaces)
                 {
@@ -153,8 +158,8 @@ impl Visit<'_> {
         log.role_for(self.request, self.signature, self.now)
     }
 
-    /// Adds the first bytes of the rest of a file to its buffer. Stores the buffer if it is full,
-    /// or completes the file.
+    /// Adds `bytes` to the write buffer of a file. `rest` runs from their offset to the end of the
+    /// whole file. The buffer is stored when it completes the file, or cannot stay in memory.
     fn write_buffered(&self, mailbox: &mut Mailbox, id: FileId, rest: Range<u64>, bytes: &[u8]) -> Result<(), Refusal> {
         let write_buffers = &self.shared.write_buffers;
         let name = mailbox.blobs.name;
@@ -165,7 +170,8 @@ impl Visit<'_> {
             drop(write_buffers.try_insert(name, id, buffer));
             return self.write_file(mailbox, id, rest, bytes, &[]);
         }
-        // A file that cannot fit is refused at its first byte.
+        // If the rest of the file does not fit, nothing is buffered. `write_file` then deletes
+        // garbage or refuses the write, before the member has uploaded more bytes in vain.
         let needed = rest.end.saturating_sub(buffer.offset);
         let fits = self.check_room(mailbox.files_size(), needed, 0).is_ok();
         if fits && buffer.end() < rest.end {
@@ -176,15 +182,16 @@ impl Visit<'_> {
         }
         let result = self.write_file(mailbox, id, buffer.offset..rest.end, &buffer.bytes, &buffer.boundaries);
         if result.is_err() {
-            // The member retries with one part, and not with all of them.
+            // The earlier parts go back into the buffer, so the member need only repeat this one.
             buffer.truncate(buffered_before);
             drop(write_buffers.try_insert(name, id, buffer));
         }
         result
     }
 
-    /// Stores the first bytes of the rest of a file. If there is no room for that rest, garbage
-    /// goes before its time.
+    /// Stores `bytes` of a file. `rest` runs from their offset to the end of the whole file, and
+    /// all of it must fit. If it does not, all garbage of the mailbox is deleted at once, and the
+    /// write is tried again.
     fn write_file(
         &self,
         mailbox: &mut Mailbox,
@@ -268,6 +275,8 @@ impl Visit<'_> {
                 operations,
             }),
         };
+        // A member that has left may not read packs. But its rekey must list the valid ones, so it
+        // gets their headers.
         let asks_for_headers = query.is_for_rekey && query.included_bytes_max == 0;
         let packs = if is_member || asks_for_headers && log.is_by_leaver(self.request, self.signature, self.now) {
             mailbox.index().packs.clone()
@@ -297,7 +306,9 @@ impl Visit<'_> {
                     *log = merged;
                     return Ok(is_complete);
                 }
-                // Newcomers must not keep a removal out.
+                // The offer may contain a removal together with joins and names that exceed the
+                // quota. The removal must still be stored, so the second round tries only the
+                // decisions: policies, rekeys, handovers and leaves.
                 Err(Refusal::SubjectFull { .. } | Refusal::RelayFull) if log.bytes() > 0 => {
                     offered.retain(|operation| merged.is_decision(operation));
                 }

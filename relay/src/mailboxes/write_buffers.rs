@@ -1,8 +1,9 @@
 //! Collects the parts of unfinished files in memory, so that many become one object.
 //!
 //! A bucket charges for each request. Losing a buffer loses no data: members count a file as saved
-//! only when the mailbox has its last byte, and that byte is never buffered. The next write then
-//! leaves a gap, and its member resumes at the stored length.
+//! only when the mailbox has its last byte, and that byte is never buffered. After a buffer is
+//! lost, the next write begins beyond the stored bytes and is refused. Its member then asks for the
+//! stored length, and resumes there.
 
 use std::{
     collections::HashMap,
@@ -46,7 +47,9 @@ pub(super) struct WriteBuffer {
 }
 
 impl WriteBuffers {
-    /// Takes out the buffer that continues a file of `stored` bytes. It may be empty.
+    /// Removes and returns the buffer of a file that has `stored` bytes in the storage. Returns an
+    /// empty buffer if there is none, or if the file's buffer begins at another offset: the file
+    /// has then been written or deleted since.
     pub(super) fn take(&self, name: Name, id: FileId, stored: u64, source: Source, now: u64) -> WriteBuffer {
         let known = self.lock().remove(&(name, id)).filter(|known| known.offset == stored);
         let (bytes, boundaries) = known.map(|known| (known.bytes, known.boundaries)).unwrap_or_default();

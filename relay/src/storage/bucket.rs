@@ -38,7 +38,8 @@ const DOWNLOAD_TIMEOUT: &str = "10m";
 const STREAMS_MAX: usize = 64;
 const SLICE_BYTES: u64 = 128 * 1024;
 
-/// An index up to this length is empty.
+/// A deleted mailbox leaves an empty index, which is shorter than this. `list` skips such an index,
+/// so that the sweep does not pay for reading it.
 const EMPTY_INDEX_BYTES_MAX: u64 = 128;
 
 #[derive(Debug)]
@@ -78,6 +79,8 @@ impl Bucket {
         Ok(bucket)
     }
 
+    /// Tests conditional writes on a temporary object. Creating it must succeed only once, and so
+    /// must replacing one version of it. Otherwise two relays could overwrite each other's index.
     fn probe(&self) -> io::Result<()> {
         let path = self.prefix.clone().join(format!("probe-{}", ObjectId::random()?));
         let write = |expected, byte| self.swap(&path, expected, vec![byte]);
@@ -220,7 +223,9 @@ struct Download {
 }
 
 impl Download {
-    /// Requests the rest as a stream, or else its start. Returns whether the object exists.
+    /// Requests the next bytes, and returns whether the object exists. With a free permit, it
+    /// requests all remaining bytes as a stream, which holds the permit until it is dropped.
+    /// Without one, it reads only the next `SLICE_BYTES` into memory.
     fn request(&mut self) -> io::Result<bool> {
         let Range { start, end } = self.rest;
         let permit = Arc::clone(&self.streams).try_acquire_owned().ok();

@@ -50,10 +50,13 @@ impl Folder {
         self.root.join(outer).join(inner)
     }
 
-    /// Writes a file of a mailbox durably, except for its name. Returns the mailbox's folder.
+    /// Writes a file of a mailbox, and syncs its contents. Returns the mailbox's folder. The caller
+    /// must sync that folder too, or a crash of the machine can lose the file's directory entry.
     fn write(&self, name: Name, file: &str, bytes: &[u8]) -> io::Result<PathBuf> {
         let mailbox = self.path(name);
-        // Without an index, the folders may be new, or left by a run that was killed before this.
+        // The directory entries of the mailbox's folder and of its parents must be durable, too.
+        // That the folder exists does not prove it: the relay may have been killed before the sync.
+        // An index does, because it is written only after this step.
         if !mailbox.join(INDEX).exists() {
             folder::create(&mailbox)?;
             mailbox.ancestors().skip(1).take(3).try_for_each(folder::sync)?;

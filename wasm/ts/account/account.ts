@@ -31,7 +31,10 @@ import { type SignOutOptions, uploadAll } from './sign-out.js';
 import { type AccountStore, toAccountStore } from './store-list.js';
 import { Tabs } from './tabs.js';
 
-/** The account of one location in this page, and the turns of the calls that change it. */
+/**
+ * This page's state for one storage and scope. `tabs` exists before there is an account, because it
+ * makes the calls that load or sign in run one at a time.
+ */
 interface RegistryEntry {
   readonly tabs: Tabs;
   account?: Account | undefined;
@@ -180,7 +183,10 @@ export class Account {
     return this.#life.stores;
   }
 
-  /** Calls `listener` at once, and when `status` or `name` changes. Returns its end. */
+  /**
+   * Calls `listener` at once, and when `status` or `name` changes. Returns a function that
+   * unsubscribes.
+   */
   readonly subscribe = (listener: (account: Account) => void): (() => void) => {
     const unsubscribe = this.#life.listeners.add(() => listener(this));
     listener(this);
@@ -299,7 +305,8 @@ export class Account {
 
   /**
    * Closes the account's stores in all tabs, and forgets the key of an encrypted device. Nothing
-   * syncs until `unlock`. Rejects with `NotAllowed` without encryption, which a lock would fake.
+   * syncs until `unlock`. Rejects with `NotAllowed` if the device is not encrypted, because its
+   * data would stay readable on the disk.
    */
   async lock(): Promise<void> {
     if (!this.encrypted) {
@@ -351,7 +358,7 @@ export class Account {
   }
 }
 
-/** Each account in memory is a device of its own. */
+/** An entry for memory is not kept, so each sign-in in memory acts as a separate device. */
 function entryOf(location: AccountLocation): RegistryEntry {
   const key = JSON.stringify(location);
   const entry = registry.get(key) ?? { tabs: new Tabs(location) };

@@ -4,8 +4,10 @@
  *
  *     gossipstore-account_[<scope>-]<id>_<salt>_<part>
  *
- * The salt is empty without encryption. The part is `list` for the account's own store, the slot of
- * a listed one, or `leaving` for the marker of a deletion.
+ * The salt is empty for a stored account without encryption. The *part* tells the stores apart:
+ * - `list`: the account's own store, which lists the others;
+ * - a *slot*: a listed store. The slot is a hash of its entry in the list (see `store-list.ts`);
+ * - `leaving`: an empty store that exists while a sign-out deletes the others.
  */
 
 import type { StorageOption } from '../options.js';
@@ -70,7 +72,8 @@ export class Device implements AccountLocation {
   /** Deletes all stores. After a crash, `find` does the rest. */
   async erase(): Promise<void> {
     const marker = { ...core.checkOpen(LEAVING, { storage: this.storage }), name: this.nameOf(LEAVING) };
-    // A full disk must not keep a person from signing out. Without the list, nobody is signed in.
+    // Creating `leaving` can fail, as on a full disk. Then the list is deleted first. A device
+    // without the list is not signed in, so a crash cannot leave it signed in with stores missing.
     await withStore(core.open(marker), async () => {}).catch(() => this.forget(LIST));
     await this.#erase();
   }
@@ -85,6 +88,7 @@ export class Device implements AccountLocation {
     const names = (await core.allNamesIn(location.storage)).filter((name) => name.startsWith(prefix));
     return names.flatMap((name) => {
       const [id = '', salt = '', part = ''] = name.slice(prefix.length).split('_');
+      // The default scope is empty, so its prefix also matches the names with `<scope>-<id>`.
       const isOtherScope = id.includes('-');
       return !isOtherScope && accepts(part) ? [new Device(location, id, salt)] : [];
     });

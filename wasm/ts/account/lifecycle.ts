@@ -1,4 +1,9 @@
-/** The state of an account in one page: open, locked or ended. It follows the other tabs. */
+/**
+ * The state of an account in one page: open, locked or ended. It also changes when another tab
+ * locks, unlocks or signs out.
+ *
+ * Code *has the turn* while it runs inside `Tabs.inTurn`, a mutex that all tabs share.
+ */
 
 import type { Failure } from '../errors.js';
 import { GossipStoreError } from '../errors.js';
@@ -52,7 +57,7 @@ export class Lifecycle {
   #state: State = { name: 'locked' };
   /** Aborts when the session ends. */
   #ended = new AbortController();
-  /** Ends the work that follows a sign-in, which has the root. */
+  /** Stops `resumeLockOut`, and resolves when that has erased its copy of the root. */
   #stopResuming = async () => {};
   /** The status and the name that listeners have last seen. */
   #reported = '';
@@ -151,7 +156,8 @@ export class Lifecycle {
 
   async signOutOthers(root: Uint8Array, options: SignOutOthersOptions): Promise<SignOutOthersResult> {
     if (this.#state.name === 'locked') await this.#inTurn(() => this.renew({ root, creates: false }));
-    // A second generation would overtake the stores of the first.
+    // Lock-outs run one at a time. Otherwise the second would begin a new generation of keys while
+    // the first is still rekeying stores to the previous one.
     const result = this.#lockOuts
       .then(() => this.#stopResuming())
       .then(() => this.#whileOpen((session) => lockOut(session, root, options)));
@@ -165,7 +171,9 @@ export class Lifecycle {
   async signOut(uploads: boolean, progress: ProgressOptions): Promise<void> {
     if (this.#state.name === 'signed-out') return;
     if (this.#state.name === 'closed') throw core.toError(FAILURES.closed);
-    // First with the stores open, so that the usual refusal disturbs nobody.
+    // The stores are uploaded twice. The first upload leaves them open, so if it fails, as when
+    // offline, no tab is disturbed. The second follows the order to close them in all tabs, and
+    // sends the writes that were made in between.
     if (uploads) await Promise.all([uploadAll(this.open, progress), this.open.visits.complete()]);
     await this.#stopResuming();
     const { tabs } = this;
@@ -218,7 +226,10 @@ export class Lifecycle {
     return this.tabs.inTurn(work);
   }
 
-  /** Rejects with the abort reason if the session has ended. The work would blame the relay. */
+  /**
+   * Runs `work`. If it fails after the account was locked or closed, rejects with that reason. The
+   * error of `work` would wrongly say that a relay cannot be reached.
+   */
   async #whileOpen<T>(work: (session: Session) => Promise<T>): Promise<T> {
     const { open, signal } = this;
     return work(open).catch((error) => Promise.reject(signal.reason ?? error));
@@ -259,7 +270,8 @@ export class Lifecycle {
     if (this.status === 'closed') return;
     const key = this.#session?.replicas.key;
     await this.#stop(order === 'lock' ? 'locked' : 'paused');
-    // After a failure, `unlock` reports the reason.
+    // The tab that signs out has the turn until it is done. Then `#resume` either finds the account
+    // deleted, or opens it again with the same key. If opening fails, `unlock` reports the reason.
     if (order === 'pause')
       await this.#inTurn(async () => this.#state.name === 'paused' && this.#resume(key)).catch(() => {});
   }

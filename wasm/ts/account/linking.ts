@@ -1,6 +1,14 @@
 /**
- * Gives a new device the keys of an account, through a store in memory without a mailbox. The
- * device that is signed in shows the link, so that nobody can make it scan a stranger's code.
+ * Gives a new device the keys of an account. The two devices talk through the *channel*: a
+ * temporary store in memory, without a mailbox.
+ *
+ * 1. The signed-in device shows an invitation to the channel, which admits one member.
+ * 2. It writes random words, and the person confirms that both screens show them. If a stranger has
+ *    used the invitation first, the person's new device cannot read the words.
+ * 3. It writes the *membership*: its keys for the account's own store, as text.
+ *
+ * The signed-in device shows the link and never scans one. Otherwise an attacker could get the keys
+ * by making the person scan the attacker's QR code.
  */
 import { checkFunction, checkOptions, checkSignal, invalidOptions } from '../check.js';
 import { GossipStoreError } from '../errors.js';
@@ -70,6 +78,8 @@ export async function offerAccount(session: Session, options: LinkDeviceOptions,
     const words = toWords(randomBytes(ROOT_BYTES));
     let isConfirmed: Promise<boolean> | undefined;
     const asked = channel.set(WORDS, words).then(() => confirm(words));
+    // `confirm` is not awaited directly, because the wait must also end if the new device leaves or
+    // the link expires. The `status` event only makes `until` check its condition again.
     const onAnswer = () => {
       isConfirmed = asked;
       channel.dispatchEvent(new Event('status'));

@@ -81,9 +81,12 @@ export async function lockOut(
 }
 
 /**
- * Uploads the account's own store. If that fails, other devices usually only show more stores as
- * exposed than there are. But the rekey of a full log has moved entries into the keys of that
- * store, and other devices would miss those stores, in their lists and in their lock-outs.
+ * Uploads the account's own store. A failure is usually harmless, and is ignored: other devices
+ * only go on showing stores as `exposed` that no longer are.
+ *
+ * It throws if the store has `note/` keys. The membership log was full then, and the rekey may have
+ * dropped entries from it that now exist only under those keys. Without the upload, other devices
+ * would not list those stores, and their lock-outs would skip them.
  */
 async function uploadList({ store }: Session, signal: AbortSignal | undefined): Promise<void> {
   const upload = unlessAborted(whyNotInMailbox(store, signal), AbortSignal.timeout(UPLOAD_TIMEOUT_MS));
@@ -95,13 +98,14 @@ async function uploadList({ store }: Session, signal: AbortSignal | undefined): 
 
 /**
  * Completes the last lock-out in the background, after a sign-in. Returns a function that stops
- * that. It holds no reference to the root, which must not outlast this work.
+ * that. The work uses a copy of the root, and overwrites it with zeros at the end.
  */
 export function resumeLockOut(session: Session, root: Uint8Array, earlier: Promise<void>): () => Promise<void> {
   const stop = new AbortController();
   return stopperOf(stop, resume(session, root.slice(), earlier, stop.signal));
 }
 
+/** A closure made inside `resumeLockOut` could keep its argument `root` in memory. This cannot. */
 function stopperOf(stop: AbortController, ended: Promise<void>): () => Promise<void> {
   return () => {
     stop.abort();

@@ -56,7 +56,8 @@ export async function createPasskey(options: PasskeyOptions, signal: Signal): Pr
   );
   const { enabled, results } = created.getClientExtensionResults().prf ?? {};
   if (!enabled && !results) throw unsupported('this passkey cannot derive keys');
-  // Some password managers answer differently when creating and when signing in.
+  // Some password managers return one PRF output at creation and another at sign-in. So the root is
+  // read with a second prompt, as a later sign-in will read it, and the two outputs are compared.
   const root = await readPasskey(options, signal, created.rawId);
   if (results && String(await toRoot(results.first)) !== String(root)) {
     throw unsupported('this passkey derives another key each time');
@@ -73,7 +74,8 @@ export async function readPasskey({ rpId }: PasskeyOptions, signal: Signal, id?:
         ...request(),
         ...(rpId && { rpId }),
         allowCredentials: id ? [{ type: 'public-key', id }] : [],
-        // An authenticator has another function for requests without verification.
+        // An authenticator uses a different PRF secret without user verification. Requiring it
+        // always keeps the output, and so the root, the same.
         userVerification: 'required',
       },
     }),
@@ -106,7 +108,8 @@ async function ask(
 
 async function toRoot(output: unknown): Promise<Uint8Array> {
   const bytes = toBytes(output);
-  // Otherwise all people with this password manager would get the same account.
+  // A faulty password manager may return a constant, such as zeros. All its users would then derive
+  // the same root, and share one account.
   if (bytes?.length !== OUTPUT_BYTES || isPlainlyNotRandom(bytes))
     throw unsupported('this passkey derives no valid key');
   const key = await crypto.subtle.importKey('raw', bytes, 'HKDF', false, ['deriveBits']);

@@ -1,4 +1,9 @@
-/** Opens the stores that a device keeps for an account, and closes them all when it locks. */
+/**
+ * Opens the stores that a device keeps for an account, and closes them all when it locks.
+ *
+ * Only the application's openings have the option `label`, the name that it sees. The account's own
+ * openings, as for an upload, have none. `device.ts` explains *parts*.
+ */
 import type { Failure } from '../errors.js';
 import type { CheckedOptions } from '../options.js';
 import type { GossipStore } from '../replicated-store.js';
@@ -13,7 +18,10 @@ export class Replicas {
   readonly key: Uint8Array | undefined;
   /** The open stores, each with its part. */
   readonly #open = new Map<GossipStore, string>();
-  /** One more opening of each store in memory, whose data would end with the last. */
+  /**
+   * An extra opening of each store in memory, by its part. Such a store loses its data when its
+   * last opening closes, so this one stays until `end`.
+   */
   readonly #retained = new Map<string, Promise<GossipStore>>();
   readonly #opening = new Set<Promise<unknown>>();
   #failure: Failure | undefined;
@@ -54,7 +62,10 @@ export class Replicas {
     return opening.finally(() => this.#opening.delete(opening));
   }
 
-  /** Returns the options of the account that apply to a store with these relays. */
+  /**
+   * Returns the account's options for a store with these relays. They include the token only if the
+   * application has named all these relays for the account, so that no stranger's relay sees it.
+   */
   admission(relays: readonly string[]): CheckedOptions {
     const { token, relays: trusted } = this.options;
     const isTrusted = token && relays.every((relay) => trusted?.includes(relay));
@@ -71,6 +82,7 @@ export class Replicas {
   async pause(failure: Failure): Promise<void> {
     this.#pause = failure;
     await Promise.allSettled(this.#opening);
+    // The two names differ if the opening has a `label`.
     const shown = this.stores.filter(([store]) => store.name !== store.internals.name);
     await Promise.allSettled(shown.map(([store]) => close(store, failure)));
   }
@@ -94,6 +106,7 @@ export class Replicas {
       return store;
     };
     const store = await open({ account: undefined });
+    // A copy in memory that `Session.openInPassing` has asked for is not retained.
     const isTemporary = options.storage !== this.options.storage && options.label === undefined;
     if (store.status.storage.kind === 'memory' && !isTemporary && !this.#retained.has(part)) {
       this.#retained.set(part, open({ account: undefined, label: undefined }));

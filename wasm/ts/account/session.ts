@@ -2,6 +2,9 @@
  * An account while it is open in this page: its own store, and the list that follows from that.
  * Beside the engine's keys, that store has `name`, and for each store `hidden/<slot>`,
  * `left/<slot>`, `title/<slot>` and `visited/<slot>`.
+ *
+ * An *entry* is one store in the list, and its *slot* is a hash that identifies it. A *thief* has a
+ * stolen device of the account. Until a lock-out, a thief can add entries and write all these keys.
  */
 import { invalidOptions } from '../check.js';
 import type { Failure } from '../errors.js';
@@ -34,7 +37,10 @@ export class Session {
   isSignedOut = false;
   /** Called after each reading of the list. */
   onChanged: () => void = () => {};
-  /** The name that each open store was last given. A name is set once, so that no devices fight. */
+  /**
+   * The person's name as it was last set in each open store. It is set only once for each value.
+   * Otherwise two devices that know different names would overwrite each other without end.
+   */
   readonly #names = new WeakMap<GossipStore, string>();
   /** The membership that each open store was last given. */
   readonly #memberships = new WeakMap<GossipStore, string>();
@@ -45,7 +51,10 @@ export class Session {
   /** The parts of this device, and the account's generation, at the last reading. */
   #parts = new Set<string>();
   #generation = '0';
-  /** The slots that this page has added under a free name. They keep it before they are stored. */
+  /**
+   * The slots that this page has added while no other entry had their name. They count as stored on
+   * this device, so they keep the name if an entry with the same one arrives before they open.
+   */
   readonly #reservedParts = new Set<string>();
 
   private constructor(replicas: Replicas, store: GossipStore) {
@@ -109,7 +118,7 @@ export class Session {
     const isFree = !this.isTaken(name);
     const slot = await this.call({ add: [name, relays, invitation, adopted] });
     if (isFree) this.#reservedParts.add(slot);
-    // Without that, the store only gets an early visit.
+    // A new store needs no visit this week. If this write fails, it only gets a needless one.
     await this.visits.record([slot]).catch(() => {});
     await this.refresh();
     return this.entries.find((entry) => entry.slot === slot) as Listed;
@@ -217,7 +226,9 @@ export class Session {
     if (invitation === undefined) return this.find(name);
     const { isInvitationTo } = await core.loadWasm();
     const named = relays ?? (await core.decode(invitation)).relays;
-    // An entry cannot be deleted, so hiding is the remedy for one of a thief or of a false link.
+    // An entry for this store may come from a thief, or from a false link with other relays. It
+    // cannot be deleted, so the person hides it and joins again. That join must add a new entry, so
+    // a hidden one is skipped after a lock-out, or if it shares no relay with the invitation.
     const isDoubted = (entry: Listed) =>
       entry.isHidden && (this.#generation !== '0' || !entry.firstRelays.some((relay) => named.includes(relay)));
     const fits = (entry: Listed) =>
@@ -238,8 +249,9 @@ export class Session {
   }
 
   /**
-   * Lets all devices list a store under its title. A device whose replica is behind must not bring
-   * an earlier title back. So only a later one replaces the listed one, unless that is dated ahead.
+   * Copies a store's title into the account, so that devices can show it without opening the store.
+   * This device may have an outdated title, so an older title does not replace a newer one. But a
+   * listed title whose time is over a day in the future is replaced, or it would block all others.
    */
   async #recordTitle(slot: string, title: ListedTitle): Promise<void> {
     const isNews = (listed: unknown) => {

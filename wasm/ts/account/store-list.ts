@@ -43,7 +43,10 @@ export interface Naming {
   readonly parts: ReadonlySet<string>;
 }
 
-/** Ends the part of a store that this device has first opened while another had the same name. */
+/**
+ * Appended to the database name of a store that this device first opens while another entry has the
+ * same name. Opening a thief's store to look at it then does not make it `own` in `holderOf`.
+ */
 const CONTESTED = '-contested';
 const SUFFIX_DIGITS = 8;
 
@@ -73,11 +76,16 @@ export function withSuffix(name: string, id: string): string {
 }
 
 /**
- * Returns the entry that keeps a name. Two devices may have added it concurrently. Then each keeps
- * its own, and a new device takes the older one.
+ * Of the entries with one name, returns the one that gets it without a suffix. The candidates are
+ * the entries that were not hidden in the present generation, or all if that leaves none. The
+ * result is the first of these that exists:
  *
- * A thief can add an entry with any name and age, and hide the real one. So after a lock-out only
- * the person's later choice counts, and without one nobody keeps the name.
+ * 1. the candidate that this device has opened while no other entry had the name;
+ * 2. the only candidate;
+ * 3. the oldest candidate, if there has been no lock-out (generation 0).
+ *
+ * A thief can add an entry with any name and age, and hide the real one. So after a lock-out,
+ * neither the age nor an earlier `hide` counts.
  */
 function holderOf(group: AccountEntry[], { generation, hidden, parts }: Naming): AccountEntry | undefined {
   const shown = group.filter(({ slot }) => hidden.get(slot) !== generation);

@@ -17,7 +17,10 @@ const CHANNEL = 'gossipstore:account/tabs';
 const KEY_TIMEOUT_MS = 1_000;
 const STOP_TIMEOUT_MS = 5_000;
 
-/** `lock`: close all stores and drop the key. `pause`: close them, and look again after a turn. */
+/**
+ * A command to the other tabs. `lock`: close all stores and drop the key. `pause`: the sender is
+ * signing out; close all stores, and open the account again if it still exists afterwards.
+ */
 export type Order = 'lock' | 'pause';
 
 type Message = { type: Order } | { type: 'ask' } | { type: 'key'; key: Uint8Array };
@@ -74,7 +77,10 @@ export class Tabs {
     this.#release?.();
   }
 
-  /** Resolves when the other tabs have closed their stores. This one must have left. */
+  /**
+   * Sends an order, and waits until the other tabs have closed their stores, for `STOP_TIMEOUT_MS`
+   * at most. It waits by requesting `SESSION_LOCK` exclusively, so call `leave` first.
+   */
   async order(order: Order): Promise<void> {
     this.#send({ type: order });
     await this.#withLock(SESSION_LOCK, { signal: AbortSignal.timeout(STOP_TIMEOUT_MS) }, async () => {});

@@ -12,7 +12,7 @@ const VISITED = 'visited/';
 
 const HOUR_MS = 60 * 60_000;
 
-/** A store's last visit is at most this much older than the person's. Relays wait for 90 days. */
+/** A store is due this long after its last visit. Relays keep an unused mailbox for 90 days. */
 const INTERVAL_MS = 7 * 24 * HOUR_MS;
 
 /** How long `close` and `signOut` wait for a round. */
@@ -77,7 +77,8 @@ export class Visits {
     await account.refresh();
     const { entries, store } = account;
     const times = await Promise.all(entries.map(({ slot }) => store.get(VISITED + slot).catch(() => undefined)));
-    // A time from the future may be a thief's, or that of a wrong clock.
+    // A time far in the future would stop the visits until the relay deletes the mailbox. A thief
+    // or a wrong clock can write one, so it counts as due.
     const isRecent = (time: unknown) =>
       typeof time === 'number' && time < Date.now() + HOUR_MS && Date.now() < time + INTERVAL_MS;
     const due = entries.filter((_, at) => !isRecent(times[at]));

@@ -65,7 +65,7 @@ export class RangeReader {
    * previous one. Keys that were added since the first page are left out, so a loop that adds keys
    * ends.
    * @param toItem makes the result from a key and, if wanted, its value
-   * @param fetchPage for a caller that has its turn already
+   * @param fetchPage replaces the default for a caller that already runs inside `Scheduler.read`
    */
   async *read<T>(
     { scan, signal }: CheckedRange,
@@ -79,7 +79,8 @@ export class RangeReader {
       signal?.throwIfAborted();
       const page = await fetchPage({ call: 'scan', ...rest, ...options });
       const remaining = new Set(page.keys);
-      // An array is read at once, so later deletions must not cut it short.
+      // `bulk` is for `toArray`, which comes before this tab's later writes. It must still return
+      // the keys that those delete, so `skip` does not apply to it.
       if (!options.bulk) this.#prefetched.add(remaining);
       try {
         for (const [i, key] of page.keys.entries()) {

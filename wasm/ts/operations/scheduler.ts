@@ -1,9 +1,14 @@
 /**
  * Orders the calls of one opening: a call waits for the earlier calls that conflict with it.
  *
- * A call first gets its turn. Calls that take several steps do not know their scope in advance, so
- * an `exclusive` one conflicts with all others, and a `read` with all writes. In its turn a call
- * sends requests. These wait only for held requests whose scopes overlap with theirs.
+ * There are two stages:
+ *
+ * 1. A call of the application waits at the barrier, and then *has its turn*. A call with several
+ *    steps does not know in advance which keys it will use. So all later calls wait for an
+ *    `exclusive` one, and all later writes wait for a `read`.
+ * 2. The call sends requests to the engine. A request is *held* while it is being prepared, as when
+ *    its files are added. A later request is held, too, if its *scope* (the keys and rows that it
+ *    uses) overlaps with that of a held one. Other requests pass.
  */
 
 import type { Failure } from '../errors.js';
@@ -25,7 +30,7 @@ import { packed, WriteGroup } from './write-group.js';
 /** The state that the schedulers of all openings of a store share, to keep their calls in order. */
 export interface Destination {
   readonly host: StoreHost;
-  /** The writes that are sent at the end of this turn, or before the next other request. */
+  /** The collected writes. They are sent in a microtask, or before the next other request. */
   group?: WriteGroup | undefined;
 }
 
@@ -77,9 +82,10 @@ export class Scheduler {
   }
 
   /**
-   * Sends a view's query after that of its first page, ahead of all held requests. The view learns
-   * their effects from its patches and from events. It must not wait for them: a held delete may
-   * wait for a copy, and that copy resolves only when the view is complete.
+   * Sends a view's query for a later page or a count, without waiting for held requests. Waiting
+   * could deadlock: a held delete waits for the insert that copies its row (`rows/copies.ts`), and
+   * that insert waits until the view has loaded. The view misses nothing, because it shows this
+   * tab's pending writes by itself, and gets an event when they are executed.
    */
   async callForView<R extends RequestOf<'query' | 'scan'>>(request: R): Promise<Reply<R>> {
     try {
@@ -124,7 +130,8 @@ export class Scheduler {
     return this.write(
       () =>
         new Promise((resolve, reject) => {
-          // Closed first, because the operation may call the application, and that the store.
+          // The barrier closes before the operation starts. The operation may run a callback of the
+          // application at once, and the calls that this callback makes must wait, too.
           let open = () => {};
           this.#barrier.closeUntil(new Promise<void>((onDone) => (open = onDone)));
           operation().then(resolve, reject).finally(open);
@@ -139,7 +146,8 @@ export class Scheduler {
     const earlier = [...this.#held].filter((held) => overlap(held.scope, scope)).map(({ sent }) => sent);
     if (!prepare && earlier.length === 0) return this.#forward(request);
     const allSent = Promise.all(earlier);
-    // A status may include later writes.
+    // `status` waits for earlier requests, but is held with an empty scope, so that later requests
+    // need not wait for it. It does no harm if its reply already counts later writes.
     return this.#hold(request.call === 'status' ? [] : scope, prepare?.(allSent) ?? allSent.then(() => request));
   }
 

@@ -1,6 +1,7 @@
 /**
- * The writes of one turn that reach the engine as one transaction. One call costs as much as some
- * ten writes, and so does the message to the other members.
+ * Collects the single writes that the application makes without an `await` in between, and sends
+ * them to the engine as one transaction. A call of the engine, and the message to the other
+ * members, each have a fixed cost of about ten writes.
  */
 import { Packer } from '../codec/packed-values.js';
 import type { WriteOperation } from '../gossipstore.js';
@@ -13,7 +14,10 @@ import { type Put, puts, sizeOf, targetOf } from '../requests/operation.js';
  */
 const BYTES_MAX = 32 * 1024;
 
-/** The highest size of writes to one row or key. They mostly replace each other. */
+/**
+ * The limit instead of `BYTES_MAX` for a write to the same row or key as the previous one. Such
+ * writes mostly replace each other, so the transaction is usually much smaller than their sum.
+ */
 const SAME_TARGET_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The highest number of writes in a group; each has a header, too. */
@@ -55,7 +59,8 @@ export class WriteGroup {
   #fits(operation: WriteOperation, bytes: number): boolean {
     const previous = this.#operations.at(-1);
     if (!previous) return true;
-    // A storage that is full still accepts transactions that only delete.
+    // Deletes are not mixed with other writes. A full storage accepts only transactions that just
+    // delete, so a put in the group would make the deletes fail, too.
     if (isDelete(operation) !== isDelete(previous) || this.#operations.length === WRITES_MAX) return false;
     return bytes <= BYTES_MAX || (bytes <= SAME_TARGET_BYTES_MAX && targetOf(operation) === targetOf(previous));
   }

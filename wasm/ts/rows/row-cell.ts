@@ -25,8 +25,9 @@ export interface RowCell {
   /** The engine's version of the row. `undefined` if it has not reported the row yet. */
   readonly version: string | undefined;
   /**
-   * For fields with own writes over them: the version that was last shown there. A later write must
-   * not replace the values that the engine has reported since, because nobody has seen it.
+   * For each field that shows a pending write of this tab: the row's version before that write. A
+   * peer's value that arrives meanwhile is hidden by the pending write, so the user has not seen
+   * it. The next write of the field uses this older version, and so does not replace that value.
    */
   readonly fieldVersions?: Fields<string | undefined>;
   /** Why the row cannot be read, if it cannot. */
@@ -133,7 +134,8 @@ export function reuse(before: RowCell, after: RowCell): RowCell {
   let isSame = Object.keys(before.values).length === Object.keys(after.values).length;
   const values = Object.entries(after.values).map(([field, value]) => {
     const old = own(before.values, field);
-    // Until it is stored, a copy shows the files of its source, which may be deleted next.
+    // Equal files can belong to different stores. A row that is copied from another store first
+    // shows that store's files. They may be deleted there next, so the old value must not stay.
     const isEqual = areEqual(old, value) && (typeof old !== 'object' || haveSameReplicas(old, value));
     isSame &&= isEqual;
     return [field, isEqual ? old : value];

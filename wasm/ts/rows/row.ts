@@ -27,9 +27,11 @@ export type NewRow<New> = { [K in keyof New]: Written<New[K]> } & { id?: string 
 
 export interface InsertOptions extends ExpiryOptions {
   /**
-   * Whether to do nothing if the row exists. Each value of an update or a plain insert wins over
-   * these, so each device may insert the same row at its start. A concurrent removal of a field
-   * does not, as for any value. Default: the call rejects with `RowExists`.
+   * Whether to do nothing if the row exists. Default: the call rejects with `RowExists`.
+   *
+   * The values of such an insert lose against those of any update or plain insert. So each device
+   * may insert the same row at its start without overwriting edits. Like all values, they win
+   * against a concurrent removal of the field.
    */
   ifMissing?: boolean | undefined;
 }

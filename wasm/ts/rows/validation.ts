@@ -96,14 +96,20 @@ function haveSameType(stored: unknown, output: unknown): boolean {
   if (stored === output || (asFile(stored) && asFile(output))) return true;
   if (classOf(stored) !== classOf(output)) return false;
   if (!Array.isArray(output) && !isPlainObject(output)) return true;
-  // `withMissing` has filled in the absent properties, and the validator may have sorted the items.
+  // Only the types of the parts are compared, not their values, because the validator may have
+  // sorted an array. A part that `stored` lacks is left to `withMissing`, which the caller applies.
   const parts = stored as Record<string, unknown>;
   return Object.entries(output).every(([name, part]) => !(name in parts) || haveSameType(parts[name], part));
 }
 
 /**
- * Returns for each item the one of `others` that it corresponds to, if that is certain. A schema
- * may have changed items, or sorted or filtered them.
+ * Pairs the items of an array before and after validation, so that `withMissing` does not copy
+ * properties from the wrong item. A schema may have changed, sorted or filtered the items.
+ *
+ * An item is paired with the one at its index if they `agree`, else with the first that agrees,
+ * else with nothing. If the lengths are equal and no item has moved, the schema has changed them in
+ * place, and all are paired by index. If the search would take too long, each item is paired with
+ * itself, so nothing is copied.
  */
 function counterparts(items: readonly unknown[], others: readonly unknown[]): readonly unknown[] {
   const differing = items.filter((item, i) => !agree(item, others[i]));

@@ -99,7 +99,8 @@ export class Follower {
     const { leader: id, term, version, ready, settings } = message;
     const tab = this.#tab;
     if (version !== TABS_VERSION) {
-      // An older leader does not count as seen, so its lock is stolen unless it yields in time.
+      // The leader runs an older version of the package (`SharedHost` handles newer ones). Ask it
+      // to close the store. It is not marked as seen, so `ping` steals its lock if it does not.
       tab.tabChannel.announce({ type: 'yield', version: TABS_VERSION });
       return;
     }
@@ -119,6 +120,7 @@ export class Follower {
   receive(message: ToLeader | ToFollower): void {
     const tab = this.#tab;
     const leader = this.#leader;
+    // Only messages to a leader have `tab`. This one was sent while this tab was still leading.
     if ('tab' in message) return;
     if (message.term !== leader?.term || !leader.channel) tab.outbox.onLateMessage(message);
     if (message.term !== leader?.term) return;

@@ -53,10 +53,12 @@ export class Leader {
   async open(takesOver: boolean): Promise<void> {
     const tab = this.#tab;
     this.#announce();
-    // Used once: after this opening has written, no other can continue under the same author.
+    // `resumeFrom` lets this opening continue under the previous author. It is used only once: a
+    // second opening would continue from the same event, and so use the same dots again.
     const { resumeFrom } = tab;
     tab.resumeFrom = undefined;
-    // A late write of a former leader can fence this one, which then still holds the lock.
+    // A late write of a former leader can fence this opening. This tab still holds the lock then,
+    // so `onLost` is not called, and only this error tells it to stop leading.
     this.host.subscribe((event) => {
       if (event.event === 'error' && event.failure.code === 'Superseded') this.#onSuperseded();
     });
@@ -175,7 +177,8 @@ export class Leader {
   #execute({ id, request }: OutgoingCall): void {
     const { outbox } = this.#tab;
     this.host.call(request).then(
-      // After the end, the call is with the next leader, whose revisions are others.
+      // If this leader has ended, the outbox has sent the call again or has rejected it. The reply
+      // is dropped, because its revision means nothing to the next leader, which counts anew.
       (reply) => this.#hasEnded || outbox.resolve(id, reply),
       (failure: Failure) => {
         if (this.#hasEnded) return;
@@ -206,8 +209,8 @@ export class Leader {
       }
       if (this.#hasEnded) return;
     }
-    // Once the store was open here, there is stored data. A store in memory would hide it and lose
-    // new writes with this tab.
+    // `StorageRefused` means "use a store in memory instead". That is wrong if this tab has had the
+    // store open (`tab.state`): the stored data would be hidden, and new writes lost with the tab.
     tab.events.onFailed(failure.code === 'StorageRefused' && tab.state ? reopenFailure(failure) : failure);
   }
 

@@ -127,8 +127,8 @@ export class Leadership {
 
   /** Steals the leader's lock if `shouldSteal` accepts its holder. */
   async #stealIf(shouldSteal: (holder: string, holderOf: HolderOf) => boolean): Promise<void> {
-    // The succession lock lets one tab at a time do this. The second one then sees that the lock
-    // has another holder.
+    // Several followers may notice an unresponsive leader together. The failover lock lets them in
+    // one at a time. The second sees that the leader's lock has a new holder, and leaves it.
     await navigator.locks.request(failoverLockName(this.#store), async () => {
       const holderOf = await queryHolders();
       const holder = holderOf(this.#leaderLock);

@@ -2,8 +2,10 @@
  * The calls of this tab on their way to the leader. They are sent in order, and are sent again to
  * the next leader if the first one does not answer.
  *
- * A write that may be sent twice has a request id, so that the engine does not execute it twice. It
- * also waits for earlier reads of its keys: repeated at the next leader, they would see the write.
+ * A write that may be sent twice has a request id, so that the engine does not execute it twice.
+ * Such a write is not sent until the earlier reads of its keys are answered. Otherwise the leader
+ * could store the write and end before it answers a read. The next leader would repeat that read,
+ * and return the value of a write that was called later.
  */
 
 import type { Failure } from '../errors.js';
@@ -116,9 +118,12 @@ export class Outbox {
   }
 
   /**
-   * Takes the result of a write from a leader that this tab no longer follows: the lock can
-   * overtake its last messages. A retry cannot replace them. The idempotency log has no outcomes,
-   * and a refused write would be executed after the later ones.
+   * Handles a message of a former leader. Its last messages can arrive after the next leader has
+   * the lock, when this tab has already queued its calls again. Two kinds are still needed, because
+   * a retry would not give the same result:
+   * - The outcome of a write. The next leader only knows that the write was executed, and has
+   *   neither its failed operations nor its undo record.
+   * - The failure of a write. A retry could succeed, and overwrite this tab's later writes.
    */
   onLateMessage(message: ToFollower): void {
     const findRetry = (matches: (call: PendingCall) => boolean) =>
@@ -128,7 +133,8 @@ export class Outbox {
       const retry = findRetry(({ request }) => isWrite(request) && request.requestId?.n === requestId.n);
       const sent = this.#writesInFlight.get(requestId.n);
       if (retry) retry.outcome = outcome;
-      // An execution by the next leader shows that this one was not stored.
+      // The retry is already sent. If it has an outcome, the next leader has executed the write, so
+      // the former leader had not stored it. That newer outcome stays.
       else if (sent) sent.outcome ??= outcome;
     } else if (message.type === 'failure') {
       const retry = findRetry(({ id, request }) => id === message.id && isWrite(request));

@@ -248,6 +248,8 @@ export class SharedHost implements StoreHost {
   /** Refuses further calls, finishes the earlier ones, and leaves the store to a newer tab. */
   async #yield(): Promise<void> {
     this.#failure = OUTDATED;
+    // The followers have got the same announcement. A leader serves them a little longer, so that
+    // they can finish their calls and leave. The newer tab would not answer those calls.
     for (
       let checks = 0;
       checks < YIELD_CHECKS_MAX && this.#role instanceof Leader && this.#role.hasFollowers;

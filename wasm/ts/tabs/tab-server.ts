@@ -228,6 +228,8 @@ export class TabServer {
   }
 
   #broadcast(event: HostEvent): void {
+    // This event goes only to the tab that made the write. It bypasses the backlog, because it has
+    // to arrive before the reply.
     if (event.event === 'executed') {
       this.#followers.get(event.requestId.caller)?.channel.send({ type: 'event', event });
       return;

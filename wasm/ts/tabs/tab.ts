@@ -40,7 +40,10 @@ export class Tab {
   readonly outbox = new Outbox(this.id);
   /** The newest options that this tab knows. */
   settings: Settings;
-  /** The latest options of this tab that have a token. Other tabs cannot send it elsewhere. */
+  /**
+   * This tab's token, with the relays that may see it. When this tab leads, these relays override
+   * those in `settings`, so that the options of another tab cannot send the token to other relays.
+   */
   admission: Admission | undefined;
   /** The prefixes that this tab watches. */
   watched: readonly string[] = [];

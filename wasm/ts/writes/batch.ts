@@ -99,12 +99,15 @@ export async function writeBatch<T>(
   const mustYield = () => splitter.count % ITEMS_PER_CLOCK_CHECK === 0 && slice.isExpired();
   const isLong = () => splitter.fullCount >= TRANSACTIONS_IN_FLIGHT_MAX;
   options.signal?.throwIfAborted();
-  // Encoding all items would block the thread, and the caller may change them after the call.
+  // Items are encoded at once until the batch is long and the time slice is used up. The rest are
+  // encoded later, so they are copied now: the caller may change them after the call.
   const rest: T[] = [];
   for (const item of items) {
     if (rest.length > 0 || (isLong() && mustYield())) rest.push(snapshot(item));
     else splitter.add(item);
   }
+  // A short batch is sent before this function returns, so it keeps its place among the calls. A
+  // long one pauses between transactions, so `exclusive` has to hold later calls back.
   if (!isLong()) return sendAll(splitter, (transaction) => target.send(transaction), options);
   return target.exclusive(async (send) => {
     for (rest.reverse(); rest.length > 0; splitter.add(rest.pop() as T)) {

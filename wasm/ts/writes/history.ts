@@ -1,6 +1,6 @@
 /**
- * The steps that this tab can undo and redo. A step is a list of the engine's undo records, which
- * alone knows their meaning.
+ * The steps that this tab can undo and redo. A step is a list of undo records: opaque bytes that
+ * the engine returns for a write, and takes back to reverse it.
  */
 
 import type { Failure } from '../errors.js';
@@ -29,7 +29,10 @@ interface Step {
 
 export type Direction = 'undo' | 'redo';
 
-/** Steps are numbered in the whole page, because all openings of a store share one write group. */
+/**
+ * One counter for the whole page. All openings of a store share a `WriteGroup`, which merges writes
+ * with the same step number. So two openings must never use the same number.
+ */
 let lastStepNumber = 0;
 
 export class History {
@@ -91,7 +94,11 @@ export class History {
     this.#clear();
   }
 
-  /** Handles a write whose record is lost. Without it, the wrong step would be undone. */
+  /**
+   * Forgets all steps. It is also called when a write has taken effect but its undo record is
+   * missing: the storage has failed afterwards (`isVisible`), or the record was lost in a failover
+   * (`isPartial`). Otherwise the next `undo` would skip that write, and reverse an earlier one.
+   */
   #clear(): void {
     for (const steps of Object.values(this.#stacks)) steps.length = 0;
   }

@@ -70,7 +70,8 @@ export class Transactions {
     const copies = pendingCopies();
     let acquired: Promise<Access> | undefined;
     const read: Access['read'] = async (request) => {
-      // A schema or a function makes an update read its row. That waits until the callback returns.
+      // An `update` may read its row while a synchronous callback is still running. The read waits
+      // for one microtask, so that the callback has returned and `acquired` is set.
       if (request.call === 'query') await undefined;
       return (acquired ? await acquired : this.#access).read(request);
     };
@@ -80,9 +81,11 @@ export class Transactions {
       let outcome: { result: T } | { error: unknown };
       try {
         const pending = this.#call(callback, tx);
-        // An `async` callback has no place among the calls. A later delete that waited for it would
-        // hold up its reads of that row for ever.
+        // `noticeCopy` makes a later delete of a copied row wait for this transaction. With an
+        // `async` callback that could deadlock: its read of that row would wait for the delete.
         if (!isPromiseLike(pending)) for (const row of tx.givenRows) noticeCopy(row);
+        // A synchronous callback must keep its place among the calls. If its updates still wait for
+        // reads, it cannot commit yet, so later calls are held back until `run` ends.
         if (!isPromiseLike(pending) && tx.hasSteps) acquired ??= exclusive();
         outcome = { result: isPromiseLike(pending) ? await pending : pending };
         if (tx.hasSteps) await tx.finishSteps();

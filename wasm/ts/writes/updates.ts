@@ -32,7 +32,10 @@ interface Group {
   /** When the calls were made. */
   readonly time: number;
   readonly isUndoable: boolean;
-  /** `Scheduler.count` after the group was queued. */
+  /**
+   * `Scheduler.count` after the group was queued. If that has grown, another call has come since. A
+   * new update must not join the group then, because it would overtake that call.
+   */
   count: number;
 }
 
@@ -89,6 +92,8 @@ export class Updates {
         else resolve();
       }
     } catch (error) {
+      // One invalid update fails the shared transaction. Each update is then repeated in a
+      // transaction of its own, so that the valid ones succeed.
       const isOneRefused = updates.length > 1 && error instanceof GossipStoreError && REFUSALS.includes(error.code);
       for (const update of updates) {
         if (isOneRefused) await this.#commit({ ...group, updates: [update] });

@@ -81,11 +81,15 @@ export class Writer {
 
   /** Writes one row or key. Resolves when that is durable, and shown in all views. */
   write(write: Write): Promise<void> {
-    // A damaged context fails the whole request, which no other call may share then.
+    // An invalid context (`put[2]`) makes the engine refuse the whole request. An atomic request is
+    // not grouped with other writes, so those do not fail with it.
     return this.#write([write], 'put' in write && write.put[2] ? ATOMIC : SINGLE);
   }
 
-  /** Shows a write in the views, without sending it, until `commit` has stored its own version. */
+  /**
+   * Shows `write` in the views as a guess, and never sends it. `commit` reads the stored row and
+   * makes the real write. The guess is removed when `commit` has settled.
+   */
   preview(write: Write, commit: () => Promise<void>): Promise<void> {
     const { views, environment } = this.#store;
     const reply = views.show((show) => {
@@ -164,7 +168,7 @@ export class Writer {
     return this.#whenShown(scheduler.exclusive(() => this.history.reverse(direction, reverse).catch(rethrow)));
   }
 
-  /** Shows writes in the views and sends them. Throws, and changes nothing, if the first does. */
+  /** Shows writes in the views and sends them. If the first write throws, nothing has changed. */
   #write(writes: readonly Write[], mode: Mode): Promise<void> {
     const { scheduler, views, keyViews, environment } = this.#store;
     const reply = views.show((show) => {
@@ -190,6 +194,8 @@ export class Writer {
       return write;
     });
     if (!mode.isEdit) for (const operation of operations) this.#edited?.onWrite(operation);
+    // A request is recorded for `undo` only if it writes a row, or a key that is in a view with a
+    // subscriber.
     const isUndoable =
       mode.mayBeUndone && writes.some((write) => typeof write === 'function' || keyViews.isSubscribed(write));
     return { call: 'write', operations, isAtomic: mode.isAtomic, isUndoable, time };

@@ -24,8 +24,9 @@ pub(super) struct LatePack {
     pub(super) parent: Option<PackId>,
     pub(super) key: KeyId,
     hash: PackHash,
-    /// The last events of present members that it adds, except those of a former writer that has
-    /// signed it. `None` if it cannot be read here.
+    /// The counts of its summary for authors of present members. The signer's authors are left out
+    /// unless it is still a writer. `None` if the summary is of another version, or its key is only
+    /// in key packs for others.
     counts: Option<Counts>,
 }
 
@@ -76,7 +77,9 @@ impl Packs {
         let summary = self.open_summary(listed, header);
         let is_unread = self.is_locked(&header.key) || matches!(summary, Some(Err(WireError::Version(_))));
         let mut counts = summary.and_then(Result::ok).unwrap_or_default().counts;
-        // A signer that may still write has used a former key, perhaps without knowing of the next.
+        // The events of a removed member and of a demoted signer are given up. If the signer is
+        // still a writer, it has signed with its key from before a rekey, perhaps on a device that
+        // did not know of the rekey. Its events may be genuine, so they count.
         counts.retain(|(author, _)| {
             log.find_member(&author.member().0)
                 .is_some_and(|member| member.identity != header.signer || member.granted >= Role::Writer)
@@ -90,8 +93,8 @@ impl Packs {
         });
     }
 
-    /// Forgets the late packs whose parents hold nothing. The relay would refuse to replace such a
-    /// parent while its child stays.
+    /// Treats a late pack as merely void if its parent is void and not late. The next upload
+    /// replaces that parent, and the relay refuses this unless the child is replaced, too.
     pub(super) fn drop_late_orphans(&mut self) {
         for pack in mem::take(&mut self.late) {
             let is_usable = |id| !self.void.contains(&id) || self.late.iter().any(|late| late.id == id);

@@ -32,7 +32,8 @@ impl Packs {
         };
         let mut events = Vec::new();
         let mut late = Vec::new();
-        // The newest first, so that only the tips cost a verification.
+        // The newest first: a valid child makes its parent valid, so the parent's signature need
+        // not be verified.
         for listed in list.iter().rev() {
             let Some(header) = Header::parse(listed.summary)
                 .ok()
@@ -71,9 +72,10 @@ impl Packs {
             match is_built_on || log.endorses(&hash) || is_signed() {
                 true => events.push((listed, header, hash)),
                 false => {
-                    // The pack is late if a former writer may have signed it. The log lacks the
-                    // keys of removed members and those before a rekey, so such a signature cannot
-                    // be checked.
+                    // The pack is late if a former writer may have signed it. The log has no keys
+                    // of removed members, and no keys from before a rekey, so in these two cases
+                    // the signature cannot be checked. The key of a writer that was demoted to
+                    // reader is still in the log, so its signature must fit.
                     if log.member(&header.signer).is_none_or(|signer| signer.rekey.is_some())
                         || header.is_signed(listed.summary, listed.id, listed.parent, log, None)
                     {

@@ -60,9 +60,10 @@ pub struct Packs {
     /// Whether a present writer has the key of an unread pack.
     awaits_key: bool,
     mutated: Mutated,
-    /// The other writers whose packs may become void, unless this member builds on them.
+    /// The other writers that are *under notice*: an admin has announced their removal to the
+    /// relay. Their packs may become void with the removal, unless a valid pack builds on them.
     others_under_notice: Vec<Identity>,
-    /// This member, if its new packs may become void.
+    /// This member, if it is under notice itself.
     self_under_notice: Option<Identity>,
     /// The union of the vectors of the sound packs, without those of `others_under_notice`.
     vector: VersionVector,
@@ -148,8 +149,12 @@ impl Packs {
     /// the events of the mailbox, with their values.
     pub fn all_files(&self, store: &Store) -> Option<Vec<FileId>> {
         let is_level = *store.vector() == self.vector || store.mutated().is(Mutation::GarbageNamedWhileBehind);
-        // A pack that becomes void brings back the references that it has removed. The vector
-        // leaves out such packs of others, but the files that they add have to be known.
+        // The relay deletes the files that are not in the result. A pack of a writer under notice
+        // may become void or stay valid, and no needed file may be missing in either case:
+        // - It may delete a reference, which is live again if the pack becomes void. `self.vector`
+        //   leaves out such packs of others, so `is_level` is false after one was read, until
+        //   another writer builds on it. Own packs are not left out, so an own notice gives `None`.
+        // - It may add a reference. So it must have been read.
         let is_read =
             |pack: &Pack| !self.others_under_notice.contains(&pack.signer) || store.vector().dominates(&pack.vector);
         let is_final = self.self_under_notice.is_none() && self.packs.iter().all(is_read);
@@ -168,6 +173,9 @@ impl Packs {
     }
 
     /// Returns why a replica with this vector may lack events that were uploaded.
+    ///
+    /// A void pack that is not late counts as damage only for an empty replica. Its vector is
+    /// unknown or false, and a writer that has data replaces it with its next upload.
     pub fn defect(&self, vector: &VersionVector) -> Option<Defect> {
         let is_missing = |pack: &Pack| pack.is_damaged() && !vector.dominates(&pack.vector);
         if self.has_newer {

@@ -19,13 +19,16 @@ const REPEATED_BYTES_MAX: u64 = 768;
 /// as in log-structured merge trees). So each event is uploaded once for each power of four.
 const TIER_FACTOR: u64 = 3;
 
-/// A shorter pack counts as so long. A member that lacks one write of a short merged pack downloads
-/// all of it, so those merges wait while members may be a poll behind.
+/// The least length that a pack is taken to have in the comparison with `TIER_FACTOR`. The higher
+/// value delays short merges just after packs were added: other members may not have read these
+/// packs yet, and would have to download the whole merged pack for a few writes.
 const TIER_BYTES_MIN: u64 = 1024;
 const BUSY_TIER_BYTES_MIN: u64 = 16 * 1024;
 
-/// A pack is *final* from an eighth of the bytes before it on, within this range. It is merged only
-/// to drop dead entries: a newcomer can show its state, which the store may not be able to repeat.
+/// A pack is *final* if it is at least an eighth as long as all older packs together, with that
+/// threshold clamped to this range. Tiered compaction leaves it alone, unless the list is too long.
+/// A newcomer can show data after each pack that it has read. A merged pack could lose these
+/// intermediate states, because the store may have no sync points for them.
 const FINAL_BYTES: RangeInclusive<u64> = 512 * 1024..=8 * 1024 * 1024;
 
 /// The most recent counts in a summary. They have to fit an abridged header.
@@ -110,7 +113,9 @@ impl Packs {
         (is_smaller && can_replace).then(|| self.upload_after(None, id, Vec::new()))?
     }
 
-    /// Lets a merged pack with this vector replace all packs that nobody needs beside it.
+    /// Lets a merged pack with this vector replace all packs except its ancestors and the pinned
+    /// ones. If its summary has many counts, also chooses its recent counts: the difference to the
+    /// oldest pack from which it differs in at most `RECENT_COUNTS_MAX` authors.
     pub fn update_replaced(&self, upload: &mut Upload, vector: &VersionVector) {
         let mut kept = self.pinned(vector);
         kept.extend(self.lineage(upload.parent).map(|pack| pack.id));
@@ -126,8 +131,12 @@ impl Packs {
         total_length(&self.packs)
     }
 
-    /// Returns a pack that makes many bytes of others needless, once the few events since are
-    /// added. A merged pack is such, if new packs were built on the old ones during its upload.
+    /// Returns a pack on which a short new pack can build, in order to replace many bytes of
+    /// others.
+    ///
+    /// This finishes a merge. If new packs were built on the old ones during the upload of the
+    /// merged pack, the old ones had to stay, so the mailbox has their events twice. A child of the
+    /// merged pack with only the newer events can replace both the old and the new packs.
     fn superseding(&self, store: &Store) -> Option<&Pack> {
         let neighbours = self.packs.iter().zip(self.packs.iter().skip(1)).rev();
         let mut branches = neighbours.filter_map(|(before, pack)| (pack.parent != Some(before.id)).then_some(pack));

@@ -108,7 +108,10 @@ impl Packs {
             .collect();
         let writer = KeyPackWriter::new(id, seed, &ring, recipients.collect(), log);
         ring.insert(0, writer.key().clone());
-        // Another writer may be uploading under a key that this device cannot read.
+        // A key pack that this device has opened is replaced, because the new one takes over its
+        // keys in use. A valid one that it has not opened stays: another writer may be uploading
+        // with its key. An invalid one stays only if it lists a key in use that this device lacks,
+        // because it may be the only copy of that key.
         let is_replaced = |listed: &&ListedKeys| {
             let is_lost = |id: &KeyId| self.used_keys.contains(id) && self.key(id).is_none();
             listed.key.is_some() || !listed.is_valid && !listed.keys.iter().any(is_lost)

@@ -128,7 +128,8 @@ impl Packs {
             return None;
         }
         let Spooled { since, recorded, .. } = spooled;
-        // Its parent may have been merged into another pack.
+        // Its parent may have been merged into another pack. A self-contained pack names the vector
+        // that it needs in its own index, so any pack that covers this vector can be its parent.
         let may_move =
             recorded.is_self_contained && !spooled.is_merge && !self.mutated.is(Mutation::UploadNeedsItsParent);
         let is_parent = |pack: &&Pack| {

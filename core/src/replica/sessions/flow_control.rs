@@ -25,8 +25,9 @@ impl Replica {
         self.grant_credit();
     }
 
-    /// Notes that the last batch has received data. During a long transfer, further credit waits
-    /// for it.
+    /// Called after received events or values were handed to the disk as a batch. During a long
+    /// transfer, remembers that batch: the bytes from `source` count as stored only when it is
+    /// durable, and the next session may have to wait for it (`is_disk_behind`).
     pub(in crate::replica) fn on_step_received(&mut self, source: Option<Peer>, now: Timestamp) {
         let Some(batch) = self.last_change().filter(|_| self.backlog().is_some()) else {
             return;
@@ -45,7 +46,10 @@ impl Replica {
     }
 
     /// Returns whether the next session of a long transfer has to wait for the disk (backpressure).
-    /// Each session begins with new credit, so it waits unless the window has room for that.
+    /// A sender gets its initial credit with every HELLO, so a series of sessions could outrun the
+    /// disk. The next session therefore waits until the last received batch is durable, or the
+    /// receive window has room for that credit, or `DISK_TIMEOUT` has passed. It does not wait for
+    /// a disk that has failed.
     pub(in crate::replica) fn is_disk_behind(&self, now: Timestamp) -> bool {
         let is_blocking = |step: ReceivedStep| {
             let link = step.source.and_then(|peer| self.links.get(&peer));
@@ -66,7 +70,8 @@ impl Replica {
         {
             let writes = Writes {
                 bundles: self.sessions.requested_bundles,
-                // Fetched values are not staged, but go into batches at once.
+                // Staged events reach the disk in bundles. Requested values are not staged but
+                // written in batches, so a session that requests values waits for those too.
                 batch: last_change.filter(|_| link.values_requested > 0),
             };
             link.receive_window.on_received(frame, writes, now);

@@ -50,10 +50,13 @@ impl Replica {
                 .dots()
                 .any(|dot| !announced.covers(&dot) && !sync_point.vector.covers(&dot))
         };
-        // Without a later event, the receiver would take the sync point for the present state.
+        // The receiver recognises a sync point by an END that does not cover the tips in BACKLOG.
+        // So use a sync point only if there is a tip that neither it nor the receiver has.
         let sync_point = store
             .next_sync_point(announced, SYNC_POINTS_PER_SESSION_MAX)
             .filter(lacks_tip);
+        // Estimate the answer's length as `size * events / all_events`. It is short if that is less
+        // than `step_bytes`.
         if sync_point.is_none() && events.saturating_mul(store.size() / step_bytes) < all_events {
             return None;
         }
@@ -78,7 +81,9 @@ impl Replica {
         self.is_disk_behind(now) || now < self.sessions.replaying_until || self.links.values().any(is_source)
     }
 
-    /// Lets a peer with a backlog wait for another source. Returns whether it has to.
+    /// Postpones the session with a peer that has a backlog for this replica, while another session
+    /// or a replay may be bringing the same events, or the disk is behind. So the backlog is not
+    /// downloaded twice. Returns whether the session was postponed.
     pub(super) fn postpone_backlog(&mut self, peer: Peer, now: Timestamp) -> bool {
         let has_source = self.has_backlog_source(now);
         let Some(link) = self
@@ -93,7 +98,8 @@ impl Replica {
         true
     }
 
-    /// Ends a session at its BACKLOG, if its HELLO has asked for that.
+    /// Called when BACKLOG arrives. If our HELLO has declined a long answer, the peer sends nothing
+    /// more. So this ends the session, and schedules another one for the backlog.
     pub(super) fn end_declined_session(&mut self, peer: Peer, now: Timestamp) {
         if let Some(link) = self.links.get_mut(&peer).filter(|link| link.declines_backlog) {
             self.sessions.stages.discard(link.incoming.take());
@@ -116,7 +122,8 @@ impl Replica {
     pub(in crate::replica) fn advance_next_sync_points(&mut self, now: Timestamp) {
         let is_waiting = |link: &Link| link.backlog_due_at.is_some();
         if !self.is_disk_behind(now) && self.links.values().any(is_waiting) {
-            // The digests of a HELLO are not valid during a step. A tick follows it.
+            // A HELLO contains the digests, which are not valid in the middle of a merge or a
+            // command. In that case only make the session due, so that a later tick opens it.
             let is_idle = self.merge.is_none() && self.commands.job.is_none();
             for link in self.links.values_mut().filter(|link| is_waiting(link)) {
                 link.backlog_due_at = Some(now);

@@ -99,7 +99,8 @@ impl Replica {
             self.mark_sent();
         }
         if kind == PeerKind::Reader {
-            // No HELLO tells it this replica's state.
+            // A writer learns our state from our HELLO. A reader is never asked for events, so it
+            // gets no HELLO, and needs a DIGEST instead.
             self.send_digest(peer);
         }
         self.reset_fetch_backoff();
@@ -158,7 +159,8 @@ impl Replica {
     pub(super) fn on_frame(&mut self, peer: Peer, frame: &[u8], now: Timestamp) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let outcome = match Frame::parse(frame) {
-            // The peer does not know yet that this device may not write.
+            // Only writers answer a HELLO. A peer may still send one, because it does not know yet
+            // that this device may not write.
             Ok(Frame::Hello(_)) if self.commands.rights != Rights::Write => Ok(()),
             Ok(Frame::Hello(hello)) => self.on_hello(peer, &hello, now),
             Ok(Frame::Have {
@@ -251,7 +253,8 @@ impl Replica {
             self.keep_stage(interrupted, now);
         } else if interrupted.is_some() {
             self.sessions.stages.discard(interrupted);
-            // The error may come from the stage that the session resumed from.
+            // The session has resumed from the kept stage, where another peer may have left an
+            // invalid event. That would make every later session fail too, so drop that stage.
             self.discard_stage();
         }
         self.outputs

@@ -91,7 +91,8 @@ impl Replica {
         link.our_hello = Some((tag, vector));
         link.wants_session = false;
         link.queued_hellos += 1;
-        // The peer forgets its last END when it answers, so an ACK would come too late.
+        // Cancel the ACK that may still be due for the previous session. The peer remembers only
+        // its last complete answer, so it would ignore that ACK after answering this HELLO.
         link.ended_session = None;
 
         link.has_full_keys = core::mem::take(&mut link.wants_full_keys);
@@ -175,7 +176,8 @@ impl Replica {
         let progress = incoming.progress();
         let fetched = incoming.take_fetched();
         let bundles = incoming.take_bundles(false);
-        // Another session may have brought some of its events.
+        // The sender of a long answer counts its events from our HELLO. Events that were applied
+        // here since then are subtracted below, so that the progress does not count them twice.
         let overtaken = incoming
             .goal()
             .map_or(0, |_| self.store.vector().events_beyond(incoming.announced()));
@@ -209,9 +211,9 @@ impl Replica {
         let Some(incoming) = link.incoming.take() else {
             return Ok(());
         };
-        // BACKLOG has named the goal of a long transfer. An END short of it is a sync point, and
-        // the next HELLO follows at once. If it brought nothing, a sender could repeat that
-        // endlessly.
+        // BACKLOG has named tips of the sender (the goal). An END that does not cover them
+        // describes a sync point, and is followed by our next HELLO without backoff. So a sync
+        // point must bring new events, or a sender could keep this replica in an endless loop.
         let is_sync_point = incoming.goal().is_some_and(|goal| !delta.vector.dominates(goal));
         if is_sync_point && incoming.announced().dominates(&delta.vector) {
             return Err(SessionError::Protocol("a sync point without new events"));
@@ -238,8 +240,9 @@ impl Replica {
         delta.forks.extend(tips.clone().filter_map(|tip| self.fork_of(tip)));
         self.check_vector_collision(&delta.vector);
         tips.for_each(|tip| self.acceptance.recent_hashes.insert(*tip));
-        // A peer that has applied nothing new cannot have removed anything new, unless there is an
-        // equivocation. Its deletions need no comparison then.
+        // If our vector covers the sender's, the removals of all its events are applied here, so
+        // the pass over the live dots can be skipped. This does not hold with a fork: resolving a
+        // fork removes entries without an event.
         let knows_forks = !delta.forks.is_empty() || self.store.equivocations_count() > 0;
         if !knows_forks && self.store.vector().dominates(&delta.vector) {
             delta.deletions = None;

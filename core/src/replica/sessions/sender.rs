@@ -45,7 +45,8 @@ impl Replica {
         };
         let base = base.cloned();
         let request = link.on_hello(hello, base.as_ref())?;
-        // Not with the answer: a later DIGEST may arrive before the peer's vector is known.
+        // Take the flag now, and not in `answer`, which may have to wait for a descent. A DIGEST
+        // may arrive in that time, and the older flag of this HELLO must not overwrite its flag.
         self.set_incomplete(peer, hello.content_digest & INCOMPLETE != 0, now);
         match request {
             Some(request) => self.on_request(peer, request, now),
@@ -143,7 +144,9 @@ impl Replica {
             self.check_vector_collision(&vector);
         }
         if !self.is_stored() || self.store.deferred_count() > 0 {
-            // EQUAL must not pass for a durable copy, nor a deferred value for a lost one.
+            // Make sure that the peer has our flag `INCOMPLETE` before the answer. Otherwise it
+            // would conclude from EQUAL that its events are durable here. And if the answer lacks
+            // requested values, it would treat them as lost, although they may still arrive here.
             self.send_digest(peer);
         }
         if replied.is_some() {
@@ -176,8 +179,8 @@ impl Replica {
 
     /// Sends the next frames of the answer to a peer, if the driver's queue for it is empty.
     pub(in crate::replica) fn send_answer(&mut self, peer: Peer) {
-        // The end of a link waits in the queue of inputs. Until then nothing may be sent on it: the
-        // peer may have been removed.
+        // The link may have ended already, while the input that reports this still waits in the
+        // inbox. Send nothing then: it may have ended because the member was removed.
         if !self.inbox.connected().contains_key(&peer) {
             return;
         }
@@ -217,6 +220,8 @@ impl Replica {
         if let Some(tag) = ended {
             let (digest, content_digest) = (self.digest(), self.content_digest());
             if let Some(link) = self.links.get_mut(&peer) {
+                // An ACK for this answer will mean that the peer has these digests. They describe
+                // the present state, so they are not kept if the answer ended at a sync point.
                 link.last_end = link
                     .sync_point
                     .take()

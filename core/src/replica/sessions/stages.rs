@@ -46,7 +46,9 @@ impl Stages {
 
     /// Returns the stage that a new session begins with.
     pub(super) fn resume(&self) -> Staged {
-        // Its HELLO has to name all staged blocks, and peers refuse more than `HAVE_BLOCKS_MAX`.
+        // The HAVE frames name all staged blocks, and also the requested deferred values and lost
+        // values, each of which may need a block of its own. Peers refuse more than
+        // `HAVE_BLOCKS_MAX` blocks, so a larger stage is not used.
         match self.kept.blocks() + 2 * REQUESTED_VALUES_MAX <= HAVE_BLOCKS_MAX {
             true => self.kept.clone(),
             false => Staged::default(),

@@ -34,7 +34,10 @@ impl Outgoing {
                 return true;
             }
             Descent::None if self.options.audit => self.start_descent(source, frames),
+            // Either the receiver knows all removals from the events, or it has announced no dots.
             Descent::None if self.is_fully_described || self.announced.is_empty() => return true,
+            // List the live dots if the list is short. Otherwise a descent finds the differences,
+            // which takes further round trips.
             Descent::None => match self.encode_leaves(source, Some(self.options.leaves_bytes_max)) {
                 Some(payloads) => {
                     self.push_leaves(payloads, frames);
@@ -68,7 +71,9 @@ impl Outgoing {
         let table = self.writer.authors();
         let trie = Trie::of_leaves((salt, sample_rate), source, table, &self.announced, &OrderedMap::new());
         self.descent = Descent::Running(Responder::new(trie));
-        // Events that the receiver has and this replica does not have yet are not judged.
+        // The receiver may have events that this replica has not seen. They are missing from the
+        // trie, so the receiver would delete them as dead. To prevent that, JUDGE gives a limit for
+        // each such author: the number of its events here. The descent decides nothing beyond it.
         let announced = Arc::clone(&self.announced);
         let mut limits = Vec::new();
         for (author, _) in announced.beyond(source.vector()) {

@@ -67,14 +67,16 @@ pub struct Outgoing {
     sequence: u64,
     /// Authors that still have unsent events, as of the last look at the vector.
     pending_authors: VecDeque<AuthorId>,
-    /// The vector at the beginning of the answer. Events that it covers have removed nothing that
-    /// is sent as live in this session.
+    /// The vector at the beginning of the answer. The entries that its events have removed were
+    /// gone by then, so none of them is sent as live. A later event, in contrast, may remove an
+    /// entry that this answer has already sent.
     start_vector: Arc<VersionVector>,
     /// Whether every event that `start_vector` covers was described. If not, the receiver must
     /// learn which of its dots are dead here.
     is_fully_described: bool,
-    /// Whether to describe dead events that `start_vector` covers. That is useless if the dots are
-    /// judged anyway, or if the receiver has none.
+    /// Whether to describe the dead events that `start_vector` covers. They tell the receiver which
+    /// of its entries to remove. That is useless if it has announced no events. It is also useless
+    /// once one such event was omitted, because LEAVES or a descent then shows all these removals.
     sends_records: bool,
     /// Whether an event after `start_vector` was not described. It may have removed an entry that
     /// was sent as live, so LEAVES must name all live dots.
@@ -152,7 +154,9 @@ impl Outgoing {
         }
     }
 
-    /// Begins a long answer with its BACKLOG. Its authors then follow in the order of a pack's.
+    /// Makes this a long answer if `frame` is given: that BACKLOG is sent first. With
+    /// `is_declined`, nothing else is sent. Otherwise the authors are sent oldest first, as in a
+    /// pack. If the receiver continues from a mailbox, it can then skip whole bundles.
     #[must_use]
     pub fn with_backlog(self, frame: Option<Vec<u8>>, is_declined: bool) -> Self {
         let backlog = frame.map(|frame| (frame, is_declined));
@@ -229,6 +233,7 @@ impl Outgoing {
                 }
                 source.sort_by_age(self.pending_authors.make_contiguous());
             }
+            // Only equal vectors imply equal live entries, so only they allow an audit.
             self.options.audit &= equal;
             let is_plain = !self.options.audit && !self.has_lost_values();
             if equal && is_plain {
@@ -260,7 +265,8 @@ impl Outgoing {
                 // are dead here: see PROTOCOL.md, section 3, Deletions without a record.
                 self.flush(frames);
                 if self.needs_deletions() && budget.remaining() < initial_budget / 2 {
-                    // This goes through all blocks, so it gets a turn of its own.
+                    // `send_deletions` passes over all blocks of live dots and cannot pause. More
+                    // than half of the budget is spent, so leave that to the next call.
                     *budget = Budget::of(0);
                     return false;
                 }
@@ -338,12 +344,14 @@ impl Outgoing {
                 } else if dot.n > start {
                     self.has_late_gap = true;
                 } else {
-                    // The dots will be judged, so further records are useless.
+                    // END will have the flag *judged*. The receiver then removes all entries that
+                    // are dead here, so further dead events up to `start` need no description.
                     (self.is_fully_described, self.sends_records) = (false, false);
                 }
                 if !is_staged && !self.wants_record(dot.n > start) {
-                    // A vector may claim very many events. So skip at once all dead events that the
-                    // receiver has not staged.
+                    // An author may claim up to 2^52 events, too many to visit one by one. So jump
+                    // to the next event that may need a description: a live one, one that the
+                    // receiver has staged, or the first one after `start`.
                     let next_have = self.peer_staged.next_after(&author, at).unwrap_or(u64::MAX);
                     let boundary = if dot.n > start { u64::MAX } else { start + 1 };
                     let skipped_to = next_live.min(next_have).min(boundary) - 1;

@@ -71,7 +71,8 @@ impl Outgoing {
 
     /// Takes the values that were read, with `None` for those that are lost.
     pub fn supply(&mut self, values: Vec<(Dot, Option<Value>)>) {
-        // The values may belong to an answer that was abandoned.
+        // These values may have been read for an earlier answer to the same peer. So stop waiting
+        // only if they include the first value that this answer has requested.
         self.loading = self.loading.filter(|first| values.iter().all(|(dot, _)| dot != first));
         self.loaded.extend(values);
     }
@@ -133,6 +134,8 @@ impl Outgoing {
         }
         let dot = live.dot;
         self.missing_cursor = Some(dot);
+        // Skip the entry if its value has not arrived here either, or if the disk has lost it
+        // (`None` in `loaded`).
         if !live.deferred && self.loaded.get(&dot).is_none_or(Option::is_some) {
             let mut event = Vec::new();
             self.write_live(live, false, &mut event);

@@ -1,8 +1,11 @@
 //! The files of a mailbox: sealed bytes that grow at their end.
 //!
-//! They are listed in several tables beside the index, so that a request for packs does not read
-//! them, and a write rewrites only one. A file that members no longer name becomes garbage, until
-//! one names it again or it is deleted.
+//! They are listed in several tables (*shards*) beside the index, so that a request for packs does
+//! not read them, and a write rewrites only one.
+//!
+//! The relay cannot read the packs, so it does not know which files are needed. Writers *name* them
+//! in FILES requests. A file that is missing from a complete list becomes *garbage*. Garbage is
+//! deleted later, unless a writer names or writes the file again before that.
 
 use std::{collections::HashSet, io, mem, ops::Range};
 
@@ -104,9 +107,11 @@ impl Mailbox {
         }
     }
 
-    /// Stores the bytes that a file lacks of these. `admit` gets the present size of all files and
-    /// the room that the bytes add, and may refuse them. For `boundaries`, see
-    /// [`Self::append_pieces`].
+    /// Writes `bytes` at `offset` of a file. Bytes beyond its end are appended, and damaged bytes
+    /// are replaced. Intact bytes are never overwritten. A file that was garbage is kept again.
+    ///
+    /// `admit` gets the present size of all files and the room that the bytes add, and may refuse
+    /// them. For `boundaries`, see [`Self::append_pieces`].
     pub(in crate::mailboxes) fn write_file(
         &mut self,
         id: FileId,
@@ -149,11 +154,13 @@ impl Mailbox {
             at
         });
         self.repair(&mut table[at].data, offset, bytes)?;
+        // The boundaries are positions in `bytes`. They fit `new` only if no bytes were skipped.
         let boundaries = if known == 0 { boundaries } else { &[] };
         table[at].data = self.append_pieces(&table[at].data, new, boundaries)?;
         table[at].garbage_since = None;
         if !self.dropped.is_empty() {
-            // A replaced piece may have shared its object with others.
+            // Replacing a piece has marked its whole object for deletion. Other pieces of this file
+            // may lie in the same object, and then it must stay.
             let used: HashSet<_> = blob::objects(&table[at].data).collect();
             self.dropped.retain(|object| !used.contains(object));
         }
@@ -198,6 +205,8 @@ impl Mailbox {
         {
             let count = data[at].length().min(bytes.len() as u64 - skipped);
             let repaired = self.append(&data[..at], &bytes[skipped as usize..][..count as usize])?;
+            // If the bytes end inside the damaged piece, its rest becomes a piece with no object.
+            // That piece reads as zeros, and keeps the later pieces at their offsets.
             let hole = (count < data[at].length()).then(|| Piece {
                 object_length: data[at].length() - count,
                 is_damaged: true,

@@ -20,12 +20,13 @@ use super::{
 };
 use crate::storage::{ObjectId, Version};
 
-/// Bytes up to this length lie in the index, while it has fewer than the total. Most packs are a
-/// few writes, and then cost no object.
+/// A blob of up to 4 KiB is stored inside the index, as long as all such blobs together stay within
+/// 128 KiB. Most packs hold only a few events, and so need no object of their own.
 const INLINE_BYTES_MAX: usize = 4 * 1024;
 const INLINE_TOTAL_BYTES_MAX: usize = 128 * 1024;
 
-/// A shorter piece is rewritten together with the bytes that follow. That bounds the index.
+/// If the last piece of a blob is shorter than this, an append copies it into the new object.
+/// Otherwise each tiny write would add a piece, and make the index or a table of files longer.
 pub(super) const PIECE_BYTES_MIN: u64 = 64 * 1024;
 
 /// Interval at which a visit is recorded at most, in seconds. So reading the list seldom writes.
@@ -99,7 +100,9 @@ impl Mailbox {
         }
         self.index.revision = ObjectId::random()?.0.into();
         let Blobs { storage, name } = &self.blobs;
-        // New objects stay even after a conflict: the write may have succeeded before a retry.
+        // The new objects are not deleted after a conflict. The bucket's client retries a write
+        // whose answer was lost, and that retry conflicts with its own first attempt. The stored
+        // index then refers to the new objects. If it does not, the sweep deletes them.
         if !storage.swap_index(*name, self.version.as_ref(), index::encode(&self.index))? {
             return Ok(Err(Conflict));
         }
@@ -194,8 +197,11 @@ impl Mailbox {
         Ok(objects)
     }
 
-    /// Deletes objects after the next commit. That commit fences a request at another relay which
-    /// has stored one of them and has yet to refer to it.
+    /// Deletes objects after the next commit, and makes that commit write the index.
+    ///
+    /// An object can look unused because another relay has stored it and has not committed yet. The
+    /// new version of the index makes that relay's commit fail, so it cannot store a reference to
+    /// the deleted object.
     pub(super) fn drop_objects(&mut self, objects: Vec<ObjectId>) {
         self.change();
         self.dropped.extend(objects);

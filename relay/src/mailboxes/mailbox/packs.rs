@@ -134,10 +134,14 @@ impl Mailbox {
         Ok(end)
     }
 
-    /// Frees room after a part was refused: that of idle uploads, or else that of its own upload,
-    /// which cannot be completed. Returns the answer to the part.
+    /// Frees room after a part was refused for lack of it, and returns the refusal to send.
+    ///
+    /// If other uploads are idle and count towards the limit that was reached, they are deleted,
+    /// and the member is told to try again. Otherwise the upload of this part is deleted, because
+    /// it cannot be completed.
     fn release_uploads(&mut self, part: &Part<'_>, refusal: Refusal) -> Refusal {
         let counts_uploads = match refusal {
+            // For a last part, other uploads do not count towards this limit; see `growth`.
             Refusal::MailboxFull { .. } => part.listing.is_none(),
             Refusal::SubjectFull { .. } | Refusal::RelayFull => true,
             // A throttled upload continues later.
@@ -192,7 +196,10 @@ impl Mailbox {
             packs.iter().filter(|pack| counts(pack.pack_id())).map(Pack::size).sum()
         };
         let (packs, added) = (&self.index.packs, size - in_blocks(stored));
-        // Uploads and listed packs are limited separately, so that a full mailbox can be merged.
+        // A merged pack is uploaded while the packs that it replaces are still listed. If both
+        // counted together, a full mailbox could never shrink. So before the last part, only the
+        // uploads count towards the mailbox's limit. The subject may exceed its quota by the size
+        // of all listed packs, because only the last part says which of them are replaced.
         let Some(listing) = &part.listing else {
             let mailbox = sum(&self.index.uploads, &|id| id != part.id) + size;
             return Growth {
@@ -202,7 +209,11 @@ impl Mailbox {
                 is_exempt: false,
             };
         };
-        // A full mailbox still takes a new key pack, which is longer by the growth of the log.
+        // A full mailbox must still take a new key pack, or keys could not change after a removal.
+        // A key pack contains the log and an entry for each member, so it can be longer than the
+        // one that it replaces. The relay does not look into packs, so each pack that has no parent
+        // and replaces another may exceed the limits of the mailbox and of the subject by twice the
+        // size of the log.
         let may_be_keys = listing.parent.is_none() && !replaced.is_empty();
         let allowance = u64::from(may_be_keys) * 2 * in_blocks(blob::length(&self.index.log));
         let credit = sum(packs, &|id| replaced.contains(&id));
