@@ -308,12 +308,25 @@ impl DiskReader {
     pub fn fencing_transaction(&self) -> Transaction {
         let number = self.next_commit().unwrap_or(FIRST_COMMIT);
         let mut transaction = Transaction::default();
+        transaction.guard = Some(RecordKey::Commit(number).bytes());
         if self.state.is_none() {
             transaction.put(RecordKey::State, State::empty(self.store).encode());
+            // The first commit of another process comes with a state, which must not be replaced.
+            transaction.guard = Some(RecordKey::State.bytes());
         }
-        transaction.guard = Some(RecordKey::Commit(number).bytes());
         transaction.put(RecordKey::Commit(number), Vec::new());
         transaction
+    }
+
+    /// Returns whether the journal begins after the commit of a fence. Such a fence has no effect:
+    /// the other process had used its number and truncated that commit, and now guards a later
+    /// number. Only the first record has to be read for this.
+    pub fn begins_after(&self, fence: &Transaction) -> bool {
+        let first = self
+            .state
+            .as_ref()
+            .map(|state| RecordKey::Commit(state.first_commit).bytes());
+        first.as_ref() > fence.changes.keys().next_back()
     }
 
     fn next_commit(&self) -> Option<u64> {

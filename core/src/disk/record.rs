@@ -37,6 +37,8 @@ impl Transaction {
     /// enough: neither is on the disk yet, so a process that takes over would put its fence under
     /// the earlier of the two commit numbers.
     pub fn merge(&mut self, next: Self) {
+        // The empty transaction that probes a lost connection has no guard.
+        self.guard = self.guard.take().or(next.guard);
         self.changes.extend(next.changes);
     }
 

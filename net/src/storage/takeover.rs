@@ -35,7 +35,10 @@ pub(crate) async fn take_over(storage: &mut dyn Storage, store: StoreId) -> Resu
         };
         // The fencing transaction occupies the key of the next commit. The other process uses
         // that key as the guard of its next transaction, which therefore fails.
-        match storage.write(Arc::new(commits.fencing_transaction())).await {
+        let fence = Arc::new(commits.fencing_transaction());
+        match storage.write(Arc::clone(&fence)).await {
+            // The guard also passes if the other process has written that commit and truncated it.
+            Ok(()) if read_state(storage, store).await?.begins_after(&fence) => {}
             Ok(()) => return Ok(()),
             // Either the other process has written in the meantime, or the connection broke and
             // this fence may exist already. Read again and fence again; a second fence does no
@@ -47,6 +50,14 @@ pub(crate) async fn take_over(storage: &mut dyn Storage, store: StoreId) -> Resu
     Err(unreadable(
         &"another process keeps writing to it; close the store there",
     ))
+}
+
+async fn read_state(storage: &mut dyn Storage, store: StoreId) -> Result<DiskReader, OpenError> {
+    let mut reading = DiskReader::new(store, Sizes::default());
+    if let Some((key, record)) = Records::new(storage).next(storage).await? {
+        reading.push(&key, &record).map_err(|error| unreadable(&error))?;
+    }
+    Ok(reading)
 }
 
 async fn read_commits(storage: &mut dyn Storage, store: StoreId) -> Result<DiskReader, OpenError> {

@@ -1,9 +1,11 @@
 //! Tests of fencing: one process takes the disk over from another.
 
+use gossipstore_core::disk::{DiskReader, Transaction};
+
 use super::fencing_transaction;
 use crate::support::{
     config,
-    stored::{SMALL, StoredReplica, opened, put},
+    stored::{SMALL, StoredReplica, opened, put, store},
 };
 
 #[test]
@@ -53,4 +55,33 @@ fn a_fenced_process_cannot_write_even_after_checkpoints() {
         assert!(second.flush(true));
         second.check(SMALL, false);
     }
+}
+
+#[test]
+fn a_late_fence_is_noticed_although_its_number_is_free_again() {
+    let mut first = StoredReplica::new(SMALL);
+    let begins_after = |first: &StoredReplica, fence: &Transaction| {
+        let mut reader = DiskReader::new(store(), SMALL);
+        let (key, state) = first.records.iter().next().unwrap();
+        reader.push(key, state).unwrap();
+        reader.begins_after(fence)
+    };
+    for is_empty in [true, false] {
+        let late = fencing_transaction(&first.records);
+        first.transact([put("key", *b"first")]);
+        first.settle();
+        assert_eq!(late.clone().apply(&mut first.records), !is_empty);
+        assert!(begins_after(&first, &late));
+        first.check(SMALL, true);
+    }
+    let timely = fencing_transaction(&first.records);
+    assert!(timely.clone().apply(&mut first.records) && !begins_after(&first, &timely));
+}
+
+#[test]
+fn a_transaction_without_a_guard_takes_that_of_the_next() {
+    let guarded = fencing_transaction(&StoredReplica::new(SMALL).records);
+    let mut merged = Transaction::default();
+    merged.merge(guarded.clone());
+    assert_eq!(merged, guarded);
 }
