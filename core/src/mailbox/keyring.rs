@@ -24,9 +24,9 @@ pub struct Keyring {
 
 #[derive(Clone, Debug)]
 pub(super) enum Opened {
-    /// Its keys, the new one first, and whether its bytes had the length and the hash in the header
-    /// with which it was read. The signature is checked later, in `Packs::new`.
-    Keys(Vec<PackKey>, bool),
+    /// Its keys, the new one first, and the hash of the bytes that they came from. A relay may list
+    /// another header under the same id later, so each list compares that hash anew.
+    Keys(Vec<PackKey>, PackBytes),
     /// It is intact but not encrypted to this device, or its log could not be merged.
     Locked,
     /// It is malformed, or it yields no key here and does not match the hash in its header.
@@ -50,7 +50,7 @@ impl Keyring {
         let found = PackBytes::of(bytes);
         let is_intact = Header::parse(listed.summary).is_ok_and(|header| header.bytes == found);
         let (opened, operations) = match KeyPack::open(listed.id, bytes, own) {
-            Ok(Some(KeyPack { keys, operations })) => (Opened::Keys(keys, is_intact), operations),
+            Ok(Some(KeyPack { keys, operations })) => (Opened::Keys(keys, found), operations),
             Ok(None) if is_intact => (Opened::Locked, Vec::new()),
             Ok(None) | Err(_) => (Opened::Damaged, Vec::new()),
         };

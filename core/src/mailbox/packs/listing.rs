@@ -48,9 +48,10 @@ impl Packs {
                 let opened = keyring.opened(listed.id);
                 let is_damaged = matches!(opened, Some(Opened::Damaged));
                 let (key, is_intact) = match opened {
-                    Some(Opened::Keys(ring, is_intact)) => {
-                        (ring.first().filter(|key| key.id() == header.key), *is_intact)
-                    }
+                    Some(Opened::Keys(ring, found)) => (
+                        ring.first().filter(|key| key.id() == header.key),
+                        *found == header.bytes,
+                    ),
                     _ => (None, !is_damaged),
                 };
                 let listed = ListedKeys {

@@ -37,6 +37,8 @@ pub struct Rotation {
     writer: KeyPackWriter,
     listed: ListedKeys,
     ring: Vec<PackKey>,
+    /// Set by the last step.
+    bytes: Option<PackBytes>,
     /// The key packs that it replaces.
     pub replaces: Vec<PackId>,
 }
@@ -113,7 +115,14 @@ impl Packs {
         // with its key. An invalid one stays only if it lists a key in use that this device lacks,
         // because it may be the only copy of that key.
         let is_replaced = |listed: &&ListedKeys| {
-            let is_lost = |id: &KeyId| self.used_keys.contains(id) && self.key(id).is_none();
+            // If a valid key pack has the key, too, the invalid one has to go. Otherwise a removed
+            // writer could leave so many of them that no device ever opens the valid one.
+            let is_shared = |id: &KeyId| {
+                self.key_packs
+                    .iter()
+                    .any(|other| other.is_valid && other.keys.contains(id))
+            };
+            let is_lost = |id: &KeyId| self.used_keys.contains(id) && self.key(id).is_none() && !is_shared(id);
             listed.key.is_some() || !listed.is_valid && !listed.keys.iter().any(is_lost)
         };
         Rotation {
@@ -136,12 +145,15 @@ impl Packs {
                 .collect(),
             writer,
             ring,
+            bytes: None,
         }
     }
 
     /// Notes that the mailbox has accepted a key pack. Call [`Self::choose_key`] afterwards.
     pub fn on_rotated(&mut self, rotation: Rotation, keyring: &mut Keyring) {
-        keyring.insert(rotation.listed.id, Opened::Keys(rotation.ring, true));
+        if let Some(bytes) = rotation.bytes {
+            keyring.insert(rotation.listed.id, Opened::Keys(rotation.ring, bytes));
+        }
         self.keys = keyring.keys();
         self.key_packs.retain(|listed| !rotation.replaces.contains(&listed.id));
         self.key_packs.push(rotation.listed);
@@ -161,7 +173,7 @@ impl Rotation {
             signer: keys.identity(),
             key: self.writer.key().id(),
             parent: [0; 16],
-            bytes: PackBytes::of(&bytes),
+            bytes: *self.bytes.insert(PackBytes::of(&bytes)),
             contents: Contents::Keys {
                 log: self.listed.log,
                 expires: self.listed.expires,

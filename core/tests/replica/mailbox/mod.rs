@@ -3,6 +3,7 @@
 //! packs at the same time.
 
 mod bundles;
+mod key_packs;
 mod slices;
 
 use std::{collections::BTreeSet, sync::LazyLock};
