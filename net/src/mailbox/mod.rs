@@ -178,6 +178,7 @@ impl Mailboxes {
             return Err(EraseError::ValuesMissing);
         }
         self.lock().begin_erasure();
+        let _erasing = Erasing(self);
         let mut outcome = Ok(());
         for mailbox in &mailboxes {
             let erased = match mailbox.connect().await {
@@ -188,13 +189,22 @@ impl Mailboxes {
                 outcome = outcome.and(erased);
             }
         }
-        // This fails only if the store is closed.
-        let _ = self.store.try_feed(Input::CopiesLost);
-        self.lock().end_erasure();
         Ok(outcome?)
     }
 
     fn lock(&self) -> MutexGuard<'_, MailboxSync> {
         self.sync.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Ends an erasure when it is dropped. Otherwise a caller that gives up would pause the sync for
+/// good.
+struct Erasing<'a>(&'a Mailboxes);
+
+impl Drop for Erasing<'_> {
+    fn drop(&mut self) {
+        // This fails only if the store is closed.
+        let _ = self.0.store.try_feed(Input::CopiesLost);
+        self.0.lock().end_erasure();
     }
 }

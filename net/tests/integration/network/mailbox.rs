@@ -221,6 +221,23 @@ async fn an_erased_copy_is_gone_until_the_next_write() {
     assert_eq!(visit(&relay).await.len(), 2, "the next write uploads a new copy");
 }
 
+#[tokio::test]
+async fn uploads_go_on_after_an_erasure_that_was_given_up() {
+    let relay = start().await;
+    let member = Member::open("mailbox", &[&relay]);
+    let mailboxes = spawn_sync(&member);
+    member.put("key", "value").await;
+    until_saved(&member).await;
+    let is_paused = member.until_status("the erasure", |status| status.mailboxes.is_empty());
+    tokio::select! {
+        biased;
+        _ = is_paused => {}
+        _ = mailboxes.erase(false) => panic!("the erasure has ended unseen"),
+    }
+    member.put("later", "value").await;
+    until_saved(&member).await;
+}
+
 /// Gives one answer to all requests for packs, and counts them.
 struct Withholding {
     response: Result<Vec<u8>, HttpError>,
