@@ -55,6 +55,9 @@ pub(super) struct Stage {
     redescribed: u64,
     /// The number of events received, including dead ones that the sender skipped.
     received: u64,
+    /// The number of resumed events. The sender skips them, so `received` counts them, too, as soon
+    /// as a later event arrives.
+    resumed_count: u64,
     /// The large values that are awaited, by their index in the session.
     awaited: OrderedMap<u64, AwaitedValue>,
     offered_count: u64,
@@ -110,7 +113,8 @@ impl Stage {
         value_bytes_max: usize,
     ) -> Self {
         Self {
-            received: resumed.live.count_between(&announced, None),
+            received: 0,
+            resumed_count: resumed.live.count_between(&announced, None),
             vector: VectorOverlay::new(announced),
             mentioned: VersionVector::new(),
             bytes: resumed.bytes,
@@ -134,7 +138,10 @@ impl Stage {
 
     /// Begins a frame of events.
     pub(super) fn begin_frame(&mut self) {
-        self.events.push(Vec::new());
+        // Frames without events must not add up, because only events are charged.
+        if self.events.last().is_none_or(|frame| !frame.is_empty()) {
+            self.events.push(Vec::new());
+        }
     }
 
     /// Stages an event, or takes the missing value that was requested. Appends the responses to
@@ -193,6 +200,8 @@ impl Stage {
                     self.events.last().map_or(0, Vec::len),
                 );
                 replies.push(self.request_value(entry, Some(position), tag));
+                // The first byte of the value takes a hasher, and a hostile sender may stop there.
+                self.charge(size_of::<AwaitedValue>() + size_of::<blake3::Hasher>())?;
             }
         }
         let bytes = memory_bytes(&event);
@@ -297,12 +306,12 @@ impl Stage {
 
     /// Returns the number of events received.
     pub(super) fn received(&self) -> u64 {
-        self.received
+        self.received.max(self.resumed_count)
     }
 
     /// Returns the number of events received, without those whose values were deferred.
     pub(super) fn done(&self) -> u64 {
-        self.received.saturating_sub(self.deferred)
+        self.received().saturating_sub(self.deferred)
     }
 
     /// Returns the dots of the entries whose missing values are still awaited.
@@ -402,5 +411,64 @@ pub(super) fn deferrable_bytes(event: &EventRecord) -> usize {
     match event {
         EventRecord::Live(entry) if !entry.deferred && entry.value.is_evictable() => entry.value.len(),
         _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        causality::{Dots, Kind},
+        id::AuthorId,
+        time::Hlc,
+    };
+
+    fn stage(resumed: Staged) -> Stage {
+        let mut stage = Stage::new(Arc::default(), resumed, OrderedSet::new(), usize::MAX);
+        stage.begin_frame();
+        stage
+    }
+
+    fn push(stage: &mut Stage, n: u64, value: StoredValue) {
+        let entry = Entry {
+            dot: Dot::new(AuthorId([1; 16]), n),
+            key: "key".into(),
+            value,
+            kind: Kind::Value,
+            expires: None,
+            hlc: Hlc::default(),
+            removes: Dots::default(),
+            deferred: false,
+        };
+        stage.push(EventRecord::Live(entry), Tag(0), &mut Vec::new()).unwrap();
+    }
+
+    fn short_value() -> StoredValue {
+        Value::from([1, 2]).into()
+    }
+
+    #[test]
+    fn charges_the_hasher_of_a_value_that_never_completes() {
+        let mut stage = stage(Staged::default());
+        push(&mut stage, 1, StoredValue::Evicted(short_value().content_id().into()));
+        stage.on_body(0, &[1]).unwrap();
+        assert!(stage.bytes() > size_of::<blake3::Hasher>());
+    }
+
+    #[test]
+    fn frames_without_events_take_no_memory() {
+        let mut stage = stage(Staged::default());
+        (0..100).for_each(|_| stage.begin_frame());
+        assert_eq!(stage.events().len(), 1);
+    }
+
+    #[test]
+    fn counts_resumed_events_once() {
+        let mut first = stage(Staged::default());
+        (1..=10).for_each(|n| push(&mut first, n, short_value()));
+        let mut second = stage(first.into_staged());
+        assert_eq!(second.done(), 10);
+        push(&mut second, 11, short_value());
+        assert_eq!(second.done(), 11);
     }
 }
