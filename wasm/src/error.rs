@@ -139,7 +139,7 @@ impl From<StoreError> for Failure {
             StoreError::ValueNotArrived { .. } => "StorePartial",
             StoreError::FileUnavailable => "FileUnavailable",
             StoreError::FileDamaged => "InvalidFile",
-            StoreError::PresenceTooLarge { .. } | StoreError::FileTooLarge => "TooLarge",
+            StoreError::PresenceTooLarge { .. } | StoreError::FileTooLarge | StoreError::BackupTooLarge => "TooLarge",
             StoreError::MergeFailed => "SyncFailed",
             _ => return Self::internal(error),
         };

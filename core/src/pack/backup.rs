@@ -17,7 +17,7 @@ use crate::{
     ordered::OrderedMap,
     replica::Replay,
     store::{Scan, Store},
-    sync::{Applied, Staged},
+    sync::{Applied, STAGE_BYTES_MAX, Staged},
     wire::{BUNDLE_BYTES, WireError, bytes::Reader},
 };
 
@@ -28,6 +28,10 @@ const HEAD_BYTES: usize = MAGIC.len() + 1 + 16 + 8 + 32 + CHECKSUM_BYTES;
 
 /// How many events one step of an export looks at: a few milliseconds of work.
 const EVENTS_PER_STEP: usize = 4_000;
+
+/// The largest store that can be exported, as [`Store::size`] counts it: 768 MiB. An import stages
+/// the whole backup, and the rest of the stage is for the overhead of its events.
+const STORE_BYTES_MAX: u64 = STAGE_BYTES_MAX as u64 / 4 * 3;
 
 /// The reason why a file is not a valid backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -71,6 +75,11 @@ pub struct Backup {
 }
 
 impl Export {
+    /// Returns whether the backup of a store is short enough to be imported again.
+    pub fn fits(store: &Store) -> bool {
+        store.size() <= STORE_BYTES_MAX
+    }
+
     /// Takes the snapshot. `value` returns the values that are not in memory.
     pub fn new(id: StoreId, store: &Store, value: &mut dyn FnMut(&ValueRef) -> Option<Value>) -> Self {
         // If all values are in memory, `take_while` skips the pass over the entries.

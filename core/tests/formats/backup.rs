@@ -112,3 +112,18 @@ fn refuses_a_file_that_is_damaged_truncated_or_newer() {
         );
     }
 }
+
+#[test]
+fn a_store_does_not_fit_a_backup_that_no_import_could_stage() {
+    let mut driver = Driver::with(Config {
+        values: Limits::NONE,
+        ..config(1)
+    });
+    // All keys share these bytes.
+    let value = Value::from(vec![7; 16 << 20]);
+    for n in 0..48 {
+        assert!(Export::fits(driver.replica.store()));
+        driver.transact([put(format!("key {n}"), value.clone())]).unwrap();
+    }
+    assert!(!Export::fits(driver.replica.store()));
+}

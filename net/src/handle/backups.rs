@@ -81,6 +81,9 @@ impl Handle {
 
     fn snapshot(&self) -> Read<Result<(Export, Vec<Value>), StoreError>> {
         self.read_values(|replica, values| {
+            if !Export::fits(replica.store()) {
+                return Err(StoreError::BackupTooLarge);
+            }
             let mut lost = None;
             let snapshot = Export::new(replica.id(), replica.store(), &mut |value_ref| {
                 let value = values.get_by_ref(value_ref);
