@@ -402,8 +402,10 @@ impl Roster {
             self.record.is_removed = false;
         }
         let logged = me.and_then(|me| me.rekey.as_ref());
+        let rank = |rekey: &Arc<Operation>| (rekey.generation(), rekey.id);
         for rekey in logged.into_iter().chain(&self.keys.delegation().rekey) {
-            if rekey.generation() > self.record.rekey.as_ref().map_or(0, |last| last.generation()) {
+            // Of two rekeys to one generation, all logs keep the one with the greater id.
+            if Some(rank(rekey)) > self.record.rekey.as_ref().map(rank) {
                 self.record.rekey = Some(Arc::clone(rekey));
             }
         }

@@ -143,3 +143,18 @@ fn damaged(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
     let made_up = (0..100).map(move |count| [vec![0; 8], random.bytes().repeat(count % 5)].concat());
     cut.chain(changed).chain(made_up)
 }
+
+#[test]
+fn two_devices_that_sign_one_lock_out_follow_the_rekey_that_the_logs_keep() {
+    let root = Story::new().root;
+    let [mut one, mut other] = [1, 2].map(|pack| {
+        let mut list = Roster::open(root.sign_in(&Log::default(), [].into_iter()), &[], None, NOW).unwrap();
+        let lock_out = Change::LockOut(root.own_authority(GENERATION));
+        list.apply(&lock_out, &[[pack; 16]], NOW).unwrap();
+        list
+    });
+    assert_ne!(one.last_rekey(), other.last_rekey());
+    one.merge(other.log().operations(), NOW).unwrap();
+    other.merge(one.log().operations(), NOW).unwrap();
+    assert_eq!(one.last_rekey(), other.last_rekey());
+}
