@@ -68,25 +68,15 @@ impl Account {
     /// Returns the relays at which a listed store may be. `own` are those of the account.
     pub(super) async fn relays_of(&self, entry: &Entry, own: &[String]) -> Result<Vec<String>, AccountError> {
         let later = self.later_relays(entry.slot).await?;
-        let known = entry.relays().iter().chain(&later);
-        let follows = entry.head.follows_account || known.clone().any(|relay| address::is_listed(own, relay));
-        // The account's come first, so that no flood of others displaces them.
-        let mut relays = Vec::from(if follows { own } else { &[] });
-        if follows && self.store.settings().needs_token {
-            // The token must not be sent to other relays. So a store gets it only if all its relays
-            // are the account's, and one further relay would keep the store from being admitted.
-            return Ok(relays);
-        }
-        for relay in known {
-            if !relays.contains(relay) {
-                relays.push(relay.clone());
-                // One invalid address, or one too many, would keep the store from opening.
-                if address::parse(&relays).is_err() {
-                    relays.pop();
-                }
-            }
-        }
-        Ok(relays)
+        let is_own = |relay: &String| address::is_listed(own, relay);
+        let follows = entry.head.follows_account || entry.relays().iter().any(is_own);
+        Ok(choose(
+            entry.relays(),
+            later,
+            own,
+            follows,
+            self.store.settings().needs_token,
+        ))
     }
 
     async fn later_relays(&self, slot: Slot) -> Result<Vec<String>, AccountError> {
@@ -99,4 +89,44 @@ impl Account {
 
 fn shared_key(slot: Slot) -> String {
     format!("shared/{slot}")
+}
+
+/// Returns the relays of a store, from those of its entry, the recorded later ones and the
+/// account's. `follows` tells whether the entry itself has named a relay of the account.
+fn choose(first: &[String], mut later: Vec<String>, own: &[String], follows: bool, needs_token: bool) -> Vec<String> {
+    let is_own = |relay: &String| address::is_listed(own, relay);
+    if needs_token {
+        // The token is for no other relay, so a store has only the account's relays, or none of
+        // them.
+        if follows {
+            return own.into();
+        }
+        // A thief can write `later`, and must not move the store away from its real relays.
+        later.retain(|relay| !is_own(relay));
+    }
+    // The account's come first, so that no flood of others displaces them.
+    let mut relays = Vec::from(if follows || later.iter().any(is_own) { own } else { &[] });
+    for relay in first.iter().chain(&later) {
+        if !relays.contains(relay) {
+            relays.push(relay.clone());
+            // One invalid address, or one too many, would keep the store from opening.
+            if address::parse(&relays).is_err() {
+                relays.pop();
+            }
+        }
+    }
+    relays
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recorded_relay_never_displaces_those_of_the_entry() {
+        let [foreign, own] = ["wss://friend.test", "wss://app.test"].map(|relay| [relay.to_owned()]);
+        let chosen = |needs_token| choose(&foreign, own.to_vec(), &own, false, needs_token);
+        assert_eq!(chosen(false), [&own[..], &foreign].concat());
+        assert_eq!(chosen(true), foreign);
+    }
 }
