@@ -104,13 +104,13 @@ export class Session {
   find(name: string): Listed | undefined {
     return (
       this.entries.find((entry) => entry.name === name) ??
-      this.entries.find(({ addedName, slot }) => withSuffix(addedName, slot) === name)
+      this.entries.find(({ alias }) => alias === name)
     );
   }
 
-  /** Returns whether any entry was added under a name. */
+  /** Returns whether any entry claims a name, with or without its suffix. */
   isTaken(name: string): boolean {
-    return this.entries.some(({ addedName }) => addedName === name);
+    return this.entries.some(({ addedName, slot }) => addedName === name || withSuffix(addedName, slot) === name);
   }
 
   /** Adds an entry. The caller has the turn, so that two tabs do not add the same. */

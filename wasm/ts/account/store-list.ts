@@ -26,6 +26,8 @@ export type ListedTitle = readonly [text: string, at: number];
 export interface Listed extends AccountEntry {
   /** The name without a suffix. */
   readonly addedName: string;
+  /** The name with a suffix, unless another entry claims it, too. */
+  readonly alias: string | undefined;
   readonly isHidden: boolean;
   readonly hasLeft?: boolean;
   readonly title?: ListedTitle | undefined;
@@ -53,18 +55,26 @@ const SUFFIX_DIGITS = 8;
 /** Gives each entry a name of its own. */
 export function nameEntries(entries: readonly AccountEntry[], naming: Naming): Listed[] {
   const groups = new Map<string, AccountEntry[]>();
-  for (const entry of entries) groups.set(entry.name, [...(groups.get(entry.name) ?? []), entry]);
-  const holders = new Set(Array.from(groups.values(), (group) => holderOf(group, naming)));
+  // An entry also claims its name with the suffix. A thief may have added an entry of just that
+  // name.
+  for (const entry of entries) {
+    for (const name of [entry.name, withSuffix(entry.name, entry.slot)]) {
+      groups.set(name, [...(groups.get(name) ?? []), entry]);
+    }
+  }
+  const holders = new Map(Array.from(groups, ([name, group]) => [name, holderOf(name, group, naming)]));
   return entries.map((entry) => {
     const { name, slot } = entry;
     const stored = [slot, slot + CONTESTED].find((part) => naming.parts.has(part));
-    let shown = name;
-    // A thief may have added an entry with just this suffix.
-    while (!holders.has(entry) && groups.has(shown)) shown = withSuffix(shown, slot);
+    const alias = withSuffix(name, slot);
+    const names = [name, alias].filter((name) => holders.get(name) === entry);
+    let shown = names[0] ?? alias;
+    while (names.length === 0 && groups.has(shown)) shown = `${shown} (${slot})`;
     return {
       ...entry,
       name: shown,
       addedName: name,
+      alias: names.includes(alias) ? alias : undefined,
       isHidden: naming.hidden.has(slot),
       part: stored ?? (groups.get(name)?.length === 1 ? slot : slot + CONTESTED),
     };
@@ -87,9 +97,12 @@ export function withSuffix(name: string, id: string): string {
  * A thief can add an entry with any name and age, and hide the real one. So after a lock-out,
  * neither the age nor an earlier `hide` counts.
  */
-function holderOf(group: AccountEntry[], { generation, hidden, parts }: Naming): AccountEntry | undefined {
+function holderOf(name: string, group: AccountEntry[], { generation, hidden, parts }: Naming): AccountEntry | undefined {
   const shown = group.filter(({ slot }) => hidden.get(slot) !== generation);
   const candidates = shown.length > 0 ? shown : group;
+  // If the name is the alias of one of them, a thief is at work, and any device may have opened
+  // both.
+  if (candidates.some((entry) => entry.name !== name)) return candidates.length === 1 ? candidates[0] : undefined;
   const own = candidates.find(({ slot }) => parts.has(slot));
   return own ?? (candidates.length === 1 || generation === '0' ? candidates[0] : undefined);
 }

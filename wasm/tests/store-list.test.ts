@@ -1,0 +1,23 @@
+/** The names that a device gives to the stores of an account. */
+import { expect, it } from 'vitest';
+import { nameEntries } from '../ts/account/store-list.js';
+import type { AccountEntry } from '../ts/gossipstore.js';
+
+const entry = (name: string, slot: string) => ({ name, slot }) as AccountEntry;
+
+const REAL = entry('list', '5f0c21d7aa');
+const SUFFIXED = 'list (5f0c21d7)';
+
+it.each([
+  ['its name', entry(SUFFIXED, '00000000bb')],
+  ['the start of its slot', entry('list', '5f0c21d7bb')],
+])('gives a name with a suffix to no entry that copies %s', (_, forged) => {
+  const holders = (hidden: [string, string][]) => {
+    const naming = { generation: '1', hidden: new Map(hidden), parts: new Set([forged.slot]) };
+    const listed = nameEntries([forged, entry('list', '11111111cc'), REAL], naming);
+    expect(new Set(listed.map(({ name }) => name)).size).toBe(3);
+    return listed.filter(({ name, alias }) => [name, alias].includes(SUFFIXED)).map(({ slot }) => slot);
+  };
+  expect(holders([])).toEqual([]);
+  expect(holders([[forged.slot, '1']])).toEqual([REAL.slot]);
+});
