@@ -383,6 +383,7 @@ it('locks an encrypted device, and unlocks it without a network', async () => {
   await account.lock();
   await failure('Locked', () => store.get('day/1'));
   await account.close();
+  await failure('Closed', () => account.lock());
 
   const next = (await Account.current(device)) as Account;
   accounts.push(next);

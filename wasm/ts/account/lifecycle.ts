@@ -198,7 +198,9 @@ export class Lifecycle {
   async lock(): Promise<void> {
     this.#locks += 1;
     await this.#inTurn(async () => {
-      if (this.status !== 'closed') await this.#stop('locked');
+      // A closed account has no channel to the other tabs, which would keep the key.
+      if (this.status === 'closed') throw core.toError(FAILURES.closed);
+      await this.#stop('locked');
       await this.tabs.order('lock');
     });
   }
