@@ -258,6 +258,6 @@ export class TabServer {
 /**
  * Returns a failure that structured clone can copy: its cause may be any value, so it is left out.
  */
-function withoutCause({ code, message }: Failure): Failure {
-  return { code, message };
+function withoutCause({ code, message, isVisible = false }: Failure): Failure {
+  return { code, message, isVisible };
 }
