@@ -32,7 +32,7 @@ use crate::{
     metrics::Metrics,
     site_buckets::SiteBuckets,
     source::Source,
-    tasks::{Permit, SlotPool},
+    tasks::{Permit, SlotGuard, SlotPool},
     token_bucket::Rate,
 };
 
@@ -40,6 +40,14 @@ use crate::{
 /// Each takes up to 2 MiB.
 const LARGE_BODIES_MAX: usize = 128;
 const LARGE_BODIES_PER_ADDRESS: usize = 32;
+
+/// A reply is read from the storage in short chunks, except for a membership log, which is whole in
+/// memory. From the first of these lengths on, it counts as a large body. From the second on, it
+/// needs one of fewer slots, because it may have 10 MB and anybody may ask for it.
+const LARGE_REPLY_BYTES: usize = 256 * 1024;
+const HUGE_REPLY_BYTES: usize = 2 * 1024 * 1024;
+const HUGE_REPLIES_MAX: usize = 16;
+const HUGE_REPLIES_PER_ADDRESS: usize = 4;
 
 /// Rate limit for the requests of one address or subject to mailboxes. A member that keeps writing
 /// sends about one in a second.
@@ -66,6 +74,7 @@ pub(crate) struct Http {
     has_public_metrics: bool,
     is_stopping: AtomicBool,
     large_bodies: SlotPool,
+    huge_replies: SlotPool,
     requests: SiteBuckets,
     /// The bytes of replies from mailboxes.
     downloads: Arc<SiteBuckets>,
@@ -105,6 +114,7 @@ impl Http {
             has_public_metrics: options.has_public_metrics,
             is_stopping: AtomicBool::new(false),
             large_bodies: SlotPool::new(LARGE_BODIES_MAX, LARGE_BODIES_PER_ADDRESS),
+            huge_replies: SlotPool::new(HUGE_REPLIES_MAX, HUGE_REPLIES_PER_ADDRESS),
             requests: SiteBuckets::new(REQUEST_RATE),
             downloads: Arc::new(SiteBuckets::new(options.download_rate)),
         }
@@ -218,7 +228,7 @@ impl Http {
             .exceeds(LARGE_BYTES)
             .await?
             .then(|| client.permit.acquire_slot(&self.large_bodies, source));
-        let _slot = slot.transpose().map_err(|_| Refusal::Busy)?;
+        let slot = slot.transpose().map_err(|_| Refusal::Busy)?;
         let is_too_long = body.exceeds(BODY_BYTES_MAX).await;
         account
             .iter()
@@ -254,31 +264,63 @@ impl Http {
                 },
             )
             .await?;
+        drop(slot);
+        let slot = self.slot_for_reply(reply.first.len(), client.permit, source)?;
         let downloads = Arc::clone(&self.downloads);
-        Ok(response::stream(reply, move |bytes| {
+        Ok(response::stream(reply, slot, move |bytes| {
             let now = Instant::now();
             account.iter().for_each(|account| account.charge(bytes, now));
             downloads.take(source, bytes as u64, now)
         }))
     }
+
+    fn slot_for_reply(&self, bytes: usize, permit: &Permit, source: Source) -> Result<Option<SlotGuard>, Refusal> {
+        let pool = match bytes {
+            ..LARGE_REPLY_BYTES => return Ok(None),
+            LARGE_REPLY_BYTES..HUGE_REPLY_BYTES => &self.large_bodies,
+            HUGE_REPLY_BYTES.. => &self.huge_replies,
+        };
+        permit.acquire_slot(pool, source).map(Some).map_err(|_| Refusal::Busy)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::{future::poll_fn, net::IpAddr};
+
     use super::*;
+    use crate::tasks::Tasks;
+
+    fn http() -> Http {
+        let options = HttpOptions {
+            admin_secret: None,
+            has_public_metrics: false,
+            download_rate: REQUEST_RATE,
+        };
+        Http::new(None, Arc::default(), Arc::default(), options)
+    }
+
+    #[tokio::test]
+    async fn one_address_holds_only_a_few_long_logs_in_memory() {
+        let source = Source::from(IpAddr::from([198, 51, 100, 7]));
+        for (bytes, expected) in [(100_000, 40), (1_000_000, 32), (10_000_000, 4)] {
+            let http = Arc::new(http());
+            let mut tasks = Tasks::new(40, 40);
+            for http in std::iter::repeat_n(http, 40) {
+                let ask = move |permit| async move { http.slot_for_reply(bytes, &permit, source).ok() };
+                tasks.spawn(source, ask).unwrap();
+            }
+            let mut slots = Vec::new();
+            for _ in 0..40 {
+                slots.extend(poll_fn(|cx| tasks.poll_join_next(cx)).await);
+            }
+            assert_eq!(slots.len(), expected);
+        }
+    }
 
     #[test]
     fn a_stopping_relay_is_not_ready() {
-        let http = Http::new(
-            None,
-            Arc::default(),
-            Arc::default(),
-            HttpOptions {
-                admin_secret: None,
-                has_public_metrics: false,
-                download_rate: REQUEST_RATE,
-            },
-        );
+        let http = http();
         assert_eq!(http.readiness().status(), StatusCode::OK);
         http.stop();
         assert_eq!(http.readiness().status(), StatusCode::SERVICE_UNAVAILABLE);

@@ -19,12 +19,16 @@ use hyper::{
 use crate::{
     mailboxes::{Refusal, Remainder, Reply},
     metrics::Metrics,
+    tasks::SlotGuard,
 };
 
 /// The body of a response.
 pub(crate) type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 const RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
+
+/// The length of the frames of a long chunk.
+const FRAME_BYTES: usize = 64 * 1024;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const BINARY: &str = "application/octet-stream";
@@ -99,9 +103,25 @@ fn private(kind: &'static str, text: String) -> Response<Body> {
 }
 
 /// Returns a reply from a mailbox, which is read while it is sent. `throttle` returns how long a
-/// chunk of so many bytes has to wait.
-pub(super) fn stream(reply: Reply, throttle: impl Fn(usize) -> Duration + Send + 'static) -> Response<Body> {
-    let chunks = stream::iter([Ok(reply.first)]).chain(stream::try_unfold(reply.rest, next));
+/// chunk of so many bytes has to wait. `slot` is kept until the first chunk has left the memory.
+pub(super) fn stream(
+    reply: Reply,
+    slot: Option<SlotGuard>,
+    throttle: impl Fn(usize) -> Duration + Send + 'static,
+) -> Response<Body> {
+    let first = match slot {
+        None => vec![reply.first],
+        // hyper takes a frame whole, and may copy it. With short frames, it takes the next one only
+        // when the client has read.
+        Some(slot) => {
+            let whole = Bytes::from_owner(Held {
+                bytes: reply.first,
+                _slot: slot,
+            });
+            whole.chunks(FRAME_BYTES).map(|frame| whole.slice_ref(frame)).collect()
+        }
+    };
+    let chunks = stream::iter(first).map(Ok).chain(stream::try_unfold(reply.rest, next));
     let frames = chunks.and_then(move |chunk| {
         let delay = throttle(chunk.len());
         async move {
@@ -117,6 +137,18 @@ pub(super) fn stream(reply: Reply, throttle: impl Fn(usize) -> Duration + Send +
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }
     response
+}
+
+/// Bytes that occupy a slot for as long as a part of them is in use.
+struct Held {
+    bytes: Bytes,
+    _slot: SlotGuard,
+}
+
+impl AsRef<[u8]> for Held {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 type Rest = Option<Box<Remainder>>;

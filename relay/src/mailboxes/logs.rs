@@ -50,6 +50,13 @@ impl Logs {
         Ok(log)
     }
 
+    /// Returns whether [`Self::read`] would have to load and evaluate the log.
+    pub(super) fn needs_loading(&self, mailbox: &Mailbox) -> bool {
+        let cache = self.lock();
+        let is_cached = |hash| cache.recent.contains_key(&hash) || cache.previous.contains_key(&hash);
+        Hash::from_slice(&mailbox.index().log_hash).is_ok_and(|hash| !is_cached(hash))
+    }
+
     pub(super) fn write(&self, mailbox: &mut Mailbox, log: &Arc<Log>) -> io::Result<()> {
         let bytes = log.encode(&[], Names::Included);
         let hash = hash_of(mailbox, &bytes);

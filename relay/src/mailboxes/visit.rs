@@ -43,7 +43,7 @@ pub(super) struct Visit<'a> {
 impl Visit<'_> {
     pub(super) fn execute(&self, mailbox: &mut Mailbox) -> Result<Content, Refusal> {
         let (action, quota) = (&self.request.action, &self.shared.quota);
-        let log = self.shared.logs.read(mailbox, self.request.store)?;
+        let log = self.read_log(mailbox)?;
         // LIST may bring the signer's membership, so it checks the role after the merge.
         let role = (!matches!(action, Action::List(..))).then(|| self.role(&log)).flatten();
         if let Some(required) = action.required_role().filter(|required| role < Some(*required)) {
@@ -316,6 +316,24 @@ impl Visit<'_> {
             }
         }
         Ok(false)
+    }
+
+    /// Returns the log of a mailbox. Anybody can ask for long logs that are not cached, so loading
+    /// counts against the same time as merging.
+    fn read_log(&self, mailbox: &Mailbox) -> Result<Arc<Log>, Refusal> {
+        let Shared { logs, merge_time, .. } = self.shared;
+        let is_loaded = logs.needs_loading(mailbox);
+        let now = Instant::now();
+        if is_loaded && !merge_time.try_take(self.payer.source, 1, now) {
+            return Err(Refusal::Busy);
+        }
+        let log = logs.read(mailbox, self.request.store)?;
+        if is_loaded {
+            // The clock would also count the wait for a bucket. Evaluating takes about a
+            // microsecond for 100 bytes.
+            merge_time.take(self.payer.source, log.bytes() as u64 / 100, now);
+        }
+        Ok(log)
     }
 
     /// Returns the log with the offered operations, if they change it. Anybody may offer some, so
