@@ -46,11 +46,11 @@ impl SiteBuckets {
         if source.is_local() {
             return None;
         }
+        let site = source.site();
         let mut sites = self.sites.lock().unwrap_or_else(PoisonError::into_inner);
-        if sites.len() >= PRUNE_THRESHOLD && sites.len() == sites.capacity() {
+        if sites.len() >= PRUNE_THRESHOLD && sites.len() == sites.capacity() && !sites.contains_key(&site) {
             sites.retain(|_, bucket| !bucket.is_full(now));
         }
-        let site = source.site();
         let new = || TokenBucket::new(self.rate.times(site.shares()), now);
         Some(take(sites.entry(site).or_insert_with(new)))
     }

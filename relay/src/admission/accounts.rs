@@ -57,7 +57,8 @@ impl Accounts {
 
     pub(super) fn open(&self, subject: &Arc<str>, now: Instant) -> Arc<Account> {
         let mut accounts = lock(&self.accounts);
-        if accounts.len() >= PRUNE_THRESHOLD && accounts.len() == accounts.capacity() {
+        if accounts.len() >= PRUNE_THRESHOLD && accounts.len() == accounts.capacity() && !accounts.contains_key(subject)
+        {
             // Make room before the table grows. Removing an account resets its limits, so it stays
             // while a connection or a request holds it, and until its traffic allowance is full.
             accounts.retain(|_, account| Arc::strong_count(account) > 1 || !lock(&account.traffic).is_full(now));

@@ -15,6 +15,7 @@ use tokio::{
 use ureq::{Agent, tls::TlsConfig};
 
 use super::options::TokenKeys;
+use super::tokens::CANDIDATES_MAX;
 
 /// Minimum length of a secret in bytes: that of the hash of HS256 (RFC 7518, section 3.2).
 const SECRET_BYTES_MIN: usize = 32;
@@ -43,6 +44,11 @@ pub(super) async fn start(source: &TokenKeys, tasks: &mut JoinSet<()>) -> io::Re
     let is_outdated = Arc::<Notify>::default();
     let keys = match source {
         TokenKeys::Secret(secret) => vec![(None, read_secret(secret)?)],
+        TokenKeys::Files(paths) if paths.len() > CANDIDATES_MAX => {
+            let message =
+                format!("only {CANDIDATES_MAX} key files are tried for a token; publish more keys as a key set");
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
+        }
         TokenKeys::Files(paths) => paths
             .iter()
             .map(|path| Ok((None, read_pem(path)?)))

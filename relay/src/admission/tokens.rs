@@ -26,7 +26,7 @@ const VERIFICATION_RATE: Rate = Rate {
 
 /// How many keys are tried for one token, which bounds the cost of a forged one. Several keys can
 /// fit if the token or the keys have no `kid` (key id). Keys from PEM files have none.
-const CANDIDATES_MAX: usize = 4;
+pub(super) const CANDIDATES_MAX: usize = 4;
 
 /// How many tokens each half of the cache holds.
 const CACHED_MAX: usize = 32 * 1024;
