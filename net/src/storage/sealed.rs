@@ -45,6 +45,9 @@ struct SealedReader {
 struct Sealer {
     cipher: RecordCipher,
     labels: Mutex<Labels>,
+    /// Held by a search, and awaited by the load. Otherwise each probe would wait for a slice of
+    /// the load.
+    turn: futures::lock::Mutex<()>,
 }
 
 impl SealedStorage {
@@ -54,6 +57,7 @@ impl SealedStorage {
         let sealer = Arc::new(Sealer {
             cipher: RecordCipher::new(key, store),
             labels: Mutex::default(),
+            turn: futures::lock::Mutex::default(),
         });
         Box::new(Self { inner, sealer })
     }
@@ -79,7 +83,9 @@ impl Storage for SealedStorage {
                 }
                 (key, record)
             };
-            Ok(read.await?.into_iter().map(open).collect())
+            let records = read.await?;
+            drop(sealer.turn.lock().await);
+            Ok(records.into_iter().map(open).collect())
         })
     }
 
@@ -116,6 +122,8 @@ impl StorageReader for SealedReader {
         let mut read = self.inner.last(&self.sealer.stored_bound(upto));
         let (inner, sealer, upto) = (Arc::clone(&self.inner), Arc::clone(&self.sealer), upto.to_vec());
         Box::pin(async move {
+            // Further searches run beside the first, and do not hold up the load any longer.
+            let _turn = sealer.turn.try_lock();
             let mut search = Search::default();
             let mut found = None;
             loop {
