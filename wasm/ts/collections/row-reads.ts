@@ -262,7 +262,7 @@ export class RowReads {
       }
       after = page.last;
       if (after === undefined) break;
-      if (slice.isExpired()) await slice.yield();
+      if (items.size < limit && slice.isExpired()) await slice.yield();
     }
     return { items: [...items.values()], hasChanged: revisions.size > 1 };
   }
