@@ -102,10 +102,7 @@ export class Session {
 
   /** The suffixed name is a permanent alias of an entry, because an app may have stored it. */
   find(name: string): Listed | undefined {
-    return (
-      this.entries.find((entry) => entry.name === name) ??
-      this.entries.find(({ alias }) => alias === name)
-    );
+    return this.entries.find((entry) => entry.name === name) ?? this.entries.find(({ alias }) => alias === name);
   }
 
   /** Returns whether any entry claims a name, with or without its suffix. */

@@ -97,7 +97,11 @@ export function withSuffix(name: string, id: string): string {
  * A thief can add an entry with any name and age, and hide the real one. So after a lock-out,
  * neither the age nor an earlier `hide` counts.
  */
-function holderOf(name: string, group: AccountEntry[], { generation, hidden, parts }: Naming): AccountEntry | undefined {
+function holderOf(
+  name: string,
+  group: AccountEntry[],
+  { generation, hidden, parts }: Naming,
+): AccountEntry | undefined {
   const shown = group.filter(({ slot }) => hidden.get(slot) !== generation);
   const candidates = shown.length > 0 ? shown : group;
   // If the name is the alias of one of them, a thief is at work, and any device may have opened
