@@ -193,13 +193,17 @@ impl Effect {
             // The caller's earlier commands may change the winner.
             return;
         }
-        let siblings: Vec<_> = replica.store().siblings(key).collect();
+        let store = replica.store();
+        let siblings: Vec<_> = store.siblings(key).collect();
+        // A row that outlives one of its heads still shows the entries with the expiry of that head
+        // (PROTOCOL.md, "Expiry"). `siblings` hides them, so its first may not be the winner.
+        let may_lack_winner = RowKey::of(key).is_some() && store.live_siblings(key).count() > siblings.len();
         for entry in siblings.iter().filter(|entry| entry.expires.is_none()) {
             let winner = &siblings[0];
             let is_read = entry.kind == winner.kind && (entry.kind == Kind::Counter || entry.value == winner.value);
-            if is_read || is_own(&entry.dot, replica) {
+            if is_read && !may_lack_winner || is_own(&entry.dot, replica) {
                 self.removes.push(entry.dot);
-            } else {
+            } else if !may_lack_winner {
                 self.keeps.push(entry.dot);
                 stats.siblings_kept += 1;
             }

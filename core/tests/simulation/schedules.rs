@@ -41,7 +41,8 @@ fn every_schedule_satisfies_the_oracle() {
     report(&format!("simulation: seeds {seeds:?}: no violation; {stats}"));
     // A simulation in which a fault never occurs proves nothing about it.
     let schedules = seeds.end - seeds.start;
-    if schedules > 1 {
+    // The rarest events come in bursts from one schedule in fifty, so a short run may have none.
+    if schedules >= SCHEDULES / 2 {
         for (name, count) in stats.counts() {
             assert!(
                 count >= schedules / 100,
@@ -49,6 +50,11 @@ fn every_schedule_satisfies_the_oracle() {
             );
         }
     }
+}
+
+#[test]
+fn a_write_keeps_the_sibling_below_a_value_that_its_row_has_kept_from_expiring() {
+    sim::run(2318).unwrap();
 }
 
 #[test]
