@@ -24,7 +24,7 @@ export class Cursors {
   readonly #channel: PresenceChannel<Cursor>;
   readonly #source: DocumentSource;
   readonly #unsubscribe: () => void;
-  /** The clients whose cursors are shown, each with the id of its member. */
+  /** The clients whose cursors are shown, each with the id of its tab. */
   #clients = new Map<number, string>();
   /** The tabs whose cursors cannot be read. Each is reported once. */
   #unreadable = new Set<string>();
@@ -62,14 +62,14 @@ export class Cursors {
     const unreadable = new Set<string>();
     for (const { id, by, value } of this.#channel.others.current) {
       try {
-        // Any member can name any client. So a client belongs to the first member that has shown
+        // Any member can name any client. So a client belongs to the first tab that has shown
         // it.
         const client = clientOf(value.update);
-        const owner = clients.get(client) ?? this.#clients.get(client) ?? by;
-        if (client === this.awareness.clientID || owner !== by) continue;
+        const owner = clients.get(client) ?? this.#clients.get(client) ?? id;
+        if (client === this.awareness.clientID || owner !== id) continue;
         const update = modifyAwarenessUpdate(value.update, (state) => sanitize(state, this.#source.nameOf(by)));
         applyAwarenessUpdate(this.awareness, update, this);
-        clients.set(client, by);
+        clients.set(client, id);
       } catch (cause) {
         unreadable.add(id);
         const message = `the cursor of the tab ${id} cannot be shown and is skipped; that tab may need an update`;
