@@ -33,7 +33,8 @@ pub(crate) struct ValidatedOptions {
 /// a lower limit a catch-up would take very many sessions.
 const SESSION_VALUE_BYTES_MIN: usize = 1024 * 1024;
 
-/// The most bytes of values that are staged from a pack. The others wait on the disk.
+/// The most bytes of values from the bundles of packs that the stage keeps in memory. Further
+/// values are deferred: their keys are staged without them, and they are loaded afterwards.
 const BUNDLED_VALUE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 impl ValidatedOptions {

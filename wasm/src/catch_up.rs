@@ -4,7 +4,8 @@
 //! prefix, each with a hash of its state. The next leader compares that with the store.
 //!
 //! ```text
-//! snapshot = to the end, in the order of the keys: length of the key, key, version
+//! snapshot = one item for each key, in key order
+//! item     = varint length of the key, key (UTF-8), varint version (the hash)
 //! ```
 
 use gossipstore_core::{
@@ -68,7 +69,8 @@ fn compare(replica: &Replica, prefix: &str, known: Option<&Known>) -> (Vec<Chang
     };
     for item in replica.scan(&scan) {
         let before = known.map(|known| known.get(item.key).copied().unwrap_or(ABSENT));
-        // The change of a deferred value is reported when it arrives.
+        // A deferred value has not arrived, so it cannot be reported yet. The snapshot keeps the
+        // version that the tab knows, and the change is reported when the value arrives.
         let now = match replica.store().is_deferred(&item.dot) {
             true => before.unwrap_or(ABSENT),
             false => version(item.dot, item.value),

@@ -27,8 +27,8 @@ pub(super) struct Segments {
 }
 
 impl Segments {
-    /// Creates the list of the segments that were found on a disk. The next segment repeats their
-    /// records.
+    /// Creates the list of the segments that were found on a disk. `written` starts at 0, so the
+    /// next segment holds the whole ring, including records that these segments have already.
     pub(super) fn restore(numbers: Vec<u64>) -> Self {
         Self {
             numbers: numbers.into(),

@@ -40,7 +40,9 @@ impl Source for Store {
     }
 
     fn leaves(&self) -> impl Iterator<Item = LiveBlock> {
-        // A pack is recorded between the slices of a step, while blocks have invisible dots, too.
+        // The store applies a large change (a step) in slices, and a pack may be recorded between
+        // two of them. The bitmaps then include dots that readers do not see yet, or no longer.
+        // `key_of` finds only visible dots, so it tells which bits to clear.
         let has_invisible = !self.is_idle() && !self.mutated().is(Mutation::InvisibleDotsNamed);
         self.blocks(None).map(move |(author, block, mut live)| {
             if has_invisible {
@@ -69,8 +71,8 @@ pub(crate) struct StoreAt<'a> {
 }
 
 impl<'a> StoreAt<'a> {
-    /// Drops the sync point if it has lost an entry. A session then sees all later events arrive at
-    /// once.
+    /// Sets `sync_point` to `None` if one of its entries has been removed, because the store cannot
+    /// send that state any more. The session or pack then continues to the present state.
     pub(crate) fn new(store: &'a Store, sync_point: &'a mut Option<SyncPoint>) -> Self {
         sync_point.take_if(|sync_point| !store.has_sync_point(sync_point));
         let sync_point = sync_point.as_ref();
@@ -89,7 +91,8 @@ impl Source for StoreAt<'_> {
             .map_or(self.store.frontier(), |sync_point| &sync_point.frontier)
     }
 
-    /// Nobody compares the contents of a sync point.
+    /// Returns 0 at a sync point, as the protocol specifies (PROTOCOL.md, "Sync points"). The store
+    /// has the content digest of its present state only.
     fn content_digest(&self) -> u64 {
         self.sync_point.map_or_else(|| self.store.content_digest(), |_| 0)
     }

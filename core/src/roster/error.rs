@@ -30,9 +30,11 @@ pub enum MemberError {
     TooManyAdmins,
     /// This admin's room in the log is full.
     LogFull,
-    /// Modified software has written a statement with a time that no later one can exceed.
+    /// The change cannot take effect. For example, the statement with the greatest time wins, and
+    /// modified software has written one with the maximum time.
     Overruled,
-    /// Another admin has removed this member, which takes effect when it is no admin any more.
+    /// The member is an admin whose enrollment another admin has removed. Only its appointment
+    /// keeps it in the store, so a lower role would remove it.
     RemovalPending,
     /// The member belongs to an account, whose root has to sign this.
     NeedsRoot,

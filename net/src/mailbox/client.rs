@@ -53,18 +53,20 @@ pub(super) struct Client {
     visits: Arc<Mutex<Visits>>,
 }
 
-/// The findings of one client's visits.
+/// The state that a client keeps between its requests. A *step* is one locate, read or upload, and
+/// a *visit* is a read with the upload after it (see the parent module).
 #[derive(Default)]
 pub(super) struct Visits {
     pub(super) log: RelayLog,
-    /// Whether the two logs were merged once.
+    /// Whether the membership logs of this device and of the relay were merged at least once.
     pub(super) has_merged_logs: bool,
     /// `None` until it is read from the disk.
     pub(super) list: Option<StoredList>,
     pub(super) keyring: Keyring,
     /// By how much the relay's clock is ahead.
     pub(super) ahead_seconds: Option<i64>,
-    /// The list after the last step, for the work beside the steps.
+    /// The list of packs after the last step. Tasks that run in parallel with the steps, such as
+    /// file uploads, read it here.
     pub(super) packs: Option<Arc<Packs>>,
     /// Whether the mailbox had files at the last list.
     pub(super) has_files: bool,
@@ -80,7 +82,8 @@ pub(super) struct Visits {
 #[derive(Default)]
 pub(super) struct StoredList {
     pub(super) known: KnownList,
-    /// The packs in the long and in the short record.
+    /// The names of the packs in the two records on the disk: first the record with the long list
+    /// items, then the one with the short items. A record is written again only if it has changed.
     pub(super) saved: [Vec<PackName>; 2],
     pub(super) saved_log: LogDigest,
 }
@@ -105,7 +108,8 @@ impl Client {
         self.store.update_roster(|roster, now| change(log, roster, now))
     }
 
-    /// Returns the keys that let the relay attest joins in this mailbox.
+    /// Returns the relay's key and the access key of this mailbox. The relay attests a join only if
+    /// the invitation names both as witnesses.
     pub(super) fn witness_keys(&self) -> [PublicKey; 2] {
         [self.relay.key, PublicKey(self.access_key().0)]
     }

@@ -39,7 +39,9 @@ impl Mailboxes {
         let relays = relays.unwrap_or_else(|| self.store.configured_relays());
         self.lock().visit_anew(|_| true);
         self.flush().await;
-        // A new relay denies a new device, until that has got the membership log from the old one.
+        // A new relay learns the roles from this device's membership log. A new device may get that
+        // log only in the first round, from the old relay, and is denied until then. So the
+        // mailboxes that have failed get a second round.
         self.lock().visit_anew(RelayCopy::has_failed);
         let status = self.flush().await;
         match status.access {
@@ -47,7 +49,8 @@ impl Mailboxes {
             Access::SignedOut => return Err(FillError::SignedOut),
             _ => {}
         }
-        // If the store has not arrived, its data may be at a relay that the caller has not named.
+        // If this device has never completed a sync (`arrived` is false), the data may be only at a
+        // relay outside `relays`. So all mailboxes are checked in that case.
         let unread = status
             .mailboxes
             .iter()

@@ -156,6 +156,8 @@ async fn members_find_their_store_among_1_000_relays() {
     join_and_die(1_000, 300).await;
 }
 
+/// Starts 90% of the relays and places the stores. Then the other relays join, and every tenth
+/// relay is stopped. A member that asks a running relay must still find all surviving copies.
 async fn join_and_die(count: usize, stores: usize) {
     let initial = count * 9 / 10;
     let mut relays = Vec::new();
@@ -183,6 +185,7 @@ async fn join_and_die(count: usize, stores: usize) {
     }
     let mut lost = 0;
     for (store, copies) in copies.iter().enumerate() {
+        // The number of the first relay ends in 3, so that relay is running.
         let used = visit(&relays, store * 10 % count + 3, store).await;
         assert!(used.len() >= COPIES && !used.iter().any(is_dead), "store {store}");
         assert!(
@@ -206,7 +209,9 @@ fn a_million_stores_are_spread_over_1_000_relays() {
     spread(1_000, 1_000_000);
 }
 
-/// Computes where the stores go, with Kademlia's distance and without messages.
+/// Checks that no relay gets more than five times the average load. It sends no messages, and uses
+/// Kademlia's distance: the provider records of a store go to the nearest relays. Its two mailboxes
+/// are at the member's first relay and at the nearest other one.
 fn spread(count: usize, stores: usize) {
     let keys: Vec<_> = (0..count)
         .map(|relay| KBucketKey::from(keypair(relay).public().to_peer_id()))

@@ -19,11 +19,12 @@ const LINE_BYTES_MAX: u64 = 107;
 /// proxies may add further fields.
 const REST_BYTES_MAX: u16 = 2_048;
 
-/// Returns whether a PROXY protocol header follows. The alternative is the HTTP request for a
-/// WebSocket, which begins with `GET`.
+/// Returns whether the connection begins with a PROXY protocol header, and not, for example, with
+/// an HTTP request. It looks at up to two bytes, and consumes none.
 pub(super) async fn is_next(socket: &mut (impl AsyncBufRead + Unpin)) -> io::Result<bool> {
     let bytes = socket.fill_buf().await?;
-    // `POST` begins with the same letter. Proxies send the header in one piece.
+    // `POST` also begins with `P`, so the second byte decides. If only `P` has arrived, it counts
+    // as a header.
     let is_v1 = bytes.first() == PREFIX_V1.first() && bytes.get(1).is_none_or(|second| *second == PREFIX_V1[1]);
     Ok(is_v1 || bytes.first() == SIGNATURE_V2.first())
 }

@@ -51,8 +51,9 @@ export class Replicas {
   }
 
   /**
-   * Opens a part. The account's token is used only if all relays are the account's.
-   * @param relays those that the store has unless the options name others
+   * Opens the store of a part. It gets the account's token only if all its relays are trusted; see
+   * `admission`.
+   * @param relays the store's relays as the account knows them. `options.relays` overrides them.
    */
   open(part: string, relays: readonly string[], options: Partial<CheckedOptions>): Promise<GossipStore> {
     const failure = this.#failure ?? (options.label === undefined ? undefined : this.#pause);
@@ -72,7 +73,10 @@ export class Replicas {
     return { ...this.options, ...(isTrusted ? { relays } : { relays: undefined, token: undefined }) };
   }
 
-  /** Calls `visit` with each store in memory, also with later ones. `/testing` links them. */
+  /**
+   * Calls `visit` with each retained store, and later with each new one. `addDevice` in
+   * `adapters/testing.ts` uses this to link the stores of devices that have no relay.
+   */
   async forEachInMemory(visit: (store: GossipStore) => Promise<void>): Promise<void> {
     this.#onRetained = visit;
     for (const store of [...this.#retained.values()]) await visit(await store);
@@ -106,7 +110,8 @@ export class Replicas {
       return store;
     };
     const store = await open({ account: undefined });
-    // A copy in memory that `Session.openInPassing` has asked for is not retained.
+    // `Session.openInPassing` opens a store in memory, so that it leaves no data on this device.
+    // Such an opening has no label and overrides the account's storage. It is not retained.
     const isTemporary = options.storage !== this.options.storage && options.label === undefined;
     if (store.status.storage.kind === 'memory' && !isTemporary && !this.#retained.has(part)) {
       this.#retained.set(part, open({ account: undefined, label: undefined }));

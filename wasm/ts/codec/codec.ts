@@ -23,7 +23,7 @@
  * * `Map`: tag 259 and a map in insertion order, which is part of the value.
  * * `Set`: tag 258 and an array in insertion order.
  * * `Blob`, `File`, `StoredFile`: a reference, tag 27 and
- * `["File", bytes, name, type, lastModified]`   (`core/src/files/reference.rs`).
+ *   `["File", bytes, name, type, lastModified]` (`core/src/files/reference.rs`).
  *
  * As with `structuredClone`, an object's content is its own enumerable string keys. Getters are
  * called, and symbols are left out. An object without a prototype is returned with one, and a
@@ -54,9 +54,11 @@ let idleEncoder: Encoder | undefined;
 const decoder = new Decoder();
 
 /**
- * Returns the encoding of a value, in a new array, with its files attached.
+ * Returns the encoding of a value, in a new array. A file is encoded as a reference only;
+ * `values/attachments.ts` remembers the files that belong to the array.
  *
- * @param fileDepth inside how many containers a file may lie
+ * @param fileDepth the maximum number of plain objects around a file. With 0, only the value itself
+ * may be a file. The default refuses files, and `FILES_ANYWHERE` allows them in any container.
  * @throws GossipStoreError `ValueNotStorable`, with the path to the part that cannot be stored, or
  * `TooLarge`.
  */

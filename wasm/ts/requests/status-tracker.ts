@@ -59,6 +59,10 @@ export class StatusTracker {
     if (this.current !== this.#notified) queueMicrotask(() => this.#notify());
   }
 
+  /**
+   * Computes `current`. If the engine has unconfirmed writes too, its `sync` state also fits this
+   * tab's writes. Otherwise that state ignores them, and is replaced by `offline` or `saving`.
+   */
   #update(): void {
     const status = this.#reported;
     if (this.#isBlocked) this.current = withUnsavedWrite(status, 'blocked');
@@ -74,7 +78,10 @@ export class StatusTracker {
   }
 }
 
-/** The engine may have counted this tab's writes already, so they are not added to its numbers. */
+/**
+ * Raises `pending` and `storage.unsaved` to at least 1. Adding this tab's writes could count them
+ * twice, because the engine may have counted them already.
+ */
 function withUnsavedWrite(status: Status, sync: Status['sync']): Status {
   const storage = { ...status.storage, unsaved: status.storage.unsaved ?? 1 };
   return { ...status, sync, pending: Math.max(status.pending, 1), storage };

@@ -39,7 +39,7 @@ pub(in crate::replica) struct Planner {
 struct Drafts {
     /// In the order of their first operations, which becomes that of events and reported changes.
     list: VecDeque<Draft>,
-    /// The positions in `list`, by the hashes of the units.
+    /// Finds the position of a draft in `list` by its unit: a plain key, or the head key of a row.
     positions: HashTable<u32>,
     /// See [`WriteBatch::values`].
     values: OrderedMap<Dot, Value>,
@@ -94,7 +94,8 @@ impl Planner {
         while budget.spend(1) {
             if let Some(operation) = self.batch.operations.get(self.applied) {
                 match self.drafts.apply(operation, writer) {
-                    // An undo that fails may have changed some of its drafts.
+                    // An undo covers several drafts, and may fail after it has changed some of
+                    // them. So it cannot be skipped like other operations: the whole batch fails.
                     Err(error) if self.batch.is_atomic || matches!(operation, Operation::Undo(_)) => return Err(error),
                     Err(error) => self.plan.outcome.failures.push((self.applied, error)),
                     Ok(()) => {}

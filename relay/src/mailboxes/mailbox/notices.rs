@@ -1,4 +1,9 @@
-//! The removals that admins have announced, and that have yet to arrive (PROTOCOL.md, "Notices").
+//! Notices: an admin's announcements that it is about to remove or demote a writer (PROTOCOL.md,
+//! "Notices").
+//!
+//! The signed change may reach the relay much later. The packs that the writer adds meanwhile then
+//! become void. If they had replaced older packs, events of other members could be lost. So a
+//! writer *under notice* may not replace the oldest packs, and lists name it to the other members.
 
 use std::collections::BTreeSet;
 
@@ -36,13 +41,16 @@ impl Mailbox {
         self.prune_notices(log);
     }
 
+    /// Returns `false` if the writer is under notice and `ids` has one of the oldest
+    /// `PACKS_KEPT_UNDER_NOTICE` packs.
     pub(in crate::mailboxes) fn may_replace(&self, writer: Identity, ids: &[PackId]) -> bool {
         let mut kept = self.index.packs.iter().take(PACKS_KEPT_UNDER_NOTICE);
         !self.writers_under_notice().contains(&writer) || !kept.any(|pack| ids.iter().any(|id| pack.id == id.0))
     }
 
-    /// Drops the notices whose changes have arrived. A later change may have come with them, and
-    /// have given the right back.
+    /// Drops the notices of writers on which `log` has a newer decision than `before`. Checking the
+    /// role is not enough: a demotion and a later promotion can arrive together, and then the
+    /// member is still a writer.
     pub(in crate::mailboxes) fn end_notices(&mut self, before: &Log, log: &Log) {
         let is_pending = |writer| !log.has_decided_on(&writer, before);
         self.change()

@@ -172,6 +172,9 @@ impl Registry {
             && cookie.is_none()
             && numbers.len() > SAMPLING_THRESHOLD
         {
+            // Takes every `step`-th registration. The offset changes with each new registration, so
+            // that newcomers get different samples. A cookie cannot describe a sample, so this one
+            // says that nothing was received, and later responses may repeat these members.
             let step = numbers.len().div_ceil(DISCOVERED_MAX);
             let sample = numbers.iter().skip(self.next as usize % step).step_by(step);
             let (registrations, _) = self.fill_response(
