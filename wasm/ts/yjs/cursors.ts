@@ -62,12 +62,13 @@ export class Cursors {
     const unreadable = new Set<string>();
     for (const { id, by, value } of this.#channel.others.current) {
       try {
+        // This encodes the update anew, so the next line reads the same bytes as Yjs will.
+        const update = modifyAwarenessUpdate(value.update, (state) => sanitize(state, this.#source.nameOf(by)));
         // Any member can name any client. So a client belongs to the first tab that has shown
         // it.
-        const client = clientOf(value.update);
+        const client = clientOf(update);
         const owner = clients.get(client) ?? this.#clients.get(client) ?? id;
         if (client === this.awareness.clientID || owner !== id) continue;
-        const update = modifyAwarenessUpdate(value.update, (state) => sanitize(state, this.#source.nameOf(by)));
         applyAwarenessUpdate(this.awareness, update, this);
         clients.set(client, id);
       } catch (cause) {
