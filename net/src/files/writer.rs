@@ -1,9 +1,6 @@
 //! Adds a file whose bytes arrive one after the other.
 
-use gossipstore_core::{
-    files::{CHUNK_BYTES, FILE_BYTES_MAX, FileKey, Reference, Update},
-    id::ContentHash,
-};
+use gossipstore_core::files::{CHUNK_BYTES, FILE_BYTES_MAX, FileKey, Reference, Update};
 
 use super::Files;
 use crate::error::StoreError;
@@ -14,8 +11,8 @@ use crate::error::StoreError;
 pub struct FileWriter {
     files: Files,
     key: FileKey,
-    /// The hash that the bytes must have, if it is known.
-    hash: ContentHash,
+    /// The file that the bytes must make, if it is known.
+    known: Option<Reference>,
     /// The bytes of the next chunk. The last one waits here until [`Self::finish`].
     buffer: Vec<u8>,
     hashes: Vec<u8>,
@@ -30,17 +27,17 @@ impl FileWriter {
     /// Fails if the system provides no random bytes for its key.
     pub fn new(files: Files) -> Result<Self, getrandom::Error> {
         let key = FileKey(files.store.environment().random_bytes()?);
-        Ok(Self::with(files, key, Reference::UNFINISHED))
+        Ok(Self::with(files, key, None))
     }
 
     /// Begins the bytes of a known file. [`Self::finish`] fails if they are not the right ones.
     pub fn of(files: Files, file: &Reference) -> Self {
-        Self::with(files, file.key, file.hash)
+        Self::with(files, file.key, Some(*file))
     }
 
-    fn with(files: Files, key: FileKey, hash: ContentHash) -> Self {
+    fn with(files: Files, key: FileKey, known: Option<Reference>) -> Self {
         Self {
-            hash,
+            known,
             is_kept: files
                 .store
                 .with_files(|files, _, _| files.catalog.get(&key.id()).is_some()),
@@ -85,11 +82,11 @@ impl FileWriter {
         if size > FILE_BYTES_MAX {
             return Err(StoreError::FileTooLarge);
         }
-        let file = Reference {
+        let file = self.known.unwrap_or(Reference {
             key: self.key,
-            hash: self.hash,
+            hash: Reference::UNFINISHED,
             size,
-        };
+        });
         let bytes = std::mem::replace(&mut self.buffer, rest);
         self.hashes
             .extend(self.files.add_chunk(file, self.chunks, bytes).await?.0);

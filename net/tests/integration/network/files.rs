@@ -248,7 +248,11 @@ async fn the_chunks_of_a_damaged_backup_give_way_to_the_right_ones() {
     };
     // The first restore is interrupted before it can compare the hash of the file.
     add_all(&contents(9, 2 * MB)).await.unwrap();
-    files.finish(file, add_all(&bytes).await.unwrap()).await.unwrap();
+    let mut writer = FileWriter::of(files.clone(), &file);
+    for piece in bytes.chunks(100_000) {
+        writer.write(piece).await.unwrap();
+    }
+    writer.finish().await.unwrap();
     assert!(member.read_file(file).await.unwrap() == bytes);
     // Now the index is here, and shows each wrong chunk at once.
     assert_eq!(add_all(&contents(9, 2 * MB)).await, Err(StoreError::FileDamaged));
