@@ -119,7 +119,7 @@ pub enum StoreError {
     FileUnavailable,
     /// A file is larger than [`FILE_BYTES_MAX`](gossipstore_core::files::FILE_BYTES_MAX).
     FileTooLarge,
-    /// The keys and values of the store exceed 768 MiB, so no import could read its backup.
+    /// The keys and values of the store exceed 960 MiB, so no import could read its backup.
     BackupTooLarge,
     /// The bytes that were added do not make the file that they were given for.
     FileDamaged,
@@ -169,7 +169,7 @@ impl fmt::Display for StoreError {
                 "the bytes of the file are not on this device, and no mailbox or connected member has them; try again when the device that added it is online",
             ),
             Self::FileTooLarge => f.write_str("a file may have up to 8 GiB; split it"),
-            Self::BackupTooLarge => f.write_str("a backup may have up to 768 MiB beside files; store large values as files"),
+            Self::BackupTooLarge => f.write_str("a backup may have up to 960 MiB beside files; store large values as files"),
             Self::FileDamaged => f.write_str("the bytes of the file are incomplete or have changed; add it again"),
             Self::PresenceTooLarge { bytes } => write!(
                 f,

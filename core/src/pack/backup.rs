@@ -17,7 +17,7 @@ use crate::{
     ordered::OrderedMap,
     replica::Replay,
     store::{Scan, Store},
-    sync::{Applied, STAGE_BYTES_MAX, Staged},
+    sync::{Applied, STAGE_BYTES_MAX, STAGED_EVENT_BYTES, Staged},
     wire::{BUNDLE_BYTES, WireError, bytes::Reader},
 };
 
@@ -28,10 +28,6 @@ const HEAD_BYTES: usize = MAGIC.len() + 1 + 16 + 8 + 32 + CHECKSUM_BYTES;
 
 /// How many events one step of an export looks at: a few milliseconds of work.
 const EVENTS_PER_STEP: usize = 4_000;
-
-/// The largest store that can be exported, as [`Store::size`] counts it: 768 MiB. An import stages
-/// the whole backup, and the rest of the stage is for the overhead of its events.
-const STORE_BYTES_MAX: u64 = STAGE_BYTES_MAX as u64 / 4 * 3;
 
 /// The reason why a file is not a valid backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -75,9 +71,11 @@ pub struct Backup {
 }
 
 impl Export {
-    /// Returns whether the backup of a store is short enough to be imported again.
+    /// Returns whether an import could stage the backup of a store, which it does as a whole.
     pub fn fits(store: &Store) -> bool {
-        store.size() <= STORE_BYTES_MAX
+        // Nearly every event has removed at most one dot. The sixteenth is for those with more.
+        let overhead = store.entry_count() as u64 * (STAGED_EVENT_BYTES + size_of::<Dot>()) as u64;
+        store.size() + overhead <= STAGE_BYTES_MAX as u64 / 16 * 15
     }
 
     /// Takes the snapshot. `value` returns the values that are not in memory.

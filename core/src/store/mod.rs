@@ -271,6 +271,11 @@ impl Store {
         self.live_bytes + ENTRY_BYTES * self.slots.len() as u64
     }
 
+    /// Returns the number of live entries.
+    pub(crate) fn entry_count(&self) -> usize {
+        self.slots.len()
+    }
+
     /// Returns whether no key has a value.
     pub fn is_empty(&self) -> bool {
         self.totals.keys == 0

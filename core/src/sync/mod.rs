@@ -57,5 +57,6 @@ pub(crate) use outgoing::{needs_load, values_to_load};
 pub use recording::Recording;
 pub use source::Source;
 pub use stage::STAGE_BYTES_MAX;
+pub(crate) use stage::STAGED_EVENT_BYTES;
 pub use staged::{Applied, Staged};
 pub use vector_descent::VectorDescent;

@@ -16,7 +16,7 @@ use crate::{
 pub const STAGE_BYTES_MAX: usize = 1024 * 1024 * 1024;
 
 /// The estimated memory of a staged event beyond its key and value, in bytes.
-pub(super) const STAGED_EVENT_BYTES: usize = 128;
+pub(crate) const STAGED_EVENT_BYTES: usize = 128;
 
 /// How many bytes of values are kept beyond the budget of a session: more than a sender's credit.
 const IN_FLIGHT_BYTES_MAX: usize = 1024 * 1024;

@@ -121,7 +121,7 @@ fn a_store_does_not_fit_a_backup_that_no_import_could_stage() {
     });
     // All keys share these bytes.
     let value = Value::from(vec![7; 16 << 20]);
-    for n in 0..48 {
+    for n in 0..60 {
         assert!(Export::fits(driver.replica.store()));
         driver.transact([put(format!("key {n}"), value.clone())]).unwrap();
     }
