@@ -65,6 +65,9 @@ pub struct AccountStore {
     /// Whether the account has moved since the store was added. A device that has the store then
     /// needs [`Self::relays`], too, in place of those that it remembers.
     pub has_moved: bool,
+    /// Whether a device has also seen it at a relay of the account, which [`Self::relays`] lacks
+    /// because of the token. A lock-out does not reach that relay.
+    pub omits_own_relay: bool,
 }
 
 /// The member that [`Account::add`] lists.
@@ -146,7 +149,7 @@ impl Account {
             let stored = self.handle.get(&rekey_key(entry.slot, generation)).await?;
             let rekey = stored.and_then(|bytes| read_operations(&bytes).ok()?.pop());
             let rekey = rekey.filter(|rekey| entry.is_rekey(rekey, generation));
-            let relays = self.relays_of(entry, &own).await?;
+            let (relays, omits_own_relay) = self.relays_of(entry, &own).await?;
             let store = AccountStore {
                 slot: entry.slot,
                 name: entry.head.name.clone(),
@@ -156,6 +159,7 @@ impl Account {
                     .iter()
                     .any(|relay| relays.contains(relay) && !entry.relays().contains(relay)),
                 relays,
+                omits_own_relay,
             };
             stores.insert((entry.head.added, entry.slot), store);
         }

@@ -65,18 +65,15 @@ impl Account {
         self.handle.read(|replica| replica.get(&shared_key(slot)).is_some())
     }
 
-    /// Returns the relays at which a listed store may be. `own` are those of the account.
-    pub(super) async fn relays_of(&self, entry: &Entry, own: &[String]) -> Result<Vec<String>, AccountError> {
+    /// Returns the relays at which a listed store may be, and whether a recorded relay of the
+    /// account is left out. `own` are the relays of the account.
+    pub(super) async fn relays_of(&self, entry: &Entry, own: &[String]) -> Result<(Vec<String>, bool), AccountError> {
         let later = self.later_relays(entry.slot).await?;
         let is_own = |relay: &String| address::is_listed(own, relay);
         let follows = entry.head.follows_account || entry.relays().iter().any(is_own);
-        Ok(choose(
-            entry.relays(),
-            later,
-            own,
-            follows,
-            self.store.settings().needs_token,
-        ))
+        let needs_token = self.store.settings().needs_token;
+        let omits_own = needs_token && !follows && later.iter().any(is_own);
+        Ok((choose(entry.relays(), later, own, follows, needs_token), omits_own))
     }
 
     async fn later_relays(&self, slot: Slot) -> Result<Vec<String>, AccountError> {

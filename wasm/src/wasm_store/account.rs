@@ -78,6 +78,8 @@ struct AccountEntry {
     first_relays: Vec<String>,
     /// Whether a device that has the store needs `relays` in place of those that it remembers.
     has_moved: bool,
+    /// Whether it may also be at a relay of the account that `relays` lacks.
+    omits_own_relay: bool,
 }
 
 /// The values that follow from a root without a network.
@@ -205,6 +207,7 @@ fn entry_of(store: AccountStore) -> AccountEntry {
         relays: store.relays,
         first_relays: store.membership.relays,
         has_moved: store.has_moved,
+        omits_own_relay: store.omits_own_relay,
     }
 }
 

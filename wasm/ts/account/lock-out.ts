@@ -67,6 +67,10 @@ export async function lockOut(
       else if (members.current.some(({ id }) => id === me) && everybody.length > 1) shared.add(entry);
       return rekey;
     });
+    if (entry.omitsOwnRelay && !skipSilentRelays) {
+      const reason = "the old keys may still work at the app's relay, which has a copy of this store of another relay";
+      throw new GossipStoreError('MailboxUnreachable', `${reason}; pass \`skipSilentRelays\` to accept that`);
+    }
     await session.call({ onLockedOut: [entry.slot, rekey] });
   };
   // A thief may have added many entries whose relays never answer. They must not delay the others.
