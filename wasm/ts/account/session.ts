@@ -16,7 +16,7 @@ import { isLabel } from '../values/label.js';
 import { call, core } from './calls.js';
 import { LIST } from './device.js';
 import type { Replicas } from './replicas.js';
-import { type Listed, type ListedTitle, nameEntries, withSuffix } from './store-list.js';
+import { claimsOf, type Listed, type ListedTitle, nameEntries } from './store-list.js';
 import type { Tabs } from './tabs.js';
 import { Visits } from './visits.js';
 
@@ -100,14 +100,13 @@ export class Session {
     return this.#nextReading;
   }
 
-  /** The suffixed name is a permanent alias of an entry, because an app may have stored it. */
   find(name: string): Listed | undefined {
-    return this.entries.find((entry) => entry.name === name) ?? this.entries.find(({ alias }) => alias === name);
+    return this.entries.find(({ names }) => names.includes(name));
   }
 
   /** Returns whether any entry claims a name, with or without its suffix. */
   isTaken(name: string): boolean {
-    return this.entries.some(({ addedName, slot }) => addedName === name || withSuffix(addedName, slot) === name);
+    return this.entries.some(({ addedName, slot }) => claimsOf(addedName, slot).includes(name));
   }
 
   /** Adds an entry. The caller has the turn, so that two tabs do not add the same. */

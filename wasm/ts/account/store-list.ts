@@ -26,8 +26,8 @@ export type ListedTitle = readonly [text: string, at: number];
 export interface Listed extends AccountEntry {
   /** The name without a suffix. */
   readonly addedName: string;
-  /** The name with a suffix, unless another entry claims it, too. */
-  readonly alias: string | undefined;
+  /** The names that open it. They stay valid, because an app may have stored one. */
+  readonly names: readonly string[];
   readonly isHidden: boolean;
   readonly hasLeft?: boolean;
   readonly title?: ListedTitle | undefined;
@@ -55,30 +55,31 @@ const SUFFIX_DIGITS = 8;
 /** Gives each entry a name of its own. */
 export function nameEntries(entries: readonly AccountEntry[], naming: Naming): Listed[] {
   const groups = new Map<string, AccountEntry[]>();
-  // An entry also claims its name with the suffix. A thief may have added an entry of just that
-  // name.
   for (const entry of entries) {
-    for (const name of [entry.name, withSuffix(entry.name, entry.slot)]) {
-      groups.set(name, [...(groups.get(name) ?? []), entry]);
-    }
+    for (const name of claimsOf(entry.name, entry.slot)) groups.set(name, [...(groups.get(name) ?? []), entry]);
   }
   const holders = new Map(Array.from(groups, ([name, group]) => [name, holderOf(name, group, naming)]));
   return entries.map((entry) => {
     const { name, slot } = entry;
     const stored = [slot, slot + CONTESTED].find((part) => naming.parts.has(part));
-    const alias = withSuffix(name, slot);
-    const names = [name, alias].filter((name) => holders.get(name) === entry);
-    let shown = names[0] ?? alias;
-    while (names.length === 0 && groups.has(shown)) shown = `${shown} (${slot})`;
+    const names = claimsOf(name, slot).filter((name) => holders.get(name) === entry);
     return {
       ...entry,
-      name: shown,
+      name: names[0] as string,
       addedName: name,
-      alias: names.includes(alias) ? alias : undefined,
+      names,
       isHidden: naming.hidden.has(slot),
       part: stored ?? (groups.get(name)?.length === 1 ? slot : slot + CONTESTED),
     };
   });
+}
+
+/**
+ * Returns the names by which an app may open an entry, the shortest first. It always holds the
+ * last.
+ */
+export function claimsOf(name: string, slot: string): [string, string, string] {
+  return [name, withSuffix(name, slot), `${name} (${slot})`];
 }
 
 export function withSuffix(name: string, id: string): string {
@@ -102,13 +103,17 @@ function holderOf(
   group: AccountEntry[],
   { generation, hidden, parts }: Naming,
 ): AccountEntry | undefined {
+  // Nobody can make a second entry with the same whole slot.
+  const named = group.find((entry) => claimsOf(entry.name, entry.slot)[2] === name);
+  if (named) return named;
   const shown = group.filter(({ slot }) => hidden.get(slot) !== generation);
   const candidates = shown.length > 0 ? shown : group;
-  // If the name is the alias of one of them, a thief is at work, and any device may have opened
-  // both.
-  if (candidates.some((entry) => entry.name !== name)) return candidates.length === 1 ? candidates[0] : undefined;
-  const own = candidates.find(({ slot }) => parts.has(slot));
-  return own ?? (candidates.length === 1 || generation === '0' ? candidates[0] : undefined);
+  // A thief can copy a name with a suffix, or try slots until one begins alike. So only an entry
+  // that was added under this very name can get it by an earlier opening or by its age.
+  const isAdded = (entry: AccountEntry) => entry.name === name;
+  const own = candidates.find((entry) => isAdded(entry) && parts.has(entry.slot));
+  const isFirstTaken = candidates.length === 1 || (generation === '0' && candidates.every(isAdded));
+  return own ?? (isFirstTaken ? candidates[0] : undefined);
 }
 
 export function toAccountStore({ id, name, title, isHidden, hasLeft, isExposed }: Listed): AccountStore {
