@@ -253,7 +253,18 @@ impl Visit<'_> {
         if is_member {
             mailbox.record_visit();
         }
+        let (merge_time, source) = (&self.shared.merge_time, self.payer.source);
+        // Anybody can ask for a long log and have it withheld, so the copy is charged, too.
+        if log.bytes() > UNANNOUNCED_BYTES_MAX && offer.is_some() && !merge_time.try_take(source, 1, Instant::now()) {
+            return Err(Refusal::Busy);
+        }
         let mut operations = offer.map(|offer| log.encode(&offer.ids, Names::visible_to(is_member)));
+        // Copying takes about a microsecond for 1,000 bytes.
+        merge_time.take(
+            source,
+            operations.as_ref().map_or(0, Vec::len) as u64 / 1_000,
+            Instant::now(),
+        );
         let withheld = operations
             .as_mut()
             .filter(|operations| query.refuses_long_log && operations.len() > UNANNOUNCED_BYTES_MAX);
