@@ -15,6 +15,7 @@ pub(crate) mod websocket;
 
 use std::{io, time::Duration};
 
+use futures::{AsyncRead, AsyncWrite};
 use libp2p::{
     Multiaddr, PeerId, Transport,
     core::{
@@ -47,12 +48,32 @@ pub(crate) fn build(
     let member_noise = noise.clone().with_prologue(MEMBER_PROLOGUE.into());
     // The address of a circuit begins like the address of its relay, so the other transports would
     // accept it too. Circuits therefore come first.
-    let to_members = circuits.upgrade(Version::V1Lazy).authenticate(member_noise);
-    let to_members = to_members.multiplex(yamux::Config::default()).timeout(SETUP_TIMEOUT);
-    let to_relays = sockets()?.upgrade(Version::V1Lazy).authenticate(noise);
-    let to_relays = to_relays.multiplex(yamux::Config::default()).timeout(SETUP_TIMEOUT);
-    let both = OrTransport::new(to_members.boxed(), to_relays.boxed());
+    let to_members = secure(erase(circuits), member_noise);
+    let both = OrTransport::new(to_members, secure(erase(sockets()?), noise));
     Ok(both.map(|either, _| either.into_inner()).boxed())
+}
+
+/// The byte stream of any transport.
+trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
+
+/// Hides the types of a transport. So the download has one copy of Noise and yamux, not one for
+/// each transport.
+fn erase<T>(transport: T) -> Boxed<Box<dyn Socket>>
+where
+    T: Transport<Output: Socket, Error: Send + Sync, Dial: Send, ListenerUpgrade: Send> + Send + Unpin + 'static,
+{
+    transport.map(|socket, _| Box::new(socket) as Box<dyn Socket>).boxed()
+}
+
+/// Encrypts and multiplexes the connections of a transport.
+fn secure(transport: Boxed<Box<dyn Socket>>, noise: noise::Config) -> Boxed<(PeerId, StreamMuxerBox)> {
+    let encrypted = transport.upgrade(Version::V1Lazy).authenticate(noise);
+    encrypted
+        .multiplex(yamux::Config::default())
+        .timeout(SETUP_TIMEOUT)
+        .boxed()
 }
 
 /// The longest WebSocket message in bytes. Memory for a message is allocated when its first 14
