@@ -188,7 +188,7 @@ impl Effect {
     }
 
     /// A write without a context replaces the value that a read returns, and the replica's own.
-    fn overwrite(&mut self, key: &str, replica: &Replica, stats: &mut Stats) {
+    fn overwrite(&mut self, key: &Key, replica: &Replica, stats: &mut Stats) {
         if replica.is_executing() {
             // The caller's earlier commands may change the winner.
             return;
