@@ -342,13 +342,13 @@ it('takes the copy on another device as no reason to sign out', async () => {
 it('hands a store over only with the root', async () => {
   const { account, phrase } = await create();
   const store = await saved('notes', { account });
-  const heir = await GossipStore.join(await store.link(), relay.device());
-  onTestFinished(() => heir.close());
-  await expect.poll(() => store.members.get(heir.me)?.role).toBe('writer');
-  await failure('NotAllowed', () => store.members.handOver(heir.me));
+  const successor = await GossipStore.join(await store.link(), relay.device());
+  onTestFinished(() => successor.close());
+  await expect.poll(() => store.members.get(successor.me)?.role).toBe('writer');
+  await failure('NotAllowed', () => store.members.handOver(successor.me));
   await failure('NotAllowed', () => store.members.compact());
-  await account.handOver(store, heir.me, { phrase });
-  await expect.poll(() => heir.members.get(heir.me)?.isOwner).toBe(true);
+  await account.handOver(store, successor.me, { phrase });
+  await expect.poll(() => successor.members.get(successor.me)?.isOwner).toBe(true);
 });
 
 it.each([true, false])('links a device only if the person confirms its words (%s)', async (confirms) => {

@@ -270,3 +270,17 @@ it('keeps the refusals and the undo step of writes whose answers the lock has ov
   const results = ['NoSuchRow', 'NoSuchRow', undefined];
   expect(await second.evaluate(() => reacted)).toEqual({ results, n: 3, rowsAfterUndo: 0 });
 });
+
+it('lets a follower undo no earlier step in place of a write that is visible but not stored', async () => {
+  const [leader, follower] = [await tab(), await tab()];
+  await set(follower, 'earlier', 1);
+  const canUndo = () => follower.evaluate(() => stores.list?.canUndo);
+  await expect.poll(canUndo).toBe(true);
+  await leader.evaluate(() => {
+    IDBObjectStore.prototype.put = IDBObjectStore.prototype.add = () => {
+      throw new DOMException('full', 'QuotaExceededError');
+    };
+  });
+  await expect(set(follower, 'later', 2)).rejects.toThrow();
+  await expect.poll(canUndo).toBe(false);
+});

@@ -307,8 +307,10 @@ impl DiskReader {
     /// before may be outdated.
     pub fn fencing_transaction(&self) -> Transaction {
         let number = self.next_commit().unwrap_or(FIRST_COMMIT);
-        let mut transaction = Transaction::default();
-        transaction.guard = Some(RecordKey::Commit(number).bytes());
+        let mut transaction = Transaction {
+            guard: Some(RecordKey::Commit(number).bytes()),
+            ..Transaction::default()
+        };
         if self.state.is_none() {
             transaction.put(RecordKey::State, State::empty(self.store).encode());
             // The first commit of another process comes with a state, which must not be replaced.

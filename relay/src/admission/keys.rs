@@ -15,7 +15,6 @@ use tokio::{
 use ureq::{Agent, tls::TlsConfig};
 
 use super::options::TokenKeys;
-use super::tokens::CANDIDATES_MAX;
 
 /// Minimum length of a secret in bytes: that of the hash of HS256 (RFC 7518, section 3.2).
 const SECRET_BYTES_MIN: usize = 32;
@@ -27,6 +26,10 @@ const REFRESH_PAUSE: Duration = Duration::from_secs(10);
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 const KEY_SET_BYTES_MAX: u64 = 1024 * 1024;
+
+/// How many keys are tried for one token, which bounds the cost of a forged one. Several keys can
+/// fit if the token or the keys have no `kid` (key id). Keys from PEM files have none.
+pub(super) const CANDIDATES_MAX: usize = 4;
 
 /// A key, and its `kid`.
 pub(super) type Key = (Option<String>, DecodingKey);

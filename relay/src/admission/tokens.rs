@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 use super::{
     denial::Denial,
-    keys::{Key, Keys},
+    keys::{CANDIDATES_MAX, Key, Keys},
     options::TokenOptions,
 };
 use crate::{site_buckets::SiteBuckets, source::Source, token_bucket::Rate};
@@ -23,10 +23,6 @@ const VERIFICATION_RATE: Rate = Rate {
     burst: 4_096,
     per_second: 20,
 };
-
-/// How many keys are tried for one token, which bounds the cost of a forged one. Several keys can
-/// fit if the token or the keys have no `kid` (key id). Keys from PEM files have none.
-pub(super) const CANDIDATES_MAX: usize = 4;
 
 /// How many tokens each half of the cache holds.
 const CACHED_MAX: usize = 32 * 1024;

@@ -65,7 +65,7 @@ export function memberErrors({ members, hasOwnerConflict }: MemberList): GossipS
     errors.push(new GossipStoreError('RemovalUndone', `${reason}; ${remedy}`));
   }
   if (hasOwnerConflict) {
-    const reason = 'an owner has handed the store over twice, and a relay or a device follows the other heir';
+    const reason = 'an owner has handed the store over twice, and a relay or a device follows the other successor';
     errors.push(
       new GossipStoreError('OwnerConflict', `${reason}; move to another relay, and let such devices join anew`),
     );
