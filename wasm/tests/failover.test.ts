@@ -273,6 +273,8 @@ it('keeps the refusals and the undo step of writes whose answers the lock has ov
 
 it('lets a follower undo no earlier step in place of a write that is visible but not stored', async () => {
   const [leader, follower] = [await tab(), await tab()];
+  // Only the writes that a view shows can be undone.
+  await follower.evaluate(() => void stores.list?.view({ prefix: '' }).subscribe(() => {}));
   await set(follower, 'earlier', 1);
   const canUndo = () => follower.evaluate(() => stores.list?.canUndo);
   await expect.poll(canUndo).toBe(true);
