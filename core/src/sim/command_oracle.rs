@@ -213,7 +213,11 @@ impl Effect {
     fn check(&self, txn: &Batch, replica: &Replica) -> Result<(), String> {
         for dot in txn.removed.iter().map(|removed| &removed.dot) {
             let is_later = self.before.iter().all(|entry| entry.dot != *dot);
-            if self.keeps.contains(dot) || is_later && !is_own(dot, replica) {
+            // An undone delete also removes the expired entries of its row (PROTOCOL.md, "Undo").
+            let has_expired =
+                |entry: &Entry| RowKey::of(&entry.key).is_some() && replica.store().is_expired(entry.expires);
+            let is_expired = self.before.iter().any(|entry| entry.dot == *dot && has_expired(entry));
+            if self.keeps.contains(dot) && !is_expired || is_later && !is_own(dot, replica) {
                 return Err(format!("has overwritten {dot:?}, which its caller has never read"));
             }
         }

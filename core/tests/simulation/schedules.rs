@@ -58,6 +58,11 @@ fn a_write_keeps_the_sibling_below_a_value_that_its_row_has_kept_from_expiring()
 }
 
 #[test]
+fn an_undone_delete_removes_the_expired_head_of_another_replica() {
+    sim::run(267_432_875).unwrap();
+}
+
+#[test]
 fn the_same_seed_gives_the_same_bytes() {
     for seed in 0..50 {
         assert_eq!(sim::run(seed), sim::run(seed), "seed {seed}");
