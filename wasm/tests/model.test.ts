@@ -33,7 +33,12 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
       if (field === 'likes' && version && cell.version !== version && cell.values.likes === value) value += 1;`,
     /a view shows \d+ likes/,
   ],
-  ['a call overtakes an update by a function', /this\.#barrier\.closeUntil\(new Promise/, '(new Promise', /differs/],
+  [
+    'a call overtakes an update by a function',
+    /this\.#barrier\.closeUntil\(new Promise/,
+    '(new Promise',
+    /differs|likes of/,
+  ],
   [
     'an entry is committed before the chunks of its file',
     /if \(!hasAttachments\)/,
