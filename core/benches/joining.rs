@@ -185,7 +185,8 @@ impl Member {
                     Output::Broadcast { .. } | Output::Emit(_) | Output::Reply { .. } => {}
                 }
             }
-            if inputs.is_empty() && self.replica.has_work() {
+            let is_due = self.replica.poll_timeout().is_some_and(|at| at <= NOW);
+            if inputs.is_empty() && (self.replica.has_work() || is_due) {
                 inputs.push_back(Input::Tick);
             }
         }
