@@ -199,7 +199,7 @@ impl Member {
         self.store.read(|replica| replica.vector().is_empty())
     }
 
-    /// Closes the store. Uploads first, because the member who has the writes may leave soon.
+    /// Closes the store. Uploads first, because the source of the writes may leave soon.
     pub(crate) async fn close(self) {
         for mailbox in self.store.status().mailboxes {
             if mailbox.has_stranded_writes {
@@ -240,7 +240,7 @@ impl Member {
             if let Some(mailboxes) = &self.mailboxes {
                 mailboxes.flush().await;
             }
-            // An empty mailbox may be new, while a member who has the data is being dialled.
+            // An empty mailbox may be new, while a member with the data is being dialled.
             if self.is_blank() {
                 tokio::time::sleep(LINK_GRACE_PERIOD.min(timeout / 2)).await;
             }

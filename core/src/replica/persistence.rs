@@ -59,7 +59,7 @@ impl Replica {
     }
 
     /// Handles the news that a batch is durable. Replies and transfers that have waited for the
-    /// disk continue. Once all changes are durable, the peers that wait for that are told.
+    /// disk continue. Once all changes are durable, the waiting peers are notified.
     pub(super) fn on_persisted(&mut self, id: BatchId, now: Timestamp) {
         self.durability.on_persisted(id, &mut self.outputs);
         self.grant_credit();

@@ -171,7 +171,7 @@ impl Visit<'_> {
             return self.write_file(mailbox, id, rest, bytes, &[]);
         }
         // If the rest of the file does not fit, nothing is buffered. `write_file` then deletes
-        // garbage or refuses the write, before the member has uploaded more bytes in vain.
+        // garbage or refuses the write, before the member uploads bytes that cannot be stored.
         let needed = rest.end.saturating_sub(buffer.offset);
         let fits = self.check_room(mailbox.files_size(), needed, 0).is_ok();
         if fits && buffer.end() < rest.end {
@@ -333,13 +333,13 @@ impl Visit<'_> {
     /// counts against the same time as merging.
     fn read_log(&self, mailbox: &Mailbox) -> Result<Arc<Log>, Refusal> {
         let Shared { logs, merge_time, .. } = self.shared;
-        let is_loaded = logs.needs_loading(mailbox);
+        let needs_loading = logs.needs_loading(mailbox);
         let now = Instant::now();
-        if is_loaded && !merge_time.try_take(self.payer.source, 1, now) {
+        if needs_loading && !merge_time.try_take(self.payer.source, 1, now) {
             return Err(Refusal::Busy);
         }
         let log = logs.read(mailbox, self.request.store)?;
-        if is_loaded {
+        if needs_loading {
             // The clock would also count the wait for a bucket. Evaluating takes about a
             // microsecond for 100 bytes.
             merge_time.take(self.payer.source, log.bytes() as u64 / 100, now);

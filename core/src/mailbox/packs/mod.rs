@@ -126,7 +126,7 @@ impl Packs {
         self.log == log.rights_digest()
     }
 
-    /// Tells the writer `me` whose removals are announced (PROTOCOL.md, "Notices").
+    /// Sets the writers under notice (PROTOCOL.md, "Notices"). `me` is this member.
     pub fn set_notices(&mut self, mut writers: Vec<Identity>, me: Identity) {
         self.self_under_notice = writers.contains(&me).then_some(me);
         writers.retain(|writer| *writer != me);
