@@ -34,7 +34,7 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    fn new(target: &EventTarget, name: &'static str, callback: impl FnMut() + 'static) -> Self {
+    pub(crate) fn new(target: &EventTarget, name: &'static str, callback: impl FnMut() + 'static) -> Self {
         let closure = Closure::<dyn FnMut()>::new(callback);
         // The browser accepts every function as a listener, so this cannot fail.
         let _ = target.add_event_listener_with_callback(name, closure.as_ref().unchecked_ref::<Function>());

@@ -3,13 +3,15 @@
 //!
 //! Fencing uses the guard of a transaction, a record that is added and not put: adding fails if the
 //! record exists, and the whole transaction with it. A transaction is told to commit as soon as all
-//! its requests are made, without waiting for their results, unless it is long (`writing`). So a
-//! tab that is frozen or closed leaves no open transaction behind that would block others.
+//! its requests are made, without waiting for their results, unless it is long (`pending_write`).
+//! So a tab that is frozen or closed leaves no open transaction behind that would block others.
+//! In WebKit an early commit is unsafe, and `departure` aborts the write of a page that is left.
 //!
 //! Write transactions ask for strict durability: they complete when the data is on the disk, not
 //! when the operating system has promised to write it.
 
 mod database;
+mod departure;
 mod log_rotation;
 mod opening;
 mod pending_write;
@@ -36,7 +38,9 @@ use web_sys::{
 };
 
 pub use self::opening::Creation;
-use self::{database::Database, log_rotation::LogRotation, opening::Opened, pending_write::PendingWrite};
+use self::{
+    database::Database, departure::Departure, log_rotation::LogRotation, opening::Opened, pending_write::PendingWrite,
+};
 use crate::{error::message_of, listener::first_of};
 
 /// The object store of the records.
@@ -97,6 +101,7 @@ pub struct IndexedDb {
     count: Rc<Cell<usize>>,
     completion: CompletionListener,
     log_rotation: Option<LogRotation>,
+    departure: Option<Departure>,
     creation: Option<Creation>,
 }
 
@@ -129,6 +134,7 @@ impl IndexedDb {
     fn new(name: String, database: IdbDatabase, creation: Option<Creation>) -> Self {
         Self {
             log_rotation: LogRotation::begin(),
+            departure: Departure::watch(),
             creation,
             database: Database::new(name, RECORDS, database),
             read_mode: "readonly".into(),
@@ -240,7 +246,10 @@ impl Storage for IndexedDb {
             Err(error) => return Box::pin(ready(Err(error))),
         };
         let begin = || self.database.begin(&connection, &self.write_mode);
-        let write = PendingWrite::begin(begin, transaction);
+        let write = PendingWrite::begin(begin, transaction, self.departure.is_none());
+        if let (Ok(write), Some(departure)) = (&write, &self.departure) {
+            departure.on_write(write.raw());
+        }
         let completed = write.map(|writing| self.completion.watch(writing));
         let database = Rc::clone(&self.database);
         Box::pin(async move {

@@ -33,6 +33,8 @@ pub(super) struct PendingWrite {
     transaction: Arc<Transaction>,
     raw: RawTransaction,
     records: IdbObjectStore,
+    /// Whether `commit` may be called before the requests have succeeded; see `departure`.
+    may_commit_early: bool,
     progress: RefCell<Progress>,
     this: Weak<Self>,
     /// Requests the next chunk when the previous one is done.
@@ -67,6 +69,7 @@ impl PendingWrite {
     pub(super) fn begin(
         begin: impl FnOnce() -> Result<(RawTransaction, IdbObjectStore), StorageError>,
         transaction: Arc<Transaction>,
+        may_commit_early: bool,
     ) -> Result<Rc<Self>, StorageError> {
         let first = Chunk::after(None, &transaction);
         // The transaction blocks others until all requests are made, so nothing else is done in
@@ -76,6 +79,7 @@ impl PendingWrite {
             transaction,
             raw,
             records,
+            may_commit_early,
             progress: RefCell::default(),
             this: Weak::clone(this),
             next: OnceCell::new(),
@@ -165,8 +169,10 @@ impl PendingWrite {
             progress.guard_request = Some(self.records.add_with_key(record, key)?);
         }
         progress.is_fully_requested = true;
-        if aborts_on_error_after_commit() || only_last_request_can_fail(&self.transaction) && self.next.get().is_none()
-        {
+        let is_single_chunk = self.next.get().is_none();
+        let is_guard_effective =
+            aborts_on_error_after_commit() || is_single_chunk && only_last_request_can_fail(&self.transaction);
+        if self.may_commit_early && is_guard_effective {
             self.raw.end();
         }
         Ok(())
