@@ -1,4 +1,5 @@
-// A page that is left while its store writes. `wasm/src/indexed_db/departure.rs` has the reasons.
+// A page that is left, or a worker that ends, during a transaction of its store.
+// `wasm/src/indexed_db/departure.rs` has the reasons.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WebKit } from './browser.mjs';
@@ -6,11 +7,16 @@ import { newProfile, servePage } from './page.mjs';
 
 const TIMEOUT = { timeout: 60_000 };
 
-/** Returns a browser with a store that has the key `old` in its journal. */
-async function start(t) {
+async function startBrowser(t) {
   const origin = await servePage(t);
   const browser = await WebKit.start(newProfile());
   t.after(() => browser.close());
+  return { browser, origin };
+}
+
+/** Returns a browser with a store that has the key `old` in its journal. */
+async function start(t) {
+  const { browser, origin } = await startBrowser(t);
   await browser.goto(`${origin}/`);
   await browser.run(async () => (await window.opened()).set('old', 1));
   return { browser, origin };
@@ -79,5 +85,23 @@ for (const [name, write] of Object.entries(WRITES)) {
     await browser.run(writeAndRead);
     await browser.reload();
     assert.deepEqual(await browser.run(writeAndRead), { old: true, new: !code && name !== 'a checkpoint' });
+  });
+}
+
+for (const mode of ['readwrite', 'readonly']) {
+  test(`a worker that is terminated during a ${mode} transaction does not block the store`, TIMEOUT, async (t) => {
+    const { browser, origin } = await startBrowser(t);
+    await browser.goto(`${origin}/elsewhere.html`);
+    await browser.run(async () => {
+      window.worker = new Worker('/worker.js', { type: 'module' });
+      await new Promise((resolve) => window.worker.addEventListener('message', resolve));
+    });
+    await browser.run(async (mode) => {
+      window.worker.postMessage(mode);
+      await new Promise((resolve) => window.worker.addEventListener('message', resolve));
+      window.worker.terminate();
+    }, mode);
+    await browser.goto(`${origin}/`);
+    assert.ok((await browser.run(writeAndRead)).old);
   });
 }

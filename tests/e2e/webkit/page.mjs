@@ -33,11 +33,31 @@ const COUNTING_PAGE = `<!doctype html><title>counting</title><script type="modul
   }
 </script>`;
 
+/** Opens a store. After a message, it begins a transaction of that mode, and freezes. */
+const WORKER = `import { GossipStore } from '/package/index.js';
+  const store = await GossipStore.open('webkit', { relays: [] });
+  const freeze = () => {
+    postMessage('frozen');
+    for (;;);
+  };
+  const { transaction } = IDBDatabase.prototype;
+  onmessage = ({ data: mode }) => {
+    IDBDatabase.prototype.transaction = function (...args) {
+      if (args[1] === mode) queueMicrotask(freeze);
+      return transaction.apply(this, args);
+    };
+    if (mode === 'readwrite') store.set('new', 1);
+    else store.close().then(() => GossipStore.open('webkit', { relays: [] }));
+  };
+  await store.set('old', 1);
+  postMessage('open');`;
+
 /** Serves the pages until the test ends. Returns their origin. */
 export async function servePage(test) {
   const folder = mkdtempSync(join(tmpdir(), 'gossipstore-webkit-'));
   writeFileSync(join(folder, 'index.html'), PAGE);
   writeFileSync(join(folder, 'counting.html'), COUNTING_PAGE);
+  writeFileSync(join(folder, 'worker.js'), WORKER);
   writeFileSync(join(folder, 'elsewhere.html'), '<!doctype html><title>elsewhere</title>');
   symlinkSync(PACKAGE_DIST, join(folder, 'package'));
   const server = await serve(folder);

@@ -21,7 +21,7 @@ use gossipstore_net::storage::{Pending, StorageError};
 use wasm_bindgen::{JsCast as _, JsValue, closure::Closure};
 use web_sys::{IdbDatabase, IdbObjectStore};
 
-use super::{RawTransaction, begin_transaction, durability, opening, storage_error};
+use super::{RawTransaction, begin_transaction, departure::EarlyCommits, durability, opening, storage_error};
 
 const CLOSED: &str = "the browser has closed the database";
 
@@ -36,6 +36,7 @@ pub(super) struct Database {
     /// The object stores and options of every transaction.
     stores: JsValue,
     strict_durability: JsValue,
+    pub(super) early_commits: EarlyCommits,
 }
 
 enum State {
@@ -108,6 +109,7 @@ impl Database {
             loss_sender: RefCell::default(),
             stores: store.into(),
             strict_durability: durability("strict"),
+            early_commits: EarlyCommits::detect(),
         })
     }
 
@@ -193,7 +195,9 @@ impl Database {
         let make_request = move |database: &Self, connection: &Connection| -> Result<F, StorageError> {
             let (raw, records) = database.begin(connection, &mode)?;
             let request = make_request(&records).map_err(|error| storage_error(&error))?;
-            raw.end();
+            if database.early_commits != EarlyCommits::None {
+                raw.end();
+            }
             Ok(request)
         };
         let request = self

@@ -1,14 +1,19 @@
-//! Keeps write transactions atomic in WebKit when the user leaves the page.
+//! Keeps transactions atomic in WebKit, and the database usable, when a page or a worker ends.
 //!
-//! WebKit holds the requests of a transaction back until the database has started it. If the page
-//! is left before that, WebKit drops the requests that add or put a record. It still sends the
-//! deletions and an explicit `commit`, and reports success (WebKitGTK 2.50). A checkpoint would
-//! then delete the journal without writing the pages.
+//! WebKit holds the requests of a transaction back until the database has started it. An explicit
+//! `commit` waits behind them, and from then on the transaction cannot be aborted. Two things can
+//! go wrong during that wait (WebKitGTK 2.50):
 //!
-//! So no write calls `commit` in WebKit. A transaction then commits by itself, and only after all
-//! its requests have succeeded. But a page in the back/forward cache does not get that far, and its
-//! open transaction would block the next page. So a page that is left aborts its write, which
-//! nobody has been told is durable.
+//! * **The page is left.** WebKit drops the requests that add or put a record. It still sends the
+//!   deletions and the commit, and reports success. A checkpoint would delete the journal without
+//!   writing the pages.
+//! * **The worker ends.** Nothing is sent, and the transaction blocks the database until the tab is
+//!   closed. That includes reads.
+//!
+//! Without `commit`, a transaction commits by itself after all its requests have succeeded, and
+//! WebKit aborts it when its page or worker ends. But a page in the back/forward cache does not
+//! end, and its open transaction would block the next page. So a page still commits its reads, and
+//! aborts its write when it is left. That write has not been acknowledged.
 
 use std::{
     cell::{Cell, RefCell},
@@ -16,11 +21,35 @@ use std::{
     rc::Rc,
 };
 
-use js_sys::Reflect;
-use wasm_bindgen::JsCast as _;
+use js_sys::{Error, Reflect};
+use wasm_bindgen::{JsCast as _, JsValue};
 
 use super::RawTransaction;
 use crate::listener::Listener;
+
+/// The transactions that may call `commit` before their requests have succeeded.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum EarlyCommits {
+    /// In other browsers than WebKit.
+    All,
+    /// In a page of WebKit.
+    Reads,
+    /// In a worker of WebKit.
+    None,
+}
+
+impl EarlyCommits {
+    pub(super) fn detect() -> Self {
+        let has = |object: &JsValue, name: &str| Reflect::has(object, &name.into()).unwrap_or(false);
+        let (error, global) = (Error::new(""), js_sys::global());
+        // Only the errors of WebKit's engine have a `line`. The user agent can be changed.
+        match (has(&error, "line"), has(&global, "document")) {
+            (false, _) => Self::All,
+            (true, true) => Self::Reads,
+            (true, false) => Self::None,
+        }
+    }
+}
 
 /// Aborts the writes of a page that is left.
 pub(super) struct Departure {
@@ -37,13 +66,8 @@ struct State {
 }
 
 impl Departure {
-    /// Returns `None` outside a page of WebKit. The `navigator` of a worker has no `vendor`.
-    pub(super) fn watch() -> Option<Self> {
+    pub(super) fn watch() -> Self {
         let global = js_sys::global();
-        let navigator = Reflect::get(&global, &"navigator".into()).ok()?;
-        if Reflect::get(&navigator, &"vendor".into()).ok()? != "Apple Computer, Inc." {
-            return None;
-        }
         let state = Rc::new(State::default());
         let listen = |event, is_left| {
             let state = Rc::clone(&state);
@@ -53,7 +77,7 @@ impl Departure {
             })
         };
         let _listeners = [listen("pagehide", true), listen("pageshow", false)];
-        Some(Self { state, _listeners })
+        Self { state, _listeners }
     }
 
     /// Notes a write that has just begun.
@@ -68,7 +92,7 @@ impl State {
         if self.is_left.get()
             && let Some(write) = self.write.take()
         {
-            // Fails only if the transaction has ended, or commits after all requests have succeeded.
+            // Fails only if the transaction has ended, or all its requests have succeeded.
             let _ = write.abort();
         }
     }

@@ -5,7 +5,7 @@
 //! record exists, and the whole transaction with it. A transaction is told to commit as soon as all
 //! its requests are made, without waiting for their results, unless it is long (`pending_write`).
 //! So a tab that is frozen or closed leaves no open transaction behind that would block others.
-//! In WebKit an early commit is unsafe, and `departure` aborts the write of a page that is left.
+//! In WebKit such an early commit is unsafe; see `departure`.
 //!
 //! Write transactions ask for strict durability: they complete when the data is on the disk, not
 //! when the operating system has promised to write it.
@@ -39,7 +39,11 @@ use web_sys::{
 
 pub use self::opening::Creation;
 use self::{
-    database::Database, departure::Departure, log_rotation::LogRotation, opening::Opened, pending_write::PendingWrite,
+    database::Database,
+    departure::{Departure, EarlyCommits},
+    log_rotation::LogRotation,
+    opening::Opened,
+    pending_write::PendingWrite,
 };
 use crate::{error::message_of, listener::first_of};
 
@@ -132,11 +136,12 @@ impl IndexedDb {
     }
 
     fn new(name: String, database: IdbDatabase, creation: Option<Creation>) -> Self {
+        let database = Database::new(name, RECORDS, database);
         Self {
             log_rotation: LogRotation::begin(),
-            departure: Departure::watch(),
+            departure: (database.early_commits == EarlyCommits::Reads).then(Departure::watch),
             creation,
-            database: Database::new(name, RECORDS, database),
+            database,
             read_mode: "readonly".into(),
             write_mode: "readwrite".into(),
             count: Rc::new(Cell::new(READ_COUNT_INITIAL)),
@@ -246,7 +251,7 @@ impl Storage for IndexedDb {
             Err(error) => return Box::pin(ready(Err(error))),
         };
         let begin = || self.database.begin(&connection, &self.write_mode);
-        let write = PendingWrite::begin(begin, transaction, self.departure.is_none());
+        let write = PendingWrite::begin(begin, transaction, self.database.early_commits == EarlyCommits::All);
         if let (Ok(write), Some(departure)) = (&write, &self.departure) {
             departure.on_write(write.raw());
         }

@@ -45,7 +45,7 @@ interface PendingCall {
 const ABANDONED: Failure = {
   code: 'Superseded',
   message:
-    'this tab was unresponsive, and another took the store over before the write was stored; peers may have received it: read the key, and write again if necessary',
+    'this tab was unresponsive or left, and lost its lock before the write was stored; peers may have received it: read the key, and write again if necessary',
 };
 
 export class Outbox {
