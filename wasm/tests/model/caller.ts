@@ -197,6 +197,9 @@ export class Caller {
     const [, kind, amount] = changes.find(([name]) => name === field) ?? [];
     const missed = kind === 'increment' && Number.isSafeInteger(opened[field]) ? (amount as number) : 0;
     model.upsert(id, [[field, 'set', missed === 0 ? value : (value as number) + missed]]);
+    // A tab knows the number, but not if increments or a write have changed it. So its views show
+    // the form's number until the engine has added the increments.
+    if (missed !== 0) this.#lateRows.add(id);
     const save = () => this.#client.rows.update(id, { ...opened, [field]: value });
     this.#shown(id, () => this.#expect(`save a form of ${id} with ${field} ${value}`, save()));
   }
