@@ -2,17 +2,9 @@
 // `wasm/src/indexed_db/departure.rs` has the reasons.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WebKit } from './browser.mjs';
-import { newProfile, servePage } from './page.mjs';
+import { startBrowser } from './page.mjs';
 
 const TIMEOUT = { timeout: 60_000 };
-
-async function startBrowser(t) {
-  const origin = await servePage(t);
-  const browser = await WebKit.start(newProfile());
-  t.after(() => browser.close());
-  return { browser, origin };
-}
 
 /** Returns a browser with a store that has the key `old` in its journal. */
 async function start(t) {

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PACKAGE_DIST } from '../../../scripts/paths.mjs';
 import { serve } from '../../../scripts/serve.mjs';
+import { WebKit } from './browser.mjs';
 
 const PAGE = `<!doctype html><title>store</title><script type="module">
   import { GossipStore } from '/package/index.js';
@@ -66,6 +67,14 @@ export async function servePage(test) {
     rmSync(folder, { recursive: true, force: true });
   });
   return server.origin;
+}
+
+/** Serves the pages and starts a browser with a new profile, both until the test ends. */
+export async function startBrowser(test) {
+  const origin = await servePage(test);
+  const browser = await WebKit.start(newProfile());
+  test.after(() => browser.close());
+  return { browser, origin };
 }
 
 /** Starts a server on this machine, until the test ends. Returns its address. */

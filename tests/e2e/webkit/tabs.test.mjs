@@ -1,8 +1,7 @@
 // Tabs in WebKit's back/forward cache lose their Web Locks.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { WebKit } from './browser.mjs';
-import { newProfile, servePage, startHangingServer, stopPage } from './page.mjs';
+import { startBrowser, startHangingServer, stopPage } from './page.mjs';
 
 const TIMEOUT = { timeout: 90_000 };
 /** How long a write may take while another tab takes the lead. */
@@ -10,10 +9,7 @@ const WRITE_TIMEOUT_MS = 15_000;
 
 /** Runs `action` with a browser whose first tab has opened the store. */
 async function withBrowser(t, action) {
-  const origin = await servePage(t);
-  const browser = await WebKit.start(newProfile());
-  // A test that times out does not reach the end of this function.
-  t.after(() => browser.close());
+  const { browser, origin } = await startBrowser(t);
   try {
     await browser.goto(`${origin}/`);
     await write(browser);
