@@ -32,7 +32,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const STRANDED: &str = "some writes are only in the uploads of a removed member; wait for a writer that has them, \
                         or let an admin run `accept-stranded-writes`";
 
-/// An open store whose node is running.
+/// An open store with a running node.
 pub(crate) struct Member {
     pub(crate) store: Handle,
     mailboxes: Option<Mailboxes>,

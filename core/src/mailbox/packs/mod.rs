@@ -46,7 +46,7 @@ pub struct Packs {
     current: Option<(PackKey, u64)>,
     /// Oldest first.
     key_packs: Vec<ListedKeys>,
-    /// The packs whose vectors are known, oldest first.
+    /// The packs with known vectors, oldest first.
     packs: Vec<Pack>,
     /// The packs that nobody can use: they or their parents are invalid, or hold nothing.
     void: Vec<PackId>,
@@ -254,7 +254,7 @@ impl Packs {
         self.packs.iter_mut().for_each(|pack| pack.bytes = None);
     }
 
-    /// Iterates over the ids of the packs whose vectors are known, oldest first.
+    /// Iterates over the ids of the packs with known vectors, oldest first.
     pub fn ids(&self) -> impl Iterator<Item = PackId> + '_ {
         self.packs.iter().map(|pack| pack.id)
     }
