@@ -118,6 +118,7 @@ fn hashes(criterion: &mut Criterion<CpuTime>) {
             value: value(at),
             kind: causality::Kind::Value,
             expires: None,
+            hlc: Hlc(at as u64),
         };
         let removes = [].into();
         Txn {

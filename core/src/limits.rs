@@ -41,3 +41,7 @@ pub const FORKS_MAX: usize = 64;
 /// The latest expiry, in the year 10889 like the latest timestamp. Arithmetic on it cannot
 /// overflow.
 pub const EXPIRY_MAX: Timestamp = Timestamp(1 << 48);
+
+/// The most bytes of values in the undo record of one batch. They have to be in memory at once,
+/// whatever the size of the cache. Two rows of the largest size fit.
+pub const UNDO_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX;

@@ -61,8 +61,6 @@ pub enum Mutation {
     NoFieldMarker,
     /// Removing an item leaves no marker.
     NoItemMarker,
-    /// Removing an item leaves a marker only if the winner above has the item.
-    MarkerByWinnerOnly,
     /// A removal wins over a concurrent value.
     RemovalWins,
     /// Setting a field leaves its items.
@@ -234,7 +232,7 @@ impl Mutation {
     ];
 
     /// The deliberate bugs of rows, undo and indexes.
-    pub const OF_ROWS: [Self; 16] = [
+    pub const OF_ROWS: [Self; 15] = [
         Self::UnshownReplaced,
         Self::HeadsDropped,
         Self::OnlyWinningHead,
@@ -243,7 +241,6 @@ impl Mutation {
         Self::InsertOverRow,
         Self::NoFieldMarker,
         Self::NoItemMarker,
-        Self::MarkerByWinnerOnly,
         Self::RemovalWins,
         Self::AssignmentKeepsItems,
         Self::AssignmentRemovesSubtotals,

@@ -7,7 +7,7 @@ use std::fmt;
 
 use gossipstore_core::{
     membership::InvitationError,
-    replica::{CommandError, StorageFailure},
+    replica::{CommandError, RefusalKind, StorageFailure},
 };
 use gossipstore_net::{
     AccountError, ImportError, MemberError, MembersError, OpenError, StoreError,
@@ -71,27 +71,22 @@ pub(crate) fn storage_code(failure: &StorageFailure) -> &'static str {
 
 impl From<CommandError> for Failure {
     fn from(error: CommandError) -> Self {
-        let code = match &error {
-            CommandError::KeyEmpty
-            | CommandError::KeyTooLong { .. }
-            | CommandError::KeyReserved
-            | CommandError::InvalidName => "InvalidKey",
-            CommandError::ValueTooLarge { .. }
-            | CommandError::RowTooLarge { .. }
-            | CommandError::TransactionTooLarge { .. }
-            | CommandError::CounterOverflow { .. } => "TooLarge",
-            CommandError::RowExists { .. } => "RowExists",
-            CommandError::Malformed => "ValueCorrupt",
-            CommandError::NoSuchRow { .. } => "NoSuchRow",
-            CommandError::WrongType { .. } => "InvalidRow",
-            CommandError::UndoValueLost => "ValueLost",
-            CommandError::TooManyAuthors => "LimitReached",
-            CommandError::ReadOnly => "NotAllowed",
-            CommandError::Removed => "Removed",
-            CommandError::NotACounter { .. } | CommandError::NotAnInteger { .. } => "NotACounter",
-            CommandError::Changed { .. } => "TransactionConflict",
-            CommandError::NotDurable(failure) | CommandError::StorageFails(failure) => storage_code(failure),
-            _ => return Self::internal(error),
+        let code = match (error.kind(), &error) {
+            (_, CommandError::NotDurable(failure) | CommandError::StorageFails(failure)) => storage_code(failure),
+            (RefusalKind::NotStored, _) => "NotDurable",
+            (RefusalKind::ReadOnly, _) => "NotAllowed",
+            (RefusalKind::Removed, _) => "Removed",
+            (RefusalKind::InvalidKey, _) => "InvalidKey",
+            (RefusalKind::Malformed, _) => "ValueCorrupt",
+            (RefusalKind::NoSuchRow, _) => "NoSuchRow",
+            (RefusalKind::RowExists, _) => "RowExists",
+            (RefusalKind::WrongType, _) => "InvalidRow",
+            (RefusalKind::NotStorable, _) => "ValueNotStorable",
+            (RefusalKind::TooLarge, _) => "TooLarge",
+            (RefusalKind::ValueLost, _) => "ValueLost",
+            (RefusalKind::NotACounter, _) => "NotACounter",
+            (RefusalKind::TooManyAuthors, _) => "LimitReached",
+            (RefusalKind::Changed, _) => "TransactionConflict",
         };
         Self {
             is_visible: matches!(error, CommandError::NotDurable(_)),
@@ -178,7 +173,7 @@ impl From<MembersError> for Failure {
             MembersError::Refused(MemberError::TooManyMembers | MemberError::TooManyAdmins | MemberError::LogFull) => {
                 "LimitReached"
             }
-            MembersError::Refused(MemberError::SignedOut | MemberError::LaterKeys) => "SignedOut",
+            MembersError::Refused(MemberError::SignedOut | MemberError::LaterKeys) => "LockedOut",
             MembersError::Refused(MemberError::KeysFromFuture) => "WrongClock",
             MembersError::NotAccepted => "AwaitingApproval",
             MembersError::Refused(_) => "InvalidOptions",
@@ -199,7 +194,7 @@ impl From<FillError> for Failure {
     fn from(error: FillError) -> Self {
         let code = match error {
             FillError::NotAWriter => "NotAllowed",
-            FillError::SignedOut => "SignedOut",
+            FillError::SignedOut => "LockedOut",
             FillError::NoRelays | FillError::Incomplete { .. } => "MailboxUnreachable",
         };
         Self::new(code, &error)

@@ -90,8 +90,8 @@ pub(crate) struct PackedPuts {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EncodedChange {
     field: String,
-    /// `keep` sets a value that the caller shows already.
-    #[tsify(type = "'set' | 'keep' | 'increment' | 'assign' | 'add' | 'remove'")]
+    /// `keep` sets a value that the caller shows already. `confirm` writes even an equal one.
+    #[tsify(type = "'set' | 'keep' | 'confirm' | 'increment' | 'assign' | 'add' | 'remove'")]
     kind: String,
     /// The value, the amount, an object of properties or an array of elements.
     value: InputBytes,
@@ -102,12 +102,6 @@ pub(crate) struct EncodedChange {
     version: String,
     /// Whether it also replaces the present winner, because the caller does not show the row.
     is_blind: bool,
-    /// In place of a version: it replaces the entries up to this time, in milliseconds since 1970.
-    #[tsify(optional, type = "number | undefined")]
-    until: Option<f64>,
-    /// For `set` with an integer: the one that the caller has shown.
-    #[tsify(optional, type = "number | undefined")]
-    from: Option<f64>,
 }
 
 /// The result of a batch.
@@ -120,6 +114,8 @@ pub(crate) struct WriteOutcome {
     failures: Vec<(usize, Failure)>,
     #[tsify(optional)]
     undo_record: Option<Bytes>,
+    /// Whether it is undoable, but has no record: that is too large, or was lost in a failover.
+    is_irreversible: bool,
 }
 
 impl TryFrom<WriteRequest> for WriteBatch {
@@ -218,10 +214,8 @@ impl TryFrom<EncodedChange> for FieldChange {
     fn try_from(change: EncodedChange) -> Result<Self, Failure> {
         let InputBytes(value) = change.value;
         let operation = match change.kind.as_str() {
-            "set" => match change.from.zip(counter::decode(&value)) {
-                Some((from, to)) => FieldOperation::Adjust { from: from as i64, to },
-                None => FieldOperation::Set(value),
-            },
+            "set" => FieldOperation::Set(value),
+            "confirm" => FieldOperation::Confirm(value),
             "keep" => FieldOperation::Keep(value),
             "assign" => FieldOperation::Assign(value),
             "add" => FieldOperation::Add(value),
@@ -233,10 +227,9 @@ impl TryFrom<EncodedChange> for FieldChange {
             field: change.field.into(),
             operation,
             default: change.fallback.map(|default| default.0),
-            seen: match change.until {
-                Some(time) => Seen::Until(Timestamp(time as u64)),
-                None if change.is_blind => Seen::WinnersAnd(version),
-                None => Seen::Version(version),
+            seen: match change.is_blind {
+                true => Seen::WinnersAnd(version),
+                false => Seen::Version(version),
             },
         })
     }
@@ -252,6 +245,7 @@ impl From<Executed> for WriteOutcome {
                 .map(|(at, error)| (at, error.into()))
                 .collect(),
             undo_record: outcome.undo_record.map(Bytes),
+            is_irreversible: outcome.is_irreversible,
         }
     }
 }

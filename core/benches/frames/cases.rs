@@ -4,6 +4,7 @@ use gossipstore_core::{
     causality::{Dots, Event, Kind, Op, Value, VersionVector, counter},
     id::{Dot, PresenceHost, PresenceId, StoreId},
     replica::Key,
+    time::Hlc,
     wire::{
         AuthorTable, End, EventWriter, Frame, Gossip, HelloFlags, LeafWriter, LiveBlock, Presence, SampleRate,
         TIMESTAMP_ORIGIN,
@@ -299,6 +300,7 @@ pub(crate) const CASES: &[Case] = &[
                     value: counter::encode(1),
                     kind: Kind::Counter,
                     expires: None,
+                    hlc: Hlc::default(),
                 };
                 let removes = Dots::default();
                 txn(author, 1, vec![Event { op, removes }])

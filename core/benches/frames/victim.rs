@@ -240,6 +240,7 @@ pub(crate) fn value_of(n: u64, key: &str) -> Event {
             value: Value::from(n.to_le_bytes().as_slice()),
             kind: Kind::Value,
             expires: None,
+            hlc: Hlc::default(),
         },
         removes: Dots::default(),
     }

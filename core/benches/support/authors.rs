@@ -34,6 +34,7 @@ pub fn gossip(authors: usize, keys: usize) -> Vec<Vec<u8>> {
                     value: value(at),
                     kind: Kind::Value,
                     expires: None,
+                    hlc: Hlc::at(Timestamp(1_700_000_000_000 + messages.len() as u64)),
                 },
                 removes: Dots::default(),
             });

@@ -8,6 +8,19 @@ use alloc::vec::Vec;
 
 use super::{StoredValue, Value};
 
+/// The largest count, which is the largest integer that JavaScript represents exactly.
+pub const COUNT_MAX: i64 = (1 << 53) - 1;
+
+/// Clamps a sum to ±[`COUNT_MAX`]. Only concurrent increments can exceed that.
+pub fn clamp(sum: i128) -> i64 {
+    sum.clamp((-COUNT_MAX).into(), COUNT_MAX.into()) as i64
+}
+
+/// Returns whether an amount can be added to a count.
+pub fn can_add(count: i64, amount: i64) -> bool {
+    (i128::from(count) + i128::from(amount)).abs() <= COUNT_MAX.into()
+}
+
 /// Encodes a number as a CBOR integer in its shortest form.
 pub fn encode(number: i64) -> Value {
     // CBOR stores a negative number n as -1 - n (RFC 8949, major type 1).
@@ -71,9 +84,9 @@ impl Sum {
         }
     }
 
-    /// Returns the sum, clamped to the range of an `i64`.
+    /// Returns the sum, clamped to ±[`COUNT_MAX`].
     pub fn get(self) -> i64 {
-        self.0.clamp(i64::MIN.into(), i64::MAX.into()) as i64
+        clamp(self.0)
     }
 }
 
@@ -132,9 +145,9 @@ mod tests {
             numbers.iter().for_each(|number| sum.add(&encode(*number)));
             sum.get()
         };
-        assert_eq!(sum(&[i64::MAX, 1, -2]), i64::MAX - 1);
-        assert_eq!(sum(&[-2, 1, i64::MAX]), i64::MAX - 1);
-        assert_eq!(sum(&[i64::MAX, i64::MAX]), i64::MAX);
-        assert_eq!(sum(&[i64::MIN, -1]), i64::MIN);
+        assert_eq!(sum(&[COUNT_MAX, 1, -2]), COUNT_MAX - 1);
+        assert_eq!(sum(&[-2, 1, COUNT_MAX]), COUNT_MAX - 1);
+        assert_eq!(sum(&[i64::MAX, i64::MAX]), COUNT_MAX);
+        assert_eq!(sum(&[i64::MIN, -1]), -COUNT_MAX);
     }
 }

@@ -19,7 +19,7 @@ pub struct Entry {
     pub kind: Kind,
     /// When the entry expires, if it does.
     pub expires: Option<Timestamp>,
-    /// The timestamp of the transaction that wrote the entry.
+    /// The timestamp of the event that wrote the entry.
     pub hlc: Hlc,
     /// The dots that the event superseded.
     pub removes: Dots,
@@ -40,7 +40,7 @@ pub struct EntryRef<'a> {
     pub kind: Kind,
     /// When the entry expires, if it does.
     pub expires: Option<Timestamp>,
-    /// The timestamp of the transaction that wrote the entry.
+    /// The timestamp of the event that wrote the entry.
     pub hlc: Hlc,
     /// The dots that the event superseded.
     pub removes: Dots,

@@ -50,6 +50,9 @@ pub enum Op {
         kind: Kind,
         /// When the value expires, if it does. A counter does not.
         expires: Option<Timestamp>,
+        /// The timestamp, which orders the value among its siblings. Mostly it is that of the
+        /// transaction. A copy keeps its earlier one, and a sibling from the future makes it later.
+        hlc: Hlc,
     },
     /// Adds nothing. The event takes a dot that is never live, which makes a missed delete
     /// detectable. The keys that it deletes follow from the dots that it removes.

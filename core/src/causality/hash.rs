@@ -18,7 +18,9 @@
 //!               for each event: its hash (32)
 //! ```
 //!
-//! Numbers are little-endian. Each event has a hash of its own, so that a replica can compare a
+//! Numbers are little-endian. A delete has the timestamp of its transaction.
+//!
+//! Each event has a hash of its own, so that a replica can compare a
 //! live entry, and in a later version verify its signature, without the other events of its
 //! transaction. Each value has a hash of its own, so that neither of the other two needs the value.
 
@@ -60,10 +62,11 @@ impl TxnHasher {
                     value,
                     kind,
                     expires,
+                    hlc,
                 } => {
                     let hash = put_hash(
                         &mut hasher.event,
-                        txn.hlc,
+                        *hlc,
                         key,
                         ContentId::of(value),
                         (*kind, *expires),

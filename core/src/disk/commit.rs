@@ -5,8 +5,9 @@
 //! batch  = varint count, the counts of the vector that rose: 16 bytes of author and varint n each
 //!          frontier
 //!          flags (1 byte): 1 a request that may be retried follows, 2 totals follow,
-//!          4 hashes follow, 8 forks follow, 16 own authors follow
+//!          4 hashes follow, 8 forks follow, 16 own authors follow, 32 refusals follow
 //!          the request that was executed: its client (8 bytes) and varint number
+//!          its refusals (see `store::refusal`)
 //!          the totals (the size of the store afterwards), as in the state record
 //!          the hashes of the transactions of the frontier, as in the state record
 //!          the forks that became known, as in the state record
@@ -35,7 +36,7 @@ use crate::{
     causality::{Dots, Entry, Equivocation, Frontier},
     id::{AuthorId, Dot},
     ordered::OrderedSet,
-    store::{Batch, ClientId, Delivery, RequestId, Totals},
+    store::{Batch, ClientId, Delivery, Refusal, RequestId, Totals, read_refusals, write_refusals},
     wire::{
         AuthorTable, EventReader, EventRecord, EventWriter, TIMESTAMP_ORIGIN, WireError,
         bytes::{Reader, Writer as _},
@@ -48,6 +49,7 @@ const TOTALS: u8 = 2;
 const HASHES: u8 = 4;
 const FORKS: u8 = 8;
 const OWN_AUTHORS: u8 = 16;
+const REFUSALS: u8 = 32;
 
 /// Returns an encoder for the events of one record. Records are encoded independently of each
 /// other.
@@ -109,10 +111,14 @@ impl BatchEncoder {
         let request = if batch.request.is_some() { REQUEST } else { 0 };
         let forks = if batch.forks.is_empty() { 0 } else { FORKS };
         let own_authors = if batch.own_authors.is_empty() { 0 } else { OWN_AUTHORS };
-        out.push(request | TOTALS | HASHES | forks | own_authors);
+        let refusals = if batch.refusals.is_empty() { 0 } else { REFUSALS };
+        out.push(request | TOTALS | HASHES | forks | own_authors | refusals);
         if let Some(RequestId { client, n }) = batch.request {
             out.extend(client.0.to_le_bytes());
             out.varint(n);
+        }
+        if !batch.refusals.is_empty() {
+            write_refusals(&batch.refusals, out);
         }
         write_totals(batch.totals, out);
         write_hashes(&batch.frontier, out);
@@ -143,6 +149,7 @@ pub(super) struct DecodedBatch {
     pub(super) forks: Vec<Equivocation>,
     pub(super) own_authors: Vec<(AuthorId, Delivery)>,
     pub(super) request: Option<RequestId>,
+    pub(super) refusals: Vec<Refusal>,
     /// `None` in all but the last part of a batch that is split into several commits.
     pub(super) totals: Option<Totals>,
     /// All dots that the batch removed, whether an event names them or not.
@@ -164,13 +171,16 @@ pub(super) fn decode(payload: &[u8], mut on_batch: impl FnMut(DecodedBatch)) -> 
         }
         let tips = read_dots(&mut reader)?;
         let flags = reader.byte()?;
-        if flags & !(REQUEST | TOTALS | HASHES | FORKS | OWN_AUTHORS) != 0 {
+        if flags & !(REQUEST | TOTALS | HASHES | FORKS | OWN_AUTHORS | REFUSALS) != 0 {
             return Err(WireError::OutOfRange("flags of a commit"));
         }
         if flags & REQUEST != 0 {
             let client = ClientId(u64::from_le_bytes(reader.array()?));
             let n = reader.varint()?;
             batch.request = Some(RequestId { client, n });
+        }
+        if flags & REFUSALS != 0 {
+            batch.refusals = read_refusals(&mut reader)?;
         }
         if flags & TOTALS != 0 {
             batch.totals = Some(read_totals(&mut reader)?);

@@ -73,6 +73,8 @@ pub(super) struct Layout {
     pub(super) next_commit: u64,
     pub(super) fences: VecDeque<u64>,
     pub(super) segments: Vec<u64>,
+    /// The number of records in the segments of the ring.
+    pub(super) ring_records: usize,
     pub(super) dead_bodies: Vec<Dot>,
 }
 
@@ -133,7 +135,7 @@ impl StoragePlanner {
         let mut planner = Self {
             pages,
             journal: Journal::restore(layout.journal, layout.next_commit, layout.fences),
-            segments: Segments::restore(layout.segments),
+            segments: Segments::restore(layout.segments, layout.ring_records),
             dead_bodies: layout.dead_bodies,
             has_state: true,
             ..Self::new(store, sizes)

@@ -220,8 +220,12 @@ impl DiskReader {
             RecordKey::Commit(number) => self.read_commit(number, payload)?,
             RecordKey::Ring(number) => {
                 self.layout.segments.push(number);
-                let records = &mut self.records;
-                ring::decode(payload, |dot, removes| records.push_back((dot, removes))).map_err(damaged)?;
+                // The records of the journal are read before these, but are younger.
+                let mut of_journal = self.records.split_off(self.layout.ring_records);
+                let decoded = ring::decode(payload, |dot, removes| self.records.push_back((dot, removes)));
+                self.layout.ring_records = self.records.len();
+                self.records.append(&mut of_journal);
+                decoded.map_err(damaged)?;
             }
             RecordKey::Page(first) => {
                 let first = Key::from(first);
@@ -416,7 +420,7 @@ impl DiskReader {
             self.own_authors.extend(batch.own_authors);
             self.totals = batch.totals.or(self.totals);
             if let Some(request) = batch.request {
-                self.idempotency_log.insert(request);
+                self.idempotency_log.insert(request, &batch.refusals);
             }
             for entry in batch.entries {
                 self.added.insert(entry.dot, (entry, number));

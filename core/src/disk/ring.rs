@@ -27,12 +27,12 @@ pub(super) struct Segments {
 }
 
 impl Segments {
-    /// Creates the list of the segments that were found on a disk. `written` starts at 0, so the
-    /// next segment holds the whole ring, including records that these segments have already.
-    pub(super) fn restore(numbers: Vec<u64>) -> Self {
+    /// Creates the list of the segments that were found on a disk. Their records are the first ones
+    /// that the opening adds to the ring.
+    pub(super) fn restore(numbers: Vec<u64>, records: usize) -> Self {
         Self {
             numbers: numbers.into(),
-            written: 0,
+            written: records as u64,
         }
     }
 
@@ -40,7 +40,7 @@ impl Segments {
     /// with this number. If there are too many segments, writes the whole ring as one.
     pub(super) fn write(&mut self, store: &Store, number: u64, transaction: &mut Transaction) {
         let pushed = store.records_pushed();
-        if pushed == self.written {
+        if pushed <= self.written {
             return;
         }
         if self.numbers.len() >= SEGMENTS_MAX {

@@ -10,7 +10,8 @@
 //! frontier    = varint count, then per dot 16 bytes and varint n
 //! calls       = varint count, then per client, the one with the latest request last:
 //!               id (8 bytes), varint number of the last request that was executed,
-//!               8 bytes in which bit 2^(k-1) is set if the request k numbers before was executed
+//!               8 bytes in which bit 2^(k-1) is set if the request k numbers before was executed,
+//!               varint count, then per request with refusals: varint number, and its refusals
 //! totals      = varint count of keys that have a value, varint count of those in rows,
 //!               varint bytes of these keys and of the values that they show
 //! hashes      = of each transaction of the frontier, in order (16 bytes)
@@ -32,7 +33,10 @@ use crate::{
     causality::{Equivocation, Frontier, Tip, VersionVector},
     id::{AuthorId, Dot, StoreId, TxnHash},
     limits::FORKS_MAX,
-    store::{CLIENTS_MAX, ClientId, ClientWindow, Delivery, IdempotencyLog, OwnAuthors, Totals},
+    store::{
+        CLIENTS_MAX, ClientId, ClientWindow, Delivery, IdempotencyLog, OwnAuthors, REQUEST_WINDOW, Totals,
+        read_refusals, write_refusals,
+    },
     wire::{
         WireError,
         bytes::{Reader, Writer as _},
@@ -82,10 +86,21 @@ impl State {
         }
         write_dots(&self.frontier, &mut out);
         out.varint(self.idempotency_log.clients().len() as u64);
-        for ClientWindow { client, last, earlier } in self.idempotency_log.clients() {
+        for ClientWindow {
+            client,
+            last,
+            earlier,
+            refused,
+        } in self.idempotency_log.clients()
+        {
             out.extend(client.0.to_le_bytes());
             out.varint(*last);
             out.extend(earlier.to_le_bytes());
+            out.varint(refused.len() as u64);
+            for (n, refusals) in refused {
+                out.varint(*n);
+                write_refusals(refusals, &mut out);
+            }
         }
         write_totals(self.totals, &mut out);
         write_hashes(&self.frontier, &mut out);
@@ -122,11 +137,16 @@ impl State {
         let tips = read_dots(reader)?;
         let mut idempotency_log = IdempotencyLog::default();
         for _ in 0..reader.length("callers", CLIENTS_MAX)? {
-            idempotency_log.push(ClientWindow {
+            let mut window = ClientWindow {
                 client: ClientId(u64::from_le_bytes(reader.array()?)),
                 last: reader.varint()?,
                 earlier: u64::from_le_bytes(reader.array()?),
-            });
+                refused: Vec::new(),
+            };
+            for _ in 0..reader.length("refused requests", REQUEST_WINDOW as usize + 1)? {
+                window.refused.push((reader.varint()?, read_refusals(reader)?));
+            }
+            idempotency_log.push(window);
         }
         let totals = read_totals(reader)?;
         let frontier = read_hashes(tips, reader)?;

@@ -263,10 +263,12 @@ impl Catalog {
     /// `bytes_max`. The second has the files that would be evicted if a mailbox confirmed them.
     ///
     /// `is_referenced` is `None` while deferred values have yet to arrive. Any of them may be a
-    /// reference, so all files count as referenced then.
+    /// reference, so all files count as referenced then. `is_in_sync` is false while others may have
+    /// brought a reference back unnoticed. Garbage then goes only if its room is needed.
     pub fn tidy(
         &mut self,
         is_referenced: Option<&dyn Fn(&FileId) -> bool>,
+        is_in_sync: bool,
         bytes_max: u64,
         now: Timestamp,
     ) -> (Vec<FileId>, Vec<FileId>) {
@@ -293,6 +295,7 @@ impl Catalog {
                 false if bytes > bytes_max && self.mutated.is(Mutation::GarbageAgedByUse) => {
                     used_at + GARBAGE_RETENTION_MIN <= now
                 }
+                false if !is_in_sync && bytes <= bytes_max && record.note.is_empty() => false,
                 false => {
                     // A limit of 0 stands for a full disk.
                     let retention = if !record.note.is_empty() && bytes_max > 0 {

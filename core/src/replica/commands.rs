@@ -40,7 +40,8 @@ impl Replica {
         if is_first {
             self.renew_author_if_offline();
         }
-        let pending = match self.prepare_command(command) {
+        let is_retry = request.is_some_and(|request| self.store.idempotency_log().refusals(&request).is_some());
+        let pending = match self.prepare_command(command, is_retry) {
             Ok(kind) => PendingCommand {
                 id: Some(id),
                 request,
@@ -56,17 +57,16 @@ impl Replica {
         }
     }
 
-    fn prepare_command(&self, command: Command) -> Result<CommandKind, CommandError> {
-        if !command.only_compares() {
+    fn prepare_command(&self, command: Command, is_retry: bool) -> Result<CommandKind, CommandError> {
+        // A retry gets its first answer, even if the write would be refused by now.
+        if !command.only_compares() && !is_retry {
             self.check_rights()?;
-        }
-        // While storage fails, only comparisons are accepted; if it is full, also commands that
-        // only delete.
-        if let Some(failure) = self.durability.failure()
-            && !(failure.is_full && command.only_deletes())
-            && !command.only_compares()
-        {
-            return Err(CommandError::StorageFails(failure.clone()));
+            // While storage is full, commands that only delete are still accepted.
+            if let Some(failure) = self.durability.failure()
+                && !(failure.is_full && command.only_deletes())
+            {
+                return Err(CommandError::StorageFails(failure.clone()));
+            }
         }
         // Only these events of others can become visible before a command that has arrived.
         let is_overtaken = (self.merge.is_some() || self.pending_txns.has_work())
@@ -104,6 +104,15 @@ impl Replica {
         }
     }
 
+    /// Checks that this device may write, and that it has an author id or can take one.
+    pub(super) fn check_writable(&self) -> Result<(), CommandError> {
+        self.check_rights()?;
+        match self.commands.author.is_none() && self.is_out_of_authors() {
+            true => Err(CommandError::TooManyAuthors),
+            false => Ok(()),
+        }
+    }
+
     /// Queues an event that the replica writes on its own.
     pub(super) fn queue_own_command(&mut self, kind: CommandKind) {
         self.commands.queue.push_back(PendingCommand {
@@ -124,19 +133,13 @@ impl Replica {
 
     /// Executes a command, or its first slice, and deducts the cost from `budget`.
     fn execute(&mut self, pending: PendingCommand, budget: &mut Budget, now: Timestamp) {
-        if pending
-            .request
-            .is_some_and(|request| self.store.idempotency_log().contains(&request))
-        {
-            // A retried request is not executed again. Its first execution may not be durable yet,
-            // so the reply waits for the last batch.
-            self.reply_when_durable(pending.id, self.last_batch());
+        if self.answer_retry(&pending) {
             return;
         }
-        let id = pending.id;
+        let (id, request) = (pending.id, pending.request);
         match self.start_job(pending, now) {
             Ok(job) => self.commands.job = Some(job),
-            Err(error) => self.refuse(id, error),
+            Err(error) => self.refuse_request(id, request, error),
         }
         self.advance_write(budget, now);
     }

@@ -77,7 +77,7 @@ impl Replica {
                 return;
             };
             let (surplus, mut values) = self.surplus(&key);
-            if !surplus.is_empty() && self.check_rights().is_err() {
+            if !surplus.is_empty() && self.check_writable().is_err() {
                 // The merge event of a writer will drop them.
                 self.upkeep.crowded.insert(key, excess, now + MERGE_DELAY);
                 continue;

@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 use core::fmt;
 
-use crate::{causality::Key, rows::RowKey};
+use crate::{causality::Key, rows::RowKey, store::RefusalKind};
 
 /// Why storage fails at present.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,6 +52,24 @@ pub enum CommandError {
         /// The type that the change needs, in words.
         expected: &'static str,
     },
+    /// An element of a set, or the name of a property, does not fit into a key together with the
+    /// names of its collection, row and field. Nothing was changed.
+    ItemTooLong {
+        /// The name of the field.
+        field: Key,
+        /// The length of that key in bytes.
+        bytes: usize,
+    },
+    /// A whole value is an object with a file among its properties. Nothing was changed.
+    FileInObject {
+        /// The name of the field.
+        field: Key,
+    },
+    /// A value that is to be removed is not on this device. Nothing was changed.
+    FieldValueLost {
+        /// The name of the field.
+        field: Key,
+    },
     /// A row would be larger than [`crate::rows::ROW_BYTES_MAX`]. Nothing was changed.
     RowTooLarge {
         /// The size of its entries in bytes.
@@ -81,8 +99,8 @@ pub enum CommandError {
         /// The name of the field.
         field: Key,
     },
-    /// The author's subtotal of a counter would leave the range of an `i64`, or a field that of
-    /// ±(2^53 - 1). Nothing was changed.
+    /// A counter would leave the range of ±(2^53 - 1), or an author's subtotal that of an `i64`.
+    /// Nothing was changed.
     CounterOverflow {
         /// The key, or the name of the field.
         key: Key,
@@ -96,11 +114,49 @@ pub enum CommandError {
         /// The key, or the id of the row.
         key: Key,
     },
+    /// A retry of a request, or of one of its operations, that was refused at its first execution.
+    /// Nothing was changed.
+    RefusedBefore {
+        /// The reason.
+        kind: RefusalKind,
+        /// The row of the operation, if one that writes a row has failed alone.
+        row: Option<RowKey>,
+    },
     /// The change is visible, but storage fails at present. The change is lost if the process ends
     /// before storage works again.
     NotDurable(StorageFailure),
     /// Storage fails at present. Nothing was changed.
     StorageFails(StorageFailure),
+}
+
+impl CommandError {
+    /// Returns the kind of the error, without its details.
+    pub fn kind(&self) -> RefusalKind {
+        match self {
+            Self::ReadOnly => RefusalKind::ReadOnly,
+            Self::Removed => RefusalKind::Removed,
+            Self::KeyEmpty
+            | Self::KeyTooLong { .. }
+            | Self::KeyReserved
+            | Self::InvalidName
+            | Self::ItemTooLong { .. } => RefusalKind::InvalidKey,
+            Self::Malformed => RefusalKind::Malformed,
+            Self::NoSuchRow { .. } => RefusalKind::NoSuchRow,
+            Self::RowExists { .. } => RefusalKind::RowExists,
+            Self::WrongType { .. } => RefusalKind::WrongType,
+            Self::FileInObject { .. } => RefusalKind::NotStorable,
+            Self::RowTooLarge { .. }
+            | Self::ValueTooLarge { .. }
+            | Self::TransactionTooLarge { .. }
+            | Self::CounterOverflow { .. } => RefusalKind::TooLarge,
+            Self::UndoValueLost | Self::FieldValueLost { .. } => RefusalKind::ValueLost,
+            Self::NotACounter { .. } | Self::NotAnInteger { .. } => RefusalKind::NotACounter,
+            Self::TooManyAuthors => RefusalKind::TooManyAuthors,
+            Self::Changed { .. } => RefusalKind::Changed,
+            Self::NotDurable(_) | Self::StorageFails(_) => RefusalKind::NotStored,
+            Self::RefusedBefore { kind, .. } => *kind,
+        }
+    }
 }
 
 impl fmt::Display for CommandError {
@@ -136,6 +192,22 @@ impl fmt::Display for CommandError {
             ),
             Self::WrongType { field, expected } => {
                 write!(f, "the field \"{field}\" does not hold {expected}; set it to one first")
+            }
+            Self::ItemTooLong { field, bytes } => write!(
+                f,
+                "an element or property name of \"{field}\" takes {bytes} bytes with the names of its row; at most {} are allowed: use an array for long texts",
+                crate::limits::KEY_BYTES_MAX
+            ),
+            Self::FileInObject { field } => write!(f, "\"{field}\" has a file inside an object; write it by assign"),
+            Self::FieldValueLost { field } => write!(
+                f,
+                "\"{field}\" cannot be removed while its value is not on this device; sync first"
+            ),
+            Self::RefusedBefore { kind, row } => {
+                if let Some(row) = row {
+                    write!(f, "the row {} of {}: ", row.id(), row.collection())?;
+                }
+                write!(f, "the former leading tab has refused this write: {}", kind.reason())
             }
             Self::RowTooLarge { bytes } => write!(
                 f,

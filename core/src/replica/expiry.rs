@@ -8,12 +8,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{Origin, Replica, pending_command::CommandKind};
-use crate::{
-    id::Dot,
-    mutation::Mutation,
-    rows::{self, RowKey},
-    time::Timestamp,
-};
+use crate::{id::Dot, mutation::Mutation, rows, time::Timestamp};
 
 /// The wait before expired entries are deleted. A random delay of up to the same length is added,
 /// so that mostly one replica writes the event. It also covers the error of a relay's time.
@@ -25,14 +20,6 @@ const DELETE_INTERVAL: Duration = Duration::from_secs(60);
 /// How many entries are hidden in one step, and deleted in one transaction.
 const HIDDEN_PER_STEP: usize = 4_000;
 const DELETED_PER_TXN: usize = 32_000;
-
-/// How long updates stay that were concurrent with the delete of their row.
-const STALE_UPDATE_AGE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
-
-/// The search for such updates: the pause between two searches, and between their slices.
-const SEARCH_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
-const SEARCH_PAUSE: Duration = Duration::from_millis(50);
-const ROWS_PER_SLICE: usize = 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Expiry {
@@ -49,9 +36,6 @@ struct Deletion {
     /// When to delete. `None` while nothing has expired.
     at: Option<Timestamp>,
     not_before: Timestamp,
-    search_at: Timestamp,
-    /// The last row that the present search has looked at.
-    searched: Option<RowKey>,
 }
 
 impl Expiry {
@@ -102,8 +86,6 @@ impl Replica {
         self.upkeep.expiry.deletion.get_or_insert(Deletion {
             at: None,
             not_before: now,
-            search_at: now + DELETE_INTERVAL,
-            searched: None,
         });
         if core::mem::replace(&mut self.upkeep.expiry.relay_ahead_ms, ahead_ms) != ahead_ms {
             let mut edit = self.store.edit();
@@ -122,21 +104,23 @@ impl Replica {
             Timestamp(wall.saturating_add(self.upkeep.expiry.set_back_ms))
         };
         let hide_at = self.store.next_expiry().map(|at| own(at, ahead.max(0)));
-        let Some(deletion) = &self.upkeep.expiry.deletion else {
+        let Some(deletion) = self
+            .upkeep
+            .expiry
+            .deletion
+            .as_ref()
+            .filter(|_| self.check_writable().is_ok())
+        else {
             return hide_at;
         };
         let expired_at = self
             .store
             .first_expiry()
             .map(|at| own(at, ahead.min(0)).max(deletion.not_before));
-        let search_at = (self.store.totals().row_keys > 0).then_some(deletion.search_at);
-        [hide_at, deletion.at.or(expired_at), search_at]
-            .into_iter()
-            .flatten()
-            .min()
+        [hide_at, deletion.at.or(expired_at)].into_iter().flatten().min()
     }
 
-    /// Deletes expired entries and stale updates, if that is due.
+    /// Deletes expired entries, if that is due. A replica that cannot write leaves them to others.
     pub(super) fn delete_expired(&mut self, now: Timestamp) {
         let is_trusting = self.config.mutated.is(Mutation::OneClockDeletes);
         let time = if is_trusting {
@@ -144,7 +128,8 @@ impl Replica {
         } else {
             self.upkeep.expiry.earlier(now)
         };
-        let Some(deletion) = &mut self.upkeep.expiry.deletion else {
+        let can_write = self.check_writable().is_ok();
+        let Some(deletion) = self.upkeep.expiry.deletion.as_mut().filter(|_| can_write) else {
             return;
         };
         let mut dots = Vec::new();
@@ -158,11 +143,6 @@ impl Replica {
         {
             let jitter = Duration::from_millis(self.random.below(DELETE_DELAY.as_millis() as u64));
             deletion.at = Some(now + DELETE_DELAY + jitter);
-        } else if deletion.search_at <= now {
-            let before = Timestamp(time.0.saturating_sub(STALE_UPDATE_AGE.as_millis() as u64));
-            (dots, deletion.searched) =
-                rows::stale_updates(&self.store, deletion.searched.as_ref(), before, ROWS_PER_SLICE);
-            deletion.search_at = now + deletion.searched.as_ref().map_or(SEARCH_INTERVAL, |_| SEARCH_PAUSE);
         }
         self.remove_dots(dots);
     }

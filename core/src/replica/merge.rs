@@ -85,7 +85,8 @@ impl Merge {
         let (mut vector, mut frontier) = (store.vector().clone(), store.frontier().clone());
         vector.advance(dot.author, dot.n);
         frontier.advance(Tip { dot, hash }, &txn.deps);
-        let (author, hlc, mut counts) = (txn.author, txn.hlc, EventCounts::default());
+        let author = txn.author;
+        let mut counts = EventCounts::default();
         let events = (txn.first..).zip(txn.events).map(|(n, event)| {
             let (dot, removes) = (Dot::new(author, n), event.removes);
             let event = match event.op {
@@ -94,6 +95,7 @@ impl Merge {
                     value,
                     kind,
                     expires,
+                    hlc,
                 } => EventRecord::Live(Entry {
                     dot,
                     key,

@@ -52,6 +52,7 @@ mod recent_hashes;
 mod reload;
 mod replay;
 mod restore;
+mod retries;
 mod sessions;
 mod source;
 mod sync_state;
@@ -107,7 +108,7 @@ pub use crate::{
     causality::{
         ContentId, Context, Equivocation, Evidence, Key, Kind, StoredValue, Tip, Value, ValueRef, VersionVector,
     },
-    store::{BatchId, Change, Moment, Origin, RequestId, Scan, Winner},
+    store::{BatchId, Change, Moment, Origin, RefusalKind, RequestId, Scan, Winner},
 };
 
 /// The work of a turn is measured in units: merging one event costs one. Each input costs

@@ -6,14 +6,15 @@ use alloc::{sync::Arc, vec::Vec};
 
 use super::{
     Operation, Replica, WriteBatch,
-    write_batch::{is_later_update, reads_same, restored_time},
+    write_batch::{is_later_update, later_than, reads_same, unwritten_entry},
 };
 use crate::{
     causality::{Entry, Key, Value, VersionVector, counter},
     mutation::{Mutated, Mutation},
-    ordered::{self, OrderedMap},
-    rows::{self, DocumentVersion, Fields, Part, Place, RowKey, Subtotal},
+    ordered,
+    rows::{self, DocumentVersion, Field, Fields, Part, Place, RowKey, Total, cbor},
     store::{Scan, Store},
+    time::Hlc,
 };
 
 /// A slice ends after so many compared entries, or bytes of them. That takes some milliseconds.
@@ -94,12 +95,11 @@ impl Restore {
         self.restored.clone()
     }
 
-    /// Compares the next keys. Returns the batches that make them equal, in any order, or `None`
-    /// after the last key. A batch never splits a row.
-    pub fn next_batches(&mut self, replica: &Replica) -> Option<Vec<WriteBatch>> {
+    /// Compares the next keys. Returns the batch that makes them equal, which may be empty, or
+    /// `None` after the last key. A batch never splits a row.
+    pub fn next_batch(&mut self, replica: &Replica) -> Option<WriteBatch> {
         let store = replica.store();
-        // A transaction has one timestamp, and each row gets its own back.
-        let mut by_time = OrderedMap::<_, Vec<_>>::new();
+        let mut operations = Vec::new();
         let (mut count, mut bytes) = (0, 0);
         while count < ENTRIES_PER_SLICE && bytes < BYTES_PER_SLICE {
             let scan = Scan {
@@ -138,10 +138,9 @@ impl Restore {
             let is_seen = present.iter().all(|entry| self.seen.covers(&entry.dot));
             self.restored.written += u64::from(is_seen && exists(&wanted));
             self.restored.deleted += u64::from(is_seen && exists(&present) && !exists(&wanted));
-            let operations = by_time.entry(restored_time(&wanted)).or_default();
             operations.push(Operation::Rewrite(unit, wanted, Arc::clone(&self.seen)));
         }
-        (count > 0).then(|| by_time.into_values().map(WriteBatch::atomic).collect())
+        (count > 0).then(|| WriteBatch::atomic(operations))
     }
 
     fn list_edited(&mut self, row: &RowKey, wanted: &[Entry], later: &[Entry], is_counted: bool) {
@@ -167,66 +166,89 @@ impl Restore {
         };
         let mut wanted = rows::live_entries(self.backup.store(), &row);
         rows::take_expired(store, &row, &mut wanted, store.hidden_until());
-        let is_subtotal = |entry: &&Entry| {
-            matches!(row.place(&entry.key), Place::Field(_, Part::Subtotal))
-                && entry.value.loaded().is_some()
-                && self.seen.covers(&entry.dot)
-        };
-        let subtotals: Vec<_> = present.iter().filter(is_subtotal).cloned().collect();
-        if subtotals.is_empty() || store.mutated().is(Mutation::RestoreCopiesSubtotals) {
+        if !row.exists(&wanted, Mutated::default()) {
             return wanted;
         }
-        keep_subtotals(&row, &wanted, &subtotals, present)
+        // Concurrent operators go on from the present subtotals and starts, so these stay.
+        let backup = Fields::new(&row, &wanted, Mutated::default());
+        let is_kept = |entry: &&Entry| match row.place(&entry.key) {
+            _ if entry.value.loaded().is_none() || !self.seen.covers(&entry.dot) => false,
+            Place::Field(_, Part::Subtotal) => !store.mutated().is(Mutation::RestoreCopiesSubtotals),
+            Place::Field(name, Part::Start) => !depends_on_start(&backup.get(name)),
+            _ => false,
+        };
+        let kept = Vec::from_iter(present.iter().filter(is_kept).cloned());
+        match kept.is_empty() {
+            true => wanted,
+            false => with_kept(&row, &backup, kept),
+        }
     }
 }
 
-/// Returns entries that read like `wanted`, but have the present subtotals. Their authors go on
-/// counting from those, so the value of each counted field makes up the difference.
-fn keep_subtotals(row: &RowKey, wanted: &[Entry], subtotals: &[Entry], present: &[Entry]) -> Vec<Entry> {
-    let fields = Fields::new(row, wanted, Mutated::default());
-    let mut entries = Vec::new();
-    for of_field in subtotals.chunk_by(|one, other| row.field_of(&one.key) == row.field_of(&other.key)) {
+/// Returns whether a field has a start, or would read differently with one.
+fn depends_on_start(field: &Field<'_>) -> bool {
+    let has_whole_value = field.whole_values().is_ok_and(|wholes| !wholes.is_empty());
+    field.entries_of(Part::Start).next().is_some() || !has_whole_value && !field.parts().is_empty()
+}
+
+/// Returns entries that read like a row of the backup, but have `kept` under their keys.
+fn with_kept(row: &RowKey, backup: &Fields<'_>, kept: Vec<Entry>) -> Vec<Entry> {
+    let all = backup.heads.iter().chain(backup.later);
+    let mut entries = Vec::from_iter(
+        all.filter(|entry| rows::siblings_in(&kept, &entry.key).is_empty())
+            .cloned(),
+    );
+    entries.extend_from_slice(&kept);
+    ordered::sort_by(&mut entries, rows::rank_order);
+
+    let merged = Fields::new(row, &entries, Mutated::default());
+    let (mut compensated, mut wholes) = (Vec::new(), Vec::new());
+    for of_field in kept.chunk_by(|one, other| row.field_of(&one.key) == row.field_of(&other.key)) {
         let name = row.field_of(&of_field[0].key).unwrap_or_default();
-        let field = fields.get(name);
-        let values = field.values().unwrap_or_default();
-        let counts: Option<Vec<_>> = values
-            .iter()
-            .map(|(value, entry)| Some((counter::decode(value)?, *entry)))
-            .collect();
-        let (Some(mut counts), Some(head)) = (counts, rows::siblings_in(wanted, row.head()).first()) else {
-            continue;
-        };
-        if counts.is_empty() {
-            // A field with subtotals cannot be missing. It goes back to its default, as by an undo.
-            let start = rows::siblings_in(present, &row.start(name)).first();
-            let start = start.and_then(|entry| Some((counter::decode(entry.value.loaded()?)?, entry)));
-            entries.extend(start.map(|(_, entry)| entry.clone()));
-            counts.push(start.unwrap_or((0, head)));
+        let (before, after) = (backup.get(name), merged.get(name));
+        let added = after.total().unwrap_or_default() - before.total().unwrap_or_default();
+        let hlc = later_than(backup.heads.iter().chain(after.entries), Hlc::default());
+        if added != Total::default()
+            && let Some(replacing) = compensate(row, name, &before, added, hlc)
+        {
+            compensated.push(row.field(name));
+            wholes.extend(replacing);
         }
-        let amount = |siblings| i128::from(Subtotal::of(siblings).amount);
-        let by_author = of_field.chunk_by(|one, other| one.key == other.key);
-        let added: i128 = by_author
-            .map(|siblings| amount(siblings) - amount(field.siblings(&siblings[0].key)))
-            .sum();
-        let sum = field.sum().unwrap_or(0) + added;
-        for (count, entry) in counts.into_iter().filter(|_| added != 0) {
-            let start = (i128::from(count) - sum).clamp(i64::MIN.into(), i64::MAX.into()) as i64;
-            entries.push(Entry {
-                key: row.field(name),
-                value: counter::encode(start).into(),
-                ..entry.clone()
-            });
-        }
-        entries.extend_from_slice(of_field);
     }
-    let others: Vec<_> = wanted
-        .iter()
-        .filter(|entry| rows::siblings_in(&entries, &entry.key).is_empty())
-        .cloned()
-        .collect();
-    entries.extend(others);
+    ordered::sort(&mut compensated);
+    entries.retain(|entry| {
+        let (register, _) = row.split_digest(&entry.key);
+        compensated.binary_search_by_key(&register, Key::as_str).is_err()
+    });
+    entries.extend(wholes);
     ordered::sort_by(&mut entries, rows::rank_order);
     entries
+}
+
+/// Returns the whole values with which a field reads the same although it has more increments, from
+/// the timestamp `hlc` on. `None` if it needs no others, or if a number overflows.
+fn compensate(row: &RowKey, name: &str, field: &Field<'_>, added: Total, hlc: Hlc) -> Option<Vec<Entry>> {
+    let wholes = field.whole_values().ok()?;
+    let mut values = Vec::new();
+    if wholes.is_empty() {
+        values.push((field.removed_total() + added).to_marker()?);
+    } else if wholes.iter().all(|whole| rows::integer_of(whole.value).is_none()) {
+        return None;
+    }
+    for whole in wholes.iter().rev() {
+        values.push(match rows::integer_of(whole.value) {
+            Some(integer) => counter::encode(i64::try_from(i128::from(integer) - added.amount).ok()?),
+            None => whole.value.into(),
+        });
+    }
+    let key = row.field(name);
+    let initial = field.whole.embedded.iter().filter(|one| !one.is_weak);
+    let markers = initial.map(|one| (row.with_digest(&key, &one.digest()), Value::from(cbor::UNDEFINED)));
+    let all = markers.chain(values.into_iter().map(|value| (key.clone(), value)));
+    let entries = all
+        .zip(0..)
+        .map(|((key, value), at)| unwritten_entry(key, value.into(), Hlc(hlc.0.saturating_add(at))));
+    Some(entries.collect())
 }
 
 fn unit_of(store: &Store, key: &Key, row: Option<&RowKey>) -> Vec<Entry> {

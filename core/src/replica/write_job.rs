@@ -8,6 +8,7 @@ use alloc::boxed::Box;
 use super::{
     BatchId, CausalView, CommandError, CommandId, Event, Origin, Output, Replica, RequestId,
     pending_command::{CommandKind, PendingCommand},
+    retries::refusals_of,
     write_batch::{Plan, PlannedEvent, Planner, Writer},
 };
 use crate::{
@@ -19,7 +20,7 @@ use crate::{
     ordered,
     rows::is_metadata,
     store::Scan,
-    time::{Hlc, Timestamp},
+    time::Timestamp,
 };
 
 /// A command in progress.
@@ -50,7 +51,6 @@ struct Clear {
 /// The transaction in progress.
 #[derive(Clone, Copy, Debug)]
 struct OpenTxn {
-    hlc: Hlc,
     first: u64,
     /// The dot of its latest event.
     last: Dot,
@@ -87,7 +87,8 @@ impl Replica {
         match command.kind {
             CommandKind::Write(batch) => {
                 job.size = batch.operations.len();
-                job.phase = Phase::Plan(Planner::new(*batch, &self.store, self.upkeep.expiry.later(now))?.into());
+                let hlc = self.clock.tick(batch.time.unwrap_or(now));
+                job.phase = Phase::Plan(Planner::new(*batch, &self.store, self.upkeep.expiry.later(now), hlc)?.into());
             }
             CommandKind::Clear(view) => {
                 job.size = self.store.len();
@@ -125,7 +126,7 @@ impl Replica {
             }
             let mut slice = Budget::of(units);
             if let Err(error) = self.advance_phase(&mut job, &mut slice, now) {
-                self.refuse(job.id, error);
+                self.refuse_request(job.id, job.request, error);
                 return true;
             }
             budget.spend(units - slice.remaining());
@@ -151,7 +152,11 @@ impl Replica {
                 self.plan_clear(job, budget)
             }
             Phase::Begin if job.plan.events.is_empty() => {
-                self.log_request_without_effect(job);
+                if let Some(request) = job.request {
+                    job.batch = self
+                        .log_without_effect(request, refusals_of(&job.plan.outcome))
+                        .or(job.batch);
+                }
                 job.phase = Phase::Done;
             }
             Phase::Begin => job.phase = Phase::Write(self.begin_txn(job, now)?),
@@ -159,7 +164,7 @@ impl Replica {
                 Some(event) => {
                     budget.spend(event.cost());
                     txn.last.n += 1;
-                    self.write_event(event, txn.last, txn.hlc);
+                    self.write_event(event, txn.last);
                 }
                 None => {
                     // Free the list now. Later, an allocator that merges free memory at each large
@@ -185,7 +190,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Plans the deletes of the next keys, one event for each.
+    /// Plans the deletes of the next keys, mostly one event for each.
     fn plan_clear(&self, job: &mut WriteJob, budget: &mut Budget) {
         let Some(Clear { after, view }) = job.clear.take() else {
             return;
@@ -198,13 +203,19 @@ impl Replica {
         // Also the keys that are hidden here: this clock may be ahead.
         let mut previous = None;
         let keys = self.store.entries(&scan).map(|entry| entry.key);
+        let mut done = after.as_ref();
         for key in keys.filter(|key| previous.replace(*key) != Some(*key) && !is_metadata(key)) {
             let dots = self.store.live_siblings(key).map(|entry| entry.dot);
-            let seen: Dots = dots.filter(|dot| writer.could_see(dot)).take(REMOVES_MAX).collect();
-            job.plan.delete(&seen);
+            let seen: Dots = dots.filter(|dot| writer.could_see(dot)).collect();
+            // The siblings that do not fit into this transaction begin the next one.
+            let room = (TXN_EVENTS_MAX - job.plan.events.len()) * REMOVES_MAX;
+            job.plan.delete(&seen[..seen.len().min(room)]);
+            if seen.len() <= room {
+                done = Some(key);
+            }
             budget.spend(1);
             if budget.is_spent() || job.plan.events.len() == TXN_EVENTS_MAX {
-                let after = Some(key.clone());
+                let after = done.cloned();
                 job.clear = Some(Clear { after, view });
                 return;
             }
@@ -213,15 +224,12 @@ impl Replica {
 
     fn begin_txn(&mut self, job: &WriteJob, now: Timestamp) -> Result<OpenTxn, CommandError> {
         // The command may have waited while the right was lost.
-        self.check_rights()?;
-        if self.commands.author.is_none() && self.is_out_of_authors() {
-            return Err(CommandError::TooManyAuthors);
-        }
+        self.check_writable()?;
         self.commands.author = Some(job.author);
         self.commands.unused_author = None;
         let last = Dot::new(job.author, self.store.vector().get(&job.author));
         let first = Dot::new(job.author, last.n + 1);
-        let hlc = job.plan.timestamp(&mut self.clock, now);
+        let hlc = job.plan.hlc.unwrap_or_else(|| self.clock.tick(now));
         let deps = self.store.frontier().tips();
         self.commands
             .txn_writer
@@ -233,20 +241,16 @@ impl Replica {
             .iter()
             .filter(|event| matches!(event, PlannedEvent::Put(_)));
         self.store.edit().reserve(puts.count(), 0, 0);
-        Ok(OpenTxn {
-            hlc,
-            first: first.n,
-            last,
-        })
+        Ok(OpenTxn { first: first.n, last })
     }
 
     /// Adds an event to the store, to the gossip message and to the hash of its transaction.
-    fn write_event(&mut self, event: PlannedEvent, dot: Dot, hlc: Hlc) {
+    fn write_event(&mut self, event: PlannedEvent, dot: Dot) {
         let mut edit = self.store.edit();
         event.removes().iter().for_each(|dot| edit.remove(dot));
         match event {
             PlannedEvent::Put(entry) => {
-                let entry = Entry { dot, hlc, ..entry };
+                let entry = Entry { dot, ..entry };
                 self.commands.txn_writer.put(&entry);
                 self.commands.txn_hasher.put(&entry);
                 edit.put(entry);
@@ -257,18 +261,6 @@ impl Replica {
                 edit.record(dot, removes);
             }
         }
-    }
-
-    /// Records a request whose last transaction is empty. A retry comes after later requests, and
-    /// could have an effect then: a delete that found no key would remove the put that followed it.
-    fn log_request_without_effect(&mut self, job: &mut WriteJob) {
-        let Some(request) = job.request.filter(|_| self.durability.failure().is_none()) else {
-            return;
-        };
-        self.store.idempotency_log.insert(request);
-        let (mut batch, _) = self.store.edit().finish(Origin::Local);
-        batch.request = Some(request);
-        job.batch = Some(self.persist(batch));
     }
 
     /// Makes the transaction visible, and gossips it.
@@ -288,8 +280,9 @@ impl Replica {
         if job.clear.is_none()
             && let Some(request) = job.request
         {
-            self.store.idempotency_log.insert(request);
             batch.request = Some(request);
+            batch.refusals = refusals_of(&job.plan.outcome);
+            self.store.idempotency_log.insert(request, &batch.refusals);
         }
         let id = self.commit(batch, changes, now);
         job.batch = Some(id);

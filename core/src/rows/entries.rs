@@ -2,13 +2,12 @@
 
 use alloc::vec::Vec;
 
-use super::{RowKey, take_expired};
+use super::{Register, RowKey, is_marker, take_expired};
 use crate::{
-    causality::{Entry, StoredValue, Value, ValueRef},
+    causality::{Entry, Key, StoredValue, Value, ValueRef},
     id::Dot,
     limits::VALUE_BYTES_MAX,
     store::{Scan, Store},
-    time::Timestamp,
 };
 
 /// The largest row, in bytes of its encoded fields. A write that would exceed it is refused.
@@ -107,26 +106,16 @@ pub(super) fn load(entries: &mut [Entry], is_wanted: impl Fn(&Entry) -> bool, so
     is_complete
 }
 
-/// Looks at up to `count` rows after one. Returns the dots of those that have no head and no entry
-/// after `before`, and the last row if there may be more.
-pub(crate) fn stale_updates(
-    store: &Store,
-    after: Option<&RowKey>,
-    before: Timestamp,
-    count: usize,
-) -> (Vec<Dot>, Option<RowKey>) {
-    let start = after.map(RowKey::end);
-    let scan = Scan {
-        prefix: "\0",
-        gte: start.as_deref(),
-        ..Scan::default()
+/// Returns the dots of the values under a key, that of the winner first. For the key of a field,
+/// that includes those with a digest.
+pub fn value_dots(store: &Store, key: &Key) -> Vec<Dot> {
+    let Some(row) = RowKey::of(key) else {
+        return store.siblings(key).map(|entry| entry.dot).collect();
     };
-    let (mut dots, mut last) = (Vec::new(), None);
-    for (at, (row, entries)) in rows_in(store, &scan).take(count).enumerate() {
-        if !row.exists(&entries, store.mutated()) && entries.iter().all(|entry| entry.hlc.timestamp() <= before) {
-            dots.extend(entries.iter().map(|entry| entry.dot));
-        }
-        last = (at + 1 == count).then_some(row);
-    }
-    (dots, last)
+    let entries = entries_of(store, &row);
+    let values = Register::find(&row, &entries, key).entries.into_iter();
+    values
+        .filter(|entry| !is_marker(entry))
+        .map(|entry| entry.dot)
+        .collect()
 }

@@ -1,10 +1,12 @@
-//! Reads one field of a row from its entries (PROTOCOL.md, "Reading a row").
+//! What a field holds, over all its keys (PROTOCOL.md, "Reading a row"). Reads, writes, undo and
+//! restore all go by [`Field`].
 
 use alloc::{borrow::Cow, vec::Vec};
 
 use super::{
-    Item, Part, Place, RowKey, Subtotal, Unreadable,
-    cbor::{self, Pair, UNDEFINED},
+    Candidate, Item, Part, Place, Register, RowKey, Subtotal, Total, Unreadable,
+    cbor::{self, Pair},
+    is_marker,
 };
 use crate::{
     causality::{Entry, counter},
@@ -12,227 +14,217 @@ use crate::{
     ordered,
 };
 
-/// The largest integer that JavaScript represents exactly. Sums are clamped to it.
-pub(crate) const SAFE_INTEGER_MAX: i128 = (1 << 53) - 1;
-
 /// How many concurrent values of one property are listed. Each makes a copy of the whole object,
 /// and merge events soon remove any further ones.
 const PROPERTY_VALUES_MAX: usize = 16;
 
-/// The CBOR tag 128 in front of the map of a head that a seed has written.
-pub(crate) const SEED_TAG: &[u8] = &[0xd8, 128];
-
-/// An encoded value, and the entry that holds it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Candidate<'a> {
-    pub(crate) value: &'a [u8],
-    pub(crate) entry: &'a Entry,
-}
-
-/// The entries of a row, with the heads split into their fields.
-pub(crate) struct Fields<'a> {
-    row: &'a RowKey,
-    pub(crate) heads: &'a [Entry],
-    /// The entries after the heads.
-    pub(crate) later: &'a [Entry],
-    /// The initial values by their encoded names, and by the rank of their heads.
-    initial: Result<Vec<(&'a [u8], Candidate<'a>)>, Unreadable>,
-    mutated: Mutated,
-}
-
-impl<'a> Fields<'a> {
-    /// Takes the entries in the order of [`super::entries_of`].
-    pub(crate) fn new(row: &'a RowKey, entries: &'a [Entry], mutated: Mutated) -> Self {
-        let (heads, later) = entries.split_at(entries.partition_point(|entry| entry.key == *row.head()));
-        let read_heads = match mutated.is(Mutation::OnlyWinningHead) {
-            true => &heads[..heads.len().min(1)],
-            false => heads,
-        };
-        Self {
-            row,
-            heads,
-            later,
-            initial: initial_values(read_heads),
-            mutated,
-        }
-    }
-
-    /// Returns the entry with the greatest timestamp.
-    pub(super) fn latest(&self) -> Option<&'a Entry> {
-        let entries = self.heads.iter().chain(self.later);
-        entries.max_by_key(|entry| (entry.hlc, entry.dot))
-    }
-
-    /// Returns the names of all fields that have an entry or an initial value, in canonical order.
-    pub(super) fn names(&self) -> Result<Vec<&'a str>, Unreadable> {
-        let initial = self.initial.as_ref().map_err(|error| *error)?.iter();
-        let mut names: Vec<&str> = initial.filter_map(|(name, _)| cbor::text(name)).collect();
-        names.extend(self.later.iter().filter_map(|entry| self.row.field_of(&entry.key)));
-        ordered::sort_by(&mut names, |one, other| (one.len(), one) < (other.len(), other));
-        names.dedup();
-        Ok(names)
-    }
-
-    pub(crate) fn get(&self, name: &str) -> Field<'a> {
-        let offset = self.row.head().len() + 1;
-        let order = |entry: &Entry| entry.key[offset..].split('\0').next().cmp(&Some(name));
-        let entries = &self.later[self.later.partition_point(|entry| order(entry).is_lt())..];
-        let entries = &entries[..entries.partition_point(|entry| order(entry).is_eq())];
-        let (whole, below) = entries.split_at(entries.partition_point(|entry| entry.key.len() == offset + name.len()));
-        let initial = self.initial.as_ref().map_err(|error| *error).map(|initial| {
-            let name = &cbor::encode_text(name)[..];
-            let from = initial.partition_point(|(other, _)| *other < name);
-            let found = initial[from..].iter().take_while(|(other, _)| *other == name);
-            found.map(|(_, candidate)| *candidate).collect()
-        });
-        Field {
-            row: self.row,
-            initial,
-            whole,
-            below,
-            mutated: self.mutated,
-        }
-    }
-}
-
-/// Returns the map of the initial values in a head, and whether a seed has written it.
-pub(super) fn split_head(head: &Entry) -> Result<(&[u8], bool), Unreadable> {
-    let value = head.value.loaded().ok_or(Unreadable::ValueLost)?;
-    Ok(value.strip_prefix(SEED_TAG).map_or((value, false), |map| (map, true)))
-}
-
-fn initial_values(heads: &[Entry]) -> Result<Vec<(&[u8], Candidate<'_>)>, Unreadable> {
-    let mut initial = Vec::new();
-    for entry in heads {
-        for (name, value) in cbor::pairs(split_head(entry)?.0).ok_or(Unreadable::Malformed)? {
-            cbor::text(name)
-                .filter(|name| super::is_name(name))
-                .ok_or(Unreadable::Malformed)?;
-            initial.push((name, Candidate { value, entry }));
-        }
-    }
-    if heads.len() > 1 {
-        let is_seed = |head| matches!(split_head(head), Ok((_, true)));
-        ordered::sort_by(&mut initial, |(name, one), (other_name, other)| {
-            let order = name.cmp(other_name).then(is_seed(one.entry).cmp(&is_seed(other.entry)));
-            order.is_lt() || order.is_eq() && super::rank_order(one.entry, other.entry)
-        });
-        // The value of a plain insert replaces those of seeds, which follow it.
-        initial.dedup_by(|(name, later), (kept_name, kept)| {
-            name == kept_name && is_seed(later.entry) && !is_seed(kept.entry)
-        });
-    }
-    Ok(initial)
-}
-
 /// The entries of one field.
 pub(crate) struct Field<'a> {
     row: &'a RowKey,
-    initial: Result<Vec<Candidate<'a>>, Unreadable>,
-    /// The siblings under the field's own key.
-    pub(crate) whole: &'a [Entry],
-    /// The entries under longer keys: the start value, items and subtotals.
-    pub(crate) below: &'a [Entry],
+    /// The entries under all its keys.
+    pub(crate) entries: &'a [Entry],
+    /// The whole values, with the initial ones as far as the heads can be read.
+    pub(crate) whole: Register<'a>,
+    /// Why the heads cannot be read, if they cannot.
+    pub(crate) heads_problem: Option<Unreadable>,
     mutated: Mutated,
-}
-
-/// How a field merges, which follows from the type of its value.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Shape {
-    Missing,
-    Integer,
-    Items(Item),
-    Other,
-}
-
-impl Shape {
-    pub(crate) fn of(value: &[u8]) -> Self {
-        match cbor::head(value) {
-            _ if value == UNDEFINED => Self::Missing,
-            _ if cbor::is_set(value) => Self::Items(Item::Element),
-            Some((cbor::UNSIGNED | cbor::NEGATIVE, ..)) => Self::Integer,
-            Some((cbor::MAP, ..)) => Self::Items(Item::Property),
-            _ => Self::Other,
-        }
-    }
 }
 
 /// A value of a field as a reader gets it, and the entry that it is attributed to.
 pub(crate) type Shown<'a> = (Cow<'a, [u8]>, &'a Entry);
 
+/// An object or a set that items apply to.
+pub(crate) struct Container<'a> {
+    whole: Candidate<'a>,
+    /// Its own items, sorted by their encoded names.
+    items: Vec<Pair<'a>>,
+}
+
 impl<'a> Field<'a> {
+    pub(super) fn new(
+        row: &'a RowKey,
+        entries: &'a [Entry],
+        initial: Result<Vec<Candidate<'a>>, Unreadable>,
+        mutated: Mutated,
+    ) -> Self {
+        let is_whole = |entry: &&Entry| matches!(row.place(&entry.key), Place::Field(_, Part::Whole));
+        let mut whole = Register::new(row, entries.iter().take_while(is_whole).collect());
+        let heads_problem = initial.as_ref().err().copied();
+        whole.embedded = initial.unwrap_or_default();
+        Self {
+            row,
+            entries,
+            whole,
+            heads_problem,
+            mutated,
+        }
+    }
+
     /// Returns the values of the field, the winner first. There are none if it is missing.
     pub(crate) fn values(&self) -> Result<Vec<Shown<'a>>, Unreadable> {
-        let mut wholes = match self.whole {
-            [] => distinct(self.initial.clone()?),
-            siblings => self.winners(siblings)?,
-        };
-        if wholes.is_empty() {
-            wholes.extend(self.start()?);
+        let wholes = self.whole_values()?;
+        let mut values = Vec::from_iter(wholes.iter().map(|one| (one.value.into(), one.entry)));
+        if self.parts().is_empty() {
+            return Ok(values);
         }
-        let sum = self.sum();
-        let mut values = Vec::new();
-        for (rank, Candidate { value, entry }) in wholes.into_iter().enumerate() {
-            match (Shape::of(value), sum) {
-                (Shape::Integer, Some(sum)) => {
-                    let start = counter::decode(value).ok_or(Unreadable::Malformed)?;
-                    let total = (i128::from(start) + sum).clamp(-SAFE_INTEGER_MAX, SAFE_INTEGER_MAX);
-                    values.push((counter::encode(total as i64).to_vec().into(), entry));
-                }
-                (Shape::Items(kind), _) if rank == 0 && !self.below.is_empty() => {
-                    values = self.merge_items(kind, Candidate { value, entry })?;
-                }
-                _ => values.push((value.into(), entry)),
+        if let Some(total) = self.total() {
+            self.add_increments(total, &mut values)?;
+        }
+        for kind in [Item::Property, Item::Element] {
+            let variants = self.merge_items(kind, &wholes)?;
+            // The items apply to the first value of their type. Without one they make a further
+            // value, so that a concurrent value of another type does not hide them.
+            let at = values.iter().position(|(value, _)| Item::of(value) == Some(kind));
+            if !variants.is_empty() {
+                values.splice(at.map_or(values.len()..values.len(), |at| at..at + 1), variants);
             }
         }
         // Items or the clamping of a sum may have made a later value equal to the first.
         let first = values
             .first()
-            .map(|(value, _)| value.clone())
-            .filter(|_| values.len() > 1);
+            .filter(|_| values.len() > 1)
+            .map(|(value, _)| value.clone());
         let mut ranks = 0..;
         values.retain(|(value, _)| ranks.next() == Some(0) || Some(value) != first.as_ref());
         Ok(values)
     }
 
-    /// Returns the value that the entries below a missing field start from, if there are any.
-    fn start(&self) -> Result<Option<Candidate<'a>>, Unreadable> {
-        let mut implied = None;
-        for siblings in self.keys_below() {
-            let value: &[u8] = match self.part(&siblings[0]) {
-                Part::Start => return Ok(self.winners(siblings)?.first().copied()),
-                Part::Subtotal => &[0],
-                _ if siblings.iter().all(is_marker) => continue,
-                Part::Property(_) => cbor::EMPTY_MAP,
-                Part::Text(_) | Part::Number(_) => cbor::EMPTY_SET,
-                Part::Whole | Part::Update(_) | Part::Unknown => continue,
-            };
-            let entry = &siblings[0];
-            implied = Some(Candidate { value, entry });
+    /// Returns the values of [`Self::whole`], without items and increments.
+    pub(crate) fn whole_values(&self) -> Result<Vec<Candidate<'a>>, Unreadable> {
+        if self.mutated.is(Mutation::RemovalWins) && self.whole.entries.iter().any(|entry| is_marker(entry)) {
+            return Ok(Vec::new());
         }
-        Ok(implied)
+        self.heads_problem.map_or_else(|| self.whole.values(), Err)
     }
 
-    /// Overrides an object or a set with its items. If properties are in conflict, the second value
-    /// has the second value of each, and so on.
-    fn merge_items(&self, kind: Item, whole: Candidate<'a>) -> Result<Vec<Shown<'a>>, Unreadable> {
-        let mut items = Vec::new();
-        for siblings in self.keys_below() {
-            if let Some((_, name)) = self.part(&siblings[0]).item().filter(|(other, _)| *other == kind) {
-                items.push((name, self.winners(siblings)?));
+    /// Returns the entries beside the whole values: the start, items, subtotals and updates.
+    pub(crate) fn parts(&self) -> &'a [Entry] {
+        &self.entries[self.whole.entries.len()..]
+    }
+
+    pub(crate) fn part(&self, entry: &'a Entry) -> Part<'a> {
+        match self.row.place(&entry.key) {
+            Place::Field(_, part) => part,
+            Place::Head | Place::Unknown => Part::Unknown,
+        }
+    }
+
+    /// Iterates over the entries of the start or of the subtotals.
+    pub(crate) fn entries_of(&self, part: Part<'a>) -> impl Iterator<Item = &'a Entry> {
+        self.parts().iter().filter(move |entry| self.part(entry) == part)
+    }
+
+    /// Returns the start: the value that items and subtotals apply to if there is no whole value.
+    pub(crate) fn start(&self) -> Result<Option<Candidate<'a>>, Unreadable> {
+        let starts = Register::new(self.row, self.entries_of(Part::Start).collect()).values()?;
+        Ok(starts.first().map(|start| Candidate {
+            is_weak: true,
+            ..*start
+        }))
+    }
+
+    /// Returns the total of all subtotals, or `None` if there are none.
+    pub(crate) fn total(&self) -> Option<Total> {
+        let totals = self.subtotals().map(|siblings| Subtotal::of(siblings).total);
+        totals.reduce(|sum, one| sum + one)
+    }
+
+    /// Iterates over the siblings of each subtotal.
+    pub(crate) fn subtotals(&self) -> impl Iterator<Item = &'a [Entry]> {
+        let is_added = self.mutated.is(Mutation::SubtotalCopiesAdded);
+        let keys = self
+            .parts()
+            .chunk_by(move |one, other| one.key == other.key && !is_added);
+        keys.filter(|siblings| self.part(&siblings[0]) == Part::Subtotal)
+    }
+
+    /// Returns the increments that the latest removal of the field has ended.
+    pub(crate) fn removed_total(&self) -> Total {
+        let markers = self.whole.entries.iter();
+        let mut totals = markers.filter_map(|entry| Total::of_marker(&entry.value));
+        totals.next().unwrap_or_default()
+    }
+
+    /// Returns the whole values of this kind, or else the start if it has that kind.
+    pub(crate) fn containers(&self, kind: Item, wholes: &[Candidate<'a>]) -> Result<Vec<Container<'a>>, Unreadable> {
+        let is_of_kind = |one: &Candidate<'_>| Item::of(one.value) == Some(kind);
+        let mut found = Vec::from_iter(wholes.iter().copied().filter(is_of_kind));
+        if found.is_empty() {
+            found.extend(self.start()?.filter(is_of_kind));
+        }
+        let containers = found.into_iter().map(|mut whole| {
+            // An element has no value that could be in conflict.
+            whole.is_weak |= kind == Item::Element;
+            let items = items_of(whole.value).ok_or(Unreadable::Malformed)?;
+            Ok(Container { whole, items })
+        });
+        containers.collect()
+    }
+
+    /// Returns the registers of the items of this kind that have entries, by their encoded names.
+    pub(crate) fn items(&self, kind: Item, container: Option<&Container<'a>>) -> Vec<(Vec<u8>, Register<'a>)> {
+        let entries = self.parts().iter().filter(|entry| self.part(entry).is_of_items());
+        let items = Register::all(self.row, entries).into_iter().filter_map(|mut register| {
+            let (_, name) = self
+                .part(register.entries[0])
+                .item()
+                .filter(|(other, _)| *other == kind)?;
+            register
+                .embedded
+                .extend(container.and_then(|container| container.get(&name)));
+            Some((name, register))
+        });
+        let mut items = Vec::from_iter(items);
+        ordered::sort_by(&mut items, |(one, _), (other, _)| one < other);
+        items
+    }
+
+    fn add_increments(&self, total: Total, values: &mut Vec<Shown<'a>>) -> Result<(), Unreadable> {
+        let plus = |integer: i64, amount: i128| {
+            Cow::Owned(counter::encode(counter::clamp(amount + i128::from(integer))).to_vec())
+        };
+        let counted = total - self.removed_total();
+        if values.is_empty() && counted.increments > 0 {
+            let start = self.start()?.and_then(|start| integer_of(start.value));
+            let entry = self
+                .entries_of(Part::Subtotal)
+                .max_by_key(|entry| (entry.hlc, entry.dot));
+            values.extend(entry.map(|entry| (plus(start.unwrap_or(0), counted.amount), entry)));
+        } else if total.amount != 0 {
+            for (value, _) in values {
+                if let Some(integer) = integer_of(value) {
+                    *value = plus(integer, total.amount);
+                }
             }
         }
-        if items.is_empty() {
-            return Ok(Vec::from([(whole.value.into(), whole.entry)]));
+        Ok(())
+    }
+
+    /// Returns the first container with its items, or nothing if these make no difference. If
+    /// properties are in conflict, the second result has the second value of each, and so on.
+    fn merge_items(&self, kind: Item, wholes: &[Candidate<'a>]) -> Result<Vec<Shown<'a>>, Unreadable> {
+        let Some(first_item) = self.parts().iter().find(|entry| self.part(entry).is_of_items()) else {
+            return Ok(Vec::new());
+        };
+        let whole = wholes.iter().find(|one| Item::of(one.value) == Some(kind));
+        let container = self.containers(kind, whole.map_or(&[], core::slice::from_ref))?.pop();
+        let mut items = Vec::new();
+        for (name, register) in self.items(kind, container.as_ref()) {
+            items.push((name, register.values()?));
         }
-        ordered::sort_by(&mut items, |(one, _), (other, _)| one < other);
-        let mut kept = items_of(whole.value).ok_or(Unreadable::Malformed)?;
+        // Markers and traces alone change a whole value, and show the start of a missing field.
+        let is_shown = container.is_some() && (wholes.is_empty() || whole.is_some() && !items.is_empty());
+        if !is_shown && items.iter().all(|(_, values)| values.is_empty()) {
+            return Ok(Vec::new());
+        }
+        let mut kept = container.map_or_else(Vec::new, |container| container.items);
         kept.retain(|(name, _)| items.binary_search_by(|(other, _)| other[..].cmp(name)).is_err());
         let most_disputed = items.iter().map(|(_, values)| values).max_by_key(|values| values.len());
-        let disputed = most_disputed.filter(|values| kind == Item::Property && values.len() > 1);
-        let entries = disputed.map_or(core::slice::from_ref(&whole), |values| values);
-        let variants = entries.iter().take(PROPERTY_VALUES_MAX).enumerate();
-        let variants = variants.map(|(rank, Candidate { entry, .. })| {
+        let writers = match most_disputed.filter(|values| kind == Item::Property && values.len() > 1) {
+            Some(values) => values.iter().take(PROPERTY_VALUES_MAX).map(|one| one.entry).collect(),
+            None => Vec::from([whole.map_or(first_item, |whole| whole.entry)]),
+        };
+        let variants = writers.into_iter().enumerate().map(|(rank, entry)| {
             let mut pairs = kept.clone();
             pairs.extend(items.iter().filter_map(|(name, values)| {
                 let candidate = values.get(rank).or(values.first())?;
@@ -243,79 +235,34 @@ impl<'a> Field<'a> {
                 Item::Property => cbor::encode_map(&pairs),
                 Item::Element => cbor::encode_set(&pairs),
             };
-            (value.into(), *entry)
+            (value.into(), entry)
         });
         Ok(variants.collect())
     }
+}
 
-    /// Returns the sum of the subtotals, or `None` if there are none.
-    pub(crate) fn sum(&self) -> Option<i128> {
-        let keys = self.keys_below();
-        let keys = keys.filter(|siblings| self.part(&siblings[0]) == Part::Subtotal);
-        let amounts = keys.map(|siblings| match self.mutated.is(Mutation::SubtotalCopiesAdded) {
-            true => siblings.chunks(1).map(|copy| Subtotal::of(copy).amount).sum(),
-            false => Subtotal::of(siblings).amount,
-        });
-        amounts.map(i128::from).reduce(|sum, amount| sum + amount)
-    }
-
-    /// Returns the sorted names of the items in any value that items can override, also in those
-    /// that are not shown. `None` if one of these cannot be read.
-    pub(crate) fn names_above(&self) -> Option<Vec<&'a [u8]>> {
-        let starts = self.below.iter().filter(|entry| self.part(entry) == Part::Start);
-        let stored = self.whole.iter().chain(starts);
-        let mut above: Vec<&[u8]> = stored
-            .map(|entry| Some(&entry.value.loaded()?[..]))
-            .collect::<Option<_>>()?;
-        above.extend(self.initial.as_ref().ok()?.iter().map(|candidate| candidate.value));
-        if self.mutated.is(Mutation::MarkerByWinnerOnly) {
-            above.truncate(1);
-        }
-        let mut names: Vec<&[u8]> = above
-            .into_iter()
-            .filter_map(items_of)
-            .flatten()
-            .map(|(name, _)| name)
-            .collect();
-        ordered::sort(&mut names);
-        Some(names)
-    }
-
-    /// Returns the siblings under one of the longer keys.
-    pub(crate) fn siblings(&self, key: &str) -> &'a [Entry] {
-        super::siblings_in(self.below, key)
-    }
-
-    /// Iterates over the longer keys, each with its siblings.
-    pub(crate) fn keys_below(&self) -> impl Iterator<Item = &'a [Entry]> + use<'a> {
-        self.below.chunk_by(|one, other| one.key == other.key)
-    }
-
-    pub(crate) fn part(&self, entry: &'a Entry) -> Part<'a> {
-        match self.row.place(&entry.key) {
-            Place::Field(_, part) => part,
-            Place::Head | Place::Timestamp => Part::Unknown,
-        }
-    }
-
-    /// Returns the different values of some siblings. A value wins over a concurrent removal.
-    fn winners(&self, siblings: &'a [Entry]) -> Result<Vec<Candidate<'a>>, Unreadable> {
-        if self.mutated.is(Mutation::RemovalWins) && siblings.iter().any(is_marker) {
-            return Ok(Vec::new());
-        }
-        let candidates = siblings.iter().map(|entry| {
-            let value = entry.value.loaded().ok_or(Unreadable::ValueLost)?;
-            cbor::is_item(value)
-                .then_some(Candidate { value, entry })
-                .ok_or(Unreadable::Malformed)
-        });
-        Ok(distinct(candidates.collect::<Result<_, _>>()?))
+impl<'a> Container<'a> {
+    /// Returns the item with this encoded name, as an embedded value.
+    pub(crate) fn get(&self, name: &[u8]) -> Option<Candidate<'a>> {
+        let at = self.items.binary_search_by_key(&name, |(other, _)| other).ok()?;
+        let value = self.items[at].1;
+        (value != cbor::UNDEFINED).then_some(Candidate { value, ..self.whole })
     }
 }
 
-/// Returns whether an entry marks a removal.
-pub(crate) fn is_marker(entry: &Entry) -> bool {
-    entry.value.loaded().is_some_and(|value| **value == *UNDEFINED)
+impl Item {
+    /// Returns the kind of a value's items, if it is an object or a set.
+    pub(crate) fn of(value: &[u8]) -> Option<Self> {
+        match cbor::head(value)? {
+            (cbor::MAP, ..) => Some(Self::Property),
+            _ => cbor::is_set(value).then_some(Self::Element),
+        }
+    }
+}
+
+/// Returns the value of an integer. That includes -0, which CBOR encodes as a float.
+pub(crate) fn integer_of(value: &[u8]) -> Option<i64> {
+    counter::decode(value).or((cbor::number(value) == Some(0.0)).then_some(0))
 }
 
 /// Returns the properties of an object, or the elements of a set with the value `true`, sorted.
@@ -326,14 +273,4 @@ pub(crate) fn items_of(value: &[u8]) -> Option<Vec<Pair<'_>>> {
     let mut pairs: Vec<Pair<'_>> = elements.into_iter().map(|element| (element, cbor::TRUE)).collect();
     ordered::sort(&mut pairs);
     Some(pairs)
-}
-
-/// Removes markers and repeated values from candidates in the order of their ranks.
-fn distinct(mut candidates: Vec<Candidate<'_>>) -> Vec<Candidate<'_>> {
-    candidates.retain(|candidate| candidate.value != UNDEFINED);
-    if candidates.len() > 1 {
-        let firsts = crate::causality::first_occurrences(&Vec::from_iter(candidates.iter().map(|one| one.value)));
-        candidates = firsts.into_iter().map(|at| candidates[at]).collect();
-    }
-    candidates
 }

@@ -7,8 +7,9 @@ use alloc::{string::ToString as _, vec::Vec};
 use core::time::Duration;
 
 use super::{
-    Column, Fields, Page, Place, Query, RowKey, Selection, Unreadable, ValueSource, cbor, collection_prefix,
-    entries::{STORED_BYTES_MAX, load, rows_in},
+    Column, Fields, Page, Place, Query, ROW_BYTES_MAX, Row, RowKey, Selection, Unreadable, ValueSource, cbor,
+    collection_prefix,
+    entries::{load, rows_in},
     entries_of,
     packed_map::PackedMap,
     stored_size, write_sort_key,
@@ -46,8 +47,9 @@ pub struct Indexes {
 }
 
 impl Indexes {
-    /// Answers a query. Returns `None` if values are pending, or if the index needs another step to
-    /// be up to date. Then call it again, after other tasks have had their turn.
+    /// Answers a query. Returns `None` if values are pending, if the index needs another step to
+    /// be up to date, or if there is no room for it yet. Then call it again, after other tasks have
+    /// had their turn.
     pub fn query(&mut self, store: &Store, query: &Query, source: ValueSource<'_>, now: Timestamp) -> Option<Page> {
         if query.columns.is_empty() && query.selection != Selection::Count {
             return query.scan(store, source);
@@ -55,16 +57,16 @@ impl Indexes {
         let is_wanted = |index: &Index| index.collection == query.collection && index.columns == query.columns;
         let mut index = match self.indexes.iter().position(is_wanted) {
             Some(at) => self.indexes.remove(at),
-            None => {
-                self.make_room(now);
-                Index::new(query.collection.clone(), query.columns.clone())
-            }
+            None if self.make_room(now) => Index::new(query.collection.clone(), query.columns.clone()),
+            None => return None,
         };
         index.used_at = now;
         index.is_declared |= query.is_declared;
         let page = index.update(store, source).then(|| index.page(store, query, source));
+        let page = page.flatten();
+        index.is_awaited = page.is_none();
         self.indexes.push(index);
-        page.flatten()
+        page
     }
 
     /// Marks the rows that a step has changed.
@@ -85,12 +87,19 @@ impl Indexes {
         }
     }
 
-    fn make_room(&mut self, now: Timestamp) {
-        let is_in_use = |index: &Index| index.is_declared || index.used_at + IDLE_TIMEOUT > now;
-        self.indexes.retain(is_in_use);
-        if self.indexes.len() >= INDEXES_MAX {
-            self.indexes.remove(0);
+    /// Returns whether there is room for another index. One that a query waits for is not dropped:
+    /// with more queries than indexes, each would otherwise drop the work of another, for ever.
+    fn make_room(&mut self, now: Timestamp) -> bool {
+        let is_recent = |index: &Index| index.used_at + IDLE_TIMEOUT > now;
+        self.indexes.retain(|index| index.is_declared || is_recent(index));
+        if self.indexes.len() < INDEXES_MAX {
+            return true;
         }
+        let unused = self
+            .indexes
+            .iter()
+            .position(|index| !(index.is_awaited && is_recent(index)));
+        unused.map(|at| self.indexes.remove(at)).is_some()
     }
 }
 
@@ -102,6 +111,8 @@ struct Index {
     prefix: Key,
     rows: IndexedRows,
     is_declared: bool,
+    /// Whether its last query has no answer yet.
+    is_awaited: bool,
     used_at: Timestamp,
 }
 
@@ -133,6 +144,7 @@ impl Index {
             columns,
             rows: IndexedRows::default(),
             is_declared: false,
+            is_awaited: false,
             used_at: Timestamp::default(),
         }
     }
@@ -178,10 +190,13 @@ impl Index {
     fn place_all(&mut self, store: &Store, mut step: Vec<(RowKey, Vec<Entry>)>, source: ValueSource<'_>) -> bool {
         let mut is_complete = true;
         for (row, entries) in &mut step {
+            // Only merging tells whether such a row is too large, and so is not counted.
+            let may_be_too_large = stored_size(&*entries) > ROW_BYTES_MAX;
             let is_indexed = |entry: &Entry| match row.place(&entry.key) {
+                _ if may_be_too_large => row.update_of(&entry.key).is_none(),
                 Place::Head => !self.columns.is_empty(),
                 Place::Field(name, _) => self.columns.iter().any(|column| column.field == *name),
-                Place::Timestamp => false,
+                Place::Unknown => false,
             };
             is_complete &= load(entries, is_indexed, source);
         }
@@ -258,8 +273,8 @@ fn take_step(rows: &mut dyn Iterator<Item = (RowKey, Vec<Entry>)>) -> (Vec<(RowK
 
 /// Returns the position of a row without its id.
 fn sort_keys(store: &Store, columns: &[Column], row: &RowKey, entries: &[Entry]) -> Result<Vec<u8>, Unreadable> {
-    if stored_size(entries) > STORED_BYTES_MAX {
-        return Err(Unreadable::TooLarge);
+    if stored_size(entries) > ROW_BYTES_MAX {
+        Row::merge(store, row, entries)?;
     }
     let fields = Fields::new(row, entries, store.mutated());
     let latest = || fields.latest().ok_or(Unreadable::Malformed);

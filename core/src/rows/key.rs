@@ -1,15 +1,16 @@
 //! The keys of a row. `·` stands for U+0000.
 //!
 //! ```text
-//! ·collection·id                   the head: a map of the initial values
-//! ·collection·id·field             a later value of the field
-//! ·collection·id·field·d           the default that items and subtotals start from
-//! ·collection·id·field·p name      a property of an object
-//! ·collection·id·field·e text      a text in a set
-//! ·collection·id·field·n hex       a number in a set, by its encoding
-//! ·collection·id·field·+ author    an author's subtotal
-//! ·collection·id·field·u hash      an update of a document
-//! ·collection·id·                  carries only a timestamp
+//! ·collection·id                       the head: a map of the initial values
+//! ·collection·id·field                 a later value of the field
+//! ·collection·id·field··digest         the same, in place of the initial value with this digest
+//! ·collection·id·field·d               the start: the default that items and subtotals apply to
+//! ·collection·id·field·p name·digest   a property of an object. The digest may be empty
+//! ·collection·id·field·e text          a text in a set
+//! ·collection·id·field·n hex           a number in a set, by its encoding
+//! ·collection·id·field·r               the trace of an item that was removed without a marker
+//! ·collection·id·field·+ author n      a subtotal that an author has begun after its n-th event
+//! ·collection·id·field·u hash          an update of a document
 //! ```
 
 use alloc::{string::String, vec::Vec};
@@ -19,7 +20,7 @@ use base64ct::{Base64UrlUnpadded, Encoding as _};
 use super::cbor;
 use crate::{
     causality::{Entry, Key},
-    id::AuthorId,
+    id::Dot,
     mutation::{Mutated, Mutation},
 };
 
@@ -72,7 +73,7 @@ impl RowKey {
     pub fn field_of<'a>(&self, key: &'a str) -> Option<&'a str> {
         match self.place(key) {
             Place::Field(name, _) => Some(name),
-            Place::Head | Place::Timestamp => None,
+            Place::Head | Place::Unknown => None,
         }
     }
 
@@ -98,8 +99,7 @@ impl RowKey {
         [self.0.as_str(), "\x01"].concat()
     }
 
-    /// Returns the key of a field's whole value. The empty name gives the key that carries only a
-    /// timestamp.
+    /// Returns the key of a field's whole value, without a digest.
     pub(crate) fn field(&self, field: &str) -> Key {
         [self.0.as_str(), "\0", field].concat().into()
     }
@@ -108,8 +108,21 @@ impl RowKey {
         self.below(field, "d", "")
     }
 
-    pub(crate) fn subtotal(&self, field: &str, author: &AuthorId) -> Key {
-        self.below(field, "+", &Base64UrlUnpadded::encode_string(&author.0))
+    pub(crate) fn trace(&self, field: &str) -> Key {
+        self.below(field, "r", "")
+    }
+
+    /// Returns the key of an author's subtotal among the sorted entries of a row, or else a new key.
+    ///
+    /// A new key has the number of the author's last event. Otherwise a subtotal that begins again
+    /// after a delete would share its key with the earlier one, which an undo may bring back.
+    pub(crate) fn subtotal(&self, field: &str, last: Dot, entries: &[Entry]) -> Key {
+        let prefix = self.below(field, "+", &Base64UrlUnpadded::encode_string(&last.author.0));
+        let next = entries.get(entries.partition_point(|entry| entry.key < prefix));
+        match next.filter(|entry| entry.key.starts_with(prefix.as_str())) {
+            Some(entry) => entry.key.clone(),
+            None => alloc::format!("{prefix}{}", last.n).into(),
+        }
     }
 
     pub(crate) fn update(&self, field: &str, id: &str) -> Key {
@@ -124,15 +137,35 @@ impl RowKey {
         }
     }
 
-    /// Returns the key of an item by its encoded name. `None` if the name has a wrong type.
+    /// Returns the key of an item by its encoded name, without a digest. `None` if the name has a
+    /// wrong type.
     pub(crate) fn item(&self, field: &str, item: Item, name: &[u8]) -> Option<Key> {
         Some(match (item, cbor::text(name)) {
-            (Item::Property, text) => self.below(field, "p", text?),
+            (Item::Property, text) => self.below(field, "p", &[text?, "\0"].concat()),
             (Item::Element, Some(text)) => self.below(field, "e", text),
             (Item::Element, None) => {
                 cbor::number(name).map(|_| self.below(field, "n", &base16ct::lower::encode_string(name)))?
             }
         })
+    }
+
+    /// Adds a digest to the key of a whole value or of a property.
+    pub(crate) fn with_digest(&self, key: &str, digest: &str) -> Key {
+        let is_whole = matches!(self.place(key), Place::Field(_, Part::Whole));
+        [key, if is_whole { "\0\0" } else { "" }, digest].concat().into()
+    }
+
+    /// Splits one of the row's keys into the key of its [`Register`](super::Register) and its
+    /// digest, which may be empty.
+    pub(crate) fn split_digest<'a>(&self, key: &'a str) -> (&'a str, &'a str) {
+        match self.place(key) {
+            Place::Field(name, Part::Whole) => {
+                let (register, rest) = key.split_at(self.0.len() + 1 + name.len());
+                (register, rest.trim_start_matches(SEPARATOR))
+            }
+            Place::Field(_, Part::Property(_)) => key.split_at(key.rfind(SEPARATOR).map_or(0, |at| at + 1)),
+            _ => (key, ""),
+        }
     }
 
     fn below(&self, field: &str, kind: &str, name: &str) -> Key {
@@ -146,11 +179,15 @@ impl RowKey {
         };
         let (field, part) = rest.split_once(SEPARATOR).unwrap_or((rest, ""));
         let part = match part.split_at_checked(1) {
-            _ if field.is_empty() => return Place::Timestamp,
-            _ if field.len() == rest.len() => Part::Whole,
+            _ if field.is_empty() => return Place::Unknown,
+            None if part.is_empty() => Part::Whole,
+            Some(("\0", _)) => Part::Whole,
+            Some(("r", "")) => Part::Trace,
             Some(("d", "")) => Part::Start,
             Some(("+", _)) => Part::Subtotal,
-            Some(("p", name)) => Part::Property(name),
+            Some(("p", rest)) => rest
+                .rsplit_once(SEPARATOR)
+                .map_or(Part::Unknown, |(name, _)| Part::Property(name)),
             Some(("e", text)) => Part::Text(text),
             Some(("n", hex)) => Part::Number(hex),
             Some(("u", id)) => Part::Update(id),
@@ -164,8 +201,9 @@ impl RowKey {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Place<'a> {
     Head,
-    Timestamp,
     Field(&'a str, Part<'a>),
+    /// A key without the name of a field. No honest replica writes one.
+    Unknown,
 }
 
 /// The meaning of a key of a field.
@@ -173,6 +211,7 @@ pub(crate) enum Place<'a> {
 pub(crate) enum Part<'a> {
     Whole,
     Start,
+    Trace,
     Subtotal,
     Property(&'a str),
     Text(&'a str),
@@ -190,6 +229,11 @@ pub(crate) enum Item {
 }
 
 impl Part<'_> {
+    /// Returns whether this is an item or its trace. Setting the field replaces those.
+    pub(crate) fn is_of_items(self) -> bool {
+        matches!(self, Self::Property(_) | Self::Text(_) | Self::Number(_) | Self::Trace)
+    }
+
     /// Returns the kind and the encoded name, if this is an item.
     pub(crate) fn item(self) -> Option<(Item, Vec<u8>)> {
         match self {

@@ -164,7 +164,8 @@ impl Query {
     fn may_select(&self, store: &Store, key: &RowKey, entries: &[Entry]) -> bool {
         let exists = key.exists(entries, store.mutated());
         match self.selection {
-            Selection::Conflicts => !exists || entries.windows(2).any(|pair| pair[0].key == pair[1].key),
+            // Any entry beside a head may be in conflict with an initial value.
+            Selection::Conflicts => !exists || entries.len() > 1,
             Selection::Rows | Selection::Count => exists,
         }
     }

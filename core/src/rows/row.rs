@@ -7,7 +7,7 @@ use super::{
     DocumentVersion, Fields, ROW_BYTES_MAX, RowKey, RowVersion, ValueSource, cbor, documents_in,
     entries::{STORED_BYTES_MAX, load},
     entries_of,
-    field::split_head,
+    fields::split_head,
     key::HIDDEN,
     stored_size,
 };

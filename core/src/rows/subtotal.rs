@@ -1,23 +1,52 @@
-//! An author's part of a counter in a row.
+//! The increments of a field: each author's subtotal, and their total.
 
 use alloc::vec::Vec;
+use core::ops::{Add, Sub};
 
 use super::cbor;
 use crate::causality::{Entry, StoredValue, Value, counter};
 
-/// The sum of an author's additions to a field, stored as the array `[additions, amount]`.
-///
-/// An undo may copy a subtotal to a new event. The number of additions tells the copy of an older
-/// subtotal from the present one.
+/// The CBOR tag 129 in front of the total in the marker of a counted field.
+const MARKER_TAG: &[u8] = &[0xd8, 129];
+
+/// Some increments.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub(crate) struct Total {
+    /// Their number, without those that were undone. It tells a missing field from a count of 0.
+    pub(crate) increments: i128,
+    /// Their sum.
+    pub(crate) amount: i128,
+}
+
+/// An author's increments of a field, stored as the array `[revision, increments, amount]`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct Subtotal {
-    pub(crate) additions: i64,
-    pub(crate) amount: i64,
+    /// How often the author has changed it. An undo may copy a subtotal to a new event, and this
+    /// tells the copy of an older subtotal from the present one.
+    revision: i128,
+    pub(crate) total: Total,
+}
+
+impl Total {
+    /// Returns the marker that removes a field with these increments. `None` if it overflows.
+    ///
+    /// The subtotals have to stay, because their authors go on counting from them. So the marker
+    /// says which increments no longer count.
+    pub(crate) fn to_marker(self) -> Option<Value> {
+        encode(MARKER_TAG, &[self.increments, self.amount])
+    }
+
+    /// Decodes the result of [`Self::to_marker`].
+    pub(crate) fn of_marker(value: &StoredValue) -> Option<Self> {
+        match decode(MARKER_TAG, value)?[..] {
+            [increments, amount] => Some(Self { increments, amount }),
+            _ => None,
+        }
+    }
 }
 
 impl Subtotal {
-    /// Returns the subtotal that counts among the siblings of one key: that with the most
-    /// additions.
+    /// Returns the subtotal that counts among the siblings of one key: the latest revision.
     pub(crate) fn of(siblings: &[Entry]) -> Self {
         let subtotals = siblings.iter().map(|entry| Self::decode(&entry.value));
         subtotals.max().unwrap_or_default()
@@ -25,24 +54,60 @@ impl Subtotal {
 
     /// Decodes a subtotal. Any other value adds nothing.
     pub(crate) fn decode(value: &StoredValue) -> Self {
-        // The result must not depend on whether a long value is in memory.
-        let items = value
-            .loaded()
-            .filter(|_| !value.is_evictable())
-            .and_then(|value| cbor::array(value));
-        let numbers = items.and_then(|items| items.into_iter().map(counter::decode).collect::<Option<Vec<_>>>());
-        match numbers.as_deref() {
-            Some(&[additions, amount]) => Self { additions, amount },
+        match decode(&[], value).as_deref() {
+            Some(&[revision, increments, amount]) => Self {
+                revision,
+                total: Total { increments, amount },
+            },
             _ => Self::default(),
         }
     }
 
-    /// Returns the encoding of the subtotal after one more addition. `None` if it overflows.
-    pub(crate) fn plus(self, amount: i64) -> Option<Value> {
-        let mut out = Vec::new();
-        cbor::write_head(cbor::ARRAY, 2, &mut out);
-        out.extend_from_slice(&counter::encode(self.additions.checked_add(1)?));
-        out.extend_from_slice(&counter::encode(self.amount.checked_add(amount)?));
-        Some(out.into())
+    /// Returns the encoding of the next revision. `None` if it overflows.
+    pub(crate) fn plus(self, change: Total) -> Option<Value> {
+        let Total { increments, amount } = self.total + change;
+        encode(&[], &[self.revision + 1, increments, amount])
     }
+}
+
+// Stored numbers have 64 bits, and a row has far fewer than 2^63 entries. So no sum overflows.
+impl Add for Total {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            increments: self.increments + other.increments,
+            amount: self.amount + other.amount,
+        }
+    }
+}
+
+impl Sub for Total {
+    type Output = Self;
+
+    fn sub(self, other: Self) -> Self {
+        Self {
+            increments: self.increments - other.increments,
+            amount: self.amount - other.amount,
+        }
+    }
+}
+
+fn encode(tag: &[u8], numbers: &[i128]) -> Option<Value> {
+    let mut out = tag.to_vec();
+    cbor::write_head(cbor::ARRAY, numbers.len(), &mut out);
+    for number in numbers {
+        out.extend_from_slice(&counter::encode(i64::try_from(*number).ok()?));
+    }
+    Some(out.into())
+}
+
+fn decode(tag: &[u8], value: &StoredValue) -> Option<Vec<i128>> {
+    let array = value.loaded()?.strip_prefix(tag)?;
+    // The result must not depend on whether a long value is in memory.
+    let items = cbor::array(Some(array).filter(|_| !value.is_evictable())?)?;
+    items
+        .into_iter()
+        .map(|item| counter::decode(item).map(i128::from))
+        .collect()
 }

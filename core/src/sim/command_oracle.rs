@@ -10,7 +10,7 @@ use alloc::{collections::BTreeMap, format, string::String, vec::Vec};
 
 use super::Stats;
 use crate::{
-    causality::{Entry, Kind, StoredValue},
+    causality::{Entry, Kind, StoredValue, is_reserved},
     id::Dot,
     replica::{
         Command, CommandId, FieldOperation, Key, Operation, Outcome, Replica, RowAction, Scan, Value, VersionVector,
@@ -39,7 +39,7 @@ struct Effect {
     keeps: Vec<Dot>,
     /// Keys with their new values, and whether these expire if that is known.
     puts: Vec<(Key, StoredValue, Option<bool>)>,
-    /// Whether the command only sets and deletes values, so that an undo puts back all of them.
+    /// Whether the command only sets and deletes values, so that an undo puts back those of rows.
     is_reversible: bool,
 }
 
@@ -237,17 +237,19 @@ impl Effect {
     fn inverse(self, txn: &Batch, replica: &Replica) -> Option<(VersionVector, Self)> {
         let is_latest = txn.frontier.tips() == replica.frontier();
         let is_removed = |entry: &&Entry| txn.removed.iter().any(|removed| removed.dot == entry.dot);
-        let removed = self.before.iter().filter(is_removed);
-        let values = removed.filter(|entry| entry.kind == Kind::Value && !replica.store().is_expired(entry.expires));
+        let is_of_row = |entry: &&Entry| is_reserved(&entry.key);
+        let removed = self.before.iter().filter(is_removed).filter(is_of_row);
+        let values = removed.filter(|entry| !replica.store().is_expired(entry.expires));
+        let added = txn.entries.iter().filter(is_of_row);
         let undo = Self {
-            removes: lasting(&txn.entries).collect(),
+            removes: lasting(added.clone()).collect(),
             puts: values
                 .map(|entry| (entry.key.clone(), entry.value.clone(), entry.expires.map(|_| true)))
                 .collect(),
             ..Self::default()
         };
         // An undo leaves a key alone whose new value has expired.
-        let is_known = self.is_reversible && is_latest && undo.removes.len() == txn.entries.len();
+        let is_known = self.is_reversible && is_latest && undo.removes.len() == added.count();
         is_known.then(|| (replica.vector().clone(), undo))
     }
 }

@@ -28,7 +28,13 @@ impl World<'_> {
             commands,
             ..
         } = &mut self.nodes[at];
-        if is_predictable && let Input::Command { id, command } | Input::Request { id, command, .. } = &input {
+        // A retry has had its effect already.
+        let log = replica.store().idempotency_log();
+        let is_retry = matches!(&input, Input::Request { request, .. } if log.refusals(request).is_some());
+        if is_predictable
+            && !is_retry
+            && let Input::Command { id, command } | Input::Request { id, command, .. } = &input
+        {
             // A reader sees no entry that has expired by now.
             replica.handle(Input::Expire, now);
             commands.on_command(*id, command, replica, &mut self.stats);

@@ -347,7 +347,10 @@ impl Oracle {
             }
         }
         for (key, (sum, alone)) in keys {
-            let sum = counter::encode(sum.clamp(i64::MIN.into(), i64::MAX.into()) as i64).into();
+            // A single subtotal is shown as it is. Only a hostile one exceeds the range.
+            let counters = live.iter().filter(|put| put.subtotal.is_some() && *put.key == *key);
+            let max = if counters.count() > 1 { (1 << 53) - 1 } else { i128::MAX };
+            let sum = counter::encode(sum.clamp(-max, max) as i64).into();
             let visible = replica.siblings(key).values;
             let times = visible.iter().filter(|sibling| sibling.value == sum).count();
             let others = visible.iter().any(|sibling| sibling.value != sum);

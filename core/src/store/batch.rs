@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Delivery, RequestId};
+use super::{Delivery, Refusal, RequestId};
 use crate::{
     causality::{Dots, Entry, Equivocation, Frontier, Key, StoredValue, is_reserved},
     id::{AuthorId, Dot},
@@ -36,6 +36,8 @@ pub struct Batch {
     pub own_authors: Vec<(AuthorId, Delivery)>,
     /// The request of another tab that this batch executes, if it may be retried.
     pub request: Option<RequestId>,
+    /// The parts of that request that were refused.
+    pub refusals: Vec<Refusal>,
     /// By how many milliseconds the clock of a relay is ahead of the own one, if that has changed.
     pub relay_ahead_ms: Option<i64>,
     /// The new record of the [`Roster`](crate::roster::Roster). Such a batch has nothing else.

@@ -4,9 +4,12 @@
 //! All tabs of a browser profile send their writes to one of them, the leader. When the leader
 //! dies, neither the next leader nor the sender knows which of the unanswered requests were
 //! executed. Therefore each request has an id, which is stored in the same batch as its changes. A
-//! retry of a request that is already stored is answered but not executed again.
+//! retry of a request that is already stored is answered but not executed again. The log also has
+//! the refusals, so that this answer equals the first one.
 
-use alloc::collections::VecDeque;
+use alloc::{collections::VecDeque, vec::Vec};
+
+use super::{Refusal, RefusalKind};
 
 /// The id of a client, that is, of a tab that sends requests: a number drawn at random.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -17,8 +20,7 @@ pub struct ClientId(pub u64);
 pub struct RequestId {
     /// The client that sent the request.
     pub client: ClientId,
-    /// The number of the request. Each request of a client has a greater number than those before
-    /// it.
+    /// The number of the request. A client sends its requests in the order of their numbers.
     pub n: u64,
 }
 
@@ -38,13 +40,15 @@ pub struct IdempotencyLog {
 }
 
 /// The executed requests of one client.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct ClientWindow {
     pub(crate) client: ClientId,
     /// The greatest number among the executed requests.
     pub(crate) last: u64,
     /// Bit k - 1 is set if the request with the number `last` - k was executed.
     pub(crate) earlier: u64,
+    /// The numbers of the requests in the window that have refusals, each with those.
+    pub(crate) refused: Vec<(u64, Vec<Refusal>)>,
 }
 
 impl IdempotencyLog {
@@ -56,8 +60,22 @@ impl IdempotencyLog {
         window.is_some_and(|window| window.contains(request.n))
     }
 
-    /// Records that a request was executed.
-    pub fn insert(&mut self, request: RequestId) {
+    /// Returns the refusals of a request, or `None` if it has yet to be executed.
+    ///
+    /// A request that a later one has passed was refused while nothing could be logged. It stays
+    /// refused, because it would now overwrite the later one.
+    pub fn refusals(&self, request: &RequestId) -> Option<Vec<Refusal>> {
+        let window = self.clients.iter().find(|window| window.client == request.client)?;
+        if !window.contains(request.n) {
+            let kind = RefusalKind::NotStored;
+            return (request.n < window.last).then(|| [Refusal { operations: 0..0, kind }].into());
+        }
+        let refused = window.refused.iter().find(|(n, _)| *n == request.n);
+        Some(refused.map_or_else(Vec::new, |(_, refusals)| refusals.clone()))
+    }
+
+    /// Records that a request was executed, apart from its refusals.
+    pub fn insert(&mut self, request: RequestId, refusals: &[Refusal]) {
         let RequestId { client, n } = request;
         let at = self.clients.iter().rposition(|window| window.client == client);
         let before = at.and_then(|at| self.clients.remove(at));
@@ -65,8 +83,15 @@ impl IdempotencyLog {
             client,
             last: n,
             earlier: 0,
+            refused: Vec::new(),
         });
         window.insert(n);
+        // A journal is replayed over a log that may have some of its requests already.
+        let oldest = window.last.saturating_sub(REQUEST_WINDOW);
+        window.refused.retain(|(other, _)| *other >= oldest && *other != n);
+        if n >= oldest && !refusals.is_empty() {
+            window.refused.push((n, refusals.into()));
+        }
         self.clients.push_back(window);
         if self.clients.len() > CLIENTS_MAX {
             self.clients.pop_front();
@@ -141,7 +166,7 @@ mod tests {
         for order in orders {
             let (mut log, mut all) = (IdempotencyLog::default(), BTreeSet::new());
             for n in order {
-                log.insert(request(*n));
+                log.insert(request(*n), &[]);
                 all.insert(*n);
                 let last = all.last().copied().unwrap_or_default();
                 for n in last.saturating_sub(REQUEST_WINDOW)..=last.saturating_add(3) {
@@ -154,7 +179,7 @@ mod tests {
     #[test]
     fn treats_requests_before_the_window_as_executed() {
         let mut log = IdempotencyLog::default();
-        log.insert(request(100));
+        log.insert(request(100), &[]);
         assert!(!log.contains(&request(36)));
         assert!(log.contains(&request(35)));
     }
@@ -167,10 +192,10 @@ mod tests {
             n: 1,
         };
         for client in 0..CLIENTS_MAX as u64 {
-            log.insert(of(client));
+            log.insert(of(client), &[]);
         }
-        log.insert(RequestId { n: 2, ..of(0) });
-        log.insert(of(1_000));
+        log.insert(RequestId { n: 2, ..of(0) }, &[]);
+        log.insert(of(1_000), &[]);
         assert_eq!(log.clients().len(), CLIENTS_MAX);
         assert!(log.contains(&of(0)));
         assert!(!log.contains(&of(1)));

@@ -28,6 +28,7 @@ mod keys;
 mod live_index;
 mod loader;
 mod own_authors;
+mod refusal;
 mod removals;
 mod residency;
 mod ring;
@@ -53,6 +54,8 @@ pub use keys::Scan;
 pub use live_index::{BLOCK_DOTS_MAX, Bitmap};
 pub use loader::{LoadError, Loader};
 pub use own_authors::{Delivery, OwnAuthors};
+pub use refusal::{Refusal, RefusalKind};
+pub(crate) use refusal::{read_refusals, write_refusals};
 pub use sync_points::SyncPoint;
 pub use winner::Winner;
 

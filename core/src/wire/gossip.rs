@@ -4,7 +4,7 @@
 //! ```text
 //! transaction  = kind 16, version, varint epoch, author (16), varint first, varint timestamp,
 //!                varint count, count x tip, events (see the `events` module; one run of dead
-//!                events and live ones with inline values, all timestamps equal)
+//!                events and live ones with inline values)
 //! tip          = author reference, varint number, hash (16)
 //! announcement = kind 17, version, varint epoch, author (16), varint last
 //! presence     = kind 20, version, presences (see the `presence` module) to the end
@@ -53,13 +53,14 @@ impl Gossip {
                     value,
                     kind,
                     expires,
+                    hlc,
                 } => writer.put(&Entry {
                     dot,
                     key: key.clone(),
                     value: value.clone().into(),
                     kind: *kind,
                     expires: *expires,
-                    hlc: txn.hlc,
+                    hlc: *hlc,
                     removes: removes.clone(),
                     deferred: false,
                 }),
@@ -225,18 +226,16 @@ fn decode_txn(first: Dot, mut reader: Reader<'_>) -> Result<Txn, WireError> {
                     value: StoredValue::Loaded(value),
                     kind,
                     expires,
-                    hlc: timestamp,
+                    hlc,
                     removes,
                     ..
                 }) => {
-                    if timestamp != hlc {
-                        return Err(WireError::OutOfRange("timestamp within a transaction"));
-                    }
                     let op = Op::Put {
                         key,
                         value,
                         kind,
                         expires,
+                        hlc,
                     };
                     Event { op, removes }
                 }

@@ -2,7 +2,7 @@
 //! the npm package read the sort keys, too.
 
 use gossipstore_core::{
-    replica::{FieldOperation, Scan},
+    replica::{FieldOperation, NewRow, Operation, RowAction, Scan},
     rows::write_sort_key,
 };
 
@@ -10,7 +10,7 @@ use crate::{
     golden::{self, Vectors, hex},
     support::{
         Driver,
-        rows::{Cbor, UNDEFINED, append, encode, insert, object, read, set, set_of, update, write},
+        rows::{Cbor, UNDEFINED, append, encode, insert, key, object, read, set, set_of, update, write},
     },
 };
 
@@ -23,6 +23,15 @@ fn the_entries_of_a_row_never_change() {
         ("done", false.into()),
         ("tags", set_of(["old".into()])),
     ];
+    let style = ("style", object([("color", "yellow".into())]));
+    let plain_insert = NewRow {
+        if_missing: false,
+        ..NewRow::if_missing(encode(&object([
+            ("title", "coffee".into()),
+            ("done", false.into()),
+            style,
+        ])))
+    };
     let calls = [
         insert("r", &object(initial)),
         set("r", "done", true),
@@ -37,6 +46,17 @@ fn the_entries_of_a_row_never_change() {
         update("r", "likes", FieldOperation::Increment(300)),
         set("r", "likes", 7),
         append("r", b"update", None),
+        update("r", "visits", FieldOperation::Increment(5)),
+        update("r", "visits", FieldOperation::Set(UNDEFINED.into())),
+        // The keys of an insert that is no seed have digests: a short value, and hashes.
+        Operation::Row(key("s"), RowAction::Insert(plain_insert)),
+        set("s", "done", true),
+        set("s", "title", "tea"),
+        update(
+            "s",
+            "style",
+            FieldOperation::Assign(encode(&object([("color", "red".into())]))),
+        ),
     ];
     calls.into_iter().for_each(|call| drop(write(&mut driver, [call])));
     let entries = driver.replica.store().entries(&Scan::default());

@@ -5,7 +5,10 @@
 use std::sync::Arc;
 
 use gossipstore_core::{
-    causality::{Event as TxnEvent, Kind, Op, Txn, counter},
+    causality::{
+        Event as TxnEvent, Kind, Op, Txn,
+        counter::{self, COUNT_MAX},
+    },
     id::AuthorId,
     replica::{Change, Command, CommandError, Input, Key, Scan, Winner, Write},
     time::Hlc,
@@ -125,8 +128,7 @@ fn the_additions_of_a_transaction_become_one_event() {
     a.transact([add(KEY, 3), put("other", "1"), add(KEY, 4), add(KEY, -1)])
         .expect("valid");
     assert_eq!((read(&a), a.batches[0].entries.len()), (Some(6), 2));
-    // The range applies to the sum of the additions, not to each of them.
-    a.transact([add("edge", i64::MAX), add("edge", -1)]).expect("valid");
+    a.transact([add("edge", COUNT_MAX), add("edge", -1)]).expect("valid");
     a.transact([add("edge", 1)]).expect("valid");
 }
 
@@ -231,14 +233,30 @@ fn changes_carry_the_sum_of_a_counter() {
 }
 
 #[test]
-fn a_sum_is_clamped_to_the_range_of_i64() {
-    let (mut a, mut b) = synced(i64::MAX, i64::MAX);
-    assert_eq!(read(&a), Some(i64::MAX));
-    count(&mut b, -i64::MAX);
+fn a_sum_is_clamped_to_the_range_of_exact_integers() {
+    let (mut a, mut b) = synced(COUNT_MAX, COUNT_MAX);
+    assert_eq!(read(&a), Some(COUNT_MAX));
+    count(&mut b, -COUNT_MAX);
     sync(&mut a, &mut b);
-    assert_eq!(read(&a), Some(i64::MAX));
+    assert_eq!(read(&a), Some(COUNT_MAX));
     count(&mut b, -9);
-    assert_eq!(read(&b), Some(i64::MAX - 9));
+    assert_eq!(read(&b), Some(COUNT_MAX - 9));
+}
+
+#[test]
+fn a_clear_removes_the_subtotals_of_1_100_visits() {
+    let mut a = Driver::new(1);
+    for visit in 0..1_100_u32 {
+        let mut config = config(1);
+        config.seed[..4].copy_from_slice(&visit.to_le_bytes());
+        let mut visitor = Driver::with(config);
+        count(&mut visitor, 1);
+        gossip(&mut visitor, &mut a);
+    }
+    assert_eq!(read(&a), Some(1_100));
+    a.command(gossipstore_core::replica::Command::Clear)
+        .expect("it may write");
+    assert_eq!(read(&a), None);
 }
 
 #[test]
@@ -296,7 +314,7 @@ fn a_transaction_has_the_result_of_its_writes_one_after_the_other() {
 fn an_invalid_addition_rejects_its_whole_transaction() {
     let mut a = Driver::new(1);
     a.set("name", "value");
-    count(&mut a, i64::MAX);
+    count(&mut a, COUNT_MAX);
     let before = a.replica.vector().clone();
     let named = |key: &str| Key::from(key);
     for (writes, error) in [
@@ -315,7 +333,7 @@ fn an_invalid_addition_rejects_its_whole_transaction() {
             CommandError::CounterOverflow { key: named(KEY) },
         ),
         (
-            vec![add("y", i64::MIN), add("y", -1)],
+            vec![add("y", -COUNT_MAX), add("y", -1)],
             CommandError::CounterOverflow { key: named("y") },
         ),
         (vec![add("", 1)], CommandError::KeyEmpty),
@@ -335,6 +353,7 @@ fn rejects_a_counter_event_whose_value_is_not_an_integer() {
             value: Arc::from(&b"\x18\x01"[..]),
             kind: Kind::Counter,
             expires: None,
+            hlc: Hlc(1),
         },
         removes: [].into(),
     };

@@ -118,6 +118,7 @@ fn sorts_thousands_of_siblings_and_reduces_them_with_one_merge() {
             value: Value::from(n.to_le_bytes().as_slice()),
             kind: Kind::Value,
             expires: None,
+            hlc: timestamp(n),
         };
         let txn = Txn {
             author: AuthorId([7; 16]),

@@ -192,6 +192,7 @@ fn feed_foreign_write(driver: &mut Driver, author: u64, n: u64) {
                 value: Value::from(&b"1"[..]),
                 kind: Kind::Value,
                 expires: None,
+                hlc: Hlc::default(),
             },
             removes: [].into(),
         }],

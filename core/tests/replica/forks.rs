@@ -23,6 +23,7 @@ fn txn(n: u64, deps: impl Into<Tips>, key: &str, value: &str, removes: impl Into
         value: Value::from(value.as_bytes()),
         kind: Kind::Value,
         expires: None,
+        hlc: Hlc(1_700_000_000_000 << 16),
     };
     let removes = removes.into_iter().collect();
     Txn {

@@ -150,6 +150,7 @@ fn first_write() -> Txn {
             value: Value::from(&b"1"[..]),
             kind: Kind::Value,
             expires: None,
+            hlc: Hlc(1),
         },
         removes: [].into(),
     };

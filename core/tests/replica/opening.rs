@@ -164,6 +164,7 @@ fn state(replica: &Replica) -> Batch {
         forks: store.equivocations().copied().collect(),
         own_authors: store.own_authors().iter().collect(),
         request: None,
+        refusals: Vec::new(),
         totals: store.totals(),
     }
 }

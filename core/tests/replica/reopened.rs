@@ -118,18 +118,21 @@ impl Member {
                 value: counter::encode(n),
                 kind: Kind::Counter,
                 expires: None,
+                hlc: Hlc::default(),
             },
             2 => Op::Put {
                 key,
                 value: vec![n as u8; 600].into(),
                 kind: Kind::Value,
                 expires: None,
+                hlc: Hlc::default(),
             },
             _ => Op::Put {
                 key,
                 value: n.to_le_bytes().as_slice().into(),
                 kind: Kind::Value,
                 expires: None,
+                hlc: Hlc::default(),
             },
         }
     }
@@ -192,6 +195,7 @@ impl Member {
                     value,
                     kind,
                     expires,
+                    ..
                 } => {
                     let entry = Entry {
                         dot,

@@ -5,14 +5,16 @@ use std::time::Duration;
 use gossipstore_core::{
     causality::{Dots, Event as TxnEvent, Kind, Op, Tips, Txn},
     id::AuthorId,
-    replica::{CommandError, Event, FieldChange, FieldOperation, Input, Operation, RowAction, Scan, Write, WriteBatch},
+    replica::{
+        CommandError, Event, FieldChange, FieldOperation, Input, Operation, Rights, RowAction, Scan, WriteBatch,
+    },
     rows::{Column, Loaded, Page, Query, Selection, Unreadable},
     time::Hlc,
     wire::Gossip,
 };
 
 use crate::support::{
-    Driver, connect, disconnect, put,
+    Driver, connect, disconnect, gossip, put,
     rows::{
         Cbor, UNDEFINED, change, decode, delete, encode, execute, insert, key, object, read, set, set_of, update,
         values_of, write,
@@ -65,6 +67,7 @@ fn forge(driver: &mut Driver, entries: impl IntoIterator<Item = (String, Vec<u8>
             value: value.into(),
             kind: Kind::Value,
             expires: None,
+            hlc: Hlc::default(),
         };
         let txn = Txn {
             author,
@@ -178,7 +181,12 @@ fn operations_on_a_missing_field_start_from_its_default() {
         &mut ann,
         [from(10.into(), change("stock", FieldOperation::Set(UNDEFINED.into())))],
     );
-    assert_eq!(values(&ann, "stock"), [10.into()]);
+    assert_eq!(values(&ann, "stock"), []);
+    write(
+        &mut ann,
+        [from(10.into(), change("stock", FieldOperation::Increment(1)))],
+    );
+    assert_eq!(values(&ann, "stock"), [11.into()]);
 }
 
 #[test]
@@ -220,28 +228,92 @@ fn an_update_is_later_than_a_row_from_the_future_and_leaves_the_clock_alone() {
 }
 
 #[test]
-fn an_undo_of_a_plain_key_keeps_the_value_of_another_member_and_the_kind_of_a_counter() {
+fn a_row_from_the_future_dates_no_other_row_of_its_batch() {
     let (mut ann, mut ben) = pair();
-    let add = |amount| Write::Add {
-        key: "n".into(),
-        amount,
-    };
-    ann.transact([add(5)]).expect("a counter");
-    ben.set("k", "ben");
-    let delete = Write::Delete {
-        key: "n".into(),
-        context: None,
-    };
-    let undo = write(&mut ann, [put("k", "ann"), delete].map(Operation::Key));
+    ben.now.0 += 365 * 86_400_000;
+    write(&mut ben, [insert("future", &object::<&str>([]))]);
     meet(&mut ann, &mut ben);
-    let redo = write(&mut ann, [undo]);
-    ann.transact([add(1)]).expect("still a counter");
+    connect(&mut ann, &mut ben);
+    write(&mut ann, [set("r", "a", 1), set("future", "a", 1)]);
+    gossip(&mut ann, &mut ben);
+    for driver in [&ann, &ben] {
+        let times = ["r", "future"].map(|id| read(driver, id).map(|row| row.updated_at));
+        assert_eq!(times, [Some(ann.now), Some(ben.now)]);
+    }
+}
+
+#[test]
+fn a_put_wins_over_the_siblings_of_its_key_although_its_clock_is_behind() {
+    let (mut ann, mut ben) = pair();
+    let mut cy = Driver::new(3);
+    for (driver, value) in [(&mut ben, "ben"), (&mut cy, "cy")] {
+        driver.now.0 += 600_000;
+        driver.set("k", value);
+        meet(&mut ann, driver);
+    }
+    ann.set("k", "ann");
+    assert_eq!((ann.get("k"), ann.values("k").len()), (Some("ann".into()), 2));
+}
+
+#[test]
+fn an_undo_record_covers_no_plain_key() {
+    let (mut ann, _) = pair();
+    let undo = write(&mut ann, [Operation::Key(put("k", "ann")), set("r", "title", "tea")]);
+    write(&mut ann, [undo]);
     assert_eq!(
-        (ann.values("k"), ann.get("n")),
-        (vec!["ben".into()], Some("\x06".into()))
+        (ann.get("k"), values(&ann, "title")),
+        (Some("ann".into()), vec!["milk".into()])
     );
-    write(&mut ann, [redo]);
-    assert_eq!(ann.values("k"), ["ann", "ben"]);
+}
+
+#[test]
+fn a_device_that_was_away_for_a_month_deletes_no_update_of_a_row_that_is_back() {
+    let (mut ann, mut ben) = pair();
+    let mut cy = Driver::new(3);
+    cy.feed(Input::RelayClock { ahead_ms: 0 });
+    let undo = write(&mut ann, [delete("r")]);
+    write(&mut ben, [set("r", "title", "tea")]);
+    meet(&mut cy, &mut ann);
+    meet(&mut cy, &mut ben);
+    write(&mut ann, [undo]);
+    cy.advance_time(Duration::from_secs(40 * 86_400));
+    meet(&mut cy, &mut ann);
+    assert_eq!(values(&ann, "title"), ["tea".into()]);
+}
+
+#[test]
+fn a_reader_with_many_expired_keys_sleeps_until_it_may_write() {
+    let mut ann = Driver::new(1);
+    let expiring = |n: u32| Operation::Expiring(Duration::from_secs(1), Operation::Key(put(&n.to_string(), "")).into());
+    execute(&mut ann, WriteBatch::atomic((0..33_000).map(expiring))).expect("valid keys");
+    ann.feed(Input::SetRights(Rights::Read));
+    ann.feed(Input::RelayClock { ahead_ms: 0 });
+    ann.now.0 += 60_000;
+    for _ in 0..20 {
+        ann.now.0 += 1_000;
+        ann.feed(Input::Tick);
+    }
+    assert!(ann.replica.poll_timeout().is_none_or(|at| at > ann.now));
+    ann.feed(Input::SetRights(Rights::Write));
+    ann.advance_time(Duration::from_secs(60));
+    assert_eq!(ann.replica.live_dots().count(), 0);
+}
+
+#[test]
+fn more_queries_at_once_than_there_are_indexes_all_end() {
+    let mut ann = Driver::new(1);
+    let row = |n: u32| insert(&n.to_string(), &object([("title", n.into())]));
+    write(&mut ann, (0..4_000).map(row));
+    let by_field = |n| {
+        let mut query = Query { limit: 1, ..by_title() };
+        query.columns[0].field = format!("field {n}").into();
+        query
+    };
+    let mut waiting = Vec::from_iter((0..70).map(by_field));
+    for _ in 0..20 {
+        waiting.retain(|query| ann.replica.query(query, &mut |_| Loaded::Lost, ann.now).is_none());
+    }
+    assert_eq!(waiting.len(), 0);
 }
 
 #[test]
@@ -284,6 +356,7 @@ fn reads_a_row_with_30_000_concurrent_inserts() {
             value: head(n).into(),
             kind: Kind::Value,
             expires: None,
+            hlc: Hlc::default(),
         },
         removes: Dots::default(),
     };

@@ -123,7 +123,7 @@ impl World {
         self.now + self.devices[at].1.max(self.relay_error)
     }
 
-    /// Replaces all values that a key shows, and perhaps undoes that.
+    /// Replaces all values that a key shows.
     fn put(&mut self, at: usize) {
         let (key, value) = (self.random.pick(&KEYS), self.written.len().to_string());
         let ttl = self
@@ -134,7 +134,7 @@ impl World {
         let (driver, _) = &mut self.devices[at];
         let (shown, before) = (driver.replica.siblings(key), driver.replica.vector().clone());
         let put = Operation::Key(put_with_context(key, &value, Some(shown.context)));
-        let undo = rows::write(driver, [expiring(ttl, put)]);
+        rows::write(driver, [expiring(ttl, put)]);
         let dot = driver.replica.last_event().expect("it has written");
         for old in self
             .written
@@ -147,7 +147,7 @@ impl World {
             old.dropped_by.push(dot);
         }
         let (replaced_by, dropped_by) = (Vec::new(), Vec::new());
-        let mut new = Written {
+        self.written.push(Written {
             key,
             value,
             dot,
@@ -155,38 +155,19 @@ impl World {
             timestamp,
             replaced_by,
             dropped_by,
-        };
-        if self.random.chance(20) {
-            rows::write(driver, [undo]);
-            new.replaced_by.extend(driver.replica.last_event());
-            new.dropped_by.extend(driver.replica.last_event());
-            for entry in &driver.batches.last().expect("it has written").entries {
-                let is_copy = |old: &&Written| {
-                    entry
-                        .value
-                        .loaded()
-                        .is_some_and(|value| **value == *old.value.as_bytes())
-                };
-                // It may also be a value that had expired. Its copy has, too.
-                let mut dropped = self.written.iter().filter(|old| old.dropped_by.contains(&dot));
-                let old = dropped.find(is_copy).expect("a value that it had replaced").clone();
-                let (replaced_by, dropped_by) = (Vec::new(), Vec::new());
-                self.written.push(Written {
-                    dot: entry.dot,
-                    replaced_by,
-                    dropped_by,
-                    ..old
-                });
-            }
-        }
-        self.written.push(new);
+        });
     }
 
-    /// Inserts a row that expires, or updates one.
+    /// Inserts a row that expires, updates one, or deletes one and undoes that.
     fn write_row(&mut self, at: usize) {
         let (number, timestamp) = (self.random.below(self.rows.len() + 1), self.later(at) + MINUTE_MS);
         let (driver, _) = &mut self.devices[at];
-        if number < self.rows.len() {
+        if number < self.rows.len() && self.random.chance(40) {
+            if rows::read(driver, &number.to_string()).is_some() {
+                let undo = rows::write(driver, [rows::delete(&number.to_string())]);
+                rows::write(driver, [undo]);
+            }
+        } else if number < self.rows.len() {
             // It fails if the row is missing here.
             let _ = rows::execute(
                 driver,
@@ -236,9 +217,11 @@ impl World {
                 return Err(format!("{} is wrongly shown or hidden", written.value));
             }
         }
-        for (number, (dot, timestamp)) in self.rows.iter().enumerate().filter(|(_, (dot, _))| vector.covers(dot)) {
-            if rows::read(driver, &number.to_string()).is_some() != (live.contains(dot) && self.later(at) < *timestamp)
-            {
+        for (number, (_, timestamp)) in self.rows.iter().enumerate().filter(|(_, (dot, _))| vector.covers(dot)) {
+            // An undo copies the head, and so does another device's.
+            let head = rows::key(&number.to_string()).head().clone();
+            let is_live = live.iter().any(|dot| driver.replica.store().key_of(dot) == Some(&head));
+            if rows::read(driver, &number.to_string()).is_some() != (is_live && self.later(at) < *timestamp) {
                 return Err(format!("the row {number} is wrongly shown or hidden"));
             }
         }

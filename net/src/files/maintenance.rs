@@ -11,7 +11,7 @@ use gossipstore_core::{
 };
 
 use super::Files;
-use crate::{error::StoreError, options::FileLimit};
+use crate::{MailboxState, Status, error::StoreError, options::FileLimit};
 
 /// The shortest time between two looks at all files.
 const SCAN_PAUSE: Duration = Duration::from_millis(250);
@@ -31,7 +31,14 @@ impl Files {
     /// Deletes garbage and evicts files, and stores the changes of the catalog.
     /// `bytes_max` takes the place of the store's limit.
     pub(super) async fn tidy(&self, bytes_max: Option<u64>) -> Result<(), StoreError> {
+        let Status { peers, mailboxes, .. } = self.store.status();
+        let has_synced = peers.iter().any(|peer| peer.in_sync)
+            || mailboxes.iter().any(|mailbox| mailbox.state == MailboxState::Saved);
         let removed = self.store.with_files(|files, store, now| {
+            let is_alone = store
+                .vector()
+                .iter()
+                .all(|(author, _)| store.own_authors().contains(&author));
             let is_referenced = |id: &FileId| store.refers_to(id);
             let is_referenced = (store.deferred_count() == 0).then_some(&is_referenced as _);
             let bytes_max = match files.limit {
@@ -39,7 +46,9 @@ impl Files {
                 FileLimit::Bytes(limit) => bytes_max.unwrap_or(limit),
                 FileLimit::All => u64::MAX,
             };
-            let (removed, unconfirmed) = files.catalog.tidy(is_referenced, bytes_max, now);
+            let (removed, unconfirmed) = files
+                .catalog
+                .tidy(is_referenced, has_synced || is_alone, bytes_max, now);
             if files.unconfirmed != unconfirmed {
                 files.unconfirmed = unconfirmed;
                 files.notify();

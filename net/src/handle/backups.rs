@@ -161,7 +161,7 @@ impl Handle {
             // count twice, and a rewrite skips a value whose hash is here.
             if is_behind && !handle.replica.mutated().is(Mutation::RestoreBeforeMerge) {
                 let mut dry_run = begin(backup);
-                while handle.read(|replica| dry_run.next_batches(replica)).is_some() {
+                while handle.read(|replica| dry_run.next_batch(replica)).is_some() {
                     yield_now.wait().await;
                 }
                 restored = Some(dry_run.restored());
@@ -169,12 +169,9 @@ impl Handle {
                 import::merge(file, &handle.replica).await?;
             }
             let mut restore = begin(backup);
-            while let Some(batches) = handle.read(|replica| restore.next_batches(replica)) {
+            while let Some(batch) = handle.read(|replica| restore.next_batch(replica)) {
                 // A rewrite compares hashes, so it needs no value from the storage.
-                let writes = Vec::from_iter(batches.into_iter().map(|batch| handle.submit(batch, None).1));
-                for durable in writes {
-                    durable.await?;
-                }
+                handle.submit(batch, None).1.await?;
                 yield_now.wait().await;
             }
             let mut result = restore.restored();

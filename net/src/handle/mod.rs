@@ -140,15 +140,12 @@ impl Handle {
             }
             evicted
         });
-        let values = (!evicted.is_empty()).then(|| self.load(evicted))?;
-        // Plain keys need the values only for an undo, which reports them as lost.
-        let are_optional = batch.only_writes_keys();
-        Some(async move { values.await.or_else(|error| are_optional.then(Vec::new).ok_or(error)) })
+        (!evicted.is_empty()).then(|| self.load(evicted))
     }
 
     /// The second step of [`Handle::write`]; with a request id, as in [`Handle::call`]. The first
-    /// future resolves when the batch is visible: with `None` if it has failed, or if its request
-    /// was executed before. The second resolves when it is durable.
+    /// future resolves when the batch is visible: with `None` if it has failed as a whole. The
+    /// second resolves when it is durable.
     pub fn submit(
         &self,
         batch: WriteBatch,

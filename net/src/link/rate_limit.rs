@@ -262,6 +262,7 @@ mod tests {
                 value: [0; 4].into(),
                 kind: Kind::Value,
                 expires: None,
+                hlc: Hlc::default(),
             },
             removes: Dots::default(),
         });

@@ -80,8 +80,6 @@ pub struct Status {
     /// writer counts as well. At 0, the loss of this device loses none of its writes.
     pub pending: usize,
     /// How often each protective limit was reached since the leading tab opened the store.
-    ///
-    /// @experimental
     pub refused: Refusals,
 }
 

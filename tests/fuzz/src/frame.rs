@@ -59,7 +59,7 @@ fn files(bytes: &[u8]) {
     }
     let mut catalog = Catalog::default();
     if catalog.load(bytes).is_ok() {
-        let (removed, _) = catalog.tidy(Some(&|_| false), 0, Timestamp(1 << 47));
+        let (removed, _) = catalog.tidy(Some(&|_| false), true, 0, Timestamp(1 << 47));
         removed
             .into_iter()
             .for_each(|id| catalog.apply(&Update::Remove(id), Timestamp(0)));

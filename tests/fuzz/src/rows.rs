@@ -24,7 +24,9 @@ const IDS: [&str; 3] = ["a", "ab", "b"];
 const FIELDS: [&str; 2] = ["f", "g"];
 
 /// The suffixes after the key of a head. The script may append more.
-const PLACES: [&str; 9] = ["", "\0", "\0f", "\0g", "\0f\0d", "\0f\0p", "\0f\0e", "\0f\0n", "\0f\0+"];
+const PLACES: [&str; 11] = [
+    "", "\0", "\0f", "\0g", "\0f\0d", "\0f\0p", "\0f\0e", "\0f\0n", "\0f\0+", "\0f\0\0", "\0f\0r",
+];
 
 /// The first byte of each step, for use by the seeds. A byte for the row follows it.
 #[allow(missing_docs, reason = "each is described beside its arm")]
@@ -81,18 +83,21 @@ fn row_key(id: &str) -> RowKey {
 fn forge(driver: &mut Driver, row: &RowKey, tape: &mut Tape<'_>) {
     let place = PLACES[tape.below(PLACES.len())];
     let key = [row.head().as_str(), place, &String::from_utf8_lossy(tape.bytes())].concat();
+    let value = tape.bytes().into();
+    let (writer, removes) = (tape.byte(), Dots::default());
+    let hlc = Hlc(u64::from_le_bytes([writer; 8]));
     let op = Op::Put {
         key: key.into(),
-        value: tape.bytes().into(),
+        value,
         kind: Kind::Value,
         expires: None,
+        hlc,
     };
-    let (writer, removes) = (tape.byte(), Dots::default());
     let author = AuthorId([writer % 4; 16]);
     let txn = Txn {
         author,
         first: driver.replica.vector().get(&author) + 1,
-        hlc: Hlc(u64::from_le_bytes([writer; 8])),
+        hlc,
         deps: Tips::default(),
         events: [TxnEvent { op, removes }].into(),
     };

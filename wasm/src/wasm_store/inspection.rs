@@ -1,6 +1,10 @@
 //! Methods that show the inside of the replica.
 
-use gossipstore_core::{causality::FIRST_PLAIN_KEY, replica::Scan, rows::RowKey};
+use gossipstore_core::{
+    causality::FIRST_PLAIN_KEY,
+    replica::Scan,
+    rows::{self, RowKey},
+};
 use gossipstore_net::DotRange;
 use wasm_bindgen::prelude::*;
 
@@ -23,7 +27,7 @@ impl WasmStore {
     #[wasm_bindgen(unchecked_return_type = "DotRange[]")]
     pub fn dots(&self, key: &str) -> Result<JsValue, Failure> {
         let dots: Vec<_> = self.read(|replica| {
-            let dots = replica.store().siblings(key).map(|entry| entry.dot);
+            let dots = rows::value_dots(replica.store(), &key.into()).into_iter();
             dots.map(|dot| DotRange::new(dot.author, dot.n, dot.n)).collect()
         })?;
         convert::to_js(&dots)

@@ -26,7 +26,7 @@ impl WasmStore {
     /// executed twice, for example because this page ended before it answered.
     ///
     /// Returns the progress, or a promise of it if values must be read first: no other call may be
-    /// made until that settles. The outcome is `undefined` if the request was executed before.
+    /// made until that settles. The outcome is `undefined` if the batch has failed as a whole.
     #[wasm_bindgen(unchecked_return_type = "WriteProgress | Promise<WriteProgress>")]
     pub fn write(
         &self,

@@ -4,10 +4,10 @@ use alloc::{sync::Arc, vec::Vec};
 
 use super::{Operation, RowAction, Write};
 use crate::{
-    causality::{Entry, Kind, VersionVector, is_reserved},
+    causality::{Entry, Kind, VersionVector},
     id::Dot,
     ordered::OrderedSet,
-    rows,
+    rows::{self, Register},
     store::Store,
 };
 
@@ -25,16 +25,20 @@ impl CausalView {
     pub(in crate::replica) fn new(store: &Store, vector: Arc<VersionVector>, operations: &[Operation]) -> Self {
         let mut winners = OrderedSet::new();
         for operation in operations {
-            let entries = match operation.without_expiry() {
+            match operation.without_expiry() {
                 Operation::Key(Write::Put { key, context: None, .. }) => {
-                    Vec::from_iter(store.siblings(key).map(Entry::from))
+                    let siblings = Vec::from_iter(store.siblings(key).map(Entry::from));
+                    let read = siblings.iter().filter(|entry| is_read_with(siblings.first(), entry));
+                    winners.extend(read.map(|entry| entry.dot));
                 }
-                Operation::Row(row, RowAction::Update(_) | RowAction::Upsert(_)) => rows::entries_of(store, row),
-                _ => continue,
-            };
-            for siblings in entries.chunk_by(|one, other| one.key == other.key) {
-                let is_winner = winners_among(siblings);
-                winners.extend(siblings.iter().filter(|entry| is_winner(entry)).map(|entry| entry.dot));
+                Operation::Row(row, RowAction::Update(_) | RowAction::Upsert(_)) => {
+                    for Register { entries, .. } in Register::all(row, rows::entries_of(store, row).iter()) {
+                        let winner = entries.iter().copied().find(|entry| !rows::is_marker(entry));
+                        let read = entries.iter().filter(|entry| is_read_with(winner, entry));
+                        winners.extend(read.map(|entry| entry.dot));
+                    }
+                }
+                _ => {}
             }
         }
         Self { vector, winners }
@@ -49,16 +53,11 @@ impl CausalView {
     }
 }
 
-/// Selects the siblings that a plain read returns: the winner and its equals, or all counters of a
-/// sum. The markers of a row hold no value that could be lost, so they count as read.
-pub(super) fn winners_among(siblings: &[Entry]) -> impl Fn(&Entry) -> bool {
-    let is_marker = |entry: &Entry| is_reserved(&entry.key) && rows::is_marker(entry);
-    let winner = siblings.iter().find(|entry| !is_marker(entry));
-    move |entry| {
-        let equals = |winner: &Entry| {
-            winner.dot == entry.dot
-                || winner.kind == entry.kind && (entry.kind == Kind::Counter || winner.value == entry.value)
-        };
-        is_marker(entry) || winner.is_some_and(equals)
-    }
+/// Returns whether a plain read returns an entry along with the winner: as the winner itself, as
+/// its equal, or as a part of its sum.
+pub(super) fn is_read_with(winner: Option<&Entry>, entry: &Entry) -> bool {
+    winner.is_some_and(|winner| {
+        winner.dot == entry.dot
+            || winner.kind == entry.kind && (entry.kind == Kind::Counter || winner.value == entry.value)
+    })
 }

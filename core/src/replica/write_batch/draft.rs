@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::causal_view::{CausalView, winners_among};
+use super::causal_view::{CausalView, is_read_with};
 use crate::{
     causality::{Dots, Entry, Key, Kind, StoredValue},
     id::{AuthorId, Dot},
@@ -12,10 +12,6 @@ use crate::{
     store::Store,
     time::{Hlc, Timestamp},
 };
-
-/// The timestamp of new entries in a draft. They rank above all others, as they will when they are
-/// committed.
-pub(super) const NOW: Hlc = Hlc(u64::MAX);
 
 /// The replica that writes.
 #[derive(Clone, Copy)]
@@ -38,6 +34,11 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// Returns the author's last event before this batch. Its number is 0 if there is none.
+    pub(super) fn last_event(&self) -> Dot {
+        Dot::new(self.author, self.store.vector().get(&self.author))
+    }
+
     /// Returns whether this replica wrote an entry, in this opening or an earlier one.
     pub(super) fn owns(&self, entry: &Entry) -> bool {
         self.has_written(&entry.dot)
@@ -48,12 +49,11 @@ impl<'a> Writer<'a> {
         self.view.is_none_or(|view| view.covers(dot)) || self.has_written(dot)
     }
 
-    /// Selects the siblings of a key that a plain read has returned to the caller.
-    pub(super) fn has_read(&self, siblings: &[Entry]) -> impl Fn(&Entry) -> bool {
-        let is_winner = winners_among(siblings);
+    /// Selects the entries that a plain read has returned to the caller, given the present winner.
+    pub(super) fn has_read(&self, winner: Option<&Entry>) -> impl Fn(&Entry) -> bool {
         move |entry| {
             self.view
-                .map_or_else(|| is_winner(entry), |view| view.is_winner(&entry.dot))
+                .map_or_else(|| is_read_with(winner, entry), |view| view.is_winner(&entry.dot))
         }
     }
 
@@ -72,7 +72,10 @@ pub(super) fn is_new(entry: &Entry) -> bool {
 #[derive(Default)]
 pub(super) struct Changes {
     removes: Vec<Dot>,
+    /// The new entries, which get their timestamp from the draft.
     puts: Vec<Entry>,
+    /// The copies of earlier entries, which keep theirs.
+    copies: Vec<Entry>,
 }
 
 impl Changes {
@@ -81,20 +84,24 @@ impl Changes {
     }
 
     pub(super) fn put(&mut self, key: Key, value: &[u8]) {
-        self.put_as(key, StoredValue::Loaded(value.into()), Kind::Value, NOW, None);
+        self.put_as(key, StoredValue::Loaded(value.into()), Kind::Value, None);
     }
 
-    pub(super) fn put_as(&mut self, key: Key, value: StoredValue, kind: Kind, hlc: Hlc, expires: Option<Timestamp>) {
+    pub(super) fn put_as(&mut self, key: Key, value: StoredValue, kind: Kind, expires: Option<Timestamp>) {
         self.puts.push(Entry {
-            dot: Dot::default(),
-            key,
-            value,
             kind,
             expires,
-            hlc,
-            removes: Dots::default(),
-            deferred: false,
+            ..unwritten_entry(key, value, Hlc::default())
         });
+    }
+
+    /// Puts entries back, given the highest rank first.
+    pub(super) fn put_copies(&mut self, entries: &[Entry]) {
+        // Backwards, because of entries with one timestamp the later one has the higher rank.
+        self.copies.extend(entries.iter().rev().map(|entry| Entry {
+            expires: entry.expires,
+            ..unwritten_entry(entry.key.clone(), entry.value.clone(), entry.hlc)
+        }));
     }
 
     pub(super) fn puts(&self) -> &[Entry] {
@@ -103,6 +110,20 @@ impl Changes {
 
     pub(super) fn removes(&self) -> usize {
         self.removes.len()
+    }
+}
+
+/// Returns an entry that no event has written yet.
+pub(in crate::replica) fn unwritten_entry(key: Key, value: StoredValue, hlc: Hlc) -> Entry {
+    Entry {
+        dot: Dot::default(),
+        key,
+        value,
+        kind: Kind::Value,
+        expires: None,
+        hlc,
+        removes: Dots::default(),
+        deferred: false,
     }
 }
 
@@ -119,14 +140,18 @@ pub(super) struct Draft {
     pub(super) removed: Vec<Entry>,
     /// Whether the entries are those of a backup, each with its own expiry.
     pub(super) is_restored: bool,
+    /// The timestamp of new entries: that of the transaction, unless the row or key has later
+    /// entries. So a new value wins over its siblings, whichever clock has dated those.
+    hlc: Hlc,
     /// How many entries the operations have added.
     added: u64,
 }
 
 impl Draft {
-    /// Copies the entries of a plain key, or of the row with this head.
-    pub(super) fn read(store: &Store, unit: &Key) -> Self {
-        let (hidden, entries) = match RowKey::of(unit) {
+    /// Copies the entries of a plain key, or of the row with this head, for a transaction with the
+    /// timestamp `hlc`.
+    pub(super) fn read(store: &Store, unit: &Key, hlc: Hlc) -> Self {
+        let (hidden, entries): (Vec<_>, Vec<_>) = match RowKey::of(unit) {
             Some(row) => {
                 let mut entries = rows::live_entries(store, &row);
                 (
@@ -141,13 +166,24 @@ impl Draft {
         };
         Self {
             unit: unit.clone(),
+            hlc: later_than(entries.iter().chain(&hidden), hlc),
             entries,
             hidden,
             ..Self::default()
         }
     }
 
-    pub(super) fn apply(&mut self, Changes { mut removes, mut puts }: Changes) {
+    pub(super) fn apply(
+        &mut self,
+        Changes {
+            mut removes,
+            mut puts,
+            copies,
+        }: Changes,
+    ) {
+        self.hlc = later_than(&copies, self.hlc);
+        puts.iter_mut().for_each(|put| put.hlc = self.hlc);
+        puts.extend(copies);
         ordered::sort(&mut removes);
         // Most drafts have one entry, and a batch may have 65,536 drafts.
         if self.removed.is_empty() {
@@ -184,4 +220,10 @@ impl Draft {
     pub(super) fn added(&self) -> impl DoubleEndedIterator<Item = &Entry> {
         self.entries.iter().filter(|entry| is_new(entry))
     }
+}
+
+/// Returns the first timestamp from `hlc` on that is later than these entries.
+pub(in crate::replica) fn later_than<'a>(entries: impl IntoIterator<Item = &'a Entry>, hlc: Hlc) -> Hlc {
+    let later = entries.into_iter().map(|entry| Hlc(entry.hlc.0.saturating_add(1)));
+    later.fold(hlc, Hlc::max)
 }

@@ -1,87 +1,23 @@
 //! Writes one field of a row in a draft (PROTOCOL.md, "Writing a row").
 
-use alloc::{borrow::Cow, vec::Vec};
+use alloc::vec::Vec;
 
 use super::{
-    CommandError,
+    CommandError, FieldChange, FieldOperation,
     draft::{Changes, Writer},
 };
 use crate::{
-    causality::{Entry, Key, Value, counter},
+    causality::{Entry, Key, counter},
     files::Reference,
+    limits::KEY_BYTES_MAX,
     mutation::Mutation,
-    ordered,
+    ordered::{self, OrderedSet},
     rows::{
-        self, Field, Item, Part, RowKey, RowVersion, SAFE_INTEGER_MAX, Shape, Subtotal,
+        self, Candidate, DIGEST_BYTES_MAX, Field, Item, Part, Register, RowKey, Subtotal, Total, Unreadable,
         cbor::{self, Pair, UNDEFINED},
+        integer_of,
     },
-    time::Timestamp,
 };
-
-/// A change of one field. An action has at most one for each field.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct FieldChange {
-    /// The name of the field.
-    pub field: Key,
-    /// The change.
-    pub operation: FieldOperation,
-    /// The value that the caller shows if the field is missing.
-    pub default: Option<Value>,
-    /// The entries that the change replaces, beside this replica's own.
-    pub seen: Seen,
-}
-
-/// How a field changes. Values are CBOR. A change that makes no difference writes nothing.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum FieldOperation {
-    /// Replaces the whole value. `undefined` removes the field.
-    Set(Value),
-    /// Like [`Self::Set`], for a value that the caller shows already. It gives way to a change by
-    /// another replica that the caller has not seen.
-    Keep(Value),
-    /// Like [`Self::Set`], for an integer. If the caller has missed nothing but increments, it adds
-    /// the difference instead, so that those are kept.
-    Adjust {
-        /// The integer that the caller has shown.
-        from: i64,
-        /// The new one.
-        to: i64,
-    },
-    /// Adds to an integer.
-    Increment(i64),
-    /// Sets the properties of a map in an object. `undefined` removes one.
-    Assign(Value),
-    /// Adds an array of texts and numbers to a set.
-    Add(Value),
-    /// Removes an array of texts and numbers from a set.
-    Remove(Value),
-}
-
-/// The entries that a caller has seen.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Seen {
-    /// Those of a version.
-    Version(RowVersion),
-    /// Those of an earlier version, and the present winners, as for a plain put.
-    WinnersAnd(RowVersion),
-    /// Those up to a time. A deep copy of a row has its `updatedAt`, but no version.
-    Until(Timestamp),
-}
-
-impl Seen {
-    fn covers(&self, entry: &Entry) -> bool {
-        match self {
-            Self::Version(version) | Self::WinnersAnd(version) => version.covers(&entry.dot),
-            Self::Until(time) => entry.hlc.timestamp() <= *time,
-        }
-    }
-}
-
-impl Default for Seen {
-    fn default() -> Self {
-        Self::WinnersAnd(RowVersion::default())
-    }
-}
 
 /// Makes the changes for one field.
 pub(super) struct FieldWriter<'a> {
@@ -99,12 +35,10 @@ impl FieldWriter<'_> {
             ))
         };
         match &self.change.operation {
-            FieldOperation::Keep(_) if self.has_only_unseen_changes() => Ok(()),
-            FieldOperation::Set(value) | FieldOperation::Keep(value) => self.set(value, changes),
-            FieldOperation::Adjust { from, to } if self.has_missed_only_increments() => {
-                self.increment(to.checked_sub(*from).ok_or_else(|| self.overflow())?, changes)
+            FieldOperation::Set(value) | FieldOperation::Keep(value) if self.is_needless(value) => Ok(()),
+            FieldOperation::Set(value) | FieldOperation::Keep(value) | FieldOperation::Confirm(value) => {
+                self.set(value, changes)
             }
-            FieldOperation::Adjust { to, .. } => self.set(&counter::encode(*to), changes),
             FieldOperation::Increment(amount) => self.increment(*amount, changes),
             FieldOperation::Assign(map) => self.set_items(Item::Property, cbor::pairs(map), changes),
             FieldOperation::Add(array) => self.set_items(Item::Element, elements(array, cbor::TRUE), changes),
@@ -112,177 +46,258 @@ impl FieldWriter<'_> {
         }
     }
 
-    fn set(&self, value: &[u8], changes: &mut Changes) -> Result<(), CommandError> {
-        if !cbor::is_item(value) {
-            return Err(CommandError::Malformed);
+    /// Returns whether setting the field to a value would make no difference to the caller.
+    fn is_needless(&self, value: &[u8]) -> bool {
+        // Ben counts 100 - 3, and sets 97. Were that skipped, his -3 would be added to the 97 that
+        // Ada sets meanwhile.
+        if integer_of(value).is_some() && self.field.total().is_some() {
+            return false;
         }
-        let default = self.change.default.as_deref();
-        match self.field.values().as_deref() {
-            Ok([]) if value == UNDEFINED || Some(value) == default => return Ok(()),
-            Ok([(shown, _)]) if **shown == *value => return Ok(()),
-            _ => {}
-        }
-        changes.remove(self.replaced(self.field.whole));
-        let sum = self.field.sum();
-        for siblings in self.field.keys_below() {
-            let is_removed = match self.field.part(&siblings[0]) {
-                // The author of a subtotal goes on counting from it, so a removed one would return.
-                Part::Subtotal => self.is(Mutation::AssignmentRemovesSubtotals),
-                // So the field cannot be missing again, and a restore needs its default.
-                Part::Start if sum.is_some() && is_integer(&siblings[0]) => false,
-                Part::Update(_) => false,
-                _ => !self.is(Mutation::AssignmentKeepsItems),
-            };
-            changes.remove(self.replaced(siblings).filter(|_| is_removed));
-        }
-        let sum = sum.filter(|_| !self.is(Mutation::AssignmentRemovesSubtotals));
-        let target = match value {
-            UNDEFINED => default.and_then(counter::decode).or(Some(0)),
-            _ => counter::decode(value),
+        let is_equal = match self.field.values().as_deref() {
+            Ok([]) => value == UNDEFINED || Some(value) == self.change.default.as_deref(),
+            Ok([(shown, _)]) => **shown == *value,
+            _ => false,
         };
-        let key = self.row.field(&self.change.field);
-        match sum.zip(target) {
-            Some((sum, target)) => {
-                let start = i64::try_from(i128::from(target) - sum).map_err(|_| self.overflow())?;
-                changes.put(key, &counter::encode(start));
-            }
-            None if value == UNDEFINED && self.is(Mutation::NoFieldMarker) => {}
-            None => {
-                let rest = split_files(self.row, &self.change.field, value, changes)?;
-                changes.put(key, &rest);
-            }
+        is_equal || matches!(self.change.operation, FieldOperation::Keep(_)) && self.has_only_unseen_changes()
+    }
+
+    fn set(&self, value: &[u8], changes: &mut Changes) -> Result<(), CommandError> {
+        check_value(self.row, &self.change.field, value)?;
+        if has_files(value) {
+            let field = self.change.field.clone();
+            return Err(CommandError::FileInObject { field });
+        }
+        self.check_removal(value, self.field.heads_problem)?;
+        // An item that stayed would override the new value. The start and the subtotals do stay:
+        // concurrent operators go on from them.
+        let is_seen = |entry: &Entry| {
+            self.has_seen(entry) || self.change.seen.includes_winners() && self.writer.could_see(&entry.dot)
+        };
+        let is_replaced = |entry: &&Entry| match self.field.part(entry) {
+            Part::Subtotal => self.is(Mutation::AssignmentRemovesSubtotals),
+            part => part.is_of_items() && is_seen(entry) && !self.is(Mutation::AssignmentKeepsItems),
+        };
+        changes.remove(self.field.parts().iter().filter(is_replaced));
+        let total = self
+            .field
+            .total()
+            .filter(|_| !self.is(Mutation::AssignmentRemovesSubtotals));
+        let stored = match (total, integer_of(value)) {
+            (Some(total), Some(integer)) => i64::try_from(i128::from(integer) - total.amount)
+                .ok()
+                .map(counter::encode),
+            (Some(total), None) if value == UNDEFINED => total.to_marker(),
+            _ => Some(value.into()),
+        };
+        let stored = stored.ok_or_else(|| self.overflow())?;
+        if *stored != *value {
+            self.renew_subtotals(changes);
+        }
+        let keys = self.replace(&self.field.whole, self.row.field(&self.change.field), changes);
+        if value != UNDEFINED || !self.is(Mutation::NoFieldMarker) {
+            put_once(keys, &stored, changes);
         }
         Ok(())
     }
 
+    /// Replaces the subtotals by copies, for a value that is stored relative to their total. If the
+    /// row is deleted concurrently, they stay with that value, and it reads as it was written.
+    fn renew_subtotals(&self, changes: &mut Changes) {
+        for siblings in self.field.subtotals() {
+            let latest = siblings.iter().max_by_key(|entry| Subtotal::decode(&entry.value));
+            if let Some(latest) = latest.filter(|entry| !entry.value.is_evictable()) {
+                changes.remove(siblings);
+                changes.put_copies(core::slice::from_ref(latest));
+            }
+        }
+    }
+
     fn increment(&self, amount: i64, changes: &mut Changes) -> Result<(), CommandError> {
-        let (shown, is_missing) = self.shown(Shape::Integer, &[0])?;
-        let shown = shown.as_deref().and_then(counter::decode).unwrap_or_default();
-        if (i128::from(shown) + i128::from(amount)).abs() > SAFE_INTEGER_MAX {
-            return Err(self.overflow());
+        let default = self.change.default.as_deref().unwrap_or(&[0]);
+        let values = self.field.values();
+        let is_missing = values.as_ref().is_ok_and(Vec::is_empty);
+        if let Ok(values) = &values {
+            let field = self.change.field.clone();
+            let shown = integer_of(values.first().map_or(default, |(value, _)| value));
+            if !counter::can_add(shown.ok_or(CommandError::NotAnInteger { field })?, amount) {
+                return Err(self.overflow());
+            }
         }
         if amount == 0 && !is_missing {
             return Ok(());
         }
-        // Also below a value: after an undo or a restore, the subtotals would hide the default.
-        let start = self.row.start(&self.change.field);
-        let needs_start = is_missing || self.field.siblings(&start).is_empty();
-        let default = self.change.default.as_deref().and_then(counter::decode);
-        if let Some(default) = default.filter(|default| needs_start && *default != 0) {
-            changes.put(start, &counter::encode(default));
+        let total = self.field.total().unwrap_or_default();
+        if is_missing && self.field.removed_total() != total {
+            // The increments that the marker has ended were undone or deleted concurrently. It
+            // would subtract them from the new ones.
+            let keys = self.replace(&self.field.whole, self.row.field(&self.change.field), changes);
+            put_once(keys, &total.to_marker().ok_or_else(|| self.overflow())?, changes);
         }
-        add_to_subtotal(
-            &self.field,
-            self.row.subtotal(&self.change.field, &self.writer.author),
-            amount,
+        self.write_start(
+            default,
+            is_missing,
+            integer_of(default).is_some_and(|start| start != 0),
             changes,
-        )
-        .ok_or_else(|| self.overflow())
+        );
+        let key = self
+            .row
+            .subtotal(&self.change.field, self.writer.last_event(), self.field.entries);
+        let increment = Total {
+            increments: 1,
+            amount: amount.into(),
+        };
+        add_to_subtotal(self.field.entries, key, increment, changes).ok_or_else(|| self.overflow())
     }
 
     fn set_items(&self, kind: Item, items: Option<Vec<Pair<'_>>>, changes: &mut Changes) -> Result<(), CommandError> {
         let mut items = items.ok_or(CommandError::Malformed)?;
         ordered::sort(&mut items);
         items.dedup();
-        let empty = if kind == Item::Property {
-            cbor::EMPTY_MAP
-        } else {
-            cbor::EMPTY_SET
+        let (empty, expected) = match kind {
+            Item::Property => (cbor::EMPTY_MAP, "a plain object"),
+            Item::Element => (cbor::EMPTY_SET, "a Set"),
         };
-        let (shown, is_missing) = self.shown(Shape::Items(kind), empty)?;
-        let shown_items = shown.as_deref().and_then(rows::items_of);
-        let mut names_above = self.field.names_above();
-        if is_missing && let Some(names) = &mut names_above {
-            names.extend(shown_items.iter().flatten().map(|(name, _)| *name));
-            ordered::sort(names);
+        let default = self.change.default.as_deref().unwrap_or(empty);
+        let values = self.field.values();
+        let is_missing = values.as_ref().is_ok_and(Vec::is_empty);
+        let shown = values
+            .as_ref()
+            .ok()
+            .map(|values| values.first().map_or(default, |(value, _)| value));
+        if shown.is_some_and(|shown| Item::of(shown) != Some(kind)) {
+            let field = self.change.field.clone();
+            return Err(CommandError::WrongType { field, expected });
         }
-        let puts_before = changes.puts().len();
+        let shown_items = shown.and_then(rows::items_of);
+        let mut containers = self
+            .field
+            .whole_values()
+            .and_then(|wholes| self.field.containers(kind, &wholes));
+        if let Ok(containers) = &mut containers {
+            // The start of a missing field is about to become the default.
+            containers.retain(|_| !is_missing);
+        }
+        let (puts_before, mut needs_trace) = (changes.puts().len(), false);
         for (name, value) in items {
-            let key = self
-                .row
-                .item(&self.change.field, kind, name)
-                .ok_or(CommandError::Malformed)?;
-            let siblings = self.field.siblings(&key);
-            let is_disputed = siblings
-                .iter()
-                .any(|entry| !rows::is_marker(entry) && entry.value != siblings[0].value);
+            let key = item_key(self.row, &self.change.field, kind, name)?;
             let shown_value = shown_items.as_deref().map(|items| {
                 let found = items.binary_search_by_key(&name, |(other, _)| other);
                 found.map_or(UNDEFINED, |at| items[at].1)
             });
-            if shown_value == Some(value) && !is_disputed {
+            let mut register = Register::find(self.row, self.field.entries, &key);
+            let mut embedded = containers.iter().flatten().map(|container| container.get(name));
+            register.embedded.extend(embedded.next().flatten());
+            if shown_value == Some(value) && register.values().is_ok_and(|values| values.len() <= 1) {
                 continue;
             }
-            changes.remove(self.replaced(siblings));
-            // Without a marker, the item of a value above would show again.
-            let needs_marker = names_above
-                .as_ref()
-                .is_none_or(|names| names.binary_search(&name).is_ok());
+            // Any of the other containers may become the winner.
+            register.embedded.extend(embedded.flatten());
+            if kind == Item::Property {
+                self.check_removal(value, containers.as_ref().err().copied())?;
+            }
+            let removes_before = changes.removes();
+            let keys = self.replace(&register, key, changes);
+            // Without a marker, the item of a container would show again.
+            let needs_marker = is_missing || containers.is_err() || !register.embedded.is_empty();
             if value != UNDEFINED || needs_marker && !self.is(Mutation::NoItemMarker) {
-                changes.put(key, value);
+                put_once(keys, value, changes);
+            } else {
+                needs_trace |= changes.removes() > removes_before;
             }
         }
-        if is_missing && changes.puts().len() > puts_before {
-            changes.put(self.row.start(&self.change.field), shown.as_deref().unwrap_or(empty));
+        if needs_trace {
+            // A delete leaves no entry. The trace gives the row its time, and keeps the start of
+            // the field shown when its last item is gone.
+            changes.remove(self.field.entries_of(Part::Trace));
+            changes.put(self.row.trace(&self.change.field), UNDEFINED);
+        }
+        if changes.puts().len() > puts_before {
+            let is_needed = is_missing || default != empty && Item::of(default) == Some(kind);
+            self.write_start(default, is_missing, is_needed, changes);
         }
         Ok(())
     }
 
-    /// Returns the value that an operation starts from, or `None` if it cannot be read, and whether
-    /// the field is missing. Fails if the value does not have this shape.
-    fn shown(&self, shape: Shape, empty: &[u8]) -> Result<(Option<Vec<u8>>, bool), CommandError> {
-        let Ok(values) = self.field.values() else {
-            return Ok((None, false));
+    /// Makes the default the start of the field, unless its value follows from another start.
+    ///
+    /// That is also done below a whole value, because an undo or a restore may remove that value.
+    /// `is_needed` is false if the default is the start that the operator implies.
+    fn write_start(&self, default: &[u8], is_missing: bool, is_needed: bool, changes: &mut Changes) {
+        let is_written = match self.field.start() {
+            Ok(Some(start)) => is_missing && start.value != default,
+            Ok(None) => is_needed && (is_missing || self.field.whole_values().is_ok_and(|wholes| !wholes.is_empty())),
+            Err(_) => false,
         };
-        let stored = values.first().map(|(value, _)| &value[..]);
-        let shown = stored.or(self.change.default.as_deref()).unwrap_or(empty);
-        if Shape::of(shown) != shape {
-            let field = self.change.field.clone();
-            return Err(match shape {
-                Shape::Items(Item::Property) => CommandError::WrongType {
-                    field,
-                    expected: "a plain object",
-                },
-                Shape::Items(Item::Element) => CommandError::WrongType {
-                    field,
-                    expected: "a Set",
-                },
-                _ => CommandError::NotAnInteger { field },
-            });
+        if is_written {
+            changes.remove(self.field.entries_of(Part::Start));
+            changes.put(self.row.start(&self.change.field), default);
         }
-        Ok((Some(shown.to_vec()), stored.is_none()))
     }
 
-    /// Returns those siblings of a key that the change replaces.
-    fn replaced<'e>(&self, siblings: &'e [Entry]) -> impl Iterator<Item = &'e Entry> {
-        let seen = &self.change.seen;
-        let has_read = matches!(seen, Seen::WinnersAnd(_)).then(|| self.writer.has_read(siblings));
-        siblings.iter().filter(move |entry| {
-            let is_shown = has_read.as_ref().is_some_and(|has_read| has_read(entry));
-            is_shown || seen.covers(entry) || self.writer.owns(entry) || self.is(Mutation::UnshownReplaced)
-        })
+    /// Removes the entries of a register that the change replaces. Returns the keys to write: one
+    /// with the digest of each embedded value that it replaces, or else `key` itself.
+    fn replace(&self, register: &Register<'_>, key: Key, changes: &mut Changes) -> Vec<Key> {
+        let could_see = |entry: &Entry| self.writer.could_see(&entry.dot);
+        let unreplaced = register.unreplaced();
+        let entry_winner = register
+            .entries
+            .iter()
+            .copied()
+            .find(|entry| !rows::is_marker(entry) && could_see(entry));
+        let embedded_winner = unreplaced.iter().find(|one| could_see(one.entry));
+        let embedded_winner =
+            embedded_winner.filter(|one| entry_winner.is_none_or(|entry| rows::outranks(one.entry, entry)));
+        let shown = embedded_winner.map(|one| one.value);
+        let shown = shown.or_else(|| Some(entry_winner?.value.loaded()?));
+        let has_read = self.writer.has_read(entry_winner);
+        let is_blind = self.change.seen.includes_winners();
+
+        let is_shown = |entry: &Entry| match embedded_winner {
+            // A marker holds no value that could be lost.
+            _ if rows::is_marker(entry) => could_see(entry),
+            Some(winner) => entry.value.loaded().is_some_and(|value| **value == *winner.value),
+            None => has_read(entry),
+        };
+        let mut keys = OrderedSet::new();
+        for entry in &register.entries {
+            if self.has_seen(entry) || is_blind && is_shown(entry) {
+                changes.remove([*entry]);
+                // The embedded value that the entry has replaced must not return.
+                keys.extend((entry.key != key).then(|| entry.key.clone()));
+            }
+        }
+        let is_replaced = |one: &&Candidate<'_>| self.has_seen(one.entry) || is_blind && Some(one.value) == shown;
+        let replaced = unreplaced.iter().filter(|one| !one.is_weak).filter(is_replaced);
+        keys.extend(replaced.map(|one| self.row.with_digest(&key, &one.digest())));
+        if keys.is_empty() {
+            [key].into()
+        } else {
+            keys.into_iter().collect()
+        }
+    }
+
+    /// Returns whether the caller is known to have had an entry.
+    fn has_seen(&self, entry: &Entry) -> bool {
+        self.change.seen.covers(entry) || self.writer.owns(entry) || self.is(Mutation::UnshownReplaced)
     }
 
     /// Returns whether others have changed the field since the caller read it, and this replica has
     /// not.
     fn has_only_unseen_changes(&self) -> bool {
         let seen = &self.change.seen;
-        if matches!(seen, Seen::WinnersAnd(_)) {
-            return false;
-        }
-        let entries = self.field.whole.iter().chain(self.field.below);
-        let mut unseen = entries.filter(|entry| !seen.covers(entry)).peekable();
-        unseen.peek().is_some() && !unseen.any(|entry| self.writer.owns(entry))
+        let mut unseen = self.field.entries.iter().filter(|entry| !seen.covers(entry)).peekable();
+        !seen.includes_winners() && unseen.peek().is_some() && !unseen.any(|entry| self.writer.owns(entry))
     }
 
-    /// Returns whether the field has changed by increments since the caller read it, and only so.
-    fn has_missed_only_increments(&self) -> bool {
-        let is_seen = |entry| self.change.seen.covers(entry);
-        let is_missed_subtotal = |entry| matches!(self.field.part(entry), Part::Subtotal) && !is_seen(entry);
-        // An increment would leave a conflict unresolved, and cannot be added to another type.
-        let is_one_integer =
-            matches!(self.field.values().as_deref(), Ok([(value, _)]) if Shape::of(value) == Shape::Integer);
-        is_one_integer && self.field.whole.iter().all(is_seen) && self.field.below.iter().any(is_missed_subtotal)
+    /// Refuses a removal if embedded values are not on this device. Its marker would lack their
+    /// digests, and so remove nothing.
+    fn check_removal(&self, value: &[u8], problem: Option<Unreadable>) -> Result<(), CommandError> {
+        match value == UNDEFINED && problem == Some(Unreadable::ValueLost) {
+            true => Err(CommandError::FieldValueLost {
+                field: self.change.field.clone(),
+            }),
+            false => Ok(()),
+        }
     }
 
     fn overflow(&self) -> CommandError {
@@ -295,39 +310,52 @@ impl FieldWriter<'_> {
     }
 }
 
-/// Puts the files among the properties of an object as items, and returns the value without them.
-/// A store keeps the bytes of a file only while it is the whole value of an entry.
-pub(super) fn split_files<'a>(
-    row: &RowKey,
-    field: &str,
-    value: &'a [u8],
-    changes: &mut Changes,
-) -> Result<Cow<'a, [u8]>, CommandError> {
-    let mut properties = cbor::pairs(value).unwrap_or_default();
-    let count = properties.len();
-    for (name, file) in properties.extract_if(.., |(_, property)| Reference::parse(property).is_some()) {
-        changes.put(
-            row.item(field, Item::Property, name).ok_or(CommandError::Malformed)?,
-            file,
-        );
+/// Checks a whole value. Each of its items must fit into a key, or no operator could change it.
+pub(super) fn check_value(row: &RowKey, field: &str, value: &[u8]) -> Result<(), CommandError> {
+    if !cbor::is_item(value) {
+        return Err(CommandError::Malformed);
     }
-    Ok(match properties.len() == count {
-        true => value.into(),
-        false => cbor::encode_map(&properties).into(),
-    })
+    let Some(kind) = Item::of(value) else { return Ok(()) };
+    let items = rows::items_of(value).unwrap_or_default();
+    let names = items
+        .iter()
+        .map(|(name, _)| *name)
+        .filter(|name| cbor::text(name).is_some());
+    match names.max_by_key(|name| name.len()) {
+        Some(longest) => item_key(row, field, kind, longest).map(drop),
+        None => Ok(()),
+    }
+}
+
+/// Returns whether a value is an object with a file among its properties. A store keeps the bytes
+/// of a file only while that is the whole value of an entry, so such properties have to be items.
+pub(super) fn has_files(value: &[u8]) -> bool {
+    cbor::pairs(value).is_some_and(|pairs| pairs.iter().any(|(_, value)| Reference::parse(value).is_some()))
+}
+
+/// Returns the key of an item by its encoded name.
+pub(super) fn item_key(row: &RowKey, field: &str, kind: Item, name: &[u8]) -> Result<Key, CommandError> {
+    let key = row.item(field, kind, name).ok_or(CommandError::Malformed)?;
+    match key.len() + DIGEST_BYTES_MAX {
+        bytes if bytes > KEY_BYTES_MAX => Err(CommandError::ItemTooLong {
+            field: field.into(),
+            bytes,
+        }),
+        _ => Ok(key),
+    }
 }
 
 /// Replaces the subtotal under a key by the next one. Returns `None` if that overflows.
-pub(super) fn add_to_subtotal(field: &Field<'_>, key: Key, amount: i64, changes: &mut Changes) -> Option<()> {
-    let siblings = field.siblings(&key);
-    changes.put(key, &Subtotal::of(siblings).plus(amount)?);
+pub(super) fn add_to_subtotal(entries: &[Entry], key: Key, change: Total, changes: &mut Changes) -> Option<()> {
+    let siblings = rows::siblings_in(entries, &key);
+    changes.put(key, &Subtotal::of(siblings).plus(change)?);
     changes.remove(siblings);
     Some(())
 }
 
-fn is_integer(entry: &Entry) -> bool {
-    entry
-        .value
-        .loaded()
-        .is_some_and(|value| Shape::of(value) == Shape::Integer)
+/// Puts a value under the first key, and markers under the others.
+fn put_once(keys: Vec<Key>, value: &[u8], changes: &mut Changes) {
+    for (at, key) in keys.into_iter().enumerate() {
+        changes.put(key, if at == 0 { value } else { UNDEFINED });
+    }
 }

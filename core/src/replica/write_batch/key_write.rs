@@ -2,7 +2,7 @@
 
 use super::{
     CommandError,
-    draft::{Changes, Draft, NOW, Writer, is_new},
+    draft::{Changes, Draft, Writer, is_new},
 };
 use crate::{
     causality::{Context, Entry, Key, Kind, Value, counter, is_reserved},
@@ -32,7 +32,8 @@ pub enum Write {
         /// visible ones.
         context: Option<Context>,
     },
-    /// Adds to the counter under `key`, which starts at 0. Refused if the winner is not a counter.
+    /// Adds to the counter under `key`, which starts at 0. Refused if the winner is not a counter,
+    /// or if the sum would exceed ±[`counter::COUNT_MAX`].
     /// There is no context, because an increment only supersedes the author's own subtotal.
     Add {
         /// The key of the counter.
@@ -43,7 +44,8 @@ pub enum Write {
 }
 
 impl Write {
-    pub(crate) fn key(&self) -> &Key {
+    /// Returns the key that is written.
+    pub fn key(&self) -> &Key {
         match self {
             Self::Put { key, .. } | Self::Delete { key, .. } | Self::Add { key, .. } => key,
         }
@@ -77,7 +79,7 @@ pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Re
             changes.remove(live.filter(|entry| read.contains(&entry.dot) || is_new(entry)));
         }
         Write::Put { .. } if !writer.store.mutated().is(Mutation::HiddenSuperseded) => {
-            let has_read = writer.has_read(siblings);
+            let has_read = writer.has_read(siblings.first());
             changes.remove(siblings.iter().filter(|entry| has_read(entry) || writer.owns(entry)));
             // On a device whose clock is behind, an expired value would be in conflict with this.
             changes.remove(draft.hidden.iter().filter(|entry| writer.could_see(&entry.dot)));
@@ -86,16 +88,13 @@ pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Re
         Write::Add { key, .. } if siblings.first().is_some_and(|winner| winner.kind == Kind::Value) => {
             return Err(CommandError::NotACounter { key: key.clone() });
         }
+        Write::Add { key, amount } if !counter::can_add(sum(siblings).unwrap_or(0), *amount) => {
+            return Err(CommandError::CounterOverflow { key: key.clone() });
+        }
         Write::Add { key, amount } => add(siblings, key, *amount, writer, &mut changes)?,
     }
     if let Write::Put { key, value, .. } = write {
-        changes.put_as(
-            key.clone(),
-            Value::clone(value).into(),
-            Kind::Value,
-            NOW,
-            writer.expires,
-        );
+        changes.put_as(key.clone(), Value::clone(value).into(), Kind::Value, writer.expires);
     }
     draft.apply(changes);
     Ok(())
@@ -111,14 +110,20 @@ pub(super) fn add(
     changes: &mut Changes,
 ) -> Result<(), CommandError> {
     let is_own = |entry: &&Entry| entry.kind == Kind::Counter && (is_new(entry) || entry.dot.author == writer.author);
-    let mut subtotal = counter::Sum::default();
-    siblings
-        .iter()
-        .filter(is_own)
-        .for_each(|entry| subtotal.add_stored(&entry.value));
+    let own = siblings.iter().filter(is_own);
+    let mut subtotals = own.filter_map(|entry| counter::decode(entry.value.loaded()?));
     let overflow = || CommandError::CounterOverflow { key: key.clone() };
-    let subtotal = subtotal.get().checked_add(amount).ok_or_else(overflow)?;
+    let subtotal = subtotals.try_fold(amount, i64::checked_add).ok_or_else(overflow)?;
     changes.remove(siblings.iter().filter(is_own));
-    changes.put_as(key.clone(), counter::encode(subtotal).into(), Kind::Counter, NOW, None);
+    changes.put_as(key.clone(), counter::encode(subtotal).into(), Kind::Counter, None);
     Ok(())
+}
+
+/// Returns the sum of the counters among some siblings, if there are any.
+pub(super) fn sum(siblings: &[Entry]) -> Option<i64> {
+    let mut sum = None;
+    for entry in siblings.iter().filter(|entry| entry.kind == Kind::Counter) {
+        sum.get_or_insert_with(counter::Sum::default).add_stored(&entry.value);
+    }
+    sum.map(counter::Sum::get)
 }

@@ -7,8 +7,10 @@
 
 mod causal_view;
 mod draft;
+mod field_change;
 mod field_write;
 mod key_write;
+mod needed_values;
 mod plan;
 mod planner;
 mod rewrite;
@@ -20,21 +22,20 @@ use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use core::time::Duration;
 
 pub use causal_view::CausalView;
-pub(super) use draft::Writer;
-pub use field_write::{FieldChange, FieldOperation, Seen};
+pub(super) use draft::{Writer, later_than, unwritten_entry};
+pub use field_change::{FieldChange, FieldOperation, Seen};
 pub use key_write::Write;
 pub(super) use plan::{Plan, PlannedEvent};
 pub(super) use planner::Planner;
-pub(super) use rewrite::{is_later_update, reads_same, restored_time};
+pub(super) use rewrite::{is_later_update, reads_same};
 pub use row_write::{Compaction, DocumentEdit, NewRow, RowAction};
 
 use super::CommandError;
 use crate::{
-    causality::{Context, Entry, Key, Value, ValueRef, VersionVector},
+    causality::{Context, Entry, Key, Value, VersionVector},
     id::Dot,
     ordered::OrderedMap,
-    rows::{self, Place, RowKey, RowVersion},
-    store::Store,
+    rows::{RowKey, RowVersion},
     time::Timestamp,
 };
 
@@ -52,7 +53,7 @@ pub struct WriteBatch {
     /// Whether an operation that fails makes the whole command fail. If not, it is left out and
     /// listed in the [`Outcome`].
     pub is_atomic: bool,
-    /// Whether the [`Outcome`] has an undo record.
+    /// Whether the [`Outcome`] has an undo record. It covers the rows, and no plain keys.
     pub is_undoable: bool,
     /// When the caller made the writes, if that was before the command arrived.
     pub time: Option<Timestamp>,
@@ -82,8 +83,8 @@ pub enum Operation {
     Key(Write),
     /// Writes a row.
     Row(RowKey, RowAction),
-    /// Reverses earlier batches of this replica, given their undo records from the oldest to the
-    /// latest. It removes no entry of another replica. Its own undo record is the redo.
+    /// Reverses the changes of rows by earlier batches of this replica, given their undo records
+    /// from the oldest to the latest. It removes no entry of another replica. Its own undo record is the redo.
     Undo(Vec<Value>),
     /// Makes a put, an insert or an upsert whose value expires after a time. A row that exists
     /// keeps its expiry.
@@ -98,12 +99,16 @@ pub enum Operation {
 pub struct Outcome {
     /// The operations that were left out, by their indexes.
     pub failures: Vec<(usize, CommandError)>,
-    /// The opaque argument of [`Operation::Undo`], if the batch is undoable and changed something.
+    /// The opaque argument of [`Operation::Undo`], if the batch is undoable and changed a row.
     pub undo_record: Option<Value>,
+    /// Whether the batch is undoable, but its record is missing: it would exceed
+    /// [`crate::limits::UNDO_BYTES_MAX`], or the batch is a retry that was executed before.
+    pub is_irreversible: bool,
 }
 
 impl Operation {
-    pub(crate) fn without_expiry(&self) -> &Self {
+    /// Returns the operation inside [`Self::Expiring`], or else this one.
+    pub fn without_expiry(&self) -> &Self {
         match self {
             Self::Expiring(_, operation) => operation.without_expiry(),
             operation => operation,
@@ -119,50 +124,6 @@ impl WriteBatch {
             is_atomic: true,
             ..Self::default()
         }
-    }
-
-    /// Returns the values that the batch needs and that are on the disk only.
-    pub fn evicted_values(&self, store: &Store) -> Vec<ValueRef> {
-        let mut needed = OrderedMap::new();
-        if store.is_fully_loaded() {
-            return Vec::new();
-        }
-        for operation in &self.operations {
-            let entries = self.entries_needed_by(operation, store).into_iter();
-            let evicted = entries.filter(|entry| !entry.deferred);
-            let evicted = evicted.filter_map(|entry| ValueRef::of(entry.dot, &entry.key, &entry.value));
-            needed.extend(evicted.map(|evicted| (evicted.dot, evicted)));
-        }
-        needed.into_values().collect()
-    }
-
-    fn entries_needed_by(&self, operation: &Operation, store: &Store) -> Vec<Entry> {
-        let siblings = |key: &Key| Vec::from_iter(store.siblings(key).map(Entry::from));
-        match operation {
-            Operation::Row(row, RowAction::Update(changes) | RowAction::Upsert(changes)) => {
-                let mut entries = rows::entries_of(store, row);
-                entries.retain(|entry| match row.place(&entry.key) {
-                    Place::Field(name, _) => changes.iter().any(|change| change.field == *name),
-                    Place::Head | Place::Timestamp => true,
-                });
-                entries
-            }
-            Operation::Expiring(_, operation) => self.entries_needed_by(operation, store),
-            Operation::Rewrite(..) => Vec::new(),
-            _ if !self.is_undoable => Vec::new(),
-            Operation::Row(row, RowAction::Insert(_) | RowAction::Delete(_) | RowAction::Append(_)) => {
-                rows::entries_of(store, row)
-            }
-            Operation::Key(write) => siblings(write.key()),
-            Operation::Undo(records) => undo_record::written_keys(records).iter().flat_map(siblings).collect(),
-        }
-    }
-
-    /// Returns whether all operations write plain keys.
-    pub fn only_writes_keys(&self) -> bool {
-        self.operations
-            .iter()
-            .all(|operation| matches!(operation.without_expiry(), Operation::Key(_)))
     }
 
     pub(super) fn only_deletes(&self) -> bool {

@@ -1,17 +1,17 @@
-//! The events of a transaction, before they have dots and a timestamp.
+//! The events of a transaction, before they have dots.
 
 use alloc::{collections::VecDeque, vec::Vec};
 
 use super::{
     Outcome,
-    draft::{Draft, NOW, is_new},
+    draft::{Draft, is_new},
 };
 use crate::{
-    causality::{Dots, Entry, Kind, is_reserved},
+    causality::{Dots, Entry, is_reserved},
     id::Dot,
     limits::REMOVES_MAX,
     ordered,
-    time::{Clock, Hlc, Timestamp},
+    time::Hlc,
 };
 
 /// The transaction that a command makes.
@@ -21,19 +21,14 @@ pub(in crate::replica) struct Plan {
     pub(in crate::replica) outcome: Outcome,
     /// The removed entries of rows that no event names yet. Few events remove all of them.
     deleted: Vec<Dot>,
-    /// When the caller made the writes, if it has said so.
-    time: Option<Timestamp>,
-    /// The transaction must be later than this timestamp: that of the latest entry of its rows.
-    later_than: Option<Hlc>,
-    /// The timestamp of an undo or a restore that puts entries back: that of the latest of them. So
-    /// they do not win over the later writes of others.
-    restored_at: Option<Hlc>,
+    /// The timestamp of the transaction, if its entries depend on it.
+    pub(in crate::replica) hlc: Option<Hlc>,
 }
 
 /// An event of a [`Plan`].
 #[derive(Debug)]
 pub(in crate::replica) enum PlannedEvent {
-    /// The dot and the timestamp of the entry are placeholders.
+    /// The dot of the entry is a placeholder.
     Put(Entry),
     Delete(Dots),
 }
@@ -52,10 +47,10 @@ impl PlannedEvent {
 }
 
 impl Plan {
-    pub(super) fn new(capacity: usize, time: Option<Timestamp>) -> Self {
+    pub(super) fn new(capacity: usize, hlc: Hlc) -> Self {
         Self {
             events: VecDeque::with_capacity(capacity),
-            time,
+            hlc: Some(hlc),
             ..Self::default()
         }
     }
@@ -66,24 +61,9 @@ impl Plan {
         self.events.extend(dots.chunks(REMOVES_MAX).map(delete));
     }
 
-    /// Returns the timestamp of the transaction.
-    pub(in crate::replica) fn timestamp(&self, clock: &mut Clock, now: Timestamp) -> Hlc {
-        // The clock stays as it is: one row from the future must not move it.
-        let after_rows = Hlc(self.later_than.map_or(0, |hlc| hlc.0.saturating_add(1)));
-        self.restored_at
-            .unwrap_or_else(|| clock.tick(self.time.unwrap_or(now)).max(after_rows))
-    }
-
     /// Adds the events that turn the entries of the store into those of a draft.
     pub(super) fn add(&mut self, draft: Draft) {
         let is_row = is_reserved(&draft.unit);
-        if draft.added().next().is_some() {
-            // A restored value has to win over the subtotals that stay beside it.
-            let is_outranked = |entry: &&Entry| is_row || draft.is_restored && entry.kind == Kind::Counter;
-            let outranked = draft.entries.iter().chain(&draft.removed).filter(is_outranked);
-            self.later_than = self.later_than.max(latest(outranked));
-            self.restored_at = self.restored_at.max(latest(draft.added()));
-        }
         // A row expires as a whole, with the last of its heads. An entry that is put back keeps its
         // expiry.
         let heads = if is_row && !draft.is_restored {
@@ -118,9 +98,4 @@ impl Plan {
         let deleted = core::mem::take(&mut self.deleted);
         self.delete(&deleted);
     }
-}
-
-/// Returns the greatest timestamp of entries that have one.
-fn latest<'a>(entries: impl Iterator<Item = &'a Entry>) -> Option<Hlc> {
-    entries.map(|entry| entry.hlc).filter(|hlc| *hlc != NOW).max()
 }

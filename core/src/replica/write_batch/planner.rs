@@ -1,7 +1,7 @@
 //! Applies a write batch to drafts, and turns these into a plan. It works in slices, between which
 //! the entries of the store must stay the same.
 
-use alloc::{collections::VecDeque, vec::Vec};
+use alloc::collections::VecDeque;
 
 use hashbrown::HashTable;
 
@@ -10,7 +10,8 @@ use super::{
     draft::{Draft, Writer},
     key_write,
     plan::Plan,
-    rewrite, row_write, undo, undo_record,
+    rewrite, row_write, undo,
+    undo_record::{self, Recorder},
 };
 use crate::{
     budget::Budget,
@@ -20,7 +21,7 @@ use crate::{
     ordered::OrderedMap,
     rows::{self, RowKey, RowVersion},
     store::Store,
-    time::Timestamp,
+    time::{Hlc, Timestamp},
 };
 
 /// Plans the transaction of a batch. It changes nothing, so a batch that fails has no effect.
@@ -31,7 +32,7 @@ pub(in crate::replica) struct Planner {
     applied: usize,
     drafts: Drafts,
     plan: Plan,
-    undo_record: Vec<u8>,
+    undo_record: Recorder,
 }
 
 /// The drafts of all rows and keys that a batch has touched.
@@ -45,6 +46,8 @@ struct Drafts {
     values: OrderedMap<Dot, Value>,
     /// The time at which a time to live begins.
     ttl_start: Timestamp,
+    /// The timestamp of the transaction.
+    hlc: Hlc,
 }
 
 impl Planner {
@@ -53,6 +56,7 @@ impl Planner {
         mut batch: WriteBatch,
         store: &Store,
         ttl_start: Timestamp,
+        hlc: Hlc,
     ) -> Result<Self, CommandError> {
         if let Some(Expected { key, .. }) = batch
             .expected
@@ -75,10 +79,11 @@ impl Planner {
                 positions: HashTable::with_capacity(count),
                 values: core::mem::take(&mut batch.values),
                 ttl_start,
+                hlc,
             },
-            plan: Plan::new(count, batch.time),
+            plan: Plan::new(count, hlc),
             applied: 0,
-            undo_record: Vec::new(),
+            undo_record: Recorder::default(),
             batch,
         })
     }
@@ -103,7 +108,7 @@ impl Planner {
                 self.applied += 1;
             } else if let Some(draft) = self.drafts.list.pop_front() {
                 if self.batch.is_undoable {
-                    undo_record::write(&draft, &writer, &mut self.undo_record);
+                    self.undo_record.add(&draft, store);
                 }
                 self.plan.add(draft);
             } else {
@@ -116,7 +121,7 @@ impl Planner {
     fn finish(&mut self) -> Result<Plan, CommandError> {
         let mut plan = core::mem::take(&mut self.plan);
         plan.flush_deletes();
-        plan.outcome.undo_record = (!self.undo_record.is_empty()).then(|| self.undo_record[..].into());
+        core::mem::take(&mut self.undo_record).finish(&mut plan.outcome);
         match plan.events.len() {
             events if events > TXN_EVENTS_MAX => Err(CommandError::TransactionTooLarge { events }),
             _ => Ok(plan),
@@ -139,8 +144,12 @@ impl Drafts {
             }
             Operation::Row(row, action) => row_write::apply(self.get(row.head(), store), row, action, &writer),
             Operation::Undo(records) => {
-                let mut units = undo_record::units(records)?.into_iter();
-                units.try_for_each(|(key, unit)| undo::apply(self.get(&key, store), &key, &unit, &writer))
+                for record in records.iter().rev() {
+                    for (row, differences) in undo_record::decode(record)? {
+                        undo::apply(self.get(row.head(), store), &row, &differences, &writer)?;
+                    }
+                }
+                Ok(())
             }
         }
     }
@@ -153,7 +162,7 @@ impl Drafts {
             .entry(store.hash(unit), |at| unit_at(at) == unit, |at| store.hash(unit_at(at)));
         let at = *position.or_insert(self.list.len() as u32).get() as usize;
         if at == self.list.len() {
-            let mut draft = Draft::read(store, unit);
+            let mut draft = Draft::read(store, unit, self.hlc);
             for entry in &mut draft.entries {
                 if let Some(value) = self.values.get(&entry.dot) {
                     entry.value = Value::clone(value).into();

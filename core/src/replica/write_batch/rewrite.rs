@@ -4,15 +4,14 @@ use alloc::vec::Vec;
 
 use super::{
     CommandError,
-    draft::{Changes, Draft, NOW, Writer},
-    key_write,
+    draft::{Changes, Draft, Writer},
+    key_write::{self, sum},
 };
 use crate::{
-    causality::{Entry, Key, Kind, VersionVector, counter::Sum, is_reserved},
+    causality::{Entry, Key, Kind, VersionVector, is_reserved},
     mutation::Mutation,
-    ordered,
-    rows::{RowKey, siblings_in},
-    time::Hlc,
+    ordered::{self, OrderedSet},
+    rows::{Part, Place, RowKey, siblings_in},
 };
 
 /// `wanted` are the backup's entries, in the order of [`crate::rows::entries_of`].
@@ -46,11 +45,25 @@ pub(super) fn apply(
         // The head has its old time, and would bring back the entries that have expired since.
         changes.remove(draft.hidden.iter().filter(|entry| is_seen(entry)));
     }
-    let time = restored_time(wanted);
+    if let Some(row) = &row {
+        // A field that was set since keeps all its keys: the backup's items would override it.
+        let later = draft.entries.iter().filter(|entry| !is_seen(entry));
+        let set_since = OrderedSet::from_iter(later.filter_map(|entry| match row.place(&entry.key) {
+            Place::Field(name, Part::Whole) => Some(name),
+            _ => None,
+        }));
+        keys.retain(|key| row.field_of(key).is_none_or(|name| !set_since.contains(name)));
+    }
     for key in keys {
         let (present, wanted) = (draft.siblings(key), siblings_in(wanted, key));
-        if present.iter().all(is_seen) && !reads_same(present, wanted) {
-            rewrite_key(key, present, wanted, time, writer, &mut changes)?;
+        if !present.iter().all(is_seen) || reads_same(present, wanted) {
+            continue;
+        }
+        if row.is_some() {
+            changes.remove(present);
+            changes.put_copies(wanted);
+        } else {
+            rewrite_plain_key(key, present, wanted, writer, &mut changes)?;
         }
     }
     draft.is_restored = true;
@@ -64,18 +77,11 @@ pub(in crate::replica) fn is_later_update(row: &RowKey, key: &str, wanted: &[Ent
     row.update_of(key).is_some() && siblings_in(wanted, key).is_empty() && !siblings_in(wanted, row.head()).is_empty()
 }
 
-/// Returns the timestamp of the copies of these entries. A row keeps its time. A plain value gets a
-/// new one, because it has to win over the subtotals that stay beside it.
-pub(in crate::replica) fn restored_time(wanted: &[Entry]) -> Hlc {
-    let of_row = wanted.iter().filter(|entry| is_reserved(&entry.key));
-    of_row.map(|entry| entry.hlc).max().unwrap_or(NOW)
-}
-
-fn rewrite_key(
+/// Writes the values anew, because they have to win over the subtotals that stay beside them.
+fn rewrite_plain_key(
     key: &Key,
     present: &[Entry],
     wanted: &[Entry],
-    time: Hlc,
     writer: &Writer<'_>,
     changes: &mut Changes,
 ) -> Result<(), CommandError> {
@@ -90,7 +96,7 @@ fn rewrite_key(
     // Backwards, because of entries with one timestamp the later one has the higher rank.
     for entry in wanted.iter().rev() {
         if entry.kind == Kind::Value {
-            changes.put_as(key.clone(), entry.value.clone(), Kind::Value, time, entry.expires);
+            changes.put_as(key.clone(), entry.value.clone(), Kind::Value, entry.expires);
         } else if is_first_counter(wanted, entry)
             && let Some(amount) = difference.take()
         {
@@ -100,7 +106,8 @@ fn rewrite_key(
     Ok(())
 }
 
-/// Returns whether two lists of entries read the same: keys, values, their order and expiry.
+/// Returns whether two lists of entries read the same: keys, values, their order and expiry. In a
+/// row also their timestamps, which give its time and rank the values under different keys.
 pub(in crate::replica) fn reads_same(one: &[Entry], other: &[Entry]) -> bool {
     let is_shown = |all: &[Entry], entry: &Entry| entry.kind == Kind::Value || is_first_counter(all, entry);
     let mut others = other.iter().filter(|entry| is_shown(other, entry));
@@ -108,6 +115,7 @@ pub(in crate::replica) fn reads_same(one: &[Entry], other: &[Entry]) -> bool {
         others.next().is_some_and(|other| {
             (&one.key, one.kind, one.expires) == (&other.key, other.kind, other.expires)
                 && (one.kind == Kind::Counter || one.value == other.value)
+                && (one.hlc == other.hlc || !is_reserved(&one.key))
         })
     });
     are_equal && others.next().is_none() && sum(one) == sum(other)
@@ -116,12 +124,4 @@ pub(in crate::replica) fn reads_same(one: &[Entry], other: &[Entry]) -> bool {
 fn is_first_counter(siblings: &[Entry], entry: &Entry) -> bool {
     let first = siblings.iter().find(|sibling| sibling.kind == Kind::Counter);
     first.is_some_and(|first| first.dot == entry.dot)
-}
-
-fn sum(siblings: &[Entry]) -> Option<i64> {
-    let mut sum = None;
-    for entry in siblings.iter().filter(|entry| entry.kind == Kind::Counter) {
-        sum.get_or_insert_with(Sum::default).add_stored(&entry.value);
-    }
-    sum.map(|sum| sum.get())
 }

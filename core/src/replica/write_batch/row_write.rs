@@ -4,16 +4,16 @@ use alloc::{borrow::Cow, boxed::Box, vec::Vec};
 
 use super::{
     CommandError, FieldChange, FieldOperation,
-    draft::{Changes, Draft, NOW, Writer},
-    field_write::{FieldWriter, split_files},
+    draft::{Changes, Draft, Writer},
+    field_write::{FieldWriter, check_value, has_files, item_key},
 };
 use crate::{
-    causality::{Entry, Key, Kind, Value},
+    causality::{Entry, Key, Kind, Value, counter},
     files::Reference,
     limits::KEY_BYTES_MAX,
     mutation::Mutation,
     rows::{
-        self, Fields, ROW_BYTES_MAX, RowKey, RowVersion,
+        self, DIGEST_BYTES_MAX, Field, Fields, Item, Part, Place, ROW_BYTES_MAX, RowKey, RowVersion, Total,
         cbor::{self, UNDEFINED},
     },
 };
@@ -41,7 +41,8 @@ pub enum RowAction {
 /// The argument of [`RowAction::Insert`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NewRow {
-    /// The initial values, as a canonical CBOR map.
+    /// The initial values, as a canonical CBOR map. An object with a file among its properties is
+    /// inserted empty, and then filled as by [`FieldOperation::Assign`].
     pub fields: Value,
     /// Updates of documents, each with the name of its field.
     pub updates: Vec<(Key, Value)>,
@@ -97,12 +98,13 @@ pub(super) fn apply(
         RowAction::Update(changes) | RowAction::Upsert(changes) if exists => update(draft, row, changes, writer),
         RowAction::Update(_) | RowAction::Append(_) => Err(CommandError::NoSuchRow { row: row.clone() }),
         RowAction::Upsert(changes) => {
-            // The values are updates, so they win over those of a concurrent insert. That needs an
-            // entry also for a value that equals the default.
+            // The row has no values yet, so one that equals the default is not shown already.
             let mut changes = changes.clone();
-            for change in &mut changes {
-                if let FieldOperation::Set(value) | FieldOperation::Keep(value) = &change.operation {
-                    change.default.take_if(|default| default == value);
+            for FieldChange { operation, .. } in &mut changes {
+                if let FieldOperation::Set(value) | FieldOperation::Keep(value) = operation
+                    && **value != *UNDEFINED
+                {
+                    *operation = FieldOperation::Confirm(value.clone());
                 }
             }
             let mut inserted = draft.clone();
@@ -129,20 +131,38 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
     let mut changes = Changes::default();
     // The new head would bring back updates that outlive the row which has expired.
     changes.remove(draft.hidden.iter().filter(|entry| writer.could_see(&entry.dot)));
-    let mut initial = Vec::new();
-    for (name, value) in cbor::pairs(&new.fields).ok_or(CommandError::Malformed)? {
-        let field = cbor::text(name)
-            .filter(|_| cbor::is_item(value))
-            .ok_or(CommandError::Malformed)?;
+    let values = cbor::pairs(&new.fields).ok_or(CommandError::Malformed)?;
+    // Updates that were concurrent with a delete apply again, but no removal hides a new value.
+    // Like any write, an insert replaces the earlier values of its own replica.
+    let is_given = |field| {
+        values
+            .binary_search_by_key(&&cbor::encode_text(field)[..], |(name, _)| name)
+            .is_ok()
+    };
+    changes.remove(draft.entries.iter().filter(|entry| match row.place(&entry.key) {
+        Place::Field(field, part) if part == Part::Whole || part.is_of_items() => match rows::is_marker(entry) {
+            // Without its marker, a counted field would show the increments that were ended.
+            true if Total::of_marker(&entry.value).is_some() && !is_given(field) => false,
+            true => writer.could_see(&entry.dot),
+            false => !new.if_missing && writer.owns(entry) && is_given(field),
+        },
+        _ => false,
+    }));
+    let leftovers = Fields::new(row, &draft.entries, writer.store.mutated());
+    let mut initial = Vec::<(&[u8], Cow<'_, [u8]>)>::new();
+    for &(name, value) in values.iter().filter(|(_, value)| *value != UNDEFINED) {
+        let field = cbor::text(name).ok_or(CommandError::Malformed)?;
         check_name(row, field)?;
-        let rest = split_files(row, field, value, &mut changes)?;
-        let is_long = value.len() > INITIAL_BYTES_MAX && !new.if_missing;
-        if is_long || Reference::parse(value).is_some() || matches!(rest, Cow::Owned(_)) {
-            let key = row.field(field);
-            changes.remove(draft.siblings(&key).iter().filter(|entry| writer.owns(entry)));
-            changes.put(key, &rest);
-        } else if value != UNDEFINED {
-            initial.push((name, value));
+        check_value(row, field, value)?;
+        if has_files(value) {
+            initial.push((name, cbor::EMPTY_MAP.into()));
+            for (name, property) in cbor::pairs(value).unwrap_or_default() {
+                changes.put(item_key(row, field, Item::Property, name)?, property);
+            }
+        } else if value.len() > INITIAL_BYTES_MAX && !new.if_missing || Reference::parse(value).is_some() {
+            changes.put(row.field(field), value);
+        } else {
+            initial.push((name, without_ended_increments(value, &leftovers.get(field))));
         }
     }
     for (field, update) in &new.updates {
@@ -152,9 +172,22 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
         true => rows::SEED_TAG,
         false => &[],
     };
+    let initial = Vec::from_iter(initial.iter().map(|(name, value)| (*name, &**value)));
     let head = Value::from([tag, &cbor::encode_map(&initial)].concat());
-    changes.put_as(row.head().clone(), head.into(), Kind::Value, NOW, writer.expires);
+    changes.put_as(row.head().clone(), head.into(), Kind::Value, writer.expires);
     commit(draft, changes)
+}
+
+/// Returns the initial value to store beside the subtotals that a delete has left behind. Those that
+/// a write of the field has ended must not be added to it.
+fn without_ended_increments<'a>(value: &'a [u8], leftover: &Field<'_>) -> Cow<'a, [u8]> {
+    let offset = || {
+        let total = leftover.total()?;
+        let has_value = leftover.whole.entries.iter().any(|entry| !rows::is_marker(entry));
+        let ended = if has_value { total } else { leftover.removed_total() };
+        i64::try_from(i128::from(rows::integer_of(value)?) - ended.amount).ok()
+    };
+    offset().map_or(value.into(), |integer| counter::encode(integer).to_vec().into())
 }
 
 fn update(draft: &mut Draft, row: &RowKey, all: &[FieldChange], writer: &Writer<'_>) -> Result<(), CommandError> {
@@ -170,12 +203,6 @@ fn update(draft: &mut Draft, row: &RowKey, all: &[FieldChange], writer: &Writer<
             writer,
         }
         .write(&mut changes)?;
-    }
-    if changes.puts().is_empty() && changes.removes() > 0 {
-        // A delete leaves no timestamp, and `updatedAt` needs one.
-        let key = row.field("");
-        changes.remove(draft.siblings(&key));
-        changes.put(key, UNDEFINED);
     }
     commit(draft, changes)
 }
@@ -214,7 +241,7 @@ fn put_update(
 
 /// Checks that a field can have this name, now and in later updates.
 fn check_name(row: &RowKey, field: &str) -> Result<(), CommandError> {
-    match row.head().len() + 1 + field.len() {
+    match row.head().len() + 1 + field.len() + DIGEST_BYTES_MAX {
         _ if !rows::is_name(field) => Err(CommandError::InvalidName),
         bytes if bytes > KEY_BYTES_MAX => Err(CommandError::KeyTooLong { bytes }),
         _ => Ok(()),

@@ -1,4 +1,4 @@
-//! Reverses earlier writes of this replica in a draft (PROTOCOL.md, "Undo").
+//! Reverses an earlier batch of this replica in the draft of a row (PROTOCOL.md, "Undo").
 
 use alloc::vec::Vec;
 
@@ -6,231 +6,242 @@ use super::{
     CommandError,
     draft::{Changes, Draft, Writer},
     field_write::add_to_subtotal,
-    key_write,
-    undo_record::{Difference, Recorded, Unit},
+    undo_record::{Difference, Differences},
 };
 use crate::{
-    causality::{Entry, Key, Kind, counter},
+    causality::Entry,
     mutation::Mutation,
     ordered::OrderedMap,
-    rows::{Fields, Part, Place, RowKey, Subtotal, cbor, items_of},
+    rows::{Fields, Item, Part, Place, Register, RowKey, Subtotal, Total, cbor},
 };
 
-/// Reverses the differences of the plain key or the row with this key.
-pub(super) fn apply(draft: &mut Draft, key: &Key, unit: &Unit, writer: &Writer<'_>) -> Result<(), CommandError> {
+pub(super) fn apply(
+    draft: &mut Draft,
+    row: &RowKey,
+    differences: &Differences,
+    writer: &Writer<'_>,
+) -> Result<(), CommandError> {
     let mut undo = Undo {
         draft,
+        row,
+        differences,
         writer,
         changes: Changes::default(),
+        reset_fields: Vec::new(),
     };
-    match RowKey::of(key) {
-        Some(row) => undo.row(&row, unit)?,
-        None => unit
-            .values()
-            .try_for_each(|difference| undo.plain_key(key, difference))?,
-    }
-    let changes = undo.changes;
+    undo.row()?;
+    let Undo {
+        changes, reset_fields, ..
+    } = undo;
     draft.apply(changes);
+    if !reset_fields.is_empty() {
+        draft.apply(keep_later_properties(draft, row, &reset_fields, differences, writer));
+    }
     Ok(())
 }
 
-struct Undo<'a> {
+struct Undo<'a, 'r> {
     draft: &'a Draft,
+    row: &'a RowKey,
+    differences: &'r Differences,
     writer: &'a Writer<'a>,
     changes: Changes,
+    /// The fields that get an earlier whole value back.
+    reset_fields: Vec<&'r str>,
 }
 
-impl Undo<'_> {
-    fn plain_key(&mut self, key: &Key, difference: &Difference) -> Result<(), CommandError> {
-        let counters = |recorded: &[Recorded]| {
-            let counters = recorded.iter().filter(|entry| entry.kind == Kind::Counter);
-            let amounts = counters.filter_map(|entry| counter::decode(entry.value.loaded()?));
-            amounts.reduce(i64::saturating_add)
-        };
-        let (added, removed) = (counters(&difference.added), counters(&difference.removed));
-        let siblings = self.draft.siblings(key);
-        let is_counter_gone = added.is_some() && siblings.iter().all(|entry| entry.kind != Kind::Counter);
-        if is_counter_gone || !self.swap(key, difference)? || added == removed {
-            return Ok(());
-        }
-        // A counter is not put back: its author may have gone on counting from it.
-        let amount = removed.unwrap_or(0).saturating_sub(added.unwrap_or(0));
-        key_write::add(siblings, key, amount, self.writer, &mut self.changes)
-    }
-
-    fn row(&mut self, row: &RowKey, unit: &Unit) -> Result<(), CommandError> {
-        let has_added = |difference: &Difference| !difference.added.is_empty();
-        let head = unit.get(row.head());
-        if head.is_some_and(has_added) {
-            if !self.is_as_inserted(row, unit) {
-                let is_update = head.is_some_and(is_upsert) && self.draft.siblings(row.head()).len() > 1;
-                return if is_update { self.fields(row, unit) } else { Ok(()) };
+impl Undo<'_, '_> {
+    fn row(&mut self) -> Result<(), CommandError> {
+        let unchanged = Difference::default();
+        let head = self.differences.get(self.row.head()).unwrap_or(&unchanged);
+        if !head.added.is_empty() {
+            // Updates that an earlier delete has left behind are older than the head. They stay.
+            let is_leftover = |entry: &Entry| {
+                entry.key != *self.row.head() && entry.hlc < head.added[0].hlc && !self.was_added(entry)
+            };
+            let inserted = Vec::from_iter(self.draft.entries.iter().filter(|entry| !is_leftover(entry)).cloned());
+            if self.is_as_inserted(&inserted) {
+                self.changes.remove(&inserted);
+                return self.put_all_back();
             }
-            self.changes.remove(&self.draft.entries);
-            unit.iter()
-                .try_for_each(|(key, difference)| self.put_back(key, difference))
-        } else if head.is_none_or(|head| head.removed.is_empty()) && unit.values().any(has_added) {
-            self.fields(row, unit)
-        } else {
-            self.delete(row, unit)
+            // An upsert would have been an update, had it known of a concurrent insert.
+            let is_update = is_upsert(head) && self.draft.siblings(self.row.head()).len() > 1;
+            return if is_update { self.fields() } else { Ok(()) };
         }
-    }
-
-    /// Reverses a delete. Subtotals come back as copies, so that they count once.
-    fn delete(&mut self, row: &RowKey, unit: &Unit) -> Result<(), CommandError> {
-        let has_head = unit.contains_key(row.head());
-        if has_head {
+        if self.was_set_since(self.row.head()) {
+            // The row was deleted or inserted again, and is no longer the one that was changed.
+            Ok(())
+        } else if head.removed.is_empty() && head.set_at.is_some() {
+            self.fields()
+        } else {
             // The head has its old time, and would bring back the entries that have expired since.
-            let hidden = self.draft.hidden.iter();
+            let hidden = self.draft.hidden.iter().filter(|_| !head.removed.is_empty());
             self.changes
                 .remove(hidden.filter(|entry| self.writer.could_see(&entry.dot)));
+            // The undo of an insert has put back the markers which that had removed.
+            let is_added = |entry: &&Entry| self.may_remove(entry) && self.was_added(entry);
+            let added = Vec::from_iter(self.draft.entries.iter().filter(is_added));
+            self.changes.remove(added);
+            self.put_all_back()
         }
-        let is_created_again = has_head && !self.draft.siblings(row.head()).is_empty();
-        for (key, difference) in unit {
-            // Subtotals and items would change the value that somebody has set since.
-            let is_replaced =
-                matches!(row.place(key), Place::Field(name, _) if self.was_set_since(&row.field(name), unit));
-            if !(is_created_again && is_replaced) {
-                self.swap(key, difference)?;
-            }
-        }
-        Ok(())
     }
 
-    /// Returns whether a row has no entry of another replica, and reads as the unit has left it.
-    fn is_as_inserted(&self, row: &RowKey, unit: &Unit) -> bool {
-        let mut amounts = OrderedMap::<&str, i128>::new();
-        for (key, difference) in unit {
-            if let Place::Field(field, Part::Subtotal) = row.place(key) {
-                *amounts.entry(field).or_default() -= i128::from(amount_of(&difference.added));
+    /// Returns whether the entries of a row are all this replica's, and read as the batch left them.
+    fn is_as_inserted(&self, entries: &[Entry]) -> bool {
+        let mut totals = OrderedMap::<&str, Total>::new();
+        let mut count = |name, change| {
+            let total = totals.entry(name).or_default();
+            *total = *total + change;
+        };
+        for (key, difference) in self.differences {
+            if let Place::Field(name, Part::Subtotal) = self.row.place(key) {
+                count(name, Total::default() - Subtotal::of(&difference.added).total);
             }
         }
-        let mut keys = self.draft.entries.chunk_by(|one, other| one.key == other.key);
-        let are_all_written = keys.all(|siblings| match row.place(&siblings[0].key) {
-            // An increment that was undone leaves these behind.
-            Place::Field(field, Part::Subtotal) => {
-                *amounts.entry(field).or_default() += i128::from(Subtotal::of(siblings).amount);
+        let mut keys = entries.chunk_by(|one, other| one.key == other.key);
+        let are_all_added = keys.all(|siblings| match self.row.place(&siblings[0].key) {
+            // An operator that was undone leaves its subtotal and its start behind.
+            Place::Field(name, Part::Subtotal) => {
+                count(name, Subtotal::of(siblings).total);
                 true
             }
             Place::Field(_, Part::Start) => true,
-            _ => siblings
-                .iter()
-                .all(|entry| unit.get(&entry.key).is_some_and(|own| was_added(own, entry))),
+            _ => siblings.iter().all(|entry| self.was_added(entry)),
         });
-        let is_own = self.draft.entries.iter().all(|entry| self.may_remove(entry));
-        let exists = row.exists(&self.draft.entries, self.writer.store.mutated());
-        exists && is_own && are_all_written && amounts.values().all(|amount| *amount == 0)
+        let is_own = entries.iter().all(|entry| self.may_remove(entry));
+        let exists = self.row.exists(entries, self.writer.store.mutated());
+        exists && is_own && are_all_added && totals.values().all(|total| *total == Total::default())
     }
 
-    /// Reverses updates, key by key.
-    fn fields(&mut self, row: &RowKey, unit: &Unit) -> Result<(), CommandError> {
-        let fields = Fields::new(row, &self.draft.entries, self.writer.store.mutated());
-        if fields.heads.is_empty() {
-            return Ok(());
-        }
-        let mut amounts = OrderedMap::<&str, i64>::new();
-        // The field whose whole value somebody has replaced since. Its items stay removed.
-        let mut replaced = None;
-        for (key, difference) in unit.iter().filter(|(key, _)| *key != row.head()) {
-            match row.place(key) {
-                Place::Field(name, Part::Subtotal) if !self.draft.siblings(key).is_empty() => {
-                    let amount = amount_of(&difference.removed).saturating_sub(amount_of(&difference.added));
-                    let total = amounts.entry(name).or_default();
-                    *total = total.saturating_add(amount);
-                }
-                Place::Field(_, Part::Subtotal) => {}
-                Place::Field(name, Part::Whole) => replaced = (!self.swap(key, difference)?).then_some(name),
-                Place::Field(name, _) if replaced == Some(name) => {}
-                Place::Field(name, Part::Start) if difference.removed.is_empty() => {
-                    let field = fields.get(name);
-                    let needs_start = |entry| field.part(entry) == Part::Subtotal || !self.writer.owns(entry);
-                    // Items imply an empty start by themselves.
-                    let is_empty =
-                        |start: &Recorded| start.value.loaded().and_then(|value| items_of(value)) == Some(Vec::new());
-                    if difference.added.iter().all(is_empty) || !field.below.iter().any(needs_start) {
-                        self.swap(key, difference)?;
+    /// Reverses updates, register by register.
+    fn fields(&mut self) -> Result<(), CommandError> {
+        let mut opposites = OrderedMap::<&str, Total>::new();
+        for (key, difference) in self.differences {
+            let Place::Field(name, part) = self.row.place(key) else {
+                continue;
+            };
+            let is_field_set = self.was_set_since(&self.row.field(name));
+            match part {
+                // The author goes on counting from a subtotal, so it gets the opposite increments.
+                // Setting the field has ended these already, and so has removing their subtotal.
+                Part::Subtotal => {
+                    let has_ended = is_field_set && !self.is(Mutation::UndoIgnoresAssignment)
+                        || self.draft.siblings(key).is_empty();
+                    if !has_ended {
+                        let opposite = opposites.entry(name).or_default();
+                        *opposite =
+                            *opposite + Subtotal::of(&difference.removed).total - Subtotal::of(&difference.added).total;
                     }
                 }
-                _ => drop(self.swap(key, difference)?),
+                // Concurrent operators rely on a default, and alone it is not shown. Items imply
+                // an empty start by themselves.
+                Part::Start if difference.removed.is_empty() && !difference.added.iter().all(is_empty) => {}
+                Part::Whole => {
+                    if self.swap(key, difference, true)? {
+                        self.reset_fields.push(name);
+                    }
+                }
+                // Whoever has set the field since has replaced the earlier items, too.
+                _ => drop(self.swap(key, difference, !is_field_set)?),
             }
         }
-        for (name, amount) in amounts.into_iter().filter(|(_, amount)| *amount != 0) {
-            if self.was_set_since(&row.field(name), unit) {
-                continue;
-            }
-            let key = row.subtotal(name, &self.writer.author);
-            let added = add_to_subtotal(&fields.get(name), key, amount, &mut self.changes);
+        for (name, opposite) in opposites.into_iter().filter(|(_, total)| *total != Total::default()) {
+            let key = self.row.subtotal(name, self.writer.last_event(), &self.draft.entries);
+            let added = add_to_subtotal(&self.draft.entries, key, opposite, &mut self.changes);
             added.ok_or_else(|| CommandError::CounterOverflow { key: name.into() })?;
         }
         Ok(())
     }
 
-    /// Returns whether a field has only values that the unit has not met. They have replaced the
-    /// count, with the unit's increments.
-    fn was_set_since(&self, key: &Key, unit: &Unit) -> bool {
-        let known = unit
-            .get(key)
-            .into_iter()
-            .flat_map(|difference| difference.added.iter().chain(&difference.kept));
-        let is_known = |entry| known.clone().any(|known| known.matches(entry));
-        let values = self.draft.siblings(key);
-        !values.is_empty()
-            && !values.iter().any(is_known)
-            && !self.writer.store.mutated().is(Mutation::UndoIgnoresAssignment)
-    }
-
-    /// Replaces the values that were added under a key by those that were removed. Does nothing and
-    /// returns `false` if the added ones have been replaced since.
-    fn swap(&mut self, key: &Key, difference: &Difference) -> Result<bool, CommandError> {
-        let is_value = |kind: Kind| kind == Kind::Value;
-        let siblings = self.draft.siblings(key).iter();
-        let is_removed = |entry: &&Entry| self.may_remove(entry) && was_added(difference, entry);
-        let written: Vec<&Entry> = siblings
-            .filter(|entry| is_value(entry.kind))
-            .filter(is_removed)
-            .collect();
-        if written.is_empty() && difference.added.iter().any(|entry| is_value(entry.kind)) {
+    /// Removes the entries that the batch has added to a register. With `puts_back`, the ones that
+    /// it has removed return. Does nothing and returns `false` if the register was set since.
+    fn swap(&mut self, key: &str, difference: &Difference, puts_back: bool) -> Result<bool, CommandError> {
+        let mut added = Register::find(self.row, &self.draft.entries, key).entries;
+        added.retain(|entry| self.may_remove(entry) && self.was_added(entry));
+        let is_replaced = match difference.added.is_empty() {
+            true => self.was_set_since(key),
+            false => added.is_empty(),
+        };
+        if is_replaced || added.is_empty() && difference.removed.is_empty() {
             return Ok(false);
         }
-        self.changes.remove(written);
-        self.put_back(key, difference).map(|()| true)
+        self.changes.remove(added);
+        if puts_back {
+            self.put_back(difference)?;
+        }
+        Ok(true)
     }
 
-    fn put_back(&mut self, key: &Key, difference: &Difference) -> Result<(), CommandError> {
-        // Backwards, because of entries with one timestamp the later one has the higher rank.
-        for entry in difference
-            .removed
-            .iter()
-            .rev()
-            .filter(|entry| entry.kind == Kind::Value)
-        {
+    /// Reverses a delete. Subtotals come back as copies, so that they count once.
+    fn put_all_back(&mut self) -> Result<(), CommandError> {
+        let mut differences = self.differences.values();
+        differences.try_for_each(|difference| self.put_back(difference))
+    }
+
+    fn put_back(&mut self, difference: &Difference) -> Result<(), CommandError> {
+        let mut removed = difference.removed.clone();
+        for entry in &mut removed {
             entry.value.loaded().ok_or(CommandError::UndoValueLost)?;
-            let expires = entry
-                .expires
-                .filter(|_| !self.writer.store.mutated().is(Mutation::UndoDropsExpiry));
-            self.changes
-                .put_as(key.clone(), entry.value.clone(), entry.kind, entry.hlc, expires);
+            entry.expires.take_if(|_| self.is(Mutation::UndoDropsExpiry));
         }
+        self.changes.put_copies(&removed);
         Ok(())
     }
 
-    fn may_remove(&self, entry: &Entry) -> bool {
-        self.writer.owns(entry) || self.writer.store.mutated().is(Mutation::UndoRemovesOthers)
+    fn was_set_since(&self, register: &str) -> bool {
+        let set_at = self.differences.get(register).and_then(|difference| difference.set_at);
+        Register::find(self.row, &self.draft.entries, register).was_set_since(set_at)
     }
+
+    fn was_added(&self, entry: &Entry) -> bool {
+        let is_same = |added: &Entry| added.key == entry.key && added.hlc == entry.hlc;
+        let difference = self.differences.get(self.row.split_digest(&entry.key).0);
+        difference.is_some_and(|difference| difference.added.iter().any(is_same))
+    }
+
+    fn may_remove(&self, entry: &Entry) -> bool {
+        self.writer.owns(entry) || self.is(Mutation::UndoRemovesOthers)
+    }
+
+    fn is(&self, mutation: Mutation) -> bool {
+        self.writer.store.mutated().is(mutation)
+    }
+}
+
+/// Returns the markers by which later properties replace those of the objects that are back.
+///
+/// Ada sets an object, Ben assigns its `font`, and Ada undoes. Ben's key has the digest of Ada's
+/// font. Without a marker, the earlier font would count as concurrent, and be in conflict with his.
+fn keep_later_properties(
+    draft: &Draft,
+    row: &RowKey,
+    names: &[&str],
+    differences: &Differences,
+    writer: &Writer<'_>,
+) -> Changes {
+    let fields = Fields::new(row, &draft.entries, writer.store.mutated());
+    let mut markers = Changes::default();
+    for field in names.iter().map(|name| fields.get(name)) {
+        // A value that cannot be read has no digests. The conflict then stays, which loses nothing.
+        let containers = field
+            .whole_values()
+            .and_then(|wholes| field.containers(Item::Property, &wholes));
+        for (_, register) in field.items(Item::Property, containers.unwrap_or_default().first()) {
+            let (key, _) = row.split_digest(&register.entries[0].key);
+            for earlier in register.unreplaced().iter().filter(|_| !differences.contains_key(key)) {
+                markers.put(row.with_digest(key, &earlier.digest()), cbor::UNDEFINED);
+            }
+        }
+    }
+    markers
 }
 
 /// Returns whether the difference of a head has created a row without initial values.
 fn is_upsert(head: &Difference) -> bool {
-    let is_empty = |added: &Recorded| added.value.loaded().is_some_and(|value| **value == *cbor::EMPTY_MAP);
     head.removed.is_empty() && head.added.iter().all(is_empty)
 }
 
-fn was_added(difference: &Difference, entry: &Entry) -> bool {
-    difference.added.iter().any(|added| added.matches(entry))
-}
-
-/// Returns the amount of the subtotal that counts among recorded siblings.
-fn amount_of(siblings: &[Recorded]) -> i64 {
-    let subtotals = siblings.iter().map(|entry| Subtotal::decode(&entry.value));
-    subtotals.max().unwrap_or_default().amount
+fn is_empty(entry: &Entry) -> bool {
+    let value = entry.value.loaded();
+    value.is_some_and(|value| [cbor::EMPTY_MAP, cbor::EMPTY_SET].contains(&&**value))
 }

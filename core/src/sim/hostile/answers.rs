@@ -34,7 +34,7 @@ impl Hostile {
         let (mut vector, mut events) = (announced.clone(), Vec::new());
         let known = announced.get(&self.author);
         for (n, own) in (known + 1..).zip(self.own.iter().skip(known as usize)) {
-            let OwnEvent { event, deps, hlc } = own;
+            let OwnEvent { event, deps } = own;
             let deps = deps.iter().map(|tip| &tip.dot);
             // Stop at the first event with dependencies that the receiver would not cover.
             if !deps.chain(&event.removes).all(|dot| vector.covers(dot)) {
@@ -42,7 +42,9 @@ impl Hostile {
             }
             let (dot, removes) = (Dot::new(self.author, n), event.removes.clone());
             match &event.op {
-                Op::Put { key, value, kind, .. } => {
+                Op::Put {
+                    key, value, kind, hlc, ..
+                } => {
                     let entry = Entry {
                         dot,
                         key: key.clone(),

@@ -55,7 +55,6 @@ pub(super) enum Action {
 struct OwnEvent {
     event: Event,
     deps: Tips,
-    hlc: Hlc,
 }
 
 /// How many recorded messages are kept, and how many recorded entries.
@@ -367,18 +366,16 @@ impl Hostile {
             at,
         };
         oracle.record_forged(Dot::new(self.author, n), event_info);
-        let hlc = Hlc::at(Timestamp(1_700_000_000_000 + random.below(20_000_000) as u64));
         let event = Event { op, removes };
         self.own.push(OwnEvent {
             event: event.clone(),
             deps: tips.clone(),
-            hlc,
         });
         let events = [event].into();
         Txn {
             author: self.author,
             first: n,
-            hlc,
+            hlc: random_time(random),
             deps: tips,
             events,
         }
@@ -422,6 +419,7 @@ impl Hostile {
             value,
             kind,
             expires: None,
+            hlc: random_time(random),
         }
     }
 
@@ -431,6 +429,10 @@ impl Hostile {
         let (author, n) = self.observed.iter().nth(at)?;
         Some(Dot::new(author, n))
     }
+}
+
+fn random_time(random: &mut Random) -> Hlc {
+    Hlc::at(Timestamp(1_700_000_000_000 + random.below(20_000_000) as u64))
 }
 
 fn author(random: &mut Random) -> AuthorId {

@@ -3,14 +3,14 @@
 use gossipstore_core::{
     causality::{Event, Op, Txn},
     id::AuthorId,
-    replica::{Input, Key, Kind, Opened, Replica},
-    store::Batch,
+    replica::{Command, CommandId, Input, Key, Kind, Opened, Replica},
+    store::{Batch, Refusal, RefusalKind},
     time::Hlc,
     wire::Gossip,
 };
 
 use super::open;
-use crate::support::stored::{SMALL, StoredReplica, delete, put};
+use crate::support::stored::{SMALL, StoredReplica, delete, put, request};
 
 #[test]
 fn the_record_ring_survives_a_restart() {
@@ -33,6 +33,53 @@ fn the_record_ring_survives_a_restart() {
     assert!((1..=16).contains(&segments), "{segments}");
 }
 
+#[test]
+fn a_visit_writes_only_its_own_records_of_the_ring() {
+    let mut stored = StoredReplica::new(SMALL);
+    for n in 0..200 {
+        stored.transact([put("key", vec![n])]);
+    }
+    stored.settle();
+    let ring_bytes = |stored: &StoredReplica| {
+        let segments = stored.records.iter().filter(|(key, _)| key[0] == 2);
+        segments.map(|(_, record)| record.len()).sum::<usize>()
+    };
+    let before = ring_bytes(&stored);
+    let opened = open(&stored.records, SMALL).expect("an undamaged disk");
+    stored.replace(opened);
+    stored.transact([put("key", vec![0])]);
+    stored.settle();
+    assert!(
+        (1..80).contains(&(ring_bytes(&stored) - before)),
+        "{before}, {}",
+        ring_bytes(&stored)
+    );
+    let opened = open(&stored.records, SMALL).expect("an undamaged disk");
+    assert_eq!(opened.replica.store().records_since(0).count(), 200);
+}
+
+#[test]
+fn the_refusal_of_a_request_survives_in_the_journal_and_in_the_state() {
+    let mut stored = StoredReplica::new(SMALL);
+    stored.driver.feed(Input::Request {
+        id: CommandId(0),
+        request: request(1),
+        command: Command::write([put("", vec![1])]),
+    });
+    stored.request(2, [put("key", vec![1])]);
+    let kind = RefusalKind::InvalidKey;
+    for is_idle in [false, true] {
+        while stored.flush(is_idle) {}
+        let opened = open(&stored.records, SMALL).expect("an undamaged disk");
+        let log = opened.replica.store().idempotency_log();
+        let refusals = [1, 2, 3].map(|n| log.refusals(&request(n)));
+        assert_eq!(
+            refusals,
+            [Some(vec![Refusal { operations: 0..0, kind }]), Some(vec![]), None]
+        );
+    }
+}
+
 /// Feeds a replica two different transactions under the same dot, which is an equivocation.
 fn feed_fork(stored: &mut StoredReplica, author: u8) {
     for value in [1, 2] {
@@ -41,6 +88,7 @@ fn feed_fork(stored: &mut StoredReplica, author: u8) {
             value: vec![value].into(),
             kind: Kind::Value,
             expires: None,
+            hlc: Hlc(1),
         };
         let removes = [].into();
         let txn = Txn {

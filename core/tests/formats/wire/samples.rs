@@ -148,6 +148,7 @@ pub(crate) fn txn() -> Txn {
             value: Value::from(value.as_bytes()),
             kind: Kind::Value,
             expires: None,
+            hlc: HLC,
         },
         removes: removes.iter().copied().collect(),
     };
@@ -161,6 +162,7 @@ pub(crate) fn txn() -> Txn {
             value: counter::encode(3),
             kind: Kind::Counter,
             expires: None,
+            hlc: HLC,
         },
         removes: [dot(0xaa, 8)].into(),
     };

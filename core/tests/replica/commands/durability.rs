@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use gossipstore_core::{
-    replica::{BatchId, Command, CommandError, CommandId, Input, Key, RequestId, StorageFailure, Write},
+    replica::{
+        BatchId, Command, CommandError, CommandId, Event, Input, Key, Operation, RefusalKind, RequestId, Rights,
+        StorageFailure, Write, WriteBatch,
+    },
     store::ClientId,
 };
 
@@ -125,6 +128,54 @@ fn a_repeated_request_that_had_no_effect_has_none_after_later_requests() {
     let mut next = Driver::open(config(2), one.now, one.batches).expect("an undamaged disk");
     requests().into_iter().for_each(|request| next.feed(request));
     assert_eq!((next.get("k"), next.replies), (Some("1".into()), vec![Ok(()); 2]));
+}
+
+#[test]
+fn a_repeated_request_gets_its_refusals_again_although_it_would_succeed_now() {
+    let add = |key: &str| {
+        Operation::Key(Write::Add {
+            key: key.into(),
+            amount: 1,
+        })
+    };
+    let batch = |n, is_atomic| Input::Request {
+        id: CommandId(n),
+        request: RequestId { client: ClientId(1), n },
+        command: Command::Write(Box::new(WriteBatch {
+            is_atomic,
+            ..WriteBatch::atomic([add("n"), add("k"), add("k")])
+        })),
+    };
+    let mut one = Driver::new(1);
+    one.set("k", "text");
+    for request in [batch(1, true), batch(2, false), request(3, delete("k"))] {
+        one.feed(request);
+    }
+    let mut next = Driver::open(config(2), one.now, one.batches).expect("an undamaged disk");
+    for request in [batch(1, true), batch(2, false)] {
+        next.feed(request);
+    }
+    let (kind, row) = (RefusalKind::NotACounter, None);
+    let refused = CommandError::RefusedBefore { kind, row };
+    assert_eq!(next.replies, [Err(refused.clone()), Ok(())]);
+    let [.., Event::Executed { outcome, .. }] = &next.events[..] else {
+        panic!("{:?}", next.events)
+    };
+    assert_eq!(outcome.failures, [(1, refused.clone()), (2, refused)]);
+    assert_eq!((next.get("n"), next.get("k")), (Some("\x01".into()), None));
+}
+
+#[test]
+fn a_request_that_was_refused_without_a_trace_does_not_overwrite_a_later_one() {
+    let mut one = Driver::new(1);
+    one.feed(Input::SetRights(Rights::Read));
+    one.feed(request(1, put("k", "first")));
+    one.feed(Input::SetRights(Rights::Write));
+    one.feed(request(2, put("k", "second")));
+    let mut next = Driver::open(config(2), one.now, one.batches).expect("an undamaged disk");
+    next.feed(request(1, put("k", "first")));
+    assert!(matches!(next.replies[..], [Err(CommandError::RefusedBefore { .. })]));
+    assert_eq!(next.get("k"), Some("second".into()));
 }
 
 #[test]

@@ -1,5 +1,8 @@
 //! The expected state of a row, computed from the calls and from the state that each caller had
 //! seen. Nothing here looks at entries.
+//!
+//! A written value must be shown or listed as a conflict, unless a caller has replaced it who had
+//! it, or an equal one. A value that a live call has replaced must be gone.
 
 use std::collections::BTreeSet;
 
@@ -26,6 +29,8 @@ pub(super) struct Call {
     pub(super) rank: (Hlc, Dot),
     /// Whether it is an insert with `if_missing`, which ranks below all other calls.
     pub(super) is_seed: bool,
+    /// Whether evicted values were loaded for it. If not, it may have lacked the initial ones.
+    pub(super) has_values: bool,
     /// The calls that the caller's replica had.
     pub(super) past: Calls,
     /// Those of them that the call may replace: the ones that were shown, and its device's own.
@@ -44,10 +49,20 @@ pub(super) enum Kind {
     Drop(Calls),
 }
 
+/// A whole value of a field.
+#[derive(Clone, Debug)]
+struct Written<'a> {
+    call: &'a Call,
+    value: Cbor,
+    /// Whether it may be missing: an initial value that a call has replaced which has ended since,
+    /// or whose equal was replaced.
+    is_optional: bool,
+}
+
 /// The calls of one row that a replica has, the highest rank first.
 pub(super) struct Oracle<'a> {
     calls: Vec<&'a Call>,
-    /// The calls that a delete or a merge event has ended.
+    /// The calls that a delete, an insert or a merge event has ended.
     ended: Calls,
 }
 
@@ -55,7 +70,7 @@ impl<'a> Oracle<'a> {
     pub(super) fn new(mut calls: Vec<&'a Call>) -> Self {
         calls.sort_by_key(|call| (call.is_seed, std::cmp::Reverse(call.rank)));
         let ended = calls.iter().filter_map(|call| match &call.kind {
-            Kind::Delete => Some(&call.seen),
+            Kind::Delete | Kind::Insert(_) => Some(&call.seen),
             Kind::Drop(dropped) => Some(dropped),
             _ => None,
         });
@@ -67,10 +82,6 @@ impl<'a> Oracle<'a> {
         self.live().any(|call| matches!(call.kind, Kind::Insert(_)))
     }
 
-    pub(super) fn has_increments(&self) -> bool {
-        self.increments().next().is_some()
-    }
-
     pub(super) fn check(&self, row: Option<&Row>) -> Result<(), String> {
         let row = match (row, self.exists()) {
             (Some(row), true) => row,
@@ -80,17 +91,11 @@ impl<'a> Oracle<'a> {
         };
         for field in FIELDS {
             let shown = values_of(row, field);
-            let expected = match field {
-                SET | OBJECT => {
-                    self.check_items(field, &shown)?;
-                    continue;
-                }
-                COUNTER if self.is_counted_during_a_delete() => continue,
-                COUNTER => self.counts(),
-                _ => distinct(self.writes(field).into_iter().map(|(_, value)| value)),
-            };
-            if shown != expected {
-                return Err(format!("{field} shows {shown:?} instead of {expected:?}"));
+            match field {
+                SET | OBJECT => self.check_items(field, &shown)?,
+                COUNTER if self.is_counted_during_a_delete() => {}
+                COUNTER => self.check_counts(&shown)?,
+                _ => check_values(field, &self.writes(field), &shown)?,
             }
         }
         Ok(())
@@ -108,23 +113,55 @@ impl<'a> Oracle<'a> {
         calls.filter(move |call| matches!(call.kind, Kind::Set(other, _) if other == field))
     }
 
-    /// Returns the whole values that no call has replaced, or else the initial ones.
-    fn writes(&self, field: &str) -> Vec<(&'a Call, Option<Cbor>)> {
+    /// Returns the sets of a field that no call has replaced.
+    fn live_sets(&self, field: &str) -> Vec<&'a Call> {
         let is_replaced = |call: &Call| self.sets(field).any(|set| set.seen.contains(&call.number));
-        let sets = self.live().filter_map(|call| match &call.kind {
-            Kind::Set(other, value) if *other == field && !is_replaced(call) => Some((call, value.clone())),
-            _ => None,
+        let live = self.sets(field).filter(|call| !self.ended.contains(&call.number));
+        live.filter(|call| !is_replaced(call)).collect()
+    }
+
+    /// Returns the whole values that no call has replaced, the highest rank first.
+    fn writes(&self, field: &str) -> Vec<Written<'a>> {
+        let sets = self.live_sets(field);
+        let has_initial = |call: &Call| matches!(call.kind, Kind::Insert(_)) && whole_of(call, field).is_some();
+        let hides_seeds = !sets.is_empty() || self.live().any(|call| has_initial(call) && !call.is_seed);
+        let written = self.live().filter_map(|call| {
+            let value = whole_of(call, field)?;
+            let (is_replaced, is_optional) = match call.kind {
+                Kind::Set(..) => (sets.iter().all(|set| set.number != call.number), false),
+                _ if call.is_seed => (hides_seeds, self.sets(field).next().is_some()),
+                _ => {
+                    let is_equal =
+                        |other: &&&Call| has_initial(other) && whole_of(other, field).as_ref() == Some(&value);
+                    let mut equals = self.calls.iter().filter(is_equal);
+                    let is_replaced = sets.iter().any(|set| set.has_values && set.seen.contains(&call.number))
+                        && self.keeps_markers();
+                    (
+                        is_replaced,
+                        equals.any(|equal| self.sets(field).any(|set| set.seen.contains(&equal.number))),
+                    )
+                }
+            };
+            (!is_replaced).then_some(Written {
+                call,
+                value,
+                is_optional,
+            })
         });
-        let inserts = self.live().filter_map(|call| match &call.kind {
-            Kind::Insert(fields) => Some((call, item_of(fields, field))),
-            _ => None,
-        });
-        let mut inserts: Vec<_> = inserts.collect();
-        if inserts.iter().any(|(call, value)| !call.is_seed && value.is_some()) {
-            inserts.retain(|(call, _)| !call.is_seed);
-        }
-        let sets: Vec<_> = sets.collect();
-        if sets.is_empty() { inserts } else { sets }
+        written.collect()
+    }
+
+    /// Returns whether every call has all its entries. A merge event may drop some.
+    fn keeps_markers(&self) -> bool {
+        let follows_delete = |call: &Call| {
+            let mut deletes = self.calls.iter().filter(|other| matches!(other.kind, Kind::Delete));
+            deletes.any(|delete| call.past.contains(&delete.number))
+        };
+        self.calls.iter().all(|call| match call.kind {
+            Kind::Drop(_) => false,
+            Kind::Insert(_) => !follows_delete(call),
+            _ => true,
+        })
     }
 
     fn increments(&self) -> impl Iterator<Item = (usize, i64)> {
@@ -134,26 +171,30 @@ impl<'a> Oracle<'a> {
         })
     }
 
-    /// Returns each assignment plus the increments that it had not seen.
-    fn counts(&self) -> Vec<Cbor> {
-        let since = |call: &Call| -> i64 {
-            let is_later = |number: &usize| matches!(call.kind, Kind::Insert(_)) || !call.past.contains(number);
-            self.increments()
-                .filter(|(number, _)| is_later(number))
-                .map(|(_, amount)| amount)
-                .sum()
+    /// A counter shows each assignment plus the increments that it had not seen. Without one, it
+    /// shows the increments that the latest removal had not seen, if there are any.
+    fn check_counts(&self, shown: &[Cbor]) -> Result<(), String> {
+        let since = |call: Option<&Call>| {
+            let is_seen =
+                |number| call.is_some_and(|call| matches!(call.kind, Kind::Set(..)) && call.past.contains(number));
+            let increments = Vec::from_iter(self.increments());
+            let later = increments.iter().filter(|(number, _)| !is_seen(number));
+            later
+                .map(|(_, amount)| i128::from(*amount))
+                .reduce(|sum, amount| sum + amount)
         };
-        let total =
-            |(call, value): (_, Option<Cbor>)| Some((i64::try_from(value?.as_integer()?).ok()? + since(call)).into());
-        let counts = distinct(self.writes(COUNTER).into_iter().map(total));
-        let sum = self
-            .increments()
-            .map(|(_, amount)| amount)
-            .reduce(|sum, amount| sum + amount);
-        if counts.is_empty() {
-            Vec::from_iter(sum.map(Cbor::from))
-        } else {
-            counts
+        let mut counts = self.writes(COUNTER);
+        for Written { call, value, .. } in &mut counts {
+            *value = (i128::from(value.as_integer().expect("a count")) + since(Some(call)).unwrap_or(0)).into();
+        }
+        let mut removals = Vec::from_iter(self.live_sets(COUNTER).into_iter().map(Some));
+        removals.retain(|removal| since(*removal) != since(None));
+        removals.extend(removals.is_empty().then_some(None));
+        let is_sum = |removal: &Option<&Call>| shown == Vec::from_iter(since(*removal).map(Cbor::from));
+        match counts.iter().all(|count| count.is_optional) && removals.iter().any(is_sum) {
+            true => Ok(()),
+            false if counts.is_empty() => Err(format!("{COUNTER} shows {shown:?} after {removals:?}")),
+            false => check_values(COUNTER, &counts, shown),
         }
     }
 
@@ -167,33 +208,76 @@ impl<'a> Oracle<'a> {
         })
     }
 
+    /// The items apply to one of the wholes that may be the winner.
     fn check_items(&self, field: &str, shown: &[Cbor]) -> Result<(), String> {
-        let mut wholes = self
-            .writes(field)
-            .into_iter()
-            .filter_map(|(call, value)| Some((call, value?)));
-        let winner = wholes.next();
-        for name in ITEMS {
-            let above = Vec::from_iter(winner.as_ref().and_then(|(_, whole)| item_of(whole, name)));
-            let edits = self.item_edits(field, name);
-            let edited = distinct(edits.iter().map(|(_, value)| value.clone()));
-            let expected = if edits.is_empty() { &above } else { &edited };
-            // A removal and a concurrent assignment of the whole may take effect in either order.
-            let is_unordered =
-                |(whole, _): &(&Call, _)| edits.iter().all(|(edit, _)| !edit.past.contains(&whole.number));
-            let may_show_above = edited.is_empty() && winner.as_ref().is_some_and(is_unordered);
-            let first = shown.first().and_then(|whole| item_of(whole, name));
-            let is_listed = |value: &Cbor| shown.iter().any(|whole| item_of(whole, name).as_ref() == Some(value));
-            let is_right = first.as_ref() == expected.first() && expected.iter().all(is_listed);
-            if !(is_right || may_show_above && first.as_ref() == above.first()) {
-                return Err(format!("{field}.{name} is {expected:?}, but the field shows {shown:?}"));
-            }
+        let wholes = self.writes(field);
+        let required = wholes.iter().find(|whole| !whole.is_optional);
+        let may_win = |whole: &&Written<'_>| {
+            required.is_none_or(|first| whole.call.rank.0 >= first.call.rank.0 || first.call.is_seed)
+        };
+        let winners = wholes
+            .iter()
+            .filter(may_win)
+            .map(Some)
+            .chain(required.is_none().then_some(None));
+        let results = Vec::from_iter(winners.map(|winner| {
+            ITEMS
+                .into_iter()
+                .try_for_each(|name| self.check_item(field, name, winner, shown))?;
+            let is_lost = |whole: &&Written<'_>| {
+                !whole.is_optional
+                    && !shown.contains(&whole.value)
+                    && winner.is_some_and(|first| first.value != whole.value)
+            };
+            let lost = wholes.iter().find(is_lost);
+            lost.map_or(Ok(()), |whole| {
+                Err(format!("{field} has lost the value {:?}", whole.value))
+            })
+        }));
+        results.into_iter().reduce(Result::or).expect("there is a candidate")
+    }
+
+    fn check_item(&self, field: &str, name: &str, winner: Option<&Written<'_>>, shown: &[Cbor]) -> Result<(), String> {
+        let above = winner.and_then(|whole| item_of(&whole.value, name));
+        let edits = self.item_edits(field, name);
+        let mut required = distinct(edits.iter().map(|(_, value)| value.clone()));
+        let latest = edits
+            .iter()
+            .find(|(_, value)| value.is_some())
+            .map(|(edit, _)| edit.rank.0);
+        let are_latest = edits
+            .iter()
+            .filter(|(edit, value)| value.is_some() && Some(edit.rank.0) == latest);
+        let mut may_be_first = Vec::from_iter(are_latest.map(|(_, value)| value.clone()));
+        may_be_first.extend((latest.is_none() && !edits.is_empty()).then_some(None));
+        // An edit and a concurrent assignment of the whole may take effect in either order.
+        let is_unordered = |whole: &Written<'_>| edits.iter().all(|(edit, _)| !edit.seen.contains(&whole.call.number));
+        if edits.is_empty()
+            || winner.is_some_and(|whole| is_unordered(whole) || whole.is_optional)
+            || !self.keeps_markers()
+        {
+            may_be_first.push(above.clone());
         }
-        let lost = wholes
-            .find(|(_, whole)| !shown.contains(whole) && winner.as_ref().is_some_and(|(_, first)| first != whole));
-        lost.map_or(Ok(()), |(_, whole)| {
-            Err(format!("{field} has lost the value {whole:?}"))
-        })
+        let has_had = |edit: &&Call| {
+            let mut seen = self.calls.iter().filter(|call| edit.seen.contains(&call.number));
+            seen.any(|call| whole_of(call, field).and_then(|whole| item_of(&whole, name)) == above)
+        };
+        let mut all_edits = self
+            .calls
+            .iter()
+            .copied()
+            .filter(|call| matches!(call.kind, Kind::SetItem(other, item, _) if (other, item) == (field, name)));
+        if field == OBJECT && winner.is_some_and(|whole| !whole.call.is_seed) && !all_edits.any(|edit| has_had(&edit)) {
+            required.extend(above.clone());
+        }
+        let first = shown.first().and_then(|whole| item_of(whole, name));
+        let is_listed = |value: &Cbor| shown.iter().any(|whole| item_of(whole, name).as_ref() == Some(value));
+        match may_be_first.contains(&first) && required.iter().all(is_listed) {
+            true => Ok(()),
+            false => Err(format!(
+                "{field}.{name} is one of {may_be_first:?} with {required:?}, but the field shows {shown:?}"
+            )),
+        }
     }
 
     /// Returns the changes of an item that no call has replaced.
@@ -210,6 +294,37 @@ impl<'a> Oracle<'a> {
         let live = self.live().filter(|call| !replaced.contains(&call.number));
         live.filter_map(|call| Some((call, value(call)?))).collect()
     }
+}
+
+/// Returns the whole value that a call has given a field.
+fn whole_of(call: &Call, field: &str) -> Option<Cbor> {
+    match &call.kind {
+        Kind::Insert(fields) => item_of(fields, field),
+        Kind::Set(other, value) if *other == field => value.clone(),
+        _ => None,
+    }
+}
+
+/// Checks that a field shows all required values and no others, once each and the latest first.
+fn check_values(field: &str, written: &[Written<'_>], shown: &[Cbor]) -> Result<(), String> {
+    let mut latest = Hlc(u64::MAX);
+    let is_in_order = shown.iter().all(|value| {
+        let times = written
+            .iter()
+            .filter(|one| one.value == *value)
+            .map(|one| one.call.rank.0);
+        times
+            .filter(|time| *time <= latest)
+            .max()
+            .map(|time| latest = time)
+            .is_some()
+    });
+    let is_complete = written.iter().all(|one| one.is_optional || shown.contains(&one.value));
+    if is_in_order && is_complete && distinct(shown.iter().cloned().map(Some)) == shown {
+        return Ok(());
+    }
+    let written = Vec::from_iter(written.iter().map(|one| (&one.value, one.is_optional)));
+    Err(format!("{field} shows {shown:?} instead of {written:?}"))
 }
 
 /// Returns the different values. A value wins over a concurrent removal.

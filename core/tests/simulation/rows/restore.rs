@@ -4,13 +4,13 @@
 use gossipstore_core::{
     id::Dot,
     mutation::Mutation,
-    replica::{Operation, Replica, Restore, Scan, Value, Write},
+    replica::{Operation, Replica, Restore, Value, Write},
     rows::{Loaded, Row},
     testing::reopen,
 };
 
 use super::{
-    oracle::{COUNTER, FIELDS},
+    oracle::FIELDS,
     world::{IDS, World, operation},
 };
 use crate::support::{config, put, rows, stored};
@@ -27,15 +27,7 @@ pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
     random_steps(&mut world)?;
     world.settle();
 
-    let store = world.devices[0].driver.replica.store();
-    let is_counted = |id: &str| {
-        let key = rows::key(id);
-        let subtotals = format!("\0{COUNTER}\0+");
-        store
-            .entries(&Scan::default())
-            .any(|entry| key.contains(entry.key) && entry.key.contains(&subtotals))
-    };
-    let mut expected = reading(&backup(), |_| unreachable!("a backup is in memory"), is_counted);
+    let mut expected = reading(&backup(), |_| unreachable!("a backup is in memory"));
     let mut restore = Restore::new(&world.devices[0].driver.replica, backup(), false);
     let is_disturbed = world.random.chance(30);
     if is_disturbed {
@@ -47,15 +39,13 @@ pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
         world.settle();
         expected[0] = format!("{:?}", [b"concurrent"]);
     }
-    while let Some(batches) = restore.next_batches(&world.devices[0].driver.replica) {
-        for batch in batches {
-            rows::execute(&mut world.devices[0].driver, batch).map_err(|error| error.to_string())?;
-        }
+    while let Some(batch) = restore.next_batch(&world.devices[0].driver.replica) {
+        rows::execute(&mut world.devices[0].driver, batch).map_err(|error| error.to_string())?;
     }
     world.settle();
     for device in &mut world.devices {
         device.flush();
-        let actual = reading(&device.driver.replica, |dot| device.load(dot), |_| false);
+        let actual = reading(&device.driver.replica, |dot| device.load(dot));
         if let Some((actual, expected)) = actual
             .iter()
             .zip(&expected)
@@ -65,8 +55,8 @@ pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
         }
     }
     let replica = &world.devices[0].driver.replica;
-    let again = Restore::new(replica, backup(), false).next_batches(replica);
-    let is_done = is_disturbed || again.is_none_or(|batches| batches.is_empty());
+    let again = Restore::new(replica, backup(), false).next_batch(replica);
+    let is_done = is_disturbed || again.is_none_or(|batch| batch.operations.is_empty());
     is_done.then_some(()).ok_or("a second restore writes again".into())
 }
 
@@ -95,9 +85,8 @@ fn random_steps(world: &mut World) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns all values of each key, and of each field of each row, the winner first. "A field
-/// that was ever incremented cannot be missing again": `is_counted` selects the rows of those.
-fn reading(replica: &Replica, load: impl Fn(&Dot) -> Value, is_counted: impl Fn(&str) -> bool) -> Vec<String> {
+/// Returns all values of each key, and of each field of each row, the winner first.
+fn reading(replica: &Replica, load: impl Fn(&Dot) -> Value) -> Vec<String> {
     let key = |key| {
         let siblings = replica.siblings(key).values;
         format!(
@@ -110,11 +99,7 @@ fn reading(replica: &Replica, load: impl Fn(&Dot) -> Value, is_counted: impl Fn(
             Loaded::Found(load(&evicted.dot))
         });
         let row = row.expect("nothing is pending").expect("a readable row");
-        let values = |row: &Row, field| match rows::values_of(row, field) {
-            values if values.is_empty() && field == COUNTER && is_counted(id) => vec![0.into()],
-            values => values,
-        };
-        format!("{:?}", row.map(|row| FIELDS.map(|field| values(&row, field))))
+        format!("{:?}", row.map(|row| FIELDS.map(|field| rows::values_of(&row, field))))
     };
     KEYS.map(key).into_iter().chain(IDS.map(row)).collect()
 }

@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use gossipstore_core::{
     id::Dot,
     mutation::Mutation,
-    replica::{FieldOperation, Operation, Value},
+    replica::{FieldOperation, Operation, Replica, Value},
 };
 
 use super::{
     device::Device,
-    oracle::{COUNTER, FIELDS},
+    oracle::{COUNTER, FIELDS, Kind},
     world::{World, operation},
 };
 use crate::support::rows::{self, Cbor, object, values_of};
@@ -45,7 +45,8 @@ fn random_steps(mut world: World) -> Result<(), String> {
 /// Makes some calls, undoes and redoes them, and returns the records for the next undo.
 fn step(world: &mut World, at: usize) -> Result<Vec<Value>, String> {
     let before = reading(&world.devices[at])?;
-    let has_leftovers = before.is_none() && !world.devices[at].driver.replica.store().is_empty();
+    let replica = &world.devices[at].driver.replica;
+    let has_leftover_count = before.is_none() && replica.live_dots().any(|dot| is_subtotal(replica, &dot));
     let (mut records, mut kinds) = (Vec::new(), Vec::new());
     for _ in 0..=world.random.below(3) {
         let row = world.devices[at].read(ID)?;
@@ -67,8 +68,8 @@ fn step(world: &mut World, at: usize) -> Result<Vec<Value>, String> {
     let after = reading(device)?;
     let redo = undo(device, records)?;
     let undone = reading(device)?;
-    // An insert stays if it has revived updates that were concurrent with a delete.
-    let is_kept = has_leftovers && undone == after;
+    // An insert stays if its device has gone on with increments that were concurrent with a delete.
+    let is_kept = has_leftover_count && undone.is_some() && kinds.iter().any(|kind| matches!(kind, Kind::Increment(_)));
     if undone != before && !is_kept {
         return Err(format!("the undo of {kinds:?} gives {undone:?} instead of {before:?}"));
     }
@@ -84,10 +85,9 @@ fn undo(device: &mut Device, records: Vec<Value>) -> Result<Vec<Value>, String> 
     let foreign = |device: &Device| -> BTreeSet<Dot> {
         let replica = &device.driver.replica;
         // Another device's undo may have copied a subtotal of this one, which may replace the copy.
-        let is_subtotal = |dot: &Dot| replica.store().key_of(dot).is_some_and(|key| key.contains("\0+"));
         replica
             .live_dots()
-            .filter(|dot| dot.author.member() != replica.member() && !is_subtotal(dot))
+            .filter(|dot| dot.author.member() != replica.member() && !is_subtotal(replica, dot))
             .collect()
     };
     let before = foreign(device);
@@ -101,14 +101,13 @@ fn undo(device: &mut Device, records: Vec<Value>) -> Result<Vec<Value>, String> 
     }
 }
 
-/// Returns all values of each field. An undone increment leaves a missing counter at 0.
+fn is_subtotal(replica: &Replica, dot: &Dot) -> bool {
+    replica.store().key_of(dot).is_some_and(|key| key.contains("\0+"))
+}
+
+/// Returns all values of each field.
 fn reading(device: &Device) -> Result<Option<[Vec<Cbor>; 5]>, String> {
-    Ok(device.read(ID)?.map(|row| {
-        FIELDS.map(|field| match values_of(&row, field) {
-            values if values.is_empty() && field == COUNTER => [0.into()].into(),
-            values => values,
-        })
-    }))
+    Ok(device.read(ID)?.map(|row| FIELDS.map(|field| values_of(&row, field))))
 }
 
 /// One device deletes the row and undoes that, while all count. No increment is lost or doubled.

@@ -244,12 +244,12 @@ impl World {
     }
 
     fn call(&mut self, at: usize, id: &'static str, deletes: usize) -> Result<(), String> {
-        let (exists, has_increments) = (self.oracle(at, id).exists(), self.oracle(at, id).has_increments());
+        let exists = self.oracle(at, id).exists();
         let kind = self.draw(exists, deletes);
         let stale = self.reads.get(&(at, id)).filter(|_| self.random.chance(30)).cloned();
         let (version, mut seen) = stale.or(self.present(at, id)?).unwrap_or_default();
         let before = self.devices[at].driver.batches.len();
-        let loads_values = self.random.chance(90) || matches!(kind, Kind::Increment(_));
+        let loads_values = self.random.chance(90) || !matches!(kind, Kind::Set(_, Some(_)));
         let mut operation = operation(id, &kind, version);
         if let Operation::Row(_, RowAction::Insert(new)) = &mut operation {
             new.if_missing = exists || self.is_next_seed();
@@ -268,20 +268,20 @@ impl World {
             Kind::Insert(_) if exists => {}
             Kind::Insert(fields) => self.record_insert(at, id, &fields, &batch),
             kind => {
-                let kind = match kind {
-                    Kind::Set(COUNTER, None) if has_increments => Kind::Set(COUNTER, Some(0.into())),
-                    kind => kind,
-                };
                 seen.extend(
                     self.visible(at)
                         .filter(|(by, _)| *by == at)
                         .map(|(_, call)| call.number),
                 );
-                // Only a merge event ever names the start value of a field, and only a copy.
-                let entry = batch.entries.iter().find(|entry| !entry.key.ends_with("\0d"));
+                // A merge event drops the call with its value, and not with a start, a copy or a marker.
+                let is_copy = |key: &str| matches!(kind, Kind::Set(..)) && key.contains("\0+");
+                let entries = batch.entries.iter();
+                let entries = entries.filter(|entry| !entry.key.ends_with("\0d") && !is_copy(&entry.key));
+                let entry = entries.min_by_key(|entry| entry.value.loaded().is_some_and(|value| **value == UNDEFINED));
                 let rank = entry.map(|entry| (entry.hlc, entry.dot));
                 let dot = Dot::new(batch.vector[0].0, batch.vector[0].1);
                 self.record(at, id, kind, rank.unwrap_or((Default::default(), dot)), seen);
+                self.calls.last_mut().expect("it is recorded").1.has_values = loads_values;
             }
         }
         Ok(())
@@ -314,11 +314,6 @@ impl World {
 
     /// Records an insert. Unless it is a seed, its long values count as updates.
     fn record_insert(&mut self, at: usize, id: &'static str, fields: &Cbor, batch: &Batch) {
-        let own: Calls = self
-            .visible(at)
-            .filter(|(by, _)| *by == at)
-            .map(|(_, call)| call.number)
-            .collect();
         let rank_of = |suffix: &str| {
             let entry = batch
                 .entries
@@ -333,9 +328,19 @@ impl World {
             .filter_map(|field| Some((field, item_of(fields, field)?)));
         let (long, short): (Vec<_>, Vec<_>) =
             values.partition(|(_, value)| encode(value).len() > INITIAL_BYTES_MAX && !self.is_next_seed());
-        self.record(at, id, Kind::Insert(object(short)), rank_of(id), Calls::new());
+        // An insert replaces the removals that a delete has left, and its own device's values.
+        let is_replaced = |(by, call): &&(usize, Call)| match &call.kind {
+            Kind::Set(_, None) | Kind::SetItem(.., None) => true,
+            Kind::Set(field, _) | Kind::SetItem(field, ..) => {
+                *by == at && !self.is_next_seed() && item_of(fields, field).is_some()
+            }
+            _ => false,
+        };
+        let earlier = self.visible(at).filter(|(_, call)| call.id == id);
+        let replaced = earlier.filter(is_replaced).map(|(_, call)| call.number).collect();
+        self.record(at, id, Kind::Insert(object(short)), rank_of(id), replaced);
         for (field, value) in long {
-            self.record(at, id, Kind::Set(field, Some(value)), rank_of(field), own.clone());
+            self.record(at, id, Kind::Set(field, Some(value)), rank_of(field), Calls::new());
         }
     }
 
@@ -352,6 +357,7 @@ impl World {
                 kind,
                 rank,
                 is_seed,
+                has_values: true,
                 past,
                 seen,
             },

@@ -374,6 +374,7 @@ pub(crate) fn txn(author: AuthorId, first: u64, key: &str, value: &[u8]) -> Txn 
         value: value.into(),
         kind: Kind::Value,
         expires: None,
+        hlc: Hlc(1),
     };
     let removes = [].into();
     Txn {

@@ -11,8 +11,10 @@ use std::{
 
 use gossipstore_core::{
     cache::Limits,
+    causality::Value,
     disk::Transaction,
-    replica::{CommandError, Operation, WriteBatch},
+    replica::{FieldChange, FieldOperation, Operation, RowAction, Seen, WriteBatch},
+    rows::RowKey,
 };
 use gossipstore_net::{
     Options, StorageKind, StoreError, open_stored,
@@ -20,7 +22,7 @@ use gossipstore_net::{
 };
 use tokio::{sync::Notify, time::timeout};
 
-use super::support::{TestStore, put};
+use super::support::TestStore;
 
 #[tokio::test]
 async fn works_with_a_cache_smaller_than_the_data() {
@@ -62,11 +64,32 @@ async fn works_with_a_cache_smaller_than_the_data() {
     other.close().await;
 }
 
-/// Opens a store that has the value of "key" on the disk only.
-async fn with_evicted_key(storage: impl Storage + Clone) -> TestStore {
+/// Sets the field `text` of a row to a long value, which consists of one byte.
+fn set_text(id: &str, byte: u8) -> WriteBatch {
+    let change = FieldChange {
+        field: "text".into(),
+        operation: FieldOperation::Set(text(byte)),
+        default: None,
+        seen: Seen::default(),
+    };
+    WriteBatch::atomic([Operation::Row(row(id), RowAction::Upsert(vec![change]))])
+}
+
+fn row(id: &str) -> RowKey {
+    RowKey::new("rows", id).expect("the names are valid")
+}
+
+/// Returns a CBOR byte string of 65,535 equal bytes.
+fn text(byte: u8) -> Value {
+    [&[0x59, 0xff, 0xff][..], &[byte; 0xffff]].concat().into()
+}
+
+/// Opens a store that has the long values of the key "key" and the row "row" on the disk only.
+async fn with_evicted_values(storage: impl Storage + Clone) -> TestStore {
     let cache = Limits::new(Some(1), None).expect("the limit is valid");
     let open = || TestStore::with(Options::new("kept").cache(cache), storage.clone());
     let store = open().await.expect("it opens");
+    store.handle.write(set_text("row", 1)).await.expect("it is stored");
     for key in ["key", "other", "third"] {
         store.set(key, &[1; 100_000]).await.expect("it is stored");
     }
@@ -76,40 +99,19 @@ async fn with_evicted_key(storage: impl Storage + Clone) -> TestStore {
     store
 }
 
-fn undoable(operation: Operation) -> WriteBatch {
-    WriteBatch {
-        is_undoable: true,
-        ..WriteBatch::atomic([operation])
-    }
-}
-
 #[tokio::test]
-async fn an_undoable_put_succeeds_although_the_former_value_cannot_be_read() {
-    let storage = Unreadable::default();
-    let store = with_evicted_key(storage.clone()).await;
-    storage.failures.store(1, Ordering::SeqCst);
-    let written = store.handle.write(undoable(Operation::Key(put("key", b"mine")))).await;
-    let undo = Operation::Undo(Vec::from_iter(written.expect("it is stored").undo_record));
-    assert_eq!(
-        store.handle.write(undoable(undo)).await,
-        Err(CommandError::UndoValueLost.into())
-    );
-    assert_eq!(store.get("key").await, Some(b"mine".into()));
-}
-
-#[tokio::test]
-async fn a_write_keeps_a_value_that_arrives_while_its_undo_record_is_read() {
-    let store = with_evicted_key(MemoryStorage::default()).await;
+async fn a_write_keeps_a_value_that_arrives_while_it_reads_the_former_one() {
+    let store = with_evicted_values(MemoryStorage::default()).await;
     let other = TestStore::new(MemoryStorage::default()).await.expect("it opens");
     other
         .handle
         .import(store.handle.export().await.expect("all values"))
         .await
         .expect("a valid file");
-    other.set("key", b"theirs").await.expect("it is stored");
+    other.handle.write(set_text("row", 2)).await.expect("it is stored");
     store.get("third").await;
 
-    let mut batch = undoable(Operation::Key(put("key", b"mine")));
+    let mut batch = set_text("row", 3);
     let values = store.handle.load_for(&mut batch).expect("the value is evicted");
     batch.values.extend(values.await.expect("the value can be read"));
     store
@@ -118,7 +120,8 @@ async fn a_write_keeps_a_value_that_arrives_while_its_undo_record_is_read() {
         .await
         .expect("a valid file");
     store.handle.submit(batch, None).1.await.expect("it is stored");
-    assert_eq!(store.handle.read(|replica| replica.siblings("key").values.len()), 2);
+    let key = "\0rows\0row\0text";
+    assert_eq!(store.handle.read(|replica| replica.store().siblings(key).count()), 2);
 }
 
 /// A storage where reading single records fails a number of times.

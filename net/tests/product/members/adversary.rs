@@ -413,6 +413,7 @@ impl World {
                     value: b"value"[..].into(),
                     kind: Kind::Value,
                     expires: None,
+                    hlc: Hlc(1),
                 },
                 removes: [].into(),
             }],

@@ -1,0 +1,109 @@
+//! The values that a write batch has to read from the disk first.
+
+use alloc::vec::Vec;
+
+use super::{FieldChange, FieldOperation, Operation, RowAction, WriteBatch, undo_record};
+use crate::{
+    causality::{Entry, ValueRef},
+    id::Dot,
+    limits::UNDO_BYTES_MAX,
+    ordered::OrderedMap,
+    rows::{self, Part, Place, RowKey},
+    store::Store,
+};
+
+/// Entries by their dots, and why their values are needed.
+#[derive(Default)]
+struct Needed {
+    /// The result depends on these.
+    for_planning: OrderedMap<Dot, Entry>,
+    /// These may be removed, and the undo record has to hold them then.
+    for_undo: OrderedMap<Dot, Entry>,
+}
+
+impl WriteBatch {
+    /// Returns the values that the batch needs and that are on the disk only.
+    pub fn evicted_values(&self, store: &Store) -> Vec<ValueRef> {
+        if store.is_fully_loaded() {
+            return Vec::new();
+        }
+        let mut needed = Needed::default();
+        for operation in &self.operations {
+            needed.add(operation.without_expiry(), self.is_undoable, store);
+        }
+        let mut entries = needed.for_planning;
+        // A record beyond the limit is not made, so its values need not take memory either.
+        let lengths = needed.for_undo.values().map(|entry| entry.value.len());
+        if self.is_undoable && lengths.fold(0, usize::saturating_add) <= UNDO_BYTES_MAX {
+            entries.extend(needed.for_undo);
+        }
+        let stored = entries.values().filter(|entry| !entry.deferred);
+        let evicted = stored.filter_map(|entry| ValueRef::of(entry.dot, &entry.key, &entry.value));
+        evicted.collect()
+    }
+}
+
+impl Needed {
+    fn add(&mut self, operation: &Operation, is_undoable: bool, store: &Store) {
+        match operation {
+            Operation::Row(row, RowAction::Update(changes) | RowAction::Upsert(changes)) => {
+                self.add_update(row, changes, &rows::entries_of(store, row));
+            }
+            Operation::Row(row, RowAction::Insert(_) | RowAction::Delete(_) | RowAction::Append(_)) if is_undoable => {
+                let entries = rows::entries_of(store, row);
+                let is_insert = matches!(operation, Operation::Row(_, RowAction::Insert(_)));
+                if !(is_insert && row.exists(&entries, store.mutated())) {
+                    self.for_undo
+                        .extend(entries.into_iter().map(|entry| (entry.dot, entry)));
+                }
+            }
+            Operation::Undo(records) => {
+                let rows = records
+                    .iter()
+                    .flat_map(|record| undo_record::decode(record).unwrap_or_default());
+                for (row, differences) in rows {
+                    let entries = rows::entries_of(store, &row);
+                    let has_properties = entries.iter().any(|entry| is_property(&row, entry));
+                    for entry in entries {
+                        let difference = differences.get(row.split_digest(&entry.key).0);
+                        if difference.is_some_and(|difference| !difference.added.is_empty()) {
+                            self.for_undo.insert(entry.dot, entry.clone());
+                        }
+                        // The digests of an object that comes back may be those of initial values.
+                        if has_properties && entry.key == *row.head() {
+                            self.for_planning.insert(entry.dot, entry);
+                        }
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn add_update(&mut self, row: &RowKey, changes: &[FieldChange], entries: &[Entry]) {
+        for of_field in entries.chunk_by(|one, other| row.field_of(&one.key) == row.field_of(&other.key)) {
+            let name = row.field_of(&of_field[0].key);
+            let change = changes.iter().find(|change| Some(change.field.as_str()) == name);
+            let by_dot = |entry: &Entry| (entry.dot, entry.clone());
+            match change.map(|change| &change.operation) {
+                None if name.is_some() => {}
+                Some(FieldOperation::Set(value) | FieldOperation::Keep(value) | FieldOperation::Confirm(value)) => {
+                    // The old value is only compared. Without items, its length mostly decides.
+                    let may_be_equal = |entry: &Entry| {
+                        entry.value.len() == value.len()
+                            || !matches!(row.place(&entry.key), Place::Field(_, Part::Whole))
+                    };
+                    if of_field.iter().any(may_be_equal) {
+                        self.for_planning.extend(of_field.iter().map(by_dot));
+                    }
+                    self.for_undo.extend(of_field.iter().map(by_dot));
+                }
+                _ => self.for_planning.extend(of_field.iter().map(by_dot)),
+            }
+        }
+    }
+}
+
+fn is_property(row: &RowKey, entry: &Entry) -> bool {
+    matches!(row.place(&entry.key), Place::Field(_, Part::Property(_)))
+}

@@ -1,0 +1,140 @@
+//! Registers: the concurrent values of a field as a whole, or of one of its items (PROTOCOL.md,
+//! "Reading a row").
+//!
+//! A write removes the entries that it replaces. But some values are *embedded* in an entry that
+//! has to stay: an initial value in a head, and a property in the whole value of an object. The key
+//! of a write therefore has a *digest* of the embedded value that it replaces. An embedded value
+//! that no key names was written concurrently, and is in conflict with the entries.
+
+use alloc::{string::String, vec::Vec};
+
+use base64ct::{Base64UrlUnpadded, Encoding as _};
+
+use super::{RowKey, Total, Unreadable, cbor};
+use crate::{
+    causality::{Entry, first_occurrences},
+    ordered,
+    time::Hlc,
+};
+
+/// The bytes of a hash that make a digest. A digest only has to tell apart the concurrent values
+/// of one field. Shorter values are their own digests.
+const HASH_BYTES: usize = 6;
+
+/// The most bytes that a digest adds to a key.
+pub(crate) const DIGEST_BYTES_MAX: usize = 2 + HASH_BYTES * 4 / 3;
+
+/// An encoded value, and the entry that holds it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Candidate<'a> {
+    pub(crate) value: &'a [u8],
+    pub(crate) entry: &'a Entry,
+    /// Whether it is embedded, and gives way to any entry without a digest. That holds for seeds,
+    /// defaults and the elements of a set.
+    pub(crate) is_weak: bool,
+}
+
+/// A multi-value register.
+pub(crate) struct Register<'a> {
+    row: &'a RowKey,
+    /// The entries under all its keys, the highest rank first.
+    pub(crate) entries: Vec<&'a Entry>,
+    /// The embedded values, whether they are replaced or not, the highest rank first.
+    pub(crate) embedded: Vec<Candidate<'a>>,
+}
+
+impl<'a> Register<'a> {
+    /// Takes the entries of one register, in any order.
+    pub(crate) fn new(row: &'a RowKey, mut entries: Vec<&'a Entry>) -> Self {
+        ordered::sort_by(&mut entries, |one, other| outranks(one, other));
+        Self {
+            row,
+            entries,
+            embedded: Vec::new(),
+        }
+    }
+
+    /// Finds the register with this key among entries that are sorted by key.
+    pub(crate) fn find(row: &'a RowKey, entries: &'a [Entry], key: &str) -> Self {
+        let is_member = |entry: &&Entry| row.split_digest(&entry.key).0 == key;
+        // The keys of a property whose name contains U+0000 may lie between those of another.
+        let is_near = |entry: &&Entry| is_member(entry) || key.ends_with('\0') && entry.key.starts_with(key);
+        let rest = &entries[entries.partition_point(|entry| entry.key.as_str() < key)..];
+        Self::new(row, rest.iter().take_while(is_near).filter(is_member).collect())
+    }
+
+    /// Returns the registers of some entries, in the order of their keys.
+    pub(crate) fn all(row: &'a RowKey, entries: impl Iterator<Item = &'a Entry>) -> Vec<Self> {
+        let mut keyed = Vec::from_iter(entries.map(|entry| (row.split_digest(&entry.key).0, entry)));
+        ordered::sort_by(&mut keyed, |(one, _), (other, _)| one < other);
+        let groups = keyed.chunk_by(|(one, _), (other, _)| one == other);
+        let registers = groups.map(|group| Self::new(row, group.iter().map(|(_, entry)| *entry).collect()));
+        registers.collect()
+    }
+
+    /// Returns the different values, the winner first. A value wins over a concurrent removal.
+    pub(crate) fn values(&self) -> Result<Vec<Candidate<'a>>, Unreadable> {
+        let mut values = self.unreplaced();
+        let embedded_count = values.len();
+        for entry in self.entries.iter().filter(|entry| !is_marker(entry)) {
+            let value = entry.value.loaded().ok_or(Unreadable::ValueLost)?;
+            if !cbor::is_item(value) {
+                return Err(Unreadable::Malformed);
+            }
+            let is_weak = false;
+            values.push(Candidate { value, entry, is_weak });
+        }
+        if embedded_count > 0 && values.len() > embedded_count {
+            ordered::sort_by(&mut values, |one, other| outranks(one.entry, other.entry));
+        }
+        if values.len() > 1 {
+            let firsts = first_occurrences(&Vec::from_iter(values.iter().map(|one| one.value)));
+            values = firsts.into_iter().map(|at| values[at]).collect();
+        }
+        Ok(values)
+    }
+
+    /// Returns the embedded values that no entry has replaced.
+    pub(crate) fn unreplaced(&self) -> Vec<Candidate<'a>> {
+        let mut embedded = self.embedded.clone();
+        if !self.entries.is_empty() && !embedded.is_empty() {
+            let mut named = Vec::from_iter(self.entries.iter().map(|entry| self.row.split_digest(&entry.key).1));
+            ordered::sort(&mut named);
+            embedded.retain(|one| !one.is_weak && named.binary_search(&one.digest().as_str()).is_err());
+        }
+        embedded
+    }
+
+    /// Returns whether the register was set since an earlier moment, given the timestamp of its
+    /// first entry then, if it had any.
+    ///
+    /// A new entry is later than those that it replaces, and a copy keeps its timestamp. So the
+    /// timestamp identifies the entry, also after an undo has removed it and put it back.
+    pub(crate) fn was_set_since(&self, earlier: Option<Hlc>) -> bool {
+        match earlier {
+            Some(hlc) => self.entries.iter().all(|entry| entry.hlc != hlc),
+            None => !self.entries.is_empty(),
+        }
+    }
+}
+
+impl Candidate<'_> {
+    /// Returns the text by which a key names this value.
+    pub(crate) fn digest(&self) -> String {
+        match self.value.len() < HASH_BYTES {
+            true => Base64UrlUnpadded::encode_string(self.value),
+            false => Base64UrlUnpadded::encode_string(&blake3::hash(self.value).as_bytes()[..HASH_BYTES]),
+        }
+    }
+}
+
+/// Returns whether an entry marks a removal.
+pub(crate) fn is_marker(entry: &Entry) -> bool {
+    let is_undefined = entry.value.loaded().is_some_and(|value| **value == *cbor::UNDEFINED);
+    is_undefined || Total::of_marker(&entry.value).is_some()
+}
+
+/// Returns whether an entry wins over another. The key decides before the dot, which a copy changes.
+pub(crate) fn outranks(one: &Entry, other: &Entry) -> bool {
+    (one.hlc, &one.key, one.dot) > (other.hlc, &other.key, other.dot)
+}
