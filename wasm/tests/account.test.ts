@@ -133,9 +133,9 @@ it('signs others out, and takes their offline writes and stores after they sign 
   expect(progress).toEqual([0, 1]);
   await here.set('secret', 2);
   await there.reconnect();
-  await expect.poll(() => [phone.status, errors[0]?.code]).toEqual(['signed-out', 'SignedOut']);
-  await failure('SignedOut', () => there.link());
-  await failure('SignedOut', () => open({ account: phone }, 'new'));
+  await expect.poll(() => [phone.status, errors[0]?.code]).toEqual(['signed-out', 'LockedOut']);
+  await failure('LockedOut', () => there.link());
+  await failure('LockedOut', () => open({ account: phone }, 'new'));
   await failure('UnsavedWrites', () => phone.signOut());
   expect([await there.get('secret'), await here.get('offline')]).toEqual([undefined, undefined]);
 
@@ -248,7 +248,7 @@ it('gives its stores a relay that is added later, and signs others out there, to
   const phone = await signIn({ phrase });
   expect(await phone.signOutOthers({ phrase })).toMatchObject({ failed: [] });
   const there = await open({ account, relays: [second.url] }, 'notes');
-  await failure('SignedOut', () => there.synced());
+  await failure('LockedOut', () => there.synced());
 });
 
 it('gives a store new keys although a thief has hidden it', async () => {
@@ -260,7 +260,7 @@ it('gives a store new keys although a thief has hidden it', async () => {
   const phone = await signIn({ phrase });
   expect(phone.stores.current).toMatchObject([{ name: 'notes', hidden: true }]);
   expect(await phone.signOutOthers({ phrase })).toMatchObject({ failed: [] });
-  await failure('SignedOut', () => stolen.set('key', 'late').then(() => stolen.synced()));
+  await failure('LockedOut', () => stolen.set('key', 'late').then(() => stolen.synced()));
 });
 
 it('finds a store whose first relay is gone', async () => {

@@ -323,6 +323,16 @@ it('names the `wasm` option if a classic script cannot determine its own URL', a
   expect(await opened).toBe('x');
 });
 
+it('takes a `Response` as the wasm of its first `join`', async () => {
+  await visit();
+  const link = await page.evaluate(
+    "core.GossipStore.open('x', { storage: 'memory', relays: [] }).then((store) => store.link({ withoutRelays: true }))",
+  );
+  await visit();
+  const joined = `fetch('/elsewhere/engine').then((wasm) => core.GossipStore.join('${link}', { name: 'y', wasm }))`;
+  expect(await page.evaluate(`${joined}.then(({ name }) => name)`)).toBe('y');
+});
+
 it('joins a store under a name with a part of its id, and finds it there again', async () => {
   await visit();
   const joined = await page.evaluate(async () => {

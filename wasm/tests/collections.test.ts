@@ -274,7 +274,7 @@ it.each(['chosen', 'default'])('an upsert of the %s value wins over a later seed
   const { ada, ben, sync } = await two({}, { defaults: { title: 'default' } });
   await ada.cards.upsert('settings', { title });
   await skipTime();
-  await ben.cards.insertMany([{ id: 'settings', title: 'seed', done: true }]);
+  await ben.cards.insertMany([{ id: 'settings', title: 'seed', done: true }], { ifMissing: true });
   await sync();
   const row = await ben.cards.get('settings');
   expect([row?.title, row?.done, row?.conflicts]).toEqual([title, true, {}]);

@@ -1,5 +1,5 @@
 /** Rows that are written back, copied and moved. */
-import { defineCollection, defineSchema } from '@gossipstore/core';
+import { assign, defineCollection, defineSchema } from '@gossipstore/core';
 import { vector } from '@gossipstore/core/inspect';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
@@ -11,7 +11,8 @@ const notebook = () => open({ schema, storage: 'memory', relays: [] });
 async function filled() {
   const store = await notebook();
   const notes = store.collection('notes');
-  await notes.insert({ id: 'r', photo: new Blob(['photo']), files: { a: new Blob(['a']), count: 1 } });
+  await notes.insert({ id: 'r', photo: new Blob(['photo']) });
+  await notes.update('r', { files: assign({ a: new Blob(['a']), count: 1 }) });
   const note = await noteOf(store);
   const { text } = await editor(store);
   text.insert(0, 'text');
@@ -31,9 +32,9 @@ async function expectWhole(store: Notebook, id = 'r', text = 'text') {
 it('writes nothing for a row with files in an object, and keeps them when the object changes', async () => {
   const { store, notes, note } = await filled();
   const before = await vector(store);
-  await notes.update('r', note);
+  await notes.form(note).save(note);
   expect(await vector(store)).toEqual(before);
-  await notes.update('r', { files: { ...note.files, b: 2 } });
+  await notes.update('r', { files: assign({ b: 2 }) });
   const other = await notebook();
   await other.import(await store.export());
   await expectWhole(other);
@@ -135,4 +136,15 @@ it('copies what another version of the app needs, and this one does not show', a
   await newer.insert({ ...(await newer.get('damaged')), id: 'a' });
   await older.insert({ ...(await older.get('removed')), id: 'b' });
   expect([(await older.get('a'))?.json, (await newer.get('b'))?.list]).toEqual(['[1', undefined]);
+});
+
+it.each(['r', 'other'])('keeps the source of a failed copy that was made through a proxy, as %s', async (id) => {
+  const store = await open();
+  const [inbox, archive] = [store.collection('inbox'), store.collection('archive')];
+  await Promise.all([inbox.insert({ id: 'r', text: 'new' }), archive.insert({ id })]);
+  const row = await inbox.get('r');
+  const copied = failure('RowExists', () => archive.insert({ ...row, id, conflicts: new Proxy({}, {}) }));
+  await failure('RowExists', () => inbox.delete('r'));
+  await copied;
+  expect(await inbox.count()).toBe(1);
 });

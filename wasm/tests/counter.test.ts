@@ -1,5 +1,4 @@
 /** Counters: concurrent additions are summed, and other values are not counters. */
-import { UnreadableValue } from '@gossipstore/core';
 import { expect, it } from 'vitest';
 import { collect, failure, open } from './store.js';
 
@@ -51,22 +50,11 @@ it('accepts only safe integers', async () => {
   expect(await store.get('likes')).toBeUndefined();
 });
 
-it('reports a value beyond the safe integers of JavaScript, and recovers', async () => {
+it('rejects an increment beyond the safe integers of JavaScript', async () => {
   const store = await open();
   await store.increment('likes', Number.MAX_SAFE_INTEGER);
+  await failure('TooLarge', () => store.increment('likes'));
   expect(await store.get('likes')).toBe(Number.MAX_SAFE_INTEGER);
-  await store.increment('likes');
-  expect(await store.get('likes')).toBeInstanceOf(UnreadableValue);
-  await store.increment('likes', -1);
-  expect(await store.get('likes')).toBe(Number.MAX_SAFE_INTEGER);
-});
-
-it('rejects additions beyond 64 bits', async () => {
-  const store = await open();
-  for (let times = 0; times < 1_024; times++) store.increment('likes', Number.MAX_SAFE_INTEGER);
-  await store.increment('likes', 1_022);
-  await failure('TooLarge', () => store.increment('likes', 2));
-  await store.increment('likes', 1);
 });
 
 it('does not change a value that is not a counter', async () => {

@@ -215,7 +215,7 @@ it('is written back, but never replaced', async () => {
   const notes = store.collection('notes');
   await notes.insertMany([{ id: 'r' }, { id: 'other' }]);
   const note = await noteOf(store);
-  await notes.update('r', { ...note, title: 'a' });
+  await notes.form(note).save({ ...note, title: 'a' });
   for (const body of [note.body, new Doc(), 'text', undefined])
     await failure('InvalidRow', () => notes.update('other', { body } as never));
   await failure('InvalidRow', () => notes.insert({ body: 'text' as never }));
@@ -224,7 +224,7 @@ it('is written back, but never replaced', async () => {
     () => note.body.text(),
     () => note.body.open(),
     () => notes.insert(note),
-    () => notes.upsert('r', note),
+    () => notes.upsert('r', { body: note.body }),
   ])
     await failure('NoSuchRow', call);
 });

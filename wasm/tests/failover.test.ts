@@ -231,9 +231,10 @@ it('takes the lock from a successor that never announces itself', async () => {
   expect(await role(third)).toBe('leader');
 });
 
-it('keeps the refusals and the undo step of writes whose answers the lock has overtaken', async () => {
+it.each(['arrive late', 'never arrive'])('keeps the refusals of writes whose answers %s', async (answers) => {
   const [first, second] = [await tab(), await emptyTab()];
-  await second.evaluate(async () => {
+  const areLate = answers === 'arrive late';
+  await second.evaluate(async (areLate) => {
     let held: (() => void)[] | undefined;
     let onStored = () => {};
     Object.defineProperty(BroadcastChannel.prototype, 'onmessage', {
@@ -250,7 +251,7 @@ it('keeps the refusals and the undo step of writes whose answers the lock has ov
     // The messages arrive when this tab leads, and opens the database.
     const { open } = IDBFactory.prototype;
     IDBFactory.prototype.open = function (...args) {
-      for (const deliver of held?.splice(0) ?? []) queueMicrotask(deliver);
+      for (const deliver of held?.splice(0) ?? []) if (areLate) queueMicrotask(deliver);
       return open.apply(this, args);
     };
     held = [];
@@ -258,6 +259,7 @@ it('keeps the refusals and the undo step of writes whose answers the lock has ov
       store.transaction((tx) => void tx.collection('rows').update('row', { n: 1 })),
       rows.update('missing', { n: 2 }),
       rows.upsert('row', { n: 3 }),
+      rows.insert({ id: 'row', n: 4 }),
     ];
     globalThis.reacted = Promise.all(writes.map((write) => write.catch(({ code }) => code))).then(async (results) => {
       const row = await rows.get('row');
@@ -265,17 +267,25 @@ it('keeps the refusals and the undo step of writes whose answers the lock has ov
       return { results, n: row?.n, rowsAfterUndo: await rows.count() };
     });
     await new Promise<void>((resolve) => (onStored = resolve));
-  });
+  }, areLate);
   await first.close();
-  const results = ['NoSuchRow', 'NoSuchRow', undefined];
-  expect(await second.evaluate(() => reacted)).toEqual({ results, n: 3, rowsAfterUndo: 0 });
+  // Only the former leader had the undo record.
+  const results = ['NoSuchRow', 'NoSuchRow', undefined, 'RowExists'];
+  expect(await second.evaluate(() => reacted)).toEqual({ results, n: 3, rowsAfterUndo: areLate ? 0 : 1 });
 });
 
 it('lets a follower undo no earlier step in place of a write that is visible but not stored', async () => {
   const [leader, follower] = [await tab(), await tab()];
-  // Only the writes that a view shows can be undone.
-  await follower.evaluate(() => void stores.list?.view({ prefix: '' }).subscribe(() => {}));
-  await set(follower, 'earlier', 1);
+  const insert = (id: string) =>
+    follower.evaluate(
+      (id) =>
+        stores.list
+          ?.collection('rows')
+          .insert({ id })
+          .catch(({ code, isVisible }) => ({ code, isVisible })),
+      id,
+    );
+  await insert('earlier');
   const canUndo = () => follower.evaluate(() => stores.list?.canUndo);
   await expect.poll(canUndo).toBe(true);
   await leader.evaluate(() => {
@@ -283,6 +293,6 @@ it('lets a follower undo no earlier step in place of a write that is visible but
       throw new DOMException('full', 'QuotaExceededError');
     };
   });
-  await expect(set(follower, 'later', 2)).rejects.toThrow();
+  expect(await insert('later')).toEqual({ code: 'QuotaExceeded', isVisible: true });
   await expect.poll(canUndo).toBe(false);
 });

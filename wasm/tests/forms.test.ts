@@ -1,6 +1,17 @@
 /** A save writes the person's changes, and keeps the concurrent changes of others. */
-import { add, type Collection, defineCollection, increment, type Row, remove, typed } from '@gossipstore/core';
+import {
+  add,
+  assign,
+  type Collection,
+  confirmed,
+  defineCollection,
+  increment,
+  type Row,
+  remove,
+  typed,
+} from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
+import { reactive } from 'vue';
 import { z } from 'zod';
 import { fieldsOf, skipTime } from './cards.js';
 import { failure, meet, member, withRows } from './store.js';
@@ -11,17 +22,6 @@ type Expense = z.infer<typeof EXPENSE>;
 type Expenses = Collection<Expense>;
 
 const FIRST = { title: 'Lunch', cents: 6000, tags: new Set(['food']), due: new Date(0) };
-
-const SAVES: Record<
-  string,
-  (rows: Expenses, fields: Row<Expense>, store: Awaited<ReturnType<typeof member>>) => Promise<unknown>
-> = {
-  update: (rows, fields) => rows.update('r', fields),
-  upsert: (rows, fields) => rows.upsert('r', fields),
-  updateMany: (rows, fields) => rows.updateMany([['r', fields]]),
-  'a function': (rows, fields) => rows.update('r', () => fields),
-  'a transaction': (_, fields, store) => store.transaction((tx) => tx.collection<Expense>('rows').update('r', fields)),
-};
 
 describe.each([
   { isValidated: false, hasView: false },
@@ -53,119 +53,247 @@ describe.each([
         expect([fieldsOf(row), Object.fromEntries(values)]).toEqual([{ ...FIRST, ...fields }, conflicts]);
       }
     };
-    return { store: store as never, mine, theirs, row, change, expectRow, sync: () => meet(ada, ben) };
+    return { store, form: mine.form(row), mine, theirs, row, change, expectRow, sync: () => meet(ada, ben) };
   }
 
-  it.each(Object.keys(SAVES))('a save by %s keeps the other fields of another member', async (save) => {
-    const { store, mine, row, change, expectRow } = await openForm();
+  it.each([
+    ['the inputs', () => ({ ...FIRST })],
+    ['a spread', (row: Row<Expense>) => ({ ...row })],
+    ['a deep copy', (row: Row<Expense>) => structuredClone(row)],
+    ['a proxy, as of Svelte', (row: Row<Expense>) => new Proxy({ ...row, conflicts: new Proxy({}, {}) }, {})],
+    ['reactive state of Vue', (row: Row<Expense>) => reactive({ ...row })],
+  ])('a save of %s keeps the other fields of another member', async (_, copy) => {
+    const { form, row, change, expectRow } = await openForm();
     await change({ cents: 7500, tags: remove('food'), due: undefined });
-    await SAVES[save]?.(mine, { ...row, title: 'Dinner' }, store);
-    await expectRow({ title: 'Dinner', cents: 7500, tags: new Set(), due: undefined });
+    await change({ cents: increment(1) });
+    await form.save(Object.assign(copy(row), { title: 'Dinner' }));
+    await expectRow({ title: 'Dinner', cents: 7501, tags: new Set(), due: undefined });
   });
 
-  it.each(Object.keys(SAVES))('a save by %s keeps both values of one field', async (save) => {
-    const { store, mine, row, change, expectRow } = await openForm();
+  it('a save keeps both values of one field', async () => {
+    const { form, change, expectRow } = await openForm();
     await change({ cents: 7500 });
-    await SAVES[save]?.(mine, { ...row, cents: 5000 }, store);
+    await form.save({ ...FIRST, cents: 5000 });
     await expectRow({ cents: 5000 }, { cents: [5000, 7500] });
   });
 
+  it('a confirmed value is in conflict with a later change, although the person has kept it', async () => {
+    const { form, change, expectRow } = await openForm();
+    await change({ title: 'Supper' });
+    await form.save({ title: confirmed('Lunch') });
+    await expectRow({}, { title: ['Lunch', 'Supper'] });
+  });
+
   it('a save keeps the changes that this tab has made beside the form', async () => {
-    const { mine, row, expectRow } = await openForm();
+    const { form, mine, expectRow } = await openForm();
     await mine.update('r', { cents: increment(1), tags: add('trip') });
-    await mine.update('r', { ...row, title: 'Dinner', tags: new Set(row.tags), due: new Date(0) });
+    await form.save({ ...FIRST, title: 'Dinner' });
     await expectRow({ title: 'Dinner', cents: 6001, tags: new Set(['food', 'trip']) });
   });
 
-  it('a second save can return to the first value', async () => {
-    const { mine, row, change, expectRow } = await openForm();
-    await mine.update('r', { ...row, title: 'Dinner' });
+  it.each([true, false])(
+    'a second save returns to the first value, and changes another (awaited: %s)',
+    async (waits) => {
+      const { form, expectRow } = await openForm();
+      const first = form.save({ ...FIRST, title: 'Dinner' });
+      if (waits) await first;
+      await form.save({ ...FIRST, cents: 5000 });
+      await expectRow({ cents: 5000 });
+    },
+  );
+
+  it('a second save does not repeat the first', async () => {
+    const { form, change, expectRow, sync } = await openForm();
+    await form.save({ ...FIRST, cents: 10 });
+    await sync();
+    await change({ cents: increment(2) });
+    await form.save({ ...FIRST, cents: 10, title: 'Dinner' });
+    await expectRow({ title: 'Dinner', cents: 12 });
+  });
+
+  it('a typed number is that number, at each save', async () => {
+    const { form, change, expectRow } = await openForm();
+    for (const cents of [10, 20]) {
+      await change({ cents: increment(2) });
+      await form.save({ cents });
+      await expectRow({ cents });
+    }
+  });
+
+  it('two forms of one row keep the saves of each other', async () => {
+    const { form, mine, row, expectRow } = await openForm();
+    const other = mine.form(row);
+    await form.save({ ...row, title: 'Dinner' });
+    await other.save({ ...row });
+    await expectRow({ title: 'Dinner' });
+  });
+
+  it.each([true, false])('a save compares with the outcome of earlier calls (awaited: %s)', async (waits) => {
+    const { store, form, mine, change, expectRow } = await openForm();
+    const made = (call: Promise<unknown>) => (waits ? call.catch(() => {}) : void call.catch(() => {}));
+    await change({ cents: increment(5) });
+    await made(form.save({ cents: 1, title: add('refused') as never }));
+    await form.save({ ...FIRST, title: 'Brunch' });
+    await expectRow({ title: 'Brunch', cents: 6005 });
+
+    await made(form.save({ cents: 10 }));
+    await made(mine.update('r', { cents: increment(1) }));
+    await form.save({ cents: 10, title: 'Dinner' });
+    await expectRow({ title: 'Dinner', cents: 11 });
+
+    await skipTime();
+    await mine.insert({ ...FIRST, id: 'unrelated' });
+    await made(store.undo());
+    await form.save({ cents: 10, title: 'Supper' });
+    await expectRow({ title: 'Supper', cents: 11 });
+  });
+
+  it('a save that has changed nothing does not count after an undo', async () => {
+    const { store, form, mine, expectRow } = await openForm();
+    await mine.update('r', { title: 'Dinner' });
+    await skipTime();
+    await form.save({ title: 'Dinner' });
+    await store.undo();
+    await form.save({ title: 'Dinner' });
+    await expectRow({ title: 'Dinner' });
+  });
+
+  it('a set in another order is no change', async () => {
+    const { form, change, expectRow, sync } = await openForm();
+    await form.save({ tags: new Set(['a', 'b']) });
+    await sync();
+    await change({ tags: new Set(['z']) });
+    await form.save({ tags: new Set(['b', 'a']) });
+    await expectRow({ tags: new Set(['z']) });
+  });
+
+  it('a double click saves once', async () => {
+    const { store, form, change, expectRow } = await openForm();
     await change({ cents: 7500 });
-    await mine.update('r', { ...row });
+    await Promise.all([1, 2].map(() => form.save({ ...FIRST, title: 'Dinner' })));
+    await expectRow({ title: 'Dinner', cents: 7500 });
+    await store.undo();
     await expectRow({ cents: 7500 });
   });
 
-  it.each(Object.keys(SAVES))('a second save by %s does not repeat the first', async (save) => {
-    const { store, mine, row, change, expectRow, sync } = await openForm();
-    await SAVES[save]?.(mine, { ...row, cents: 10 }, store);
+  it.each([true, false])('a save that was undone is written again (undo awaited: %s)', async (waits) => {
+    const { store, form, expectRow } = await openForm();
+    await form.save({ title: 'Dinner' });
+    const undone = store.undo();
+    if (waits) await undone;
+    await form.save({ title: 'Dinner' });
+    await expectRow({ title: 'Dinner' });
+  });
+
+  it('a save counts again after a redo, and after the undo of another step', async () => {
+    const { store, form, mine, change, expectRow, sync } = await openForm();
+    await form.save({ title: 'Dinner' });
+    await Promise.all([store.undo(), store.redo()]);
+    await mine.update('r', { cents: 1 });
+    await store.undo();
     await sync();
-    await change({ cents: increment(2) });
-    await SAVES[save]?.(mine, { ...row, cents: 10, title: 'Dinner' }, store);
-    await expectRow({ title: 'Dinner', cents: 12 });
-    await SAVES[save]?.(mine, { ...row, cents: 10 }, store);
-    await expectRow({ cents: 12 });
-  });
-
-  it('a save keeps the increments that came while the form was open', async () => {
-    const { mine, row, change, expectRow } = await openForm();
-    await change({ cents: increment(2) });
-    await mine.update('r', { ...row, cents: 10 });
-    await expectRow({ cents: 12 });
-  });
-
-  it('two places that copy one row keep the saves of each other', async () => {
-    const { mine, row, expectRow } = await openForm();
-    void mine.update('r', { ...row, cents: 1 });
-    await mine.update('r', { ...row, title: 'Dinner' });
-    await mine.update('r', { ...row, title: 'Supper' });
-    await expectRow({ title: 'Supper', cents: 1 });
+    await change({ title: 'Supper' });
+    await form.save({ title: 'Dinner' });
+    await expectRow({ title: 'Supper' });
   });
 
   it('a save that has failed does not count, and can be repeated', async () => {
-    const { store, mine, row, change, expectRow } = await openForm();
+    const { form, change, expectRow } = await openForm();
     await change({ cents: 7500 });
-    await failure('InvalidRow', () => mine.update('r', { ...row, cents: 1, title: add('x') as never }));
-    const aborted = (store as Awaited<ReturnType<typeof member>>).transaction((tx) => {
-      tx.collection<Expense>('rows').update('r', { ...row, cents: 1, title: 'Dinner' });
-      throw new Error('no');
-    });
-    await expect(aborted).rejects.toThrow('no');
-    await mine.update('r', { ...row, title: 'Dinner' });
+    await failure('InvalidRow', () => form.save({ cents: 1, title: add('x') as never }));
+    await form.save({ ...FIRST, title: 'Dinner' });
     await expectRow({ title: 'Dinner', cents: 7500 });
   });
 
   it('a save writes a set and a date that were changed in place', async () => {
-    const { mine, row, change, expectRow } = await openForm();
+    const { form, row, change, expectRow } = await openForm();
     (row.tags as Set<string>).add('trip');
     (row.due as Date).setTime(5);
     await change({ cents: 7500 });
-    await mine.update('r', { ...row });
+    await form.save({ ...row });
     await expectRow({ cents: 7500, tags: new Set(['food', 'trip']), due: new Date(5) });
   });
 
-  it('a deep copy replaces the values that it has seen, and keeps later ones as conflicts', async () => {
-    const { mine, row, change, expectRow } = await openForm();
-    await change({ title: 'Supper' });
-    await change({ cents: 7500 });
-    const copy = structuredClone((await mine.get('r')) ?? row);
-    await change({ cents: 8000 });
-    await mine.update('r', { ...copy, title: 'Dinner' });
-    await expectRow({ title: 'Dinner', cents: 7500 }, { cents: [7500, 8000] });
-  });
-
-  it('a row that was deleted meanwhile refuses an update, and returns whole by an upsert', async () => {
-    const { mine, theirs, row, sync, expectRow } = await openForm();
+  it('a row that was deleted meanwhile refuses a save, and returns by an insert', async () => {
+    const { form, mine, theirs, row, sync, expectRow } = await openForm();
     await theirs.delete('r');
     await sync();
-    await failure('NoSuchRow', () => mine.update('r', { ...row }));
-    await mine.upsert('r', { ...row, title: 'Dinner' });
+    await failure('NoSuchRow', () => form.save({ ...row }));
+    await mine.insert({ ...row, title: 'Dinner' });
     await expectRow({ title: 'Dinner' });
+  });
+
+  it('every other write refuses a copy of its own row, and names `form`', async () => {
+    const { store, mine, row, change, expectRow } = await openForm();
+    await change({ cents: 7500 });
+    const { id: _, ...withoutId } = row;
+    const others = Array.from({ length: 200 }, () => ['r', { title: 'x'.repeat(10_000) }] as const);
+    for (const copy of [row, { ...row }, withoutId, structuredClone(row), reactive({ ...row })] as never[]) {
+      for (const write of [
+        () => mine.update('r', copy),
+        () => mine.upsert('r', copy),
+        () => mine.update('r', () => copy),
+        () => mine.updateMany([...others, ['r', copy]]),
+        () => store.transaction((tx) => tx.collection('rows').update('r', copy)),
+      ])
+        expect((await failure('InvalidOptions', write)).message).toContain('`form(row)`');
+    }
+    await expectRow({ cents: 7500 });
+  });
+
+  it('a function may return a copy of its row, which writes only the changes', async () => {
+    const { mine, theirs, sync, expectRow } = await openForm();
+    await theirs.update('r', { title: 'Supper' });
+    await skipTime();
+    await mine.update('r', { title: 'Dinner' });
+    await sync();
+    await mine.update('r', (row) => ({ ...row, tags: (row.tags as Set<string>).add('trip') }));
+    await expectRow({ title: 'Dinner', tags: new Set(['food', 'trip']) }, { title: ['Dinner', 'Supper'] });
   });
 
   it('a copy of another row sets all fields', async () => {
     const { mine, row } = await openForm();
     await mine.insert({ id: 'other', title: '', cents: 0, tags: new Set() });
-    await mine.update('other', row);
+    await mine.update('other', row as never);
     expect(fieldsOf(await mine.get('other'))).toEqual(FIRST);
   });
+
+  it('a form takes only a row of its collection, and only values of that row', async () => {
+    const { form, mine, theirs, row } = await openForm();
+    for (const other of [structuredClone(row), await theirs.get('r'), undefined])
+      await failure('InvalidOptions', () => mine.form(other as never));
+    await failure('InvalidOptions', () => form.save({ ...row, id: 'other' }));
+  });
+});
+
+it('saves a chosen file once', async () => {
+  const store = await member();
+  const rows = store.collection('rows');
+  await rows.insert({ id: 'r' });
+  const [form, photo] = [rows.form((await rows.get('r')) as never), new Blob(['a'])];
+  await form.save({ photo });
+  await rows.update('r', { photo: 'replaced' });
+  await form.save({ photo });
+  expect((await rows.get('r'))?.photo).toBe('replaced');
+});
+
+it('supersedes every editor of a field that is written in another way, and no other', async () => {
+  const rows = (await member()).collection('rows');
+  await rows.insert({ id: 'r' });
+  const row = (await rows.get('r')) as never;
+  const editors = ['a', 'a', 'b', 'c'].map((field) => rows.edit(row, field));
+  editors[0]?.set('typed');
+  await rows.update('r', { b: 1 });
+  expect(editors.map(({ isSuperseded }) => isSuperseded)).toEqual([false, true, true, false]);
 });
 
 it('refuses a deep copy of a file, which would replace its content', async () => {
   const rows = (await member()).collection('rows');
-  await rows.insert({ id: 'r', photo: new Blob(['a']), more: { b: new Blob(['b']) } });
+  await rows.insert({ id: 'r', photo: new Blob(['a']) });
+  await rows.update('r', { more: assign({ b: new Blob(['b']) }) });
   const row = (await rows.get('r')) as Row<Record<string, unknown>>;
   for (const { photo, more } of [structuredClone(row), JSON.parse(JSON.stringify(row))]) {
-    await failure('ValueNotStorable', () => rows.update('r', { ...row, photo }));
+    await failure('ValueNotStorable', () => rows.form(row).save({ ...row, photo }));
     await failure('ValueNotStorable', () => rows.insert({ more }));
   }
 });

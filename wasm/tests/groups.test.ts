@@ -92,6 +92,51 @@ it('leaves in one call, and joins again', async () => {
   expect(adas.stores.current).toMatchObject([{ left: false }]);
 });
 
+it('leaves on a new device, where the members have not arrived yet', async () => {
+  const { bens, phrase, ada, ben } = await trip();
+  await bens.upload();
+  const phone = await Account.signIn({ ...relay.device(), phrase });
+  onTestFinished(() => phone.close());
+  const onPhone = await GossipStore.open(ben.name, { account: phone });
+  await onPhone.disconnect();
+  await failure('UnsavedWrites', () => onPhone.leave());
+  expect(phone.stores.current).toMatchObject([{ left: false }]);
+  await onPhone.reconnect();
+  await onPhone.leave();
+  await expect.poll(() => ada.members.left.map(({ name }) => name)).toEqual(['Ben']);
+});
+
+it('leaves right after joining', async () => {
+  const { ada } = await trip();
+  const link = await ada.link();
+  await ada.synced();
+  await (await GossipStore.join(link, { account: (await signUp('Cleo')).account })).leave();
+  await expect.poll(() => ada.members.left.map(({ name }) => name)).toEqual(['Cleo']);
+});
+
+it('keeps the name of a member that `signOutOthers` removes', async () => {
+  const { account, phrase } = await signUp('Cleo');
+  const store = await GossipStore.open('trip', { account });
+  const link = await store.link();
+  await store.synced();
+  const guest = await GossipStore.join(link, { account: (await signUp('Ben')).account });
+  await guest.synced();
+  await guest.leave();
+  await expect.poll(() => store.members.left.map(({ name }) => name)).toEqual(['Ben']);
+  await account.signOutOthers({ phrase });
+  await expect.poll(() => store.members.get(guest.me)).toMatchObject({ name: 'Ben', role: 'removed' });
+});
+
+it('shows the title throughout a clear', async () => {
+  const store = await open();
+  await store.setTitle('Chess');
+  await store.title.ready;
+  const titles: unknown[] = [];
+  store.title.subscribe((title) => titles.push(title));
+  await store.clear({ everywhere: true });
+  expect(titles).toEqual(['Chess']);
+});
+
 it('keeps the store while nobody takes its last writes, and completes the leaving later', async () => {
   const { ben } = await trip();
   await ben.disconnect();

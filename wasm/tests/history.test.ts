@@ -4,71 +4,72 @@
 import { add, assign, increment, remove } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { card, person, siblings, skipTime, two } from './cards.js';
-import { meet, member } from './store.js';
+import { meet, member, open, temporaryFolder } from './store.js';
 
-describe('of plain keys', () => {
+describe('the steps', () => {
   it('begins a new step where one transaction could not undo it', async () => {
-    const { store } = await person();
-    store.view({ prefix: 'x' }).subscribe(() => {});
-    await store.set('x', 1);
+    const { store, cards } = await person();
+    await skipTime();
+    await cards.insert({});
     await store.transaction((tx) => {
-      for (let n = 0; n < 65_536; n += 1) tx.set(n === 0 ? 'x0' : `${n}`, n);
+      for (let n = 0; n < 65_536; n += 1) tx.collection('cards').insert({ id: `${n}` });
     });
     await store.undo();
-    expect(store.size).toBe(1);
+    expect(await cards.count()).toBe(1);
     await store.undo();
-    expect(store.size).toBe(0);
+    expect(await cards.count()).toBe(0);
   });
 
   it('groups changes without a pause, and forgets undone steps after the next change', async () => {
-    const { store } = await person();
-    const view = store.view({ prefix: '' });
-    view.subscribe(() => {});
-    const all = () => Object.fromEntries(view.current);
+    const ada = await person();
+    const { store, cards } = ada;
     await skipTime();
-    await store.set('a', 1);
+    await cards.upsert('r', { title: 'a' });
     await skipTime();
-    await store.transaction((tx) => {
-      tx.set('a', 2);
-      tx.set('b', { n: 2 });
-    });
+    await store.transaction((tx) => tx.collection('cards').update('r', { title: 'b', notes: 'b' }));
     await skipTime(400);
-    await store.increment('n', 5);
+    await cards.update('r', { likes: increment(5) });
     await skipTime(400);
-    await store.delete('a');
+    await cards.update('r', { title: undefined });
     await store.undo();
-    expect(all()).toEqual({ a: 1, n: 0 });
+    expect(await card(ada)).toEqual({ title: 'a' });
     await store.redo();
-    expect(all()).toEqual({ b: { n: 2 }, n: 5 });
-    await store.setMany([['b', 'cannot be undone']]);
+    expect(await card(ada)).toEqual({ notes: 'b', likes: 5 });
+    await cards.updateMany([['r', { notes: 'cannot be undone' }]]);
     await Promise.all([store.undo(), store.undo(), store.undo()]);
-    expect([all(), store.canUndo, store.canRedo]).toEqual([{ b: 'cannot be undone', n: 0 }, false, true]);
-    await store.set('c', 1);
+    expect([await card(ada), store.canUndo, store.canRedo]).toEqual([
+      { title: 'a', notes: 'cannot be undone' },
+      false,
+      true,
+    ]);
+    await cards.update('r', { done: true });
     expect([store.canUndo, store.canRedo]).toEqual([true, false]);
   });
 
-  it('keeps the concurrent value of another member', async () => {
-    const { ada, ben, sync } = await two();
-    const view = ada.store.view('k');
-    view.subscribe(() => {});
-    await ben.store.set('k', 'Ben');
-    await skipTime();
-    await ada.store.set('k', 'Ada');
-    await sync();
+  it('leaves the plain keys of a transaction as they are', async () => {
+    const ada = await person();
+    await ada.store.transaction((tx) => {
+      tx.set('k', 1);
+      tx.collection('cards').insert({ id: 'r' });
+    });
     await ada.store.undo();
-    expect(view.current).toBe('Ben');
+    expect([await ada.store.get('k'), await card(ada)]).toEqual([1, undefined]);
   });
 
-  it('keeps a counter a counter', async () => {
-    const { store } = await person();
-    const view = store.view('k');
-    view.subscribe(() => {});
-    await store.increment('k', 5);
+  it.each([
+    ['deletes', 31, true],
+    ['deletes', 33, false],
+    ['updates', 33, false],
+  ])('after %s of %i rows of 1 MiB in one turn, can undo: %s', async (kind, count, canUndo) => {
+    const store = await open({ storage: { directory: temporaryFolder() }, cache: { maxMemoryBytes: 1 << 22 } });
+    const rows = store.collection('rows');
+    const ids = await rows.insertMany(Array.from({ length: count }, (_, n) => ({ text: `${n}`.padEnd(1 << 20) })));
+    await rows.insert({ id: 'earlier' });
     await skipTime();
-    await store.delete('k');
+    await Promise.all(ids.map((id) => (kind === 'deletes' ? rows.delete(id) : rows.update(id, { text: '' }))));
     await store.undo();
-    await store.increment('k');
-    expect(view.current).toBe(6);
+    expect(store.canRedo).toBe(canUndo);
+    expect(await rows.count({ filter: ({ text }) => text !== '' })).toBe(canUndo ? count + 1 : 1);
   });
 });
 
@@ -179,7 +180,7 @@ it('undoes and redoes an upsert of a row that another member has seeded', async 
   const [ada, ben] = [await member(), await member()];
   const rows = ada.collection('rows');
   await rows.upsert('settings', { theme: 'dark' });
-  await ben.collection('rows').insertMany([{ id: 'settings', theme: 'light' }]);
+  await ben.collection('rows').insertMany([{ id: 'settings', theme: 'light' }], { ifMissing: true });
   await meet(ada, ben);
   await ada.undo();
   expect(await rows.get('settings')).toMatchObject({ theme: 'light' });

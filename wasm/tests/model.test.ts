@@ -17,6 +17,14 @@ const SEEDS = 2;
 /** How many schedules share their members. */
 const SCHEDULES_PER_SEED = 25;
 
+/** The entry points of `model/laws.ts`. Each runs stories, and returns the number of its checks. */
+const LAWS = {
+  checkUndo: 'undo returns to the state before, and redo to the state after',
+  checkRestore: 'a restore reads like its backup',
+  checkNothingLost: 'a written value is shown, is listed as a conflict, or was replaced by somebody who had it',
+};
+const STORIES_PER_SEED = 12;
+
 /** Deliberate bugs in the tab's code. Those of the engine are in `core/src/mutation.rs`. */
 const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp][] = [
   [
@@ -25,7 +33,7 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
     'false',
     /the view .* differs/,
   ],
-  ['a form writes all its fields', /areEqual\d*\(copy\[name\], own\(row, name\)\)/, 'false', /differs/],
+  ['a form writes all its fields', /areEqual\d*\(own\(this\.#openedValues, name\), value\)/, 'false', /differs/],
   [
     'an own increment is shown twice',
     /for \(const \{ field, value, resolvesConflict \} of results\) \{/,
@@ -62,10 +70,14 @@ beforeAll(async () => {
   script = outputFiles.map(({ text }) => text).join('');
 });
 
-async function run(page: Page, seed: number): Promise<Counts> {
+const preparedPages = new WeakSet<Page>();
+
+async function run<Result = Counts>(page: Page, seed: number, entry = 'runSchedules', count = SCHEDULES_PER_SEED) {
+  if (!preparedPages.has(page)) await page.exposeFunction('collectGarbage', () => page.requestGC());
+  preparedPages.add(page);
   await page.addScriptTag({ content: script });
-  return page.evaluate<Counts>(
-    `import('/adapters/testing.js').then((testing) => model.runSchedules(testing, ${seed}, ${SCHEDULES_PER_SEED}))`,
+  return page.evaluate<Result>(
+    `import('/adapters/testing.js').then((testing) => model.${entry}(testing, ${seed}, ${count}))`,
   );
 }
 
@@ -77,6 +89,16 @@ it.for(seeds(SEEDS))(
     onTestFinished(() => profile.close());
     const counts = await run(await emptyTabIn(profile), seed);
     expect(counts.schedules).toBe(SCHEDULES_PER_SEED);
+  },
+);
+
+it.for(seeds(SEEDS).flatMap((seed) => Object.entries(LAWS).map(([entry, law]) => [law, seed, entry] as const)))(
+  '%s (GOSSIPSTORE_SEED=%i)',
+  { concurrent: true, timeout: 300_000 },
+  async ([, seed, entry], { onTestFinished }) => {
+    const profile = await newProfile();
+    onTestFinished(() => profile.close());
+    expect(await run<number>(await emptyTabIn(profile), seed, entry, STORIES_PER_SEED)).toBeGreaterThan(0);
   },
 );
 

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { GossipStore } from '@gossipstore/core';
+import { refusals } from '@gossipstore/core/inspect';
 import { expect, it } from 'vitest';
 import { collect, failure, NOTHING_REFUSED, open } from './store.js';
 
@@ -20,8 +21,8 @@ it('opens a store with a name and nothing else', async () => {
     storage: { kind: 'memory', persisted: false, usedBytes: 0 },
     relays: [],
     pending: 0,
-    refused: NOTHING_REFUSED,
   });
+  expect([refusals(store), 'refused' in store.status]).toEqual([NOTHING_REFUSED, false]);
 });
 
 it('accepts limits for values in memory, but never evicts values that are not stored elsewhere', async () => {

@@ -100,40 +100,17 @@ describe('calls', () => {
   });
 });
 
-describe('a late message of a former leader', () => {
-  it('refuses a write only if no other leader has had it since', async () => {
-    const outbox = new Outbox(7);
-    outbox.hasOtherTabs = true;
-    const written = outbox.call(write('a'));
-    for (const term of [1, 2]) {
-      outbox.route(() => {}, term);
-      outbox.requeue();
-    }
-    const drained = outbox.drained();
-    for (const term of [1, 2]) {
-      const failure: Failure = { code: 'NoSuchRow', message: `in term ${term}` };
-      outbox.onLateMessage({ type: 'failure', term, number: 1, id: 1, failure });
-    }
-    await expect(written).rejects.toMatchObject({ message: 'in term 2' });
-    await drained;
-  });
-
-  it('does not replace the outcome of a later execution', async () => {
+describe('the undo record of a former leader', () => {
+  it.each([
+    ['is used if the next leader has found the write stored', true, Uint8Array.of(1)],
+    ['is dropped if the next leader has executed the write itself', false, undefined],
+  ])('%s', async (_, isIrreversible, undoRecord) => {
     const { outbox } = routedOutbox();
     const written = outbox.call(write('a'));
-    const requestId = { caller: 7, n: 1 };
-    outbox.onExecuted(requestId, { revision: 1, failures: [] });
-    outbox.onLateMessage({
-      type: 'event',
-      term: 1,
-      number: 1,
-      event: {
-        event: 'executed',
-        requestId,
-        outcome: { revision: 9, failures: [[0, { code: 'NoSuchRow', message: 'stale' }]] },
-      },
-    });
-    outbox.resolve(1, { revision: 1 });
-    expect((await written).failures).toEqual([]);
+    outbox.onExecuted({ caller: 7, n: 1 }, Uint8Array.of(1));
+    outbox.requeue();
+    outbox.route(() => {});
+    outbox.resolve(1, { revision: 1, failures: [], isIrreversible });
+    expect(await written).toEqual({ revision: 1, failures: [], isIrreversible: false, undoRecord });
   });
 });

@@ -238,3 +238,7 @@ it('keeps a transaction without `await` in its place, although the schema makes 
     { text: 'last' },
   ]);
 });
+
+it('takes no validator for plain keys, because it would not run', async () => {
+  await failure('InvalidOptions', async () => defineSchema({ keys: z.object({ theme: z.string() }) as never }));
+});

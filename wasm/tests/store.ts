@@ -12,14 +12,14 @@ import {
   GossipStoreError,
   type OpenOptions,
   type Schema,
-  type Status,
 } from '@gossipstore/core';
+import type { Refusals } from '@gossipstore/core/inspect';
 import { connect } from '@gossipstore/core/testing';
 import { afterEach, expect } from 'vitest';
 import { openAsOwner } from './common-store.js';
 
 /** The `refused` counters of a new store. */
-export const NOTHING_REFUSED: Status['refused'] = {
+export const NOTHING_REFUSED: Refusals = {
   connections: 0,
   unauthenticated: 0,
   streams: 0,

@@ -22,6 +22,7 @@ const HASHES: Record<number, string> = {
   25: '80ef75149ac412cd',
   26: 'fc96a76ca84ef381',
   27: '471b6c672e204db9',
+  28: 'ca1dd6ffecd97c71',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -213,6 +213,7 @@ it('supersedes the current values of a key that it has not read', async () => {
   const store = await open();
   await store.set('count', 1);
   await store.transaction(async (tx) => {
+    await undefined;
     await store.set('count', 100);
     tx.set('count', 2);
   });
@@ -256,4 +257,21 @@ it.each([undefined, null, {}, 'work'])('rejects %j as the callback', async (work
   const store = await open();
   const error = await failure('InvalidOptions', () => store.transaction(work as never));
   expect(error.message).toMatch(/transaction: `work` is .*; pass a function/);
+});
+
+it('refuses every write through the store inside the callback', async () => {
+  const store = await open();
+  const calls = [
+    () => store.set('a', 1),
+    () => store.delete('a'),
+    () => store.increment('a'),
+    () => store.update('a', () => 1),
+    () => store.setMany([['a', 1]]),
+    () => store.deleteMany(['a']),
+    () => store.clear({ everywhere: true }),
+    () => store.transaction((tx) => tx.set('a', 1)),
+    () => store.collection('rows').insert({}),
+  ];
+  for (const call of calls) await failure('InvalidOptions', () => store.transaction(call as () => unknown));
+  expect(store.size).toBe(0);
 });

@@ -4,6 +4,7 @@
 import {
   add,
   assign,
+  confirmed,
   defineCollection,
   defineSchema,
   GossipStore,
@@ -147,9 +148,20 @@ is<string>()((await rows.insert({ id: 'seed', title: '' }, { ifMissing: true }))
 await rows.update('id', { likes: increment(1), note: undefined, due: undefined, files: assign({ a: new Blob() }) });
 await rows.update('id', ({ title }) => ({ title: title.trim() }));
 await rows.update('id', {} as Partial<{ title: string; likes: number }>);
-await rows.update(card.id, { ...card, title: 'b' });
-await notes.update(note.id, note);
-await notes.upsert(note.id, note);
+await rows.update(card.id, (row) => ({ ...row, title: 'b' }));
+await rows.update(card.id, { title: confirmed('b') });
+await rows.form(card).save({ ...card, title: 'b' });
+await notes.form(note).save(note);
+// @ts-expect-error a copy of the row
+rows.update(card.id, { ...card, title: 'b' });
+// @ts-expect-error a copy of the row
+notes.upsert(note.id, note);
+// @ts-expect-error a copy of the row
+rows.updateMany([[card.id, { ...card, title: 'b' }]]);
+// @ts-expect-error a number is no title
+rows.update(card.id, { title: confirmed(1) });
+// @ts-expect-error plain keys take no validator
+defineSchema({ keys: z.object({ title: z.string() }) });
 await notes.insert({ ...note, id: undefined });
 await b.collection('notes').insert(note);
 await b.collection('photos').insertMany(await a.collection('photos').find());

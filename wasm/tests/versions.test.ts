@@ -1,5 +1,5 @@
 /** No version of an app gets a row that contradicts its type, and each can find those left out. */
-import { add, defineCollection, defineSchema, typed } from '@gossipstore/core';
+import { add, assign, defineCollection, defineSchema, increment, typed } from '@gossipstore/core';
 import { createNetwork } from '@gossipstore/core/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
@@ -69,6 +69,51 @@ it('concurrent operators merge in a row that the new version has inserted', asyn
   expect(await adas.conflicts()).toEqual([]);
 });
 
+it.each(['the new', 'the old'])(
+  'concurrent increments of a converted value add up, if %s version inserts',
+  async (by) => {
+    const old = defineCollection(typed<{ likes?: number }>());
+    const votes = defineCollection(typed<{ votes?: number }>(), { upgrade: { votes: { likes: (n: number) => n } } });
+    const { network, ada, ben, adas, bens } = await twoVersions(votes, votes);
+    const olds = (await network.add('Old', { schema: defineSchema({ collections: { rows: old } }) })).collection(
+      'rows',
+    );
+    await (by === 'the new' ? adas : olds).insert({ id: 'r' });
+    await network.settle();
+    await olds.update('r', { likes: 5 });
+    await network.settle();
+    network.cut(ada, ben);
+    await Promise.all([adas, bens].map((rows) => rows.update('r', { votes: increment(1) })));
+    network.heal();
+    await network.settle();
+    expect([(await adas.get('r'))?.votes, await adas.conflicts()]).toEqual([7, []]);
+  },
+);
+
+it('an old version edits a converted value again after an increment of it was undone', async () => {
+  const votes = defineCollection(typed<{ votes?: number }>(), { upgrade: { votes: { likes: (n: number) => n } } });
+  const { network, ada, adas, bens } = await twoVersions(votes, defineCollection(typed<{ likes?: number }>()));
+  await bens.insert({ id: 'r', likes: 5 });
+  await network.settle();
+  await adas.update('r', { votes: increment(1) });
+  await ada.undo();
+  await bens.update('r', { likes: 9 });
+  await network.settle();
+  expect([(await adas.get('r'))?.votes, await adas.conflicts()]).toEqual([9, []]);
+});
+
+it('an operator keeps the files of a converted object', async () => {
+  type Photos = Record<string, Blob>;
+  const renamed = defineCollection(typed<{ photos?: Photos }>(), {
+    upgrade: { photos: { images: (all: Photos) => all } },
+  });
+  const { network, adas, bens } = await twoVersions(renamed, defineCollection(typed<{ images?: Photos }>()));
+  await bens.upsert('r', { images: assign({ front: new Blob(['front']) }) });
+  await network.settle();
+  await adas.update('r', { photos: assign({ back: new Blob(['back']) }) });
+  expect(Object.keys((await adas.get('r'))?.photos ?? {}).sort()).toEqual(['back', 'front']);
+});
+
 it('a conflict between versions names the author of each value', async () => {
   const { network, ada, ben, adas, bens } = await twoVersions(NEW, OLD);
   await bens.insert({ id: 'a', title: 'Soup', tag: 'food' });
@@ -90,7 +135,7 @@ it('a form of the new version keeps a concurrent edit of the old field', async (
   const row = (await adas.get('a')) as typeof NEW.$row;
   await bens.update('a', { tag: 'lunch' });
   await network.settle();
-  await adas.update('a', { ...row, tags: new Set(['dinner']) });
+  await adas.form(row).save({ ...row, tags: new Set(['dinner']) });
   expect((await adas.get('a'))?.conflicts.tags?.map(({ value }) => [...value])).toEqual([['dinner'], ['lunch']]);
 });
 

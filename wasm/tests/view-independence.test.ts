@@ -2,9 +2,11 @@
 import { setTimeout } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { increment } from '@gossipstore/core';
-import { describe, expect, it } from 'vitest';
-import { card, type Member, siblings, skipTime, two } from './cards.js';
+import { defineCollection, increment } from '@gossipstore/core';
+import { describe, expect, it, vi } from 'vitest';
+import { z } from 'zod';
+import { card, engineOf, type Member, siblings, skipTime, two } from './cards.js';
+import { errorsOf, member, withRows } from './store.js';
 
 setFlagsFromString('--expose_gc');
 const collectGarbage: () => void = runInNewContext('gc');
@@ -75,17 +77,30 @@ describe.each(MODES)('with %s,', (mode) => {
     expect(await store.getMany(['a', 'b'])).toEqual([1, 1]);
   });
 
-  it('only a subscriber makes keys undoable', async () => {
+  it('plain keys cannot be undone', async () => {
     const { store } = (await inConflict(mode)).ada;
     await Promise.all([store.set('a', 1), store.transaction((tx) => tx.set('b', 1)), store.update('c', () => 1)]);
     await store.undo();
-    expect(await store.getMany(['a', 'b', 'c'])).toEqual(Array(3).fill(mode === 'a subscriber' ? undefined : 1));
+    expect(await store.getMany(['a', 'b', 'c'])).toEqual([1, 1, 1]);
   });
 
   it('an update keeps a concurrent value, unless a subscriber has got it', async () => {
     const { ada } = await inConflict(mode);
     await ada.cards.update('r', { title: 'rice' });
     expect(await siblings(ada, 'title')).toEqual(mode === 'a subscriber' ? undefined : ['rice', 'soy']);
+  });
+
+  it('an editor is checked against the stored row', async () => {
+    const schema = z.object({ start: z.number(), end: z.number() }).refine(({ start, end }) => start <= end);
+    const { store, rows } = await withRows(await member(), defineCollection(schema));
+    const errors = errorsOf(store);
+    openViews({ store, cards: rows } as never, mode);
+    await rows.insert({ id: 'r', start: 1, end: 9 });
+    const editor = rows.edit((await rows.get('r')) as never, 'start');
+    await rows.update('r', { end: 3 });
+    editor.set(5);
+    await expect.poll(() => errors.map(({ code }) => code)).toEqual(['InvalidRow']);
+    expect(await rows.get('r')).toMatchObject({ start: 1, end: 3 });
   });
 
   it.each([
@@ -107,4 +122,45 @@ it('keeps a concurrent value of a row beyond the limit of a subscribed view', as
   await view.ready;
   await ada.cards.update('r', { title: 'rice' });
   expect(await siblings(ada, 'title')).toEqual(['rice', 'soy']);
+});
+
+it.each([
+  ['counted', (cards: Member['cards']) => cards.count({ filter: () => true })],
+  ['sorted out', (cards: Member['cards']) => cards.find({ orderBy: 'title', locale: 'en', limit: 1 })],
+])('keeps a concurrent value of a row that was only %s', async (_, read) => {
+  const { ada } = await inConflict('no view');
+  await ada.cards.upsert('a', { title: 'a' });
+  await read(ada.cards);
+  await ada.cards.update('r', { title: 'rice' });
+  expect(await siblings(ada, 'title')).toEqual(['rice', 'soy']);
+});
+
+it('shows present rows after a view was collected during its count', async () => {
+  const { ada } = await two();
+  await ada.cards.insertMany(Array.from({ length: 60 }, (_, n) => ({ id: `a${n}`, title: 'old' })));
+  const engine = engineOf(ada.store);
+  const call = engine.call.bind(engine);
+  const open = async () => {
+    const view = ada.cards.view({ limit: 10, count: true });
+    await view.ready;
+    return { view };
+  };
+  const holder: { view?: object } = await open();
+  const held: (() => void)[] = [];
+  vi.spyOn(engine, 'call').mockImplementation((request) =>
+    'select' in request && request.select === 'count'
+      ? new Promise((resolve) => held.push(() => resolve(call(request))))
+      : call(request),
+  );
+  const written = ada.cards.insert({ id: 'z' });
+  await expect.poll(() => held.length).toBe(1);
+  const dropped = new WeakRef(holder.view as object);
+  delete holder.view;
+  while (dropped.deref()) await setTimeout().then(collectGarbage);
+  await written;
+  vi.mocked(engine.call).mockRestore();
+  for (const answer of held) answer();
+  await ada.cards.get('z');
+  await ada.cards.update('a0', { title: 'new' });
+  expect((await ada.cards.view({ limit: 1 }).ready)[0]?.title).toBe('new');
 });

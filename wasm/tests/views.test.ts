@@ -109,3 +109,22 @@ it('has loaded a view of many pages when `synced` resolves', async () => {
   await ben.synced();
   expect([view.loaded, view.current.size]).toEqual([true, count]);
 });
+
+it('ends the subscription of a listener whose first call throws', async () => {
+  const store = await open();
+  const rows = store.collection('rows');
+  const views = [store.view('k'), store.view({ prefix: '' }), rows.view(), rows.row('r'), store.title, store.members];
+  let calls = 0;
+  const listener = () => {
+    calls += 1;
+    throw new Error('broken');
+  };
+  for (const view of views) expect(() => view.subscribe(listener)).toThrow('broken');
+  await Promise.all([
+    store.set('k', 1),
+    rows.insert({ id: 'r' }),
+    store.setTitle('Chess'),
+    ...views.map(({ ready }) => ready),
+  ]);
+  expect(calls).toBe(views.length);
+});

@@ -71,3 +71,11 @@ it('gives all members the initial value of a field that one has removed', async 
   for (const theme of ['dark', undefined]) apps[0]?.setState({ theme });
   await expect.poll(() => apps.map(({ getState }) => getState().theme)).toEqual(['light', 'light']);
 });
+
+it('stores a change that is made in the callback of a transaction', async () => {
+  const store = await member();
+  const state = app(store);
+  await state.ready;
+  await store.transaction(() => state.setState({ theme: 'dark' }));
+  expect(await store.get('app/theme')).toBe('dark');
+});

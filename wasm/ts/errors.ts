@@ -24,6 +24,7 @@ export type ErrorCode =
   | 'InvitationEnded'
   | 'LimitReached'
   | 'Locked'
+  | 'LockedOut'
   | 'MailboxUnreachable'
   | 'NameTaken'
   | 'NoSuchAccount'
@@ -62,10 +63,17 @@ export type ErrorCode =
 export class GossipStoreError extends Error {
   override readonly name = 'GossipStoreError';
   readonly code: ErrorCode;
+  /**
+   * Whether a write has taken effect although it has failed: it is visible, but not stored yet. It
+   * is stored when the storage works again, and lost if the tab closes before that. Only
+   * `NotDurable` and `QuotaExceeded` can have it.
+   */
+  readonly isVisible: boolean;
 
-  constructor(code: ErrorCode, message: string, options?: ErrorOptions) {
+  constructor(code: ErrorCode, message: string, options?: ErrorOptions & { isVisible?: boolean | undefined }) {
     super(message, options);
     this.code = code;
+    this.isVisible = options?.isVisible ?? false;
   }
 }
 

@@ -1,6 +1,6 @@
 // The problems of a store, and their remedies.
 import type { Status } from '@gossipstore/core';
-import { accountOf, pastErrors, problemOf, storedRows } from '@gossipstore/core/inspect';
+import { accountOf, pastErrors, problemOf, refusals, storedRows } from '@gossipstore/core/inspect';
 import { hostOf } from './format.js';
 import type { Store } from './store.js';
 
@@ -26,7 +26,8 @@ export function problemsOf(store: Store, since: number): Problem[] {
   );
   // The status says these, for as long as they last.
   for (const code of ['SyncFailed', 'MailboxUnreachable', 'QuotaExceeded', 'NotDurable'] as const) errors.delete(code);
-  // That error outlasts a new sign-in. After `signOut` it is the only sign.
+  // These errors outlast a new sign-in. After `signOut`, the second one is the only sign.
+  errors.delete('LockedOut');
   if (accountOf(store)?.status !== 'closed') errors.delete('SignedOut');
   return [
     ...(errors.has('Forgotten') ? [] : lastingProblems(store.status)),
@@ -102,12 +103,11 @@ function* lastingProblems(status: Status): Iterable<Problem> {
 
 /** Returns a report for a bug tracker. It has only numbers, flags and fixed words. */
 export function report(store: Store): string {
-  const { sync, arrived, tab, network, disconnected, pending, refused, storage, files, peers, relays, mailboxes } =
-    store.status;
+  const { sync, arrived, tab, network, disconnected, pending, storage, files, peers, relays, mailboxes } = store.status;
   const { problem, lost, ...numbers } = storage;
   const facts = {
     browser: navigator.userAgent,
-    status: { sync, arrived, tab, network, disconnected, pending, refused },
+    status: { sync, arrived, tab, network, disconnected, pending, refused: refusals(store) },
     keys: store.size,
     storage: { ...numbers, hasProblem: problem !== undefined, wasLost: lost !== undefined },
     files: { ...files, problem: undefined, hasProblem: files.problem !== undefined },

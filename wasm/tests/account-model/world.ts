@@ -141,7 +141,7 @@ export class World {
     if (!account || account.status === 'locked') return;
     for (const store of await this.#openAll(account)) {
       const error = await store.synced().catch(({ code }) => code);
-      expect([error, await store.get('news')], 'the thief reads').toEqual(['SignedOut', undefined]);
+      expect([error, await store.get('news')], 'the thief reads').toEqual(['LockedOut', undefined]);
     }
   }
 
@@ -173,7 +173,7 @@ export class World {
 
   /** A device that is signed out may refuse, and two devices may have added one name. */
   #isExcused({ code }: GossipStoreError, { account }: Device): boolean {
-    return code === 'NameTaken' || (account?.status === 'signed-out' && ['SignedOut', 'UnsavedWrites'].includes(code));
+    return code === 'NameTaken' || (account?.status === 'signed-out' && ['LockedOut', 'UnsavedWrites'].includes(code));
   }
 }
 

@@ -191,16 +191,11 @@ export class Caller {
     const changes = changesOf(dice, [other ?? 'any']);
     const opened = await this.#client.rows.get(id);
     if (!opened || !field || ['tags', 'style'].includes(field)) return;
+    const form = this.#client.rows.form(opened);
     this.#write('update', id, changes);
     await this.#pause();
-    // The increments since the form has opened are kept.
-    const [, kind, amount] = changes.find(([name]) => name === field) ?? [];
-    const missed = kind === 'increment' && Number.isSafeInteger(opened[field]) ? (amount as number) : 0;
-    model.upsert(id, [[field, 'set', missed === 0 ? value : (value as number) + missed]]);
-    // A tab knows the number, but not if increments or a write have changed it. So its views show
-    // the form's number until the engine has added the increments.
-    if (missed !== 0) this.#lateRows.add(id);
-    const save = () => this.#client.rows.update(id, { ...opened, [field]: value });
+    model.upsert(id, [[field, 'set', value]]);
+    const save = () => form.save({ ...opened, [field]: value });
     this.#shown(id, () => this.#expect(`save a form of ${id} with ${field} ${value}`, save()));
   }
 
@@ -351,13 +346,11 @@ export class Caller {
     await Promise.all(this.#pending.splice(0));
   }
 
-  /** Returns a function that puts the rows, fields and key of this tab back into the model. */
+  /** Returns a function that puts the rows and fields of this tab back into the model. */
   #snapshot(): () => void {
     const { model } = this.#scene;
-    const key = this.#plan.ownKeys[this.#tab] as string;
-    const [rows, value] = [new Map(model.rows), model.keys.get(key)];
+    const rows = new Map(model.rows);
     return () => {
-      model.keys.set(key, value);
       for (const id of this.#plan.ownRows[this.#tab] ?? []) {
         model.rows.delete(id);
         if (rows.has(id)) model.insert(id, rows.get(id) as Fields);

@@ -38,7 +38,6 @@ export class Client {
     this.hasSchema = validated.has(scene.name);
     this.rows = store.collection<Fields>(scene.name);
     this.keys = store.view({ prefix: `${scene.name}/k`, limit: 2 });
-    // The subscriber makes the writes of these keys undoable.
     this.#subscriptions.push(this.keys.subscribe(() => {}));
     for (let count = dice.below(3); count > 0; count -= 1) this.addView(dice);
     this.#watchTransfers();

@@ -9,7 +9,9 @@ import { Client, type Scene } from './client.js';
 import { expectEqual, type Fields, keysOf, Model } from './model.js';
 import { IDS, Plan, TABS } from './plan.js';
 import { fieldsOf, queryOf } from './values.js';
-import { FRAME, LONG_SKIP_MS, PAGE, skipTime, type Tab, World } from './world.js';
+import { collectGarbage, FRAME, LONG_SKIP_MS, PAGE, skipTime, type Tab, World } from './world.js';
+
+export { checkNothingLost, checkRestore, checkUndo } from './laws.js';
 
 /** A schedule takes a fraction of a second. One that hangs fails with its calls. */
 const SCHEDULE_TIMEOUT_MS = 30_000;
@@ -116,7 +118,7 @@ class Schedule {
       return (await scheduler.call({ call: 'query', ...request })).rows.map((row) => 'version' in row && row.version);
     };
     const before = await state();
-    await Promise.all((await rows.find({ limit: 6 })).map((row) => rows.update(row.id, row)));
+    await Promise.all((await rows.find({ limit: 6 })).map((row) => rows.update(row.id, (same) => same)));
     expectEqual(await state(), before, 'the version of a row that was written back');
   }
 
@@ -235,7 +237,10 @@ class Schedule {
     const plan = new Plan(dice, this.#scene.model, areApart);
     this.#scene.plan = plan;
     const conflicts = await this.#makeConflicts(plan);
-    await (hasFailover ? this.#callWithFailovers() : Promise.all(TABS.map((tab) => this.#call(tab))));
+    const checkCount = hasFailover || dice.chance(0.05) ? await this.#dropCountingView() : undefined;
+    await (hasFailover
+      ? this.#callWithFailovers(checkCount)
+      : Promise.all([...TABS.map((tab) => this.#call(tab)), checkCount?.()]));
     await skipTime();
     const isUndoing = TABS.map(() => dice.chance(0.25));
     this.#counts.undoSteps += isUndoing.filter(Boolean).length;
@@ -248,12 +253,36 @@ class Schedule {
     if (this.#scene.errors.length > 0) throw this.#scene.errors[0];
   }
 
+  /**
+   * Lets the only view of a collection in the frame be garbage-collected. Returns a function that
+   * checks the same view after further changes.
+   */
+  async #dropCountingView(): Promise<() => Promise<void>> {
+    const rows = this.#client(FRAME).store.collection('counted');
+    const query = { limit: 2, count: true };
+    const insert = () => rows.insertMany(Array.from({ length: 40 }, () => ({})));
+    const checkView = async () => {
+      const view = rows.view(query);
+      await view.ready;
+      await insert();
+      expectEqual(view.total, await rows.count(), 'the total of a view');
+      return new WeakRef(view);
+    };
+    const dropped = await checkView();
+    for (let rounds = 0; rounds < 5 && dropped.deref(); rounds += 1) await collectGarbage();
+    return async () => {
+      await rows.view(query).ready;
+      await checkView();
+    };
+  }
+
   /** The page closes while the frame calls, and then the frame crashes while the page calls. */
-  async #callWithFailovers(): Promise<void> {
+  async #callWithFailovers(afterHandOver?: () => Promise<void>): Promise<void> {
     const others = [2, 3].map((tab) => this.#call(tab));
     const frameCalls = this.#call(FRAME, 20);
     await this.#call(PAGE, 2);
     await this.#handOverToFrame(frameCalls);
+    await afterHandOver?.();
     const pageCalls = this.#call(PAGE, 20);
     // Its chunks are on their way when the leader crashes.
     const { store } = this.#client(PAGE);

@@ -23,6 +23,9 @@ export const FRAME = 1;
 /** The validator of an older app, which knows only some fields. */
 const VALIDATOR = z.object({ title: z.string().trim().optional(), likes: z.number(), style: z.object({}).optional() });
 
+/** The defaults of the collection `laws`. Each differs from the start that its operator implies. */
+const LAW_DEFAULTS = { stock: 7, style: { color: 'black', font: 'serif' }, labels: new Set(['new']) };
+
 const OPTIONS = { secret: new Uint8Array(32).fill(7), relays: [] };
 
 /** The clock of all tabs. It moves only by `skipTime`, so that undo steps are known. */
@@ -39,6 +42,9 @@ export async function skipTime(ms = 1_000): Promise<void> {
   // All calls of a turn have one time.
   await undefined;
 }
+
+/** Runs the garbage collector of the page and its frames. The test provides it. */
+export const collectGarbage = () => (globalThis as unknown as { collectGarbage(): Promise<void> }).collectGarbage();
 
 export class World {
   /** The page, the frame, and the two other members. */
@@ -109,6 +115,14 @@ export class World {
     this.#links = await Promise.all([connect(ada, ben), connect(ben, cy), connect(cy, ada)]);
   }
 
+  /** Links two members alone until they are in sync. */
+  async meet(one: number, other: number): Promise<void> {
+    const stores = [one, other].map((tab) => (this.tabs[tab] as Tab).store) as [GossipStore, GossipStore];
+    const separate = await this.#testing.connect(...stores);
+    await Promise.all(stores.map((store) => store.synced()));
+    separate();
+  }
+
   separate(): void {
     for (const separate of this.#links.splice(0)) separate();
   }
@@ -123,9 +137,10 @@ export class World {
     clock.now = () => now;
     const validated = new Set(this.#schedules.filter(() => this.#dice.chance(0.3)));
     const unchecked = core.typed<Fields>();
-    const plain = ['barrier', 'undo steps', ...this.#schedules.map((name) => `${name} transfers`)];
+    const plain = ['barrier', 'undo steps', 'counted', ...this.#schedules.map((name) => `${name} transfers`)];
     const collections = Object.fromEntries([
       ...plain.map((name) => [name, core.defineCollection(unchecked)]),
+      ['laws', core.defineCollection<Fields, Fields, string>(unchecked, { defaults: LAW_DEFAULTS })],
       ...this.#schedules.map((name) => [
         name,
         core.defineCollection<Fields, Fields, string>(validated.has(name) ? VALIDATOR : unchecked, {

@@ -146,7 +146,10 @@ export class TextSchedule {
   async #undo(person: Person): Promise<void> {
     const last = person.deletes.splice(0).at(-1);
     if (!last) return;
+    // "A deleted row that exists again is left alone."
+    const exists = await noteOf(person.store, this.#id);
     await person.store.undo();
+    if (exists) return;
     last.isUndone = true;
     this.#record(person, 'undo');
   }

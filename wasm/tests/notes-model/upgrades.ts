@@ -44,8 +44,8 @@ export async function runUpgrades(world: World, id: string, dice: Dice, log: str
     else if (kind === 'toggle') setOnline(world, device, !device.isOnline);
     else if (kind === 'write back') {
       // Outside a copy of the row, the shown value would resolve a conflict.
-      const changes = step % 2 === 0 || row.conflicts[field] ? row : { [field]: row[field] };
-      await expectNoEvent(world, 'writing back makes no event', () => rowsOf(device).update(id, changes));
+      const changes = step % 2 === 0 || row.conflicts[field] ? (same: object) => same : { [field]: row[field] };
+      await expectNoEvent(world, 'writing back makes no event', () => rowsOf(device).update(id, changes as never));
     } else if (kind === 'add' && field === 'tags') {
       await rowsOf(device).update(id, { tags: code.add(word) });
       checkEqual((await read(device)).shown.sort(), [...shown, word].sort(), 'an operator starts from the shown value');
@@ -65,7 +65,9 @@ export async function runUpgrades(world: World, id: string, dice: Dice, log: str
     if (step % 3 === 0) {
       log.push('  and saves a form, which has been open since its last step');
       const before = await read(device);
-      await rowsOf(device).update(id, { ...(forms.get(device) ?? row), other: word });
+      await rowsOf(device)
+        .form((forms.get(device) ?? row) as never)
+        .save({ ...(forms.get(device) ?? row), other: word });
       checkEqual((await read(device)).all, before.all, 'a form leaves the fields alone that it has not changed');
     }
     forms.set(device, row);

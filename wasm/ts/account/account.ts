@@ -9,7 +9,7 @@ import { call, core, type ProgressOptions, randomBytes } from './calls.js';
 import { CREDENTIALS, type Credentials, rootOf } from './credentials.js';
 import type { AccountLocation } from './device.js';
 import { type FillMailboxesResult, fillAll } from './fill.js';
-import { type AccountStatus, FAILURES, Lifecycle } from './lifecycle.js';
+import { type AccountStatus, Lifecycle, LOCKED_OUT } from './lifecycle.js';
 import { type LinkDeviceOptions, offerAccount, receiveAccount } from './linking.js';
 import type { SignOutOthersOptions, SignOutOthersResult } from './lock-out.js';
 import {
@@ -188,9 +188,7 @@ export class Account {
    * unsubscribes.
    */
   readonly subscribe = (listener: (account: Account) => void): (() => void) => {
-    const unsubscribe = this.#life.listeners.add(() => listener(this));
-    listener(this);
-    return unsubscribe;
+    return this.#life.listeners.subscribe(() => listener(this));
   };
 
   /** Sets the person's name, up to 128 bytes. Each store takes it when it is open on any device. */
@@ -231,7 +229,7 @@ export class Account {
    * or fails to sign in, and after ten minutes.
    */
   async linkDevice(options: LinkDeviceOptions): Promise<boolean> {
-    if (this.#life.open.isSignedOut) throw core.toError(FAILURES['signed-out']);
+    if (this.#life.open.isSignedOut) throw core.toError(LOCKED_OUT);
     return offerAccount(this.#life.open, options, this.#life.signal);
   }
 

@@ -38,6 +38,11 @@ type Inactive = 'locked' | 'paused' | 'signed-out' | 'closed';
 
 type State = { readonly name: 'open'; readonly session: Session } | { readonly name: Inactive };
 
+export const LOCKED_OUT: Failure = {
+  code: 'LockedOut',
+  message: 'another device has signed this one out; call `unlock` to sign in again',
+};
+
 /** The error of calls in each of these states. */
 export const FAILURES: Record<Inactive, Failure> = {
   locked: { code: 'Locked', message: 'the account is locked; call `unlock`, and open the store again' },

@@ -60,8 +60,8 @@ export async function lockOut(
     // Include the store's former relays, because the thief can still use them.
     const opening = session.openEntry(entry, { relays: entry.relays });
     const rekey = await withStore(opening, async (store) => {
-      const rekey = await call(store, { lockOut: [...member, relays, skipSilentRelays] });
       const { members, me } = store;
+      const rekey = await members.keepingNames(() => call(store, { lockOut: [...member, relays, skipSilentRelays] }));
       const everybody = [...members.current, ...members.left, ...members.waiting];
       if (members.left.some(({ id }) => id === me)) left.add(entry);
       else if (members.current.some(({ id }) => id === me) && everybody.length > 1) shared.add(entry);

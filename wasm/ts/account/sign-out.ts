@@ -1,8 +1,8 @@
 /** Proves that the mailboxes have everything, before a device deletes its stores. */
 import { GossipStoreError } from '../errors.js';
-import type { Status } from '../gossipstore.js';
 import { isShutOut } from '../operations/access.js';
 import type { GossipStore } from '../replicated-store.js';
+import type { Status } from '../requests/status.js';
 import { whyUnsaved } from '../storage/saving.js';
 import { core, forEach, type ProgressOptions, withStore } from './calls.js';
 import { LIST } from './device.js';

@@ -146,9 +146,7 @@ export class StoreList implements View<readonly AccountStore[]> {
   }
 
   readonly subscribe = (listener: (current: readonly AccountStore[]) => void): (() => void) => {
-    const unsubscribe = this.#listeners.add(() => listener(this.#current));
-    listener(this.#current);
-    return unsubscribe;
+    return this.#listeners.subscribe(() => listener(this.#current));
   };
 
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */

@@ -5,13 +5,13 @@
  * @module
  */
 import type { Account } from '../account/account.js';
-import type { DotRange, TracedMessage } from '../gossipstore.js';
+import type { DotRange, Refusals, TracedMessage } from '../gossipstore.js';
 import { type Collection, GossipStore, type GossipStoreError, type Row } from '../replicated-store.js';
 import { collectionPrefix, TRACE } from '../requests/prefixes.js';
 import type { Rescued, RescueOptions } from '../storage/rescue.js';
 import type { AnySchema } from '../values/schema-types.js';
 
-export type { DotRange, TracedMessage };
+export type { DotRange, Refusals, TracedMessage };
 
 type Store = GossipStore<AnySchema>;
 
@@ -90,6 +90,11 @@ export function problemOf(store: Store, collection: string, row: Row<object>): s
  */
 export function pastErrors(store: Store): { readonly at: number; readonly error: GossipStoreError }[] {
   return [...store.internals.errors];
+}
+
+/** Returns how often each protective limit was reached since the leading tab opened the store. */
+export function refusals(store: Store): Refusals {
+  return store.internals.state.status.refused;
 }
 
 /** Returns the account that a store was opened with, if any. It loads no code of `/account`. */

@@ -73,8 +73,7 @@ export function shareState<S extends object>(
     for (const field of [...all].filter((field) => isShared(field) && isEdited(field))) {
       const [key, value] = [prefix + field, state()[field]];
       exchanged.set(field, value);
-      // Not by `set`, so that `store.undo()` leaves the state alone.
-      const written = value === undefined ? store.deleteMany([key]) : store.setMany([[key, value]]);
+      const written = value === undefined ? store.delete(key) : store.set(key, value);
       written.catch((error) => store.reportError(error));
       if (value === undefined && initial.get(field) !== undefined) {
         exchanged.set(field, initial.get(field));
@@ -83,8 +82,13 @@ export function shareState<S extends object>(
     }
     stored = view.current;
   };
-  const exchange = () => {
+  const exchange = (): void => {
     if (isExchanging || isStopped || !view.loaded) return;
+    // The state is no part of a transaction whose callback changes it.
+    if (store.internals.transactions.isInCallback) {
+      queueMicrotask(exchange);
+      return;
+    }
     isExchanging = true;
     try {
       read();

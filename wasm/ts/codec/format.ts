@@ -28,7 +28,8 @@ export const FILE_TEXT_LENGTH_MAX = 300;
  * so this is the depth at which it will split the encoding into entries.
  */
 export const NO_FILES = -1;
-export const FILE_DEPTH_IN_ROW = 2;
+export const FILE_DEPTH_OF_FIELD = 1;
+export const FILE_DEPTH_OF_PROPERTY = 2;
 export const FILES_ANYWHERE = Number.POSITIVE_INFINITY;
 
 /** The major types of CBOR. */

@@ -1,28 +1,41 @@
 /** Collections: rows whose fields merge one by one. The rules are in `core/src/rows`. */
 import { checkEntry, checkIterable, checkOptions, invalidOptions } from '../check.js';
+import { snapshot } from '../codec/snapshot.js';
 import type { Documents } from '../documents/documents.js';
 import type { PendingWrites } from '../operations/pending-writes.js';
 import type { Scheduler } from '../operations/scheduler.js';
+import { rowKey } from '../requests/operation.js';
 import type { StatusTracker } from '../requests/status-tracker.js';
-import { pendingCopies, trackCopy } from '../rows/copies.js';
-import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowConflict, RowFields } from '../rows/row.js';
-import type { RowCell } from '../rows/row-cell.js';
+import { pendingCopies, sourceCells, trackCopy } from '../rows/copies.js';
+import type {
+  Inserted,
+  InsertOptions,
+  NewRow,
+  NoRowCopy,
+  Row,
+  RowChanges,
+  RowConflict,
+  RowFields,
+  Update,
+} from '../rows/row.js';
+import type { Fields, RowCell } from '../rows/row-cell.js';
 import { loadedView } from '../views/loaded-view.js';
 import type { ListView, View } from '../views/view.js';
 import type { Views } from '../views/views.js';
-import { type BatchOptions, checkBatch, ListSplitter, writeBatch } from '../writes/batch.js';
+import { type BatchOptions, checkBatch, ListSplitter, namingItem, writeBatch } from '../writes/batch.js';
 import type { Transaction } from '../writes/transaction.js';
+import type { Transactions } from '../writes/transactions.js';
 import type { Updates } from '../writes/updates.js';
 import type { Writer } from '../writes/writer.js';
-import type { Edit } from './edit.js';
+import type { Edit, Origin } from './edit.js';
 import { FieldEditor } from './field-editor.js';
-import { trackSave } from './form.js';
+import { Form } from './form.js';
 import type { Query } from './query.js';
-import { checkEdits, recordEdits, withOutput } from './resolve-edits.js';
-import type { RowFormat } from './row-format.js';
+import { fieldsOf, type RowFormat } from './row-format.js';
 import { RowReads } from './row-reads.js';
 import {
   checkInsert,
+  type Detached,
   type RowStore,
   type RowWrite,
   RowWrites,
@@ -56,8 +69,7 @@ export interface CollectionStore extends RowStore {
   readonly pending: PendingWrites;
   readonly documents: Documents;
   readonly status: StatusTracker;
-  /** Returns whether the callback of a transaction is running. */
-  isInTransaction(): boolean;
+  readonly transactions: Transactions;
   /** Reports an error that belongs to no call. */
   reportError(error: unknown): void;
 }
@@ -99,8 +111,8 @@ export class Collection<T = Record<string, unknown>, New = T> {
     const id = this.#writes.idOf(row);
     const done = trackCopy(async (notice) => {
       notice(row);
-      this.#checkOutsideTransaction('insert');
-      const copied = this.#writes.copyDocuments('insert', row, options);
+      this.#store.transactions.checkOutside('insert');
+      const copied = this.#writes.detach('insert', row, options);
       await this.#store.writer.write(this.#writes.insert('insert', id, copied, checkInsert('insert', options)).write);
     });
     return toInserted(id, done);
@@ -108,25 +120,23 @@ export class Collection<T = Record<string, unknown>, New = T> {
 
   /**
    * Changes some fields of a row. `undefined` removes one; `increment`, `add`, `remove` and
-   * `assign` merge with concurrent changes. Only fields that differ are sent. Values that others
-   * have written meanwhile, and that the row's subscribers have not got yet, become conflicts.
+   * `assign` merge with concurrent changes. A value that the field has already is skipped, unless
+   * it is `confirmed` or a number beside increments. Values that others have written meanwhile, and
+   * that the row's subscribers have not got yet, become conflicts.
    *
-   * A form passes the row that it has opened with, and the new values: `{ ...row, title }`. Only
-   * the fields that differ from that row are written, and they replace only its values.
+   * A copy of the row, such as `{ ...row, title }`, rejects with `InvalidOptions`: its old values
+   * would revert the changes of others. Use `form` for that. Only a function may return such a copy.
    *
    * Views that hold the row show the change at once; with a schema, one of them needs a subscriber
    * for that. A function gets the row, is called again if that changes before the commit, and is
    * shown afterwards. Rejects with `NoSuchRow` if there is no such row.
    */
-  async update<Changes extends RowChanges<New>>(
-    id: string,
-    changes: Exact<Changes, New> | ((row: Row<T>) => Exact<Changes, New>),
-  ): Promise<void> {
+  async update<Changes extends RowChanges<New>>(id: string, changes: Update<Changes, T, New>): Promise<void> {
     await this.#update('update', id, toChange(this.#writes, 'update', this.#begin('update', id), changes));
   }
 
   /** As `update`, but creates the row if it does not exist. */
-  upsert(id: string, fields: RowFields<New>): Promise<void> {
+  upsert(id: string, fields: RowFields<New> & NoRowCopy<New>): Promise<void> {
     return trackCopy(async (notice) => {
       notice(fields);
       await this.#update(upsertMethod(fields), id, toChange(this.#writes, 'upsert', this.#begin('upsert', id), fields));
@@ -144,7 +154,8 @@ export class Collection<T = Record<string, unknown>, New = T> {
 
   /**
    * Inserts many rows, and resolves with their ids. As `GossipStore.setMany`, it checks all first,
-   * is not atomic, and cannot be undone. If a row exists, the others are still inserted.
+   * is not atomic, and cannot be undone. If a row exists, the others are still inserted. An error
+   * names the index and the id of its row.
    */
   insertMany(rows: Iterable<NewRow<New>>, options?: InsertOptions & BatchOptions): Promise<string[]> {
     const method = 'insertMany';
@@ -153,9 +164,15 @@ export class Collection<T = Record<string, unknown>, New = T> {
       // All are sources, also if an early one makes the call fail.
       if (Array.isArray(rows)) for (const row of rows) notice(row);
       const copied = function* () {
+        let index = 0;
         for (const row of checkIterable(method, 'rows', rows)) {
           if (!Array.isArray(rows)) notice(row);
-          yield writes.copyDocuments(method, row, options);
+          try {
+            yield writes.detach(method, row, options);
+          } catch (error) {
+            throw namingItem(error, index, row?.id);
+          }
+          index += 1;
         }
       };
       const { signal, onProgress, ...rest } = checkOptions(method, options, [
@@ -166,11 +183,12 @@ export class Collection<T = Record<string, unknown>, New = T> {
       ]);
       const checked = checkInsert(method, rest);
       const ids: string[] = [];
-      await this.#writeMany(method, copied(), { signal, onProgress }, (row) => {
-        const id = writes.idOf(row);
+      const encode = (detached: Detached) => {
+        const id = writes.idOf(detached.row);
         ids.push(id);
-        return writes.insert(method, id, row, checked);
-      });
+        return writes.insert(method, id, detached, checked);
+      };
+      await this.#writeMany(method, copied(), { signal, onProgress }, encode, ({ row }) => (row as Fields)?.id);
       return ids;
     });
   }
@@ -181,34 +199,47 @@ export class Collection<T = Record<string, unknown>, New = T> {
    * first error.
    */
   async updateMany(
-    entries: Iterable<readonly [id: string, changes: RowChanges<New> | ((row: Row<T>) => RowChanges<New>)]>,
+    entries: Iterable<
+      readonly [id: string, changes: (RowChanges<New> & NoRowCopy<New>) | ((row: Row<T>) => RowChanges<New>)]
+    >,
     options?: BatchOptions,
   ): Promise<void> {
-    const toUpdate = (entry: readonly [string, unknown], index: number) => {
-      const [id, changes] = checkEntry('updateMany', entry, index);
-      return { id, change: toChange(this.#writes, 'update', id, changes) };
+    const method = 'updateMany';
+    const naming = <R>(index: number, id: unknown, call: () => R): R => {
+      try {
+        return call();
+      } catch (error) {
+        throw namingItem(error, index, id);
+      }
     };
-    const all = [...checkIterable('updateMany', 'entries, each an array of an id and changes', entries)];
+    const all = Array.from(
+      checkIterable(method, 'entries, each an array of an id and changes', entries),
+      (entry, index) => {
+        const [id, changes] = checkEntry(method, entry, index);
+        const fields = naming(index, id, () => this.#writes.withoutRowInfo(method, id, changes));
+        // A generator may yield one object again and again.
+        return [id, Array.isArray(entries) ? fields : snapshot(fields)] as const;
+      },
+    );
+    const changeOf = ([id, changes]: (typeof all)[number]) => toChange(this.#writes, 'update', id, changes);
     const { validator, upgrades } = this.#format.definition;
-    if (validator || upgrades.size > 0 || all.some((entry) => typeof entry?.[1] === 'function')) {
-      return this.#readAndUpdateMany(all.map(toUpdate), checkBatch('updateMany', options));
+    if (validator || upgrades.size > 0 || all.some(([, changes]) => typeof changes === 'function')) {
+      const updates = all.map((entry, index) => ({
+        id: entry[0],
+        change: naming(index, entry[0], () => changeOf(entry)),
+      }));
+      return this.#readAndUpdateMany(updates, checkBatch(method, options));
     }
-    const ofCopies: Edit[] = [];
-    const written = this.#writeMany('updateMany', all, options, (entry, index) => {
-      const { id, change } = toUpdate(entry, index);
-      ofCopies.push(...(change as Edit[]).filter(({ base }) => base));
-      return this.#writes.update('update', id, change as Edit[]);
-    });
-    await trackSave(ofCopies, written);
+    const encode = (entry: (typeof all)[number]) => this.#writes.update('update', entry[0], changeOf(entry) as Edit[]);
+    await this.#writeMany(method, all, options, encode, ([id]) => id);
   }
 
   /** Deletes many rows; otherwise as `insertMany`. */
   async deleteMany(ids: Iterable<string>, options?: BatchOptions): Promise<void> {
     const copies = pendingCopies();
     this.#store.pending.flush();
-    await this.#writeMany('deleteMany', checkIterable('deleteMany', 'ids', ids), options, (id) =>
-      this.#writes.delete(this.#writes.checkId('deleteMany', id), copies),
-    );
+    const encode = (id: string) => this.#writes.delete(this.#writes.checkId('deleteMany', id), copies);
+    await this.#writeMany('deleteMany', checkIterable('deleteMany', 'ids', ids), options, encode, (id) => id);
   }
 
   /** Returns the row of this id, or `undefined`. */
@@ -266,34 +297,36 @@ export class Collection<T = Record<string, unknown>, New = T> {
   }
 
   /**
+   * Opens a form for a row that was read from this collection. Its `save` takes the values of the
+   * inputs, and writes only those that the person has changed. Keep it for as long as the inputs
+   * keep their values. Throws `InvalidOptions` for another object, such as a deep copy of a row.
+   */
+  form(row: Row<T>): Form<New> {
+    const opened = this.#openedCell('form', row);
+    const values = fieldsOf(this.#format.looseRowOf(opened));
+    return new Form(opened, values, {
+      history: this.#store.writer.history,
+      write: (changes, origin) => this.#updateFrom(origin, 'save', changes),
+      writeInTurn: (changes, origin) => this.#updateInTurn(origin, changes),
+    });
+  }
+
+  /**
    * Begins to edit a field by typing, as `useField` does for an input. Changes replace only the
    * values that `row` shows and this device's own, also those of its other tabs. Concurrent edits
-   * by others become conflicts: they are neither overwritten nor put under the cursor.
+   * by others become conflicts: they are neither overwritten nor put under the cursor. Throws like
+   * `form`.
    */
   edit<K extends keyof T & string>(row: Row<T>, name: K): FieldEditor<T[K]> {
-    const id = this.#writes.checkId('edit', row?.id);
-    const { writer, reportError } = this.#store;
-    const edited = writer.beginEditing(this.name, id, this.#format.definition.storedName('edit', name));
-    const seen = this.#format.cellOf(row);
-    const write = async (value: T[K]) => {
-      const given = this.#writes.edits('update', id, { [name]: value });
-      const upgrade = this.#format.definition.upgrades.get(name);
-      const cell = this.#writes.seen(id) ?? seen;
-      let edits = given;
-      if (this.#writes.needsRow('update', given)) {
-        if (!cell) return this.#update('update', id, given);
-        const { results, output } = checkEdits('update', this.#format, cell, given);
-        edits = [
-          ...given.map((edit) => withOutput(edit, results.get(name), output[name])),
-          ...recordEdits(upgrade, seen ?? cell, true),
-        ];
-      }
-      return writer.writeEdited(this.#writes.update('update', id, edits, seen && (() => seen)).write);
-    };
-    return new FieldEditor(
-      (value) => void write(value).catch(reportError),
+    const opened = this.#openedCell('edit', row);
+    const edited = { opened, field: this.#format.definition.storedName('edit', name), isSuperseded: false };
+    const write = async (value: T[K]) => this.#updateFrom(edited, 'update', { [name]: value });
+    const editor = new FieldEditor<T[K]>(
+      (value) => void write(value).catch(this.#store.reportError),
       () => edited.isSuperseded,
     );
+    this.#store.editors.add(rowKey(this.name, opened.id), edited, editor);
+    return editor;
   }
 
   /** @internal Returns a live view of a value that follows from one row. */
@@ -313,31 +346,55 @@ export class Collection<T = Record<string, unknown>, New = T> {
 
   /** Checks that a write may begin, and returns its id. */
   #begin(method: string, id: unknown): string {
-    this.#checkOutsideTransaction(method);
+    this.#store.transactions.checkOutside(method);
     return this.#writes.checkId(method, id);
   }
 
-  #checkOutsideTransaction(method: string): void {
-    if (!this.#store.isInTransaction()) return;
-    throw invalidOptions(method, 'this write would not be part of the running transaction; use `tx.collection(…)`');
+  /** Returns the state that a row of this collection shows, or throws. */
+  #openedCell(method: string, row: Row<T>): RowCell {
+    const cell = sourceCells.get(row?.conflicts);
+    if (cell && this.#format.owns(cell)) return cell;
+    throw invalidOptions(
+      method,
+      'pass the row as this collection has returned it, before it is copied or made reactive',
+    );
+  }
+
+  #updateFrom(origin: Origin, method: string, changes: Fields): Promise<void> {
+    const id = this.#begin(method, origin.opened.id);
+    return this.#update('update', id, this.#editsFrom(origin, method, changes));
+  }
+
+  #updateInTurn(origin: Origin, changes: () => Promise<Fields>): Promise<void> {
+    const id = this.#begin('save', origin.opened.id);
+    const { scheduler, updates, pending } = this.#store;
+    const edits = scheduler.exclusive(async () => this.#editsFrom(origin, 'save', await changes()));
+    // The update awaits it only when it has its turn.
+    edits.catch(() => {});
+    return pending.add(updates.add(async (tx) => this.inTransaction(tx).readAndUpdate('update', id, await edits)));
+  }
+
+  #editsFrom(origin: Origin, method: string, changes: Fields): Edit[] {
+    return this.#writes.edits(method, origin.opened.id, changes).map((edit) => ({ ...edit, origin }));
   }
 
   #update(method: UpdateMethod, id: string, change: Change): Promise<void> {
     const readFirst = () => this.#store.pending.add(this.#readAndUpdate(method, id, change, true));
-    return typeof change === 'function' ? readFirst() : trackSave(change, this.#write(method, id, change, readFirst));
+    return typeof change === 'function' ? readFirst() : this.#write(method, id, change, readFirst);
   }
 
   #write(method: UpdateMethod, id: string, change: readonly Edit[], readFirst: () => Promise<void>): Promise<void> {
     const { writer } = this.#store;
     const edits = this.#checkedNow(method, id, change);
-    if (!edits) return readFirst();
+    if (!edits) {
+      // Editors learn of it at the call, as they would if a view had the row.
+      this.#writes.supersedeEditors(id, change);
+      return readFirst();
+    }
     const { write } = this.#writes.update(method, id, edits);
     // The row decides whether a validator accepts a value, and whether it transforms it. If the
-    // views may be behind, they only show their guess, and the stored row decides. It also decides
-    // whether an upsert needs the unchanged fields of a copy.
-    const isGuess =
-      change.some(({ isUnchanged }) => isUnchanged) ||
-      (this.#format.definition.validator && this.#mayLag(this.#reads.table.seen(id)));
+    // views may be behind, they only show their guess, and the stored row decides.
+    const isGuess = this.#format.definition.validator && this.#mayLag(this.#reads.table.seen(id));
     return isGuess ? writer.preview(write, readFirst) : writer.write(write);
   }
 
@@ -357,8 +414,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
     try {
       const resolved = this.#writes.resolve(method, id, cell, edits, true);
       // An earlier call that views do not show yet may have written a field that seems converted.
-      const isKept = ({ name, kind, isUnchanged }: Edit) =>
-        isUnchanged ||
+      const isKept = ({ name, kind }: Edit) =>
         !this.#format.definition.upgrades.has(name) ||
         resolved.some((edit) => edit.name === name && edit.kind === kind);
       return edits.every(isKept) ? resolved : undefined;
@@ -386,11 +442,12 @@ export class Collection<T = Record<string, unknown>, New = T> {
     updates: readonly { id: string; change: Change }[],
     { signal, onProgress }: BatchOptions,
   ): Promise<void> {
-    this.#checkOutsideTransaction('updateMany');
+    this.#store.transactions.checkOutside('updateMany');
     let done = 0;
-    const all = updates.map(async ({ id, change }) => {
-      const written = this.#readAndUpdate('update', id, change, false, signal);
-      await (typeof change === 'function' ? written : trackSave(change, written));
+    const all = updates.map(async ({ id, change }, index) => {
+      await this.#readAndUpdate('update', id, change, false, signal).catch((error) => {
+        throw namingItem(error, index, id);
+      });
       onProgress?.(++done, updates.length);
     });
     for (const result of await this.#store.pending.add(Promise.allSettled(all))) {
@@ -402,13 +459,17 @@ export class Collection<T = Record<string, unknown>, New = T> {
     method: string,
     items: Iterable<Item>,
     options: BatchOptions | undefined,
-    encode: (item: Item, index: number) => RowWrite,
+    encode: (item: Item) => RowWrite,
+    idOf: (item: Item) => unknown,
   ): Promise<void> {
-    this.#checkOutsideTransaction(method);
+    this.#store.transactions.checkOutside(method);
     const { writer, pending } = this.#store;
     const failures: unknown[] = [];
-    const target = writer.batchTarget((error) => failures.length === 0 && failures.push(error));
-    await pending.add(writeBatch(items, new ListSplitter(encode), target, checkBatch(method, options)));
+    const splitter = new ListSplitter(encode, idOf);
+    const target = writer.batchTarget((error, write) => {
+      if (failures.length === 0) failures.push(splitter.namingWrite(error, write));
+    });
+    await pending.add(writeBatch(items, splitter, target, checkBatch(method, options)));
     if (failures.length > 0) throw failures[0];
   }
 }

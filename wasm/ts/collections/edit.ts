@@ -1,37 +1,44 @@
 /** The change of one field, encoded at the call, and its effect on the value that is shown. */
 import { classOf, isPlainObject } from '../built-in.js';
 import { decodeValue, encodeValue } from '../codec/codec.js';
-import { FILE_DEPTH_IN_ROW, FILES_ANYWHERE, UNDEFINED } from '../codec/format.js';
+import { FILE_DEPTH_OF_FIELD, FILE_DEPTH_OF_PROPERTY, FILES_ANYWHERE, UNDEFINED } from '../codec/format.js';
 import { GossipStoreError } from '../errors.js';
 import type { FieldOperator, OperatorKind } from '../rows/operators.js';
 import type { RowCell } from '../rows/row-cell.js';
 import { attach, attachedTo } from '../values/attachments.js';
+import type { Receipt } from '../writes/history.js';
 import { compareBytes } from './sort-key.js';
 
 export interface Edit {
   /** The name of the field in the application. */
   readonly name: string;
-  readonly kind: 'set' | OperatorKind;
+  readonly kind: 'set' | Exclude<OperatorKind, 'confirm'>;
   /** The encoded value or argument. */
   readonly bytes: Uint8Array;
-  /**
-   * For a field of a copied row: the state that the copy shows. The edit replaces only its values.
-   * Of a deep copy, only the `updatedAt` is known.
-   */
-  readonly base?: RowCell | number | undefined;
-  /** Whether the field is as in `base`. Only an upsert that creates the row writes it then. */
-  readonly isUnchanged?: boolean;
-  /** For an integer: the one that the form has shown. Increments since then are kept. */
-  readonly from?: number | undefined;
+  /** For `set`: whether it is written even if the field has this value. */
+  readonly isConfirmed?: boolean | undefined;
+  readonly origin?: Origin | undefined;
+}
+
+/** The form or the editor that makes an edit. */
+export interface Origin {
+  /** The row that it has opened with. The edit replaces only its values, and this device's own. */
+  readonly opened: RowCell;
+  /** Set when the edit is sent. */
+  receipt?: Receipt | undefined;
 }
 
 /** Encodes a value or an operator. Throws if it cannot be stored. */
 export function toEdit(name: string, change: unknown): Edit {
-  const operator = classOf(change) === 'FieldOperator' ? (change as FieldOperator) : undefined;
+  const { kind, argument } = isOperator(change) ? change : ({ kind: 'set', argument: change } as const);
   // Inside an object, as it is stored: so `undefined` is allowed, and errors name the field.
-  const wrapped = encodeValue({ [name]: operator ? operator.argument : change }, FILE_DEPTH_IN_ROW);
+  const wrapped = encodeValue({ [name]: argument }, kind === 'assign' ? FILE_DEPTH_OF_PROPERTY : FILE_DEPTH_OF_FIELD);
   const bytes = attach(wrapped.subarray(1 + encodeValue(name).length), attachedTo(wrapped));
-  return { name, kind: operator?.kind ?? 'set', bytes };
+  return kind === 'confirm' ? { name, kind: 'set', bytes, isConfirmed: true } : { name, kind, bytes };
+}
+
+export function isOperator(change: unknown): change is FieldOperator {
+  return classOf(change) === 'FieldOperator';
 }
 
 /** Returns the value that a field has after an edit. Throws if the edit does not suit its type. */
@@ -56,7 +63,7 @@ export function applyEdit(value: unknown, { name, kind, bytes }: Edit): unknown 
 }
 
 function incremented(name: string, value: unknown, amount: number): number {
-  if (!Number.isSafeInteger(value) || Object.is(value, -0)) {
+  if (!Number.isSafeInteger(value)) {
     throw new GossipStoreError('NotACounter', `the field "${name}" holds no integer; set it to one first`);
   }
   const sum = (value as number) + amount;
@@ -65,7 +72,7 @@ function incremented(name: string, value: unknown, amount: number): number {
 }
 
 /** Sorts a set as the engine does when it merges one: by the encodings of the elements. */
-function sorted(elements: ReadonlySet<unknown>): Set<unknown> {
+export function sorted(elements: ReadonlySet<unknown>): Set<unknown> {
   const keyed = Array.from(elements, (element) => {
     const key = encodeValue([element]).reduce((text, byte) => text + String.fromCharCode(byte), '');
     return { element, key };

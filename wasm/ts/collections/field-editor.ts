@@ -20,8 +20,8 @@ export class FieldEditor<V> {
   }
 
   /**
-   * Changes the value. Views show it at once. If it cannot be stored or does not fit the schema,
-   * the store reports that by an `error` event.
+   * Changes the value. Views show it as they show an `update`. If it cannot be stored or does not
+   * fit the schema, the store reports that by an `error` event.
    */
   set(value: V): void {
     this.#write(value);

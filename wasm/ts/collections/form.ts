@@ -1,94 +1,161 @@
 /**
- * Finds the fields that a person has changed in a copy of a row, such as `{ ...row, title }`.
+ * A form: it knows the values that its inputs have begun with, and saves only the changed ones.
  *
  * A form opens with `{ title: 'Lunch', cents: 6000 }`. Another member sets `cents` to 7500, and
- * then the person saves `{ title: 'Dinner', cents: 6000 }`. Compared with the present row, both
- * fields differ. Compared with the *base*, which is the row that the form has copied, only `title`
- * does.
- *
- * The form may stay open, and the person may return to 'Lunch'. That equals the base, but is a
- * change. So a field that the form has saved is compared with the saved value instead.
+ * then the person saves `{ title: 'Dinner', cents: 6000 }`. Both fields differ from the present
+ * row, but the person has changed only `title`.
  */
-import { isPlainObject } from '../built-in.js';
-import { areEqual, areEqualBytes } from '../codec/equal.js';
-import { type Fields, isMutated, own, type RowCell } from '../rows/row-cell.js';
-import { attachedTo } from '../values/attachments.js';
-import { applyEdit, type Edit } from './edit.js';
+import { classOf } from '../built-in.js';
+import { checkObject, invalidOptions } from '../check.js';
+import { areEqual } from '../codec/equal.js';
+import { snapshot } from '../codec/snapshot.js';
+import { DocumentHandle } from '../documents/document-handle.js';
+import { type Exact, isRowCopy, RESERVED_FIELDS, type RowChanges } from '../rows/row.js';
+import { type Fields, own, type RowCell } from '../rows/row-cell.js';
+import { type History, STEPS_MAX } from '../writes/history.js';
+import { isOperator, type Origin, sorted } from './edit.js';
 
-/** The saves of one field. */
-interface Saves {
-  /** How many are under way. Until they end, it is unknown which value the row has. */
-  pending: number;
-  /** The last one that was stored. */
-  stored?: Edit;
+/** One call of `save`. */
+interface Save extends Origin {
+  /** Whether the row has its values for good. After a failure with `isVisible`, that is unknown. */
+  isStored: boolean;
 }
 
-/** For each base, the saves of its copies by field. */
-const savesOfBases = new WeakMap<RowCell, Map<string, Saves>>();
-
-/**
- * Returns the edits of a copy, in which those that the person has not made have `isUnchanged`.
- * @param edits one for each field of `copy`
- * @param row the application's row for `base`
- */
-export function markUnchanged(edits: readonly Edit[], copy: Fields, base: RowCell, row: Fields): Edit[] {
-  const isAsInBase = ({ name, kind }: Edit) =>
-    kind === 'set' && areEqual(copy[name], own(row, name)) && !isMutated(own(row, name));
-  const savesOf = ({ name }: Edit) => {
-    const saves = savesOfBases.get(base)?.get(name);
-    return saves && (saves.pending > 0 || saves.stored) ? saves : undefined;
-  };
-  // A checkbox beside the form may copy the same row. A save that changes a field, and repeats none
-  // of the earlier changes, comes from such another place. It must not take those changes back.
-  const differing = edits.filter((edit) => !isAsInBase(edit));
-  if (differing.length > 0 && !differing.some(savesOf)) savesOfBases.delete(base);
-
-  return edits.map((edit) => {
-    const { pending = 0, stored } = savesOf(edit) ?? {};
-    if (edit.kind !== 'set' || pending > 0) return edit;
-    // The encoding of a new file does not identify its content yet.
-    const isUnchanged = stored ? areEqualBytes(stored.bytes, edit.bytes) && !attachedTo(edit.bytes) : isAsInBase(edit);
-    const before = stored ? applyEdit(undefined, stored) : own(row, edit.name);
-    const isCount = Number.isSafeInteger(before) && Number.isSafeInteger(copy[edit.name]);
-    return { ...edit, isUnchanged, from: isCount ? (before as number) : undefined };
-  });
+/** The value that a save has given a field. */
+interface Saved {
+  readonly value: unknown;
+  readonly save: Save;
 }
 
-/** Notes that edits are being saved. Returns the function that takes the outcome. */
-export function beginSave(edits: readonly Edit[]): (isStored: boolean) => void {
-  const begun = edits.flatMap((edit) => {
-    const { base, name, kind, isUnchanged } = edit;
-    if (typeof base !== 'object' || kind !== 'set' || isUnchanged) return [];
-    const fields = savesOfBases.get(base) ?? new Map<string, Saves>();
-    const saves = fields.get(name) ?? { pending: 0 };
-    savesOfBases.set(base, fields.set(name, saves));
-    saves.pending += 1;
-    return { edit, saves };
-  });
-  return (isStored) => {
-    for (const { edit, saves } of begun) {
-      saves.pending -= 1;
-      if (isStored) saves.stored = edit;
+/** The writes of a form's row. */
+export interface FormTarget {
+  readonly history: History;
+  write(changes: Fields, origin: Origin): Promise<void>;
+  /** As `write`. It calls `changes` when all earlier calls are sent, and later calls wait. */
+  writeInTurn(changes: () => Promise<Fields>, origin: Origin): Promise<void>;
+}
+
+/** The inputs of one row, from their opening on; see `Collection.form`. */
+export class Form<New = Record<string, unknown>> {
+  readonly #opened: RowCell;
+  readonly #openedValues: Fields;
+  readonly #target: FormTarget;
+  /** For each field, its saves in their order. */
+  readonly #saves = new Map<string, Saved[]>();
+  /** The saves whose outcome is not known yet, in their order. */
+  readonly #pending = new Set<Save>();
+
+  /** @internal */
+  constructor(opened: RowCell, values: Fields, target: FormTarget) {
+    this.#opened = opened;
+    // A copy, because an input may change a set or a date of the row in place.
+    this.#openedValues = snapshot(values);
+    this.#target = target;
+  }
+
+  /**
+   * Writes the values that differ from this form's last save, or from its row before the first one.
+   * A save that has failed or was undone does not count. Operators are always written, and only
+   * `confirmed` counts as a save of its field.
+   *
+   * The values replace those of the form's row and this device's own. If another member has changed
+   * the same field since, both values stay as a conflict. It resolves and rejects like `update`.
+   *
+   * @param values some or all fields. They may be a copy of the row, also behind a proxy
+   */
+  async save<Values extends RowChanges<New>>(values: Exact<Values, New>): Promise<void> {
+    const { id = this.#opened.id } = isRowCopy(values) ? values : {};
+    if (id !== this.#opened.id) throw invalidOptions('save', `this is not the form of the row ${id}; open a new one`);
+    const earlier = [...this.#pending];
+    const save: Save = { opened: this.#opened, isStored: false };
+    this.#pending.add(save);
+    try {
+      // The outcome of an earlier save or undo decides which values are changes.
+      if (earlier.length > 0 || this.#target.history.isReversing) {
+        const given = snapshot(changedFields('save', values, () => false));
+        await this.#target.writeInTurn(() => this.#awaitOutcomes(earlier).then(() => this.#begin(save, given)), save);
+      } else await this.#target.write(this.#begin(save, values), save);
+      this.#conclude(save);
+    } catch (error) {
+      this.#conclude(save, Object(error));
+      throw error;
     }
-  };
+  }
+
+  /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
+  get [Symbol.toStringTag](): string {
+    return 'Form';
+  }
+
+  /** Returns the changes among the values of a save, and notes them. */
+  #begin(save: Save, values: unknown): Fields {
+    const changes = changedFields('save', values, (name, value) => this.#isSaved(name, value));
+    for (const [name, change] of Object.entries(changes)) {
+      if (!isOperator(change)) this.#add(name, { value: snapshot(change), save });
+      else if (change.kind === 'confirm') this.#add(name, { value: change.argument, save });
+    }
+    return changes;
+  }
+
+  /**
+   * Concludes saves that have had their turn, by the engine's replies. Their promises are no help:
+   * those wait for views, and views for the present call.
+   */
+  async #awaitOutcomes(saves: readonly Save[]): Promise<void> {
+    for (const save of saves) {
+      // A save that was not sent has changed nothing.
+      const failure = await (save.receipt?.reply?.then(({ failures }) => failures[0]?.[1], Object) ?? {});
+      this.#conclude(save, failure);
+    }
+  }
+
+  #conclude(save: Save, failure?: { readonly isVisible?: boolean | undefined }): void {
+    if (!this.#pending.delete(save)) return;
+    save.isStored = !failure;
+    if (!failure || failure.isVisible) return;
+    for (const [name, saves] of this.#saves) {
+      this.#saves.set(
+        name,
+        saves.filter((saved) => saved.save !== save),
+      );
+    }
+  }
+
+  #isSaved(name: string, value: unknown): boolean {
+    const last = this.#saves
+      .get(name)
+      ?.filter(({ save }) => !save.receipt?.step?.isUndone)
+      .at(-1);
+    return last ? last.save.isStored && isSame(last.value, value) : isSame(own(this.#openedValues, name), value);
+  }
+
+  #add(name: string, saved: Saved): void {
+    const earlier = this.#saves.get(name) ?? [];
+    // An undo takes back a whole step, so only the last stored save of each can count again.
+    const isCovered = ({ save }: Saved, at: number) => {
+      const next = earlier[at + 1]?.save;
+      return next?.isStored && next.receipt?.step === save.receipt?.step;
+    };
+    this.#saves.set(name, [...earlier.filter((one, at) => !isCovered(one, at)).slice(-STEPS_MAX), saved]);
+  }
 }
 
-/** Calls `beginSave`, with the outcome of a write. Returns that write. */
-export function trackSave(edits: readonly Edit[], written: Promise<void>): Promise<void> {
-  if (!edits.some(({ base }) => base)) return written;
-  const end = beginSave(edits);
-  written.then(
-    () => end(true),
-    () => end(false),
-  );
-  return written;
+/** As `areEqual`. Inputs such as checkboxes do not keep the order of a set. */
+function isSame(one: unknown, other: unknown): boolean {
+  const areSets = classOf(one) === 'Set' && classOf(other) === 'Set';
+  return areSets ? areEqual(sorted(one as Set<unknown>), sorted(other as Set<unknown>)) : areEqual(one, other);
 }
 
-/**
- * Returns whether a field of a copy has the winner of one of its conflicts. Repeating that value is
- * no choice among the values.
- */
-export function repeatsWinner({ conflicts }: Fields, name: string, value: unknown): boolean {
-  const siblings = isPlainObject(conflicts) ? own(conflicts, name) : undefined;
-  return Array.isArray(siblings) && areEqual(siblings[0]?.value, value);
+/** Returns the operators and changed values among some fields, which may be a copy of a row. */
+export function changedFields(
+  method: string,
+  fields: unknown,
+  isUnchanged: (name: string, value: unknown) => boolean,
+): Fields {
+  const isCopy = isRowCopy(fields);
+  const changed = checkObject(method, 'fields', fields).filter(([name, value]) => {
+    if (isCopy && RESERVED_FIELDS.includes(name)) return false;
+    return isOperator(value) || value instanceof DocumentHandle || !isUnchanged(name, value);
+  });
+  return Object.fromEntries(changed);
 }

@@ -1,4 +1,5 @@
 /** Converts stored fields to the application's rows, by the definition of a collection. */
+import { classOf } from '../built-in.js';
 import { areEqual } from '../codec/equal.js';
 import { DocumentHandle } from '../documents/document-handle.js';
 import type { Documents } from '../documents/documents.js';
@@ -80,7 +81,12 @@ export class RowFormat {
   /** Returns the state that a row of `rowOf` shows. */
   cellOf(row: object): RowCell | undefined {
     const cell = sourceCells.get((row as RowInfo<unknown>).conflicts);
-    return cell?.row === row && cell.owner === this.#owner ? cell : undefined;
+    return cell?.row === row && this.owns(cell) ? cell : undefined;
+  }
+
+  /** Returns whether this collection has made the row of a cell. */
+  owns(cell: RowCell): boolean {
+    return cell.owner === this.#owner;
   }
 
   /** Returns the row as it is shown, or would be if it fitted the schema. */
@@ -91,6 +97,14 @@ export class RowFormat {
     return row;
   }
 
+  /** Returns the fields of `looseRowOf` as they were before the application changed any in place. */
+  unchangedFieldsOf(cell: RowCell): Fields {
+    const shown = fieldsOf(this.looseRowOf(cell));
+    const isComputedObject = (name: string) =>
+      typeof shown[name] === 'object' && shown[name] !== own(cell.values, name);
+    return Object.keys(shown).some(isComputedObject) ? fieldsOf(this.looseRowOf({ ...cell, row: undefined })) : shown;
+  }
+
   /** Returns the fields of a row that is left out, with the old ones that cannot be converted. */
   valuesOf(cell: RowCell): Fields {
     const unconverted = Object.entries(this.#hiddenFields(cell)).filter(([field]) => !isRecord(field));
@@ -99,7 +113,10 @@ export class RowFormat {
 
   /** Returns the fields in conflict. Those of a deleted row are all that it has. */
   conflictsOf(cell: RowCell, isDeleted: boolean): Conflicts {
-    const { conflicts } = this.#upgraded(cell, isDeleted ? 1 : 2);
+    const valuesMin = isDeleted ? 1 : 2;
+    const upgraded = this.#upgraded(cell, valuesMin);
+    // The row that is left out shows none of its values, so the only valid one is listed, too.
+    const conflicts = this.#validated(upgraded.conflicts, upgraded.values, isDeleted || !this.quietRowOf(cell) ? 1 : 2);
     if (!isDeleted) return conflicts;
     const edited = this.#documentsOf(cell, true).filter(([, { version }]) => version !== '');
     return {
@@ -150,8 +167,36 @@ export class RowFormat {
       id: cell.id,
       updatedAt: cell.at,
       updatedBy: cell.by,
-      conflicts: { ...conflicts },
+      conflicts: { ...this.#validated(conflicts, values, 2) },
     };
+  }
+
+  /**
+   * Leaves out the concurrent values that the validator refuses for their field, and the fields that
+   * have fewer than `valuesMin` then. The application relies on their types, as on those of a row.
+   */
+  #validated(conflicts: Conflicts, values: Fields, valuesMin: number): Conflicts {
+    const { definition } = this;
+    const { validator } = definition;
+    if (!validator || conflicts === NO_FIELDS) return conflicts;
+    const check = (name: string, sibling: Sibling): Sibling[] => {
+      const input = definition.withDefaults({ ...values, [name]: sibling.value });
+      try {
+        const result = validate(validator, input);
+        if ('value' in result) return [{ ...sibling, value: completed(input, result.value)[name] }];
+        if (!result.fields.includes(name)) return [sibling];
+        // A rule such as `start <= end` may blame a valid value. It does not run on a single field.
+        const alone = validate(validator, { [name]: sibling.value });
+        const isRefused = 'problem' in alone && alone.fields.includes(name);
+        return isRefused || classOf(sibling.value) !== classOf(own(values, name)) ? [] : [sibling];
+      } catch {
+        return [];
+      }
+    };
+    const checked = Object.entries(conflicts).map(
+      ([name, siblings]) => [name, siblings.flatMap((sibling) => check(name, sibling))] as const,
+    );
+    return Object.fromEntries(checked.filter(([, siblings]) => siblings.length >= valuesMin));
   }
 
   /** Returns values and conflicts by the names of the application, with old fields converted. */
@@ -205,7 +250,7 @@ export class RowFormat {
     try {
       const result = validate(validator, fieldsOf(row));
       if ('problem' in result) return `it does not fit the schema: ${result.problem}`;
-      const filled = withTypes(withMissing(row, result.value) as Fields, result.value as Fields);
+      const filled = completed(row, result.value);
       if (filled !== row) for (const name in filled) if (!Object.hasOwn(row, name)) this.#warnOfFilled(name);
       return freeze(filled);
     } catch (error) {
@@ -255,4 +300,9 @@ export function fieldsOf(row: Fields): Fields {
   const { id: _id, updatedAt: _at, updatedBy: _by, conflicts: _conflicts, ...fields }: Record<string, unknown> = row;
   for (const name in fields) if (fields[name] instanceof DocumentHandle) delete fields[name];
   return fields;
+}
+
+/** Returns stored fields with what the validator's output adds to them, and with its types. */
+function completed(fields: Fields, output: unknown): Fields {
+  return withTypes(withMissing(fields, output) as Fields, output as Fields);
 }

@@ -76,7 +76,7 @@ export class RowReads {
       1,
       (cell) => this.#rowOf(cell),
     );
-    return row;
+    return row && this.#asReturned(row);
   }
 
   async find(options: Query<Fields> | undefined): Promise<object[]> {
@@ -99,12 +99,12 @@ export class RowReads {
       }
     });
     const { collation, limit } = query;
-    if (!collation) return rows;
+    if (!collation) return rows.map((row) => this.#asReturned(row));
     const placed = rows.map((row) => ({ row, position: collation.positionOf(row as Fields) }));
     return placed
       .sort((a, b) => collation.compare(a.position, b.position))
       .slice(0, limit)
-      .map(({ row }) => row);
+      .map(({ row }) => this.#asReturned(row));
   }
 
   async count(options: Query<Fields> | undefined): Promise<number> {
@@ -211,8 +211,12 @@ export class RowReads {
 
   #rowOf(cell: RowCell, query?: QueryPlan): object | undefined {
     const row = this.#format.rowOf(cell);
-    if (!row || (query && !query.selects(row as Fields))) return undefined;
-    this.#onRead(cell);
+    return row && (!query || query.selects(row as Fields)) ? row : undefined;
+  }
+
+  /** Notes that the application gets a row. One that was only counted or sorted is not read. */
+  #asReturned(row: object): object {
+    this.#onRead(this.#format.cellOf(row) as RowCell);
     return row;
   }
 
@@ -283,5 +287,6 @@ function rowCells(collection: string, format: RowFormat, files: FileSource): Cel
       return cells;
     },
     reuse,
+    isMetadata: collection.startsWith('\x01'),
   };
 }

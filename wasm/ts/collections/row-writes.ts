@@ -7,7 +7,8 @@ import { isPlainObject } from '../built-in.js';
 import { checkFlag, checkObject, checkOptions, checkTtl, invalidOptions } from '../check.js';
 import { decodeValue, encodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
-import { FILE_DEPTH_IN_ROW } from '../codec/format.js';
+import { FILE_DEPTH_OF_PROPERTY } from '../codec/format.js';
+import { snapshot } from '../codec/snapshot.js';
 import { DocumentCopy, DocumentHandle } from '../documents/document-handle.js';
 import { GossipStoreError } from '../errors.js';
 import type { EncodedChange, Limits, WriteOperation } from '../gossipstore.js';
@@ -16,7 +17,7 @@ import { rowKey } from '../requests/operation.js';
 import { idKey } from '../requests/row-request.js';
 import { pendingCopies, sourceCells, untilCopied } from '../rows/copies.js';
 import type { Inserted, InsertOptions } from '../rows/row.js';
-import { RESERVED_FIELDS } from '../rows/row.js';
+import { isRowCopy, RESERVED_FIELDS } from '../rows/row.js';
 import {
   type Fields,
   NO_FIELDS,
@@ -27,15 +28,17 @@ import {
   versionOf,
   withResults,
 } from '../rows/row-cell.js';
-import type { FileSource } from '../values/stored-file.js';
+import { asFile, filesIn } from '../values/attachments.js';
+import { type FileSource, StoredFile } from '../values/stored-file.js';
 import type { Table } from '../views/table.js';
+import type { Editors } from '../writes/editors.js';
 import { postpone } from '../writes/postponed.js';
 import type { Access, Write } from '../writes/writer.js';
 import { type CollectionDefinition, isName } from './collection-definition.js';
 import { applyEdit, type Edit, toEdit } from './edit.js';
-import { markUnchanged, repeatsWinner } from './form.js';
+import { changedFields } from './form.js';
 import { checkEdits, resolveEdits } from './resolve-edits.js';
-import type { RowFormat } from './row-format.js';
+import { fieldsOf, type RowFormat } from './row-format.js';
 import { isRecord } from './upgrade.js';
 
 /** A write of one row. */
@@ -53,6 +56,15 @@ export interface RowStore {
   readonly limits: Limits;
   readonly environment: Environment;
   readonly files: FileSource;
+  readonly editors: Editors;
+}
+
+/** The argument of an insert, without references to the row that it may be a copy of. */
+export interface Detached {
+  /** It has a `DocumentCopy` of each document. */
+  readonly row: unknown;
+  /** The stored fields of the original that the application does not see. */
+  readonly hidden?: Fields | undefined;
 }
 
 export type UpdateMethod = 'update' | 'upsert';
@@ -71,6 +83,7 @@ export class RowWrites {
   readonly #table: Table<RowCell>;
   readonly #me: string;
   readonly #environment: Environment;
+  readonly #editors: Editors;
   readonly #idBytesMax: number;
   /** A later update resolves the conflicts that a read has shown, also without a subscriber. */
   readonly #readVersions = new Map<string, string>();
@@ -79,7 +92,7 @@ export class RowWrites {
     collection: string,
     format: RowFormat,
     table: Table<RowCell>,
-    { me, limits, environment, files }: RowStore,
+    { me, limits, environment, files, editors }: RowStore,
   ) {
     this.#collection = collection;
     this.#format = format;
@@ -88,6 +101,7 @@ export class RowWrites {
     this.#table = table;
     this.#me = me;
     this.#environment = environment;
+    this.#editors = editors;
     this.#idBytesMax = limits.keyBytes - FIELD_BYTES_MIN - idKey(collection).length;
   }
 
@@ -119,11 +133,12 @@ export class RowWrites {
   }
 
   /**
-   * Returns a new row with a `DocumentCopy` of each document, as it is now.
+   * Takes from a new row what a later `snapshot` would lose: its documents as they are now, and the
+   * hidden fields of its original.
    * @param read reads the documents of this store, inside a transaction
    */
-  copyDocuments(method: string, row: unknown, options: InsertOptions | undefined, read?: Access['read']): unknown {
-    if (!isPlainObject(row)) return row;
+  detach(method: string, row: unknown, options: InsertOptions | undefined, read?: Access['read']): Detached {
+    if (!isPlainObject(row)) return { row };
     let copied = row;
     for (const [name, value] of Object.entries(row)) {
       const format = this.#definition.docs.get(name);
@@ -137,24 +152,21 @@ export class RowWrites {
             `${method}: \`${name}\` is a document; pass a \`Y.Doc\` or the document of a row`,
           );
         copied = { ...copied, [name]: new DocumentCopy([update]) };
+      } else if (isPlainObject(value) && Object.values(value).some(isNewFile)) {
+        // Only a copy of a row brings files inside an object. This throws, as it does for `update`.
+        toEdit(name, value);
       }
     }
-    return copied;
+    const source = sourceCells.get(row.conflicts as object);
+    return { row: copied, hidden: source?.owner?.hiddenFields(source) };
   }
 
-  /** Returns the insert of a result of `copyDocuments`. */
-  insert(method: string, id: string, row: unknown, options: InsertOptions): RowWrite {
+  insert(method: string, id: string, { row, hidden }: Detached, options: InsertOptions): RowWrite {
     const given = this.#fieldEntries(method, this.checkId(method, id), row).filter(([, value]) => value !== undefined);
     const values = given.filter(([, value]) => !(value instanceof DocumentCopy));
     const documents = given.filter((entry): entry is [string, DocumentCopy] => entry[1] instanceof DocumentCopy);
     const initial = this.#initialValues(method, values);
-    const source = sourceCells.get((row as Fields).conflicts as object);
-    return this.#insert(
-      id,
-      source ? { ...source.owner?.hiddenFields(source), ...initial } : initial,
-      documents,
-      options,
-    );
+    return this.#insert(id, hidden ? { ...hidden, ...initial } : initial, documents, options);
   }
 
   #insert(
@@ -163,7 +175,7 @@ export class RowWrites {
     documents: [name: string, DocumentCopy][],
     { ttl, ifMissing = false }: InsertOptions,
   ): RowWrite {
-    const bytes = encodeValue(values, FILE_DEPTH_IN_ROW);
+    const bytes = encodeValue(values, FILE_DEPTH_OF_PROPERTY);
     const inserted = (time: number) => newCell(id, decodeValue(bytes) as Fields, time, this.#me);
     const operation = (updates: readonly (readonly Uint8Array[])[]): WriteOperation => {
       const named = documents.flatMap(([name], i) =>
@@ -193,6 +205,7 @@ export class RowWrites {
       size: id.length,
       apply: () => undefined,
       write: (show) => {
+        this.#editors.supersede(rowKey(this.#collection, id));
         const operation: WriteOperation = { delete: [this.#collection, id, show && this.#table.seen(id)?.version] };
         show?.(this.#table, id, () => undefined);
         if (!copied) return operation;
@@ -204,9 +217,34 @@ export class RowWrites {
     };
   }
 
+  /**
+   * Returns the argument of an update without the properties that every row has. Throws if it is a
+   * copy of the row itself: its unchanged fields would overwrite the later changes of others.
+   */
+  withoutRowInfo(method: string, id: string, changes: unknown): unknown {
+    if (!isRowCopy(changes)) return changes;
+    const { id: sourceId = changes.id ?? id, owner } = sourceCells.get(changes.conflicts) ?? {};
+    const isElsewhere = owner && (owner.replica !== this.#replica || owner.collection !== this.#collection);
+    if (sourceId === id && !isElsewhere) throw copyOfOwnRow(method, 'the changes are a copy of the row');
+    return changedFields(method, changes, () => false);
+  }
+
+  /** Calls the function of an update. If it returns a copy of its row, only the changes count. */
+  editsBy(method: string, cell: RowCell, change: (row: never) => unknown): Edit[] {
+    const row = this.#format.looseRowOf(cell);
+    // A copy, because the function may change a set or a date in place.
+    const before = snapshot(fieldsOf(row));
+    const result = change(row as never);
+    if (!isRowCopy(result) || (result.id ?? cell.id) !== cell.id) return this.edits(method, cell.id, result);
+    if (result.updatedAt !== row.updatedAt || (sourceCells.get(result.conflicts) ?? cell) !== cell)
+      throw copyOfOwnRow(method, 'the function has returned a copy of another row than its argument');
+    const changed = changedFields(method, result, (name, value) => areEqual(own(before, name), value));
+    return this.edits(method, cell.id, changed);
+  }
+
   /** Encodes the changes of an update as they are now. */
   edits(method: string, id: string, changes: unknown): Edit[] {
-    const entries = this.#fieldEntries(method, id, changes).filter(([name, value]) => {
+    const entries = this.#fieldEntries(method, id, this.withoutRowInfo(method, id, changes)).filter(([name, value]) => {
       if (!(value instanceof DocumentHandle || this.#definition.docs.has(name))) return true;
       const target = { collection: this.#collection, id, field: this.#definition.storedName(method, name) };
       if (value instanceof DocumentHandle && value.isAt(this.#replica, target)) return false;
@@ -215,22 +253,14 @@ export class RowWrites {
         `${method}: the document \`${name}\` cannot be replaced; edit it by \`open\`, or copy it by \`insert\``,
       );
     });
-    const copy = changes as Fields;
-    const base = this.#baseOf(id, copy);
-    if (base === undefined) return entries.map(([name, change]) => toEdit(name, change));
-    const given = entries.map(([name, change]): Edit => ({ ...toEdit(name, change), base }));
-    const edits =
-      typeof base === 'object'
-        ? markUnchanged(given, copy, base, this.#format.looseRowOf(base))
-        : given.map((edit) => ({ ...edit, isUnchanged: repeatsWinner(copy, edit.name, copy[edit.name]) }));
-    return edits.filter(({ isUnchanged }) => !isUnchanged || method === 'upsert');
+    return entries.map(([name, change]) => toEdit(name, change));
   }
 
   /** Returns whether edits can be made only with the row at hand. */
   needsRow(method: UpdateMethod, edits: readonly Edit[]): boolean {
     const { validator, upgrades } = this.#definition;
     if (validator || (method === 'upsert' && upgrades.size > 0)) return true;
-    return edits.some(({ name, isUnchanged }) => isUnchanged || upgrades.has(name));
+    return edits.some(({ name }) => upgrades.has(name));
   }
 
   /**
@@ -249,8 +279,7 @@ export class RowWrites {
     // The engine cannot read the row either. It lets an update repair a damaged field.
     if (cell?.problem !== undefined) return edits;
     const seenVersion = this.seen(id)?.version ?? this.#readVersions.get(id);
-    const needed = cell ? edits.filter(({ isUnchanged }) => !isUnchanged) : edits;
-    return resolveEdits(method, this.#format, cell, needed, isSeen || seenVersion === cell?.version);
+    return resolveEdits(method, this.#format, cell, edits, isSeen || seenVersion === cell?.version);
   }
 
   /** Returns a row as its subscribers have it. */
@@ -286,7 +315,7 @@ export class RowWrites {
     return {
       size: edits.reduce((sum, { name, bytes }) => sum + 2 * id.length + name.length + bytes.length, 0),
       apply: (cell) => patch(this.#plan(id, edits, orNew(cell, 0), cell).results, this.#environment.now())(cell),
-      write: (show, time): WriteOperation => {
+      write: (show, time, receipt): WriteOperation => {
         const shown = show && this.#table.shown(id);
         const { changes, results } = this.#plan(
           id,
@@ -294,12 +323,27 @@ export class RowWrites {
           show && orNew(shown, time),
           base ? base() : show && this.#table.seen(id),
         );
+        const origin = edits[0]?.origin;
+        if (origin) origin.receipt = receipt;
+        this.supersedeEditors(id, edits);
         if (results.length > 0 || method === 'upsert') show?.(this.#table, id, patch(results, time));
         return method === 'update'
           ? { update: [this.#collection, id, changes] }
           : { upsert: [this.#collection, id, changes] };
       },
     };
+  }
+
+  /** Tells the editors of these fields that they are written, unless the edits are their own. */
+  supersedeEditors(id: string, edits: readonly Edit[]): void {
+    this.#editors.supersede(rowKey(this.#collection, id), (edited) =>
+      edits.some(
+        ({ name, origin }) =>
+          origin !== (edited as object) &&
+          !isRecord(name) &&
+          this.#definition.storedName('update', name) === edited.field,
+      ),
+    );
   }
 
   noSuchRow(id: string): GossipStoreError {
@@ -315,9 +359,9 @@ export class RowWrites {
   #plan(id: string, edits: readonly Edit[], shown: RowCell | undefined, seen: RowCell | undefined) {
     const results: Result[] = [];
     const changes = edits.map((edit): EncodedChange => {
-      const { name, kind, bytes, base, from } = edit;
+      const { name, kind, bytes, isConfirmed, origin } = edit;
       const field = isRecord(name) ? name : this.#definition.storedName('update', name);
-      const version = typeof base === 'object' ? (versionOf(base, field) ?? '') : seen && versionOf(seen, field);
+      const version = origin ? (versionOf(origin.opened, field) ?? '') : seen && versionOf(seen, field);
       const start = this.#startOf(name, field, seen ?? shown, kind);
       const result = shown && this.#resultOf(edit, own(shown.values, field), start?.value);
       const resolvesConflict = kind === 'set' && shown !== undefined && Object.hasOwn(shown.conflicts, field);
@@ -328,13 +372,11 @@ export class RowWrites {
       const seenVersion = version ?? this.#readVersions.get(id) ?? '';
       return {
         field,
-        kind: isKept ? 'keep' : kind,
+        kind: isConfirmed ? 'confirm' : isKept ? 'keep' : kind,
         value: bytes,
         fallback: start?.bytes,
         version: seenVersion,
         isBlind: version === undefined,
-        from,
-        until: typeof base === 'number' ? base : undefined,
       };
     });
     return { changes, results };
@@ -352,7 +394,13 @@ export class RowWrites {
       !Object.hasOwn(cell.values, field) &&
       (this.#definition.validator || this.#definition.upgrades.has(name));
     const value = isComputed ? own(this.#format.looseRowOf(cell), name) : undefined;
-    return value === undefined ? this.#definition.defaults.get(name) : { value, bytes: encodeValue(value) };
+    if (value === undefined) return this.#definition.defaults.get(name);
+    // The files of a converted object are written as properties; see `resolveEdits`.
+    const hasFiles = kind === 'assign' && filesIn(value).length > 0;
+    const start = hasFiles
+      ? Object.fromEntries(Object.entries(value as Fields).filter(([, one]) => !asFile(one)))
+      : value;
+    return { value, bytes: encodeValue(start) };
   }
 
   /** Returns `undefined` if the edit does not suit the field. The engine refuses it then. */
@@ -389,21 +437,12 @@ export class RowWrites {
     return [...this.#definition.upgrades.values()].flatMap((upgrade) => upgrade.recordsFor(undefined, false));
   }
 
-  /** Returns the `base` for the fields of an argument, if it is a copy of the row itself. */
-  #baseOf(id: string, { id: copiedId, conflicts, updatedAt }: Fields): Edit['base'] {
-    // A spread keeps the very object `conflicts`, and a deep copy does not.
-    const cell = sourceCells.get(conflicts as object);
-    if (!cell) return copiedId === id && typeof updatedAt === 'number' ? updatedAt : undefined;
-    const isHere = cell.owner?.replica === this.#replica && cell.owner.collection === this.#collection;
-    return isHere && cell.id === id ? cell : undefined;
-  }
-
   /** Returns the fields of an argument. It may be a copy of a row, and may repeat the id. */
   #fieldEntries(method: string, id: string, fields: unknown): [name: string, value: unknown][] {
     const entries = checkObject(method, 'fields', fields);
-    const isRowCopy = RESERVED_FIELDS.every((name) => name === 'id' || Object.hasOwn(fields as object, name));
+    const isCopy = isRowCopy(fields);
     const isIgnored = ([name, value]: [string, unknown]) =>
-      (isRowCopy && RESERVED_FIELDS.includes(name)) || (name === 'id' && (value ?? id) === id);
+      (isCopy && RESERVED_FIELDS.includes(name)) || (name === 'id' && (value ?? id) === id);
     const kept = entries.filter((entry) => !isIgnored(entry));
     for (const [name] of kept) this.#definition.storedName(method, name);
     return kept;
@@ -426,4 +465,13 @@ export function toInserted(id: string, done: Promise<unknown>): Inserted {
 /** An upsert that writes a document back must not create its row again, without the content. */
 export function upsertMethod(fields: unknown): UpdateMethod {
   return Object.values(Object(fields)).some((value) => value instanceof DocumentHandle) ? 'update' : 'upsert';
+}
+
+function isNewFile(value: unknown): boolean {
+  return !(value instanceof StoredFile) && asFile(value) !== undefined;
+}
+
+function copyOfOwnRow(method: string, problem: string): GossipStoreError {
+  const remedy = 'pass only the changed fields, or open `form(row)` and call its `save`';
+  return invalidOptions(method, `${problem}, which would revert the later changes of others; ${remedy}`);
 }

@@ -41,9 +41,15 @@ export interface CollectionOptions<T, Defaulted extends keyof T, Docs> {
   upgrade?: NoInfer<{ [K in keyof T]?: Record<string, (old: never) => Written<T[K]>> }> | undefined;
 }
 
+/** The result of `typed`. */
+export interface Typed<T> extends StandardSchema<T, T> {
+  /** For types only: it tells this from a validator. */
+  readonly '~typed': true;
+}
+
 /** Returns a schema that gives a type and checks nothing. */
-export function typed<T>(): StandardSchema<T, T> {
-  return UNCHECKED as StandardSchema<T, T>;
+export function typed<T>(): Typed<T> {
+  return UNCHECKED as Typed<T>;
 }
 
 /**
@@ -74,8 +80,8 @@ export function defineCollection<
 export function defineSchema<Collections = unknown, Keys = unknown, Presence = unknown>(parts: {
   /** All collections of the store, by their names. */
   collections?: Collections & Record<string, { readonly $row: unknown }>;
-  /** An object with a property for each plain key. Only its type is used; nothing is checked. */
-  keys?: StandardSchema<unknown, Keys>;
+  /** `typed<T>()`, where `T` has a property for each plain key. Keys take no validator. */
+  keys?: Typed<Keys>;
   /** The value of `presence.set`. Those of other tabs are left out unless they fit. */
   presence?: StandardSchema<unknown, Presence>;
 }): Schema<Collections, Keys, Presence> {
@@ -85,7 +91,8 @@ export function defineSchema<Collections = unknown, Keys = unknown, Presence = u
     keys = UNCHECKED,
     presence = UNCHECKED,
   } = checkOptions(method, parts, ['collections', 'keys', 'presence']);
-  checkValidator(method, 'keys', keys);
+  if (keys !== UNCHECKED)
+    throw invalidOptions(method, 'plain keys are not validated; pass `typed<T>()` as `keys`, or use a collection');
   const entries = collections === undefined ? undefined : checkObject(method, 'collections', collections);
   for (const [name, collection] of entries ?? []) {
     checkCollectionName(method, name);

@@ -1,12 +1,11 @@
 /** The rows of a collection inside a transaction. */
 
 import { rowRequest } from '../requests/row-request.js';
-import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowFields } from '../rows/row.js';
+import type { Inserted, InsertOptions, NewRow, NoRowCopy, Row, RowChanges, RowFields, Update } from '../rows/row.js';
 import { type RowCell, toCell } from '../rows/row-cell.js';
 import type { TransactionRows } from '../rows/transaction-rows.js';
 import type { Transaction } from '../writes/transaction.js';
 import type { Edit } from './edit.js';
-import { beginSave } from './form.js';
 import type { RowFormat } from './row-format.js';
 import {
   checkInsert,
@@ -54,19 +53,16 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
   insert(row: NewRow<New>, options?: InsertOptions): Inserted {
     const id = this.#writes.idOf(row);
     this.#tx.givenRows.push(row);
-    const copied = this.#writes.copyDocuments('insert', row, options, this.#tx.read);
+    const copied = this.#writes.detach('insert', row, options, this.#tx.read);
     const write = this.#writes.insert('insert', id, copied, checkInsert('insert', options));
     return this.#tx.require(toInserted(id, Promise.resolve(this.#step('insert', id, () => this.#write(id, write)))));
   }
 
-  update<Changes extends RowChanges<New>>(
-    id: string,
-    changes: Exact<Changes, New> | ((row: Row<T>) => Exact<Changes, New>),
-  ): Promise<void> {
+  update<Changes extends RowChanges<New>>(id: string, changes: Update<Changes, T, New>): Promise<void> {
     return this.#update('update', id, changes);
   }
 
-  upsert(id: string, fields: RowFields<New>): Promise<void> {
+  upsert(id: string, fields: RowFields<New> & NoRowCopy<New>): Promise<void> {
     this.#tx.givenRows.push(fields);
     return this.#update(upsertMethod(fields), id, fields);
   }
@@ -88,7 +84,6 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
 
   #update(method: UpdateMethod, id: string, changes: unknown): Promise<void> {
     const change = toChange(this.#writes, method, id, changes);
-    if (typeof change !== 'function') this.#tx.outcomeListeners.push(beginSave(change));
     const done = this.#step(method, id, () => {
       const needsRow = typeof change === 'function' || this.#writes.needsRow(method, change) || this.#draftOf(id).read;
       if (needsRow) return this.#readAndUpdate(method, id, change);
@@ -100,11 +95,9 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
   async #readAndUpdate(method: UpdateMethod, id: string, change: Change): Promise<void> {
     const { stored, current } = await this.#read(id);
     if (!current && method === 'update') throw this.#writes.noSuchRow(id);
-    const row = () => this.#format.looseRowOf(current as RowCell) as never;
-    const given = typeof change === 'function' ? this.#writes.edits(method, id, change(row())) : change;
+    const given = typeof change === 'function' ? this.#writes.editsBy(method, current as RowCell, change) : change;
     const isSeen = typeof change === 'function' || this.#draftOf(id).isSeen === true;
     const edits = this.#writes.resolve(method, id, current, given, isSeen);
-    if (typeof change === 'function') this.#tx.outcomeListeners.push(beginSave(given));
     const insert = current ? undefined : this.#writes.fillingInsert(id, edits);
     if (insert) this.#write(id, insert);
     // The commit fails if the row has changed, so the write replaces all that the caller has read.

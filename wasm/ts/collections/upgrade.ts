@@ -47,13 +47,6 @@ export class Upgrade {
   }
 
   /**
-   * Returns whether a version with the new field has inserted the row, or has written that field.
-   */
-  hasRecord({ values }: RowCell): boolean {
-    return [...this.#conversions.keys()].some((old) => Object.hasOwn(values, recordName(this.field, old)));
-  }
-
-  /**
    * Returns the different values of the field, the shown one first.
    * @param onError takes the exceptions of conversions, whose values are left out
    */

@@ -1,7 +1,7 @@
 /** The interface between a store and a kind of document. The store sees only opaque updates. */
 import type { GossipStoreError } from '../errors.js';
-import type { Status } from '../gossipstore.js';
 import type { PresenceChannel } from '../presence/presence-channel.js';
+import type { Status } from '../requests/status.js';
 
 /** A `DocKind` at run time. Its functions skip malformed updates, or keep them as they are. */
 export interface DocumentFormat {

@@ -322,27 +322,25 @@ export class LocalHost implements StoreHost {
   }
 
   #write(store: WasmStore, request: Calls['write']['request']): WriteReply | Promise<WriteReply> {
-    const { requestId, isAtomic, isUndoable } = request;
+    const { requestId } = request;
     const progress = store.write(request, requestId?.caller, requestId?.n);
-    // Only failures of single operations and undo records have to survive this leader.
-    const reportTo = isUndoable || !isAtomic ? requestId : undefined;
-    if (!(progress instanceof Promise)) return this.#toReply(progress, reportTo);
+    if (!(progress instanceof Promise)) return this.#toReply(progress, requestId);
     this.#barrier.closeUntil(progress);
-    return progress.then((progress) => this.#toReply(progress, reportTo));
+    return progress.then((progress) => this.#toReply(progress, requestId));
   }
 
-  /** @param requestId if set, an `executed` event carries the outcome instead of the reply */
+  /** @param requestId if set, an `executed` event carries the undo record instead of the reply */
   #toReply([executed, durable]: WriteProgress, requestId?: RequestId): WriteReply | Promise<WriteReply> {
-    const reported = andThen(executed, (outcome) => {
+    const reported = andThen(executed, (outcome): WriteReply | undefined => {
       this.#preview?.update();
-      if (outcome && requestId) this.#emit({ event: 'executed', requestId, outcome });
-      return outcome;
+      if (!outcome?.undoRecord || !requestId) return outcome;
+      const { undoRecord, ...rest } = outcome;
+      this.#emit({ event: 'executed', requestId, undoRecord });
+      return { ...rest, isIrreversible: true };
     });
+    // Only `clear` succeeds without an outcome.
     return andThen(this.#awaitWrite(durable), (revision) =>
-      andThen(reported, (outcome): WriteReply => {
-        if (outcome && !requestId) return outcome;
-        return { revision: outcome?.revision ?? revision, failures: [], isPartial: true };
-      }),
+      andThen(reported, (outcome) => outcome ?? { revision, failures: [], isIrreversible: false }),
     );
   }
 

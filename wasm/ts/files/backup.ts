@@ -2,7 +2,8 @@
 import { checkFlag, checkFunction, checkOptions } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
 import { GossipStoreError } from '../errors.js';
-import type { Exported, Status } from '../gossipstore.js';
+import type { Exported } from '../gossipstore.js';
+import type { Status } from '../requests/status.js';
 import { contentOf } from '../values/attachments.js';
 import { checkRead, type ReadOptions, StoredFile } from '../values/stored-file.js';
 import type { Files } from './files.js';

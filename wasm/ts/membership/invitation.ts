@@ -3,10 +3,11 @@
 import { checkFlag, checkOptions, checkText, checkTtl, invalidOptions } from '../check.js';
 import { loadWasm } from '../engine/load.js';
 import { GossipStoreError } from '../errors.js';
-import type { DecodedInvitation, MemberChange, MemberRole, Status } from '../gossipstore.js';
+import type { DecodedInvitation, MemberChange, MemberRole } from '../gossipstore.js';
 import { type EngineOptions, OPEN_OPTIONS, type OpenOptions } from '../options.js';
 import { locateWasm } from '../platform/wasm-source.js';
 import { toError, toFailure } from '../requests/failure.js';
+import type { Status } from '../requests/status.js';
 import type { Schema } from '../values/schema-types.js';
 import { type LinkPreview, splitPreview } from './link-preview.js';
 import { readField } from './url-fields.js';

@@ -119,9 +119,7 @@ export class Members implements View<readonly Member[]> {
   }
 
   readonly subscribe = (listener: (current: readonly Member[]) => void): (() => void) => {
-    const unsubscribe = this.#listeners.add(() => listener(this.#current));
-    listener(this.#current);
-    return unsubscribe;
+    return this.#listeners.subscribe(() => listener(this.#current));
   };
 
   /**
@@ -232,17 +230,27 @@ export class Members implements View<readonly Member[]> {
   }
 
   /**
-   * Makes a change that may remove members. The log drops their names, so the store keeps those.
+   * @internal Makes a change that may remove members. The log drops their names, so the store keeps
+   * those.
    */
-  async #remove(change: MemberChange): Promise<void> {
+  async keepingNames<T>(change: () => Promise<T>): Promise<T> {
     // The change first reads the mailboxes, which may bring further members and names.
     const known = new Map(this.#byId);
     const unsubscribe = this.#listeners.add(() => {
       for (const [id, member] of this.#byId) known.set(id, member);
     });
-    await this.#change(change).finally(unsubscribe);
+    const result = await change().finally(unsubscribe);
     const gone = [...known.values()].filter(({ id }) => !this.#byId.has(id));
-    if (gone.length > 0) await this.#metadata.keepNames(gone.map(({ id, name }) => ({ id, text: name })));
+    if (gone.length === 0) return result;
+    await this.#metadata.keepNames(gone.map(({ id, name }) => ({ id, text: name }))).catch((error) => {
+      // A member that may not write has only learned of a removal, whose admin keeps the names.
+      if (!['NotAllowed', 'Removed'].includes(error?.code)) throw error;
+    });
+    return result;
+  }
+
+  async #remove(change: MemberChange): Promise<void> {
+    await this.keepingNames(() => this.#change(change));
   }
 
   #followFormerNames(): void {

@@ -1,6 +1,7 @@
 /** The errors that tell a device that it is not let in, or not any more. */
 import { GossipStoreError } from '../errors.js';
-import type { MemberList, Status } from '../gossipstore.js';
+import type { MemberList } from '../gossipstore.js';
+import type { Status } from '../requests/status.js';
 
 const REFUSALS = {
   expired: ['InvitationEnded', 'the invitation has expired; ask an admin for a new one'],
@@ -32,7 +33,7 @@ export function accessErrors(status: Status): GossipStoreError[] {
   }
   if (access === 'signed-out') {
     const remedy = 'it keeps its data, and sends its writes when it has signed in again';
-    errors.push(new GossipStoreError('SignedOut', `another device has signed this one out; ${remedy}`));
+    errors.push(new GossipStoreError('LockedOut', `another device has signed this one out; ${remedy}`));
   }
   if (writesRejected) {
     const remedy = 'they stay here until it is a writer again, and `export` saves them';

@@ -1,7 +1,7 @@
 /** Waiting until other replicas hold the same data. */
 import { checkOptions, checkSignal, invalidOptions } from '../check.js';
-import type { Status } from '../gossipstore.js';
 import type { StoreHost } from '../requests/host.js';
+import type { Status } from '../requests/status.js';
 import { accessErrors, isShutOut } from './access.js';
 
 export interface SyncedOptions {

@@ -66,9 +66,11 @@ export class WriteGroup {
   }
 
   #replyTo(index: number): Promise<WriteReply> {
-    return this.#reply.then((reply) =>
-      reply.failures.length === 0 ? reply : { ...reply, failures: reply.failures.filter(([at]) => at === index) },
-    );
+    return this.#reply.then((reply) => {
+      if (reply.failures.length === 0) return reply;
+      const own = reply.failures.filter(([at]) => at === index);
+      return { ...reply, failures: own.map(([, failure]) => [0, failure]) };
+    });
   }
 }
 

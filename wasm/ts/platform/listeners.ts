@@ -14,6 +14,11 @@ export class Listeners {
     return () => this.#listeners.delete(call);
   }
 
+  /** As `add`, and calls `listener` at once. */
+  subscribe(listener: () => void): () => void {
+    return afterFirstCall(this.add(listener), listener);
+  }
+
   notify(): void {
     for (const listener of [...this.#listeners]) {
       try {
@@ -26,5 +31,19 @@ export class Listeners {
         });
       }
     }
+  }
+}
+
+/**
+ * Makes the first call of a new subscriber, and returns `unsubscribe`. If the call throws, it ends
+ * the subscription, because the subscriber never gets that function.
+ */
+export function afterFirstCall(unsubscribe: () => void, call: () => void): () => void {
+  try {
+    call();
+    return unsubscribe;
+  } catch (error) {
+    unsubscribe();
+    throw error;
   }
 }

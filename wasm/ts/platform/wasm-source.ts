@@ -5,6 +5,7 @@
 import { classOf } from '../built-in.js';
 import { invalidOptions } from '../check.js';
 import { GossipStoreError } from '../errors.js';
+import { engineChoice } from './engine-choice.js';
 import { importOnServer, isServer } from './server.js';
 
 /** The address of the engine's wasm file, or the file itself. */
@@ -21,7 +22,10 @@ let configured: URL | Wasm | undefined;
  * engine.
  */
 export function locateWasm(method: string, wasm: WasmSource | undefined): void {
-  if (wasm !== undefined) configured = checkWasm(method, wasm);
+  // The engine has read its `Response`, and one call may pass its options on to several steps.
+  if (wasm === undefined || (classOf(wasm) === 'Response' && (wasm === configured || engineChoice().hasStarted)))
+    return;
+  configured = checkWasm(method, wasm);
 }
 
 /** Returns the value of the option `wasm`. */

@@ -32,8 +32,8 @@ export function toFailure(error: unknown): Failure {
 }
 
 /** Converts a `Failure` to the error that the application gets. */
-export function toError({ code, message, cause }: Failure): GossipStoreError {
-  const options = cause === undefined ? undefined : { cause };
+export function toError({ code, message, cause, isVisible }: Failure): GossipStoreError {
+  const options = { ...(cause !== undefined && { cause }), isVisible };
   if (code !== 'Internal' && code !== 'StorageRefused') return new GossipStoreError(code, message, options);
   return new GossipStoreError('Internal', engineChoice().debug ? message : `${message}. ${DEBUG_HINT}`, options);
 }

@@ -42,7 +42,7 @@ import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWrite, type Scop
  * with different versions cannot share a store, so the newer one takes it over.
  * `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
  */
-export const TABS_VERSION = 27;
+export const TABS_VERSION = 28;
 
 import type { Place } from '../directory/place.js';
 
@@ -63,14 +63,11 @@ export interface RequestId {
   readonly n: number;
 }
 
-/** The reply to `write`. */
-export type WriteReply = WriteOutcome & {
-  /**
-   * Whether `failures` and `undoRecord` are missing. They are reported by an `executed` event if
-   * the request has an id, because the leader may end between storing it and replying.
-   */
-  readonly isPartial?: boolean;
-};
+/**
+ * The reply to `write`. If the request has an id, an `executed` event brings the undo record
+ * instead, because the leader may end between storing the write and replying.
+ */
+export type WriteReply = WriteOutcome;
 
 /** The settings that a simulated network gives one of its stores. */
 export interface Simulation {
@@ -332,7 +329,7 @@ export type HostEvent =
   /** Another tab leads now. Changes may have been missed, and revisions are counted anew. */
   | { readonly event: 'reopened'; readonly revision: number }
   /** The outcome of a `write` with this request id. It may not be durable yet. */
-  | { readonly event: 'executed'; readonly requestId: RequestId; readonly outcome: WriteOutcome }
+  | { readonly event: 'executed'; readonly requestId: RequestId; readonly undoRecord: Uint8Array }
   | { readonly event: 'status'; readonly status: Status }
   | { readonly event: 'trace'; readonly messages: readonly TracedMessage[] }
   | PresenceEvent

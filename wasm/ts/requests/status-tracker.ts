@@ -2,7 +2,7 @@
  * The status as the application sees it. The engine's status may be older than this tab's last
  * write, so it must not say "saved" while a write is on its way to the engine.
  */
-import type { Status } from '../gossipstore.js';
+import type { Status } from './status.js';
 
 export class StatusTracker {
   readonly #onChange: (status: Status) => void;

@@ -6,11 +6,14 @@ import { isPlainObject } from '../built-in.js';
 import { GossipStoreError } from '../errors.js';
 import { rowKey } from '../requests/operation.js';
 import { filesIn } from '../values/attachments.js';
+import { isRowCopy } from './row.js';
 import type { RowCell } from './row-cell.js';
 
 export interface Copy {
   /** The keys of the rows that it reads, by their replicas. */
   readonly sources: ReadonlyMap<string | object, ReadonlySet<string>>;
+  /** Whether it also reads a row that cannot be told, as behind a proxy. That may be any row. */
+  readonly hasUnknownSource: boolean;
   readonly done: Promise<unknown>;
 }
 
@@ -22,7 +25,9 @@ const copies = new Set<Copy>();
 /** Makes a write, which passes each of its rows to `notice` before it returns. */
 export function trackCopy<T>(write: (notice: (fields: unknown) => void) => Promise<T>): Promise<T> {
   const sources = new Map<string | object, Set<string>>();
+  let hasUnknownSource = false;
   const done = write((fields) => {
+    if (isRowCopy(fields) && !sourceCells.has(fields.conflicts)) hasUnknownSource = true;
     for (const value of isPlainObject(fields) ? Object.values(fields) : []) {
       for (const part of typeof value === 'object' && value ? [value, ...filesIn(value)] : []) {
         const { id = '', owner } = sourceCells.get(part) ?? {};
@@ -31,8 +36,8 @@ export function trackCopy<T>(write: (notice: (fields: unknown) => void) => Promi
       }
     }
   });
-  if (sources.size === 0) return done;
-  const copy = { sources, done };
+  if (sources.size === 0 && !hasUnknownSource) return done;
+  const copy = { sources, hasUnknownSource, done };
   copies.add(copy);
   return done.finally(() => copies.delete(copy));
 }
@@ -53,7 +58,10 @@ export function untilCopied(
   key?: string,
   pending = pendingCopies(),
 ): Promise<unknown> | undefined {
-  const awaited = pending.filter(({ sources }) => (key ? sources.get(replica)?.has(key) : sources.has(replica)));
+  const awaited = pending.filter(
+    ({ sources, hasUnknownSource }) =>
+      hasUnknownSource || (key ? sources.get(replica)?.has(key) : sources.has(replica)),
+  );
   if (awaited.length === 0) return undefined;
   const copied = Promise.all(awaited.map(({ done }) => done)).catch((cause) => {
     const code = cause instanceof GossipStoreError ? cause.code : 'NotDurable';

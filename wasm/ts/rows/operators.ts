@@ -5,11 +5,11 @@ import { snapshot } from '../codec/snapshot.js';
 import type { StoredFile } from '../values/stored-file.js';
 import type { Scalar, Written } from '../values/value-types.js';
 
-export type OperatorKind = 'increment' | 'add' | 'remove' | 'assign';
+export type OperatorKind = 'increment' | 'add' | 'remove' | 'assign' | 'confirm';
 
 /**
- * A change of a field, for `update` and `upsert`. `increment`, `add`, `remove` and `assign` make
- * one.
+ * A change of a field, for `update` and `upsert`. `increment`, `add`, `remove`, `assign` and
+ * `confirmed` make one.
  */
 export class FieldOperator<Kind extends OperatorKind = OperatorKind, Argument = unknown> {
   readonly kind: Kind;
@@ -46,7 +46,8 @@ export function increment(by = 1): FieldOperator<'increment', number> {
 
 /**
  * Adds texts and numbers to a `Set`. A new element stays if somebody removes it at the same time.
- * Adding one that the set shows already writes nothing, and so prevents no removal.
+ * Adding one that the set shows already writes nothing, and so prevents no removal. An element
+ * may have about 1,000 bytes, less the names of its collection, row and field.
  */
 export function add<Element extends string | number>(...elements: Element[]): FieldOperator<'add', readonly Element[]> {
   return new FieldOperator('add', checkElements('add', elements));
@@ -61,7 +62,7 @@ export function remove<Element extends string | number>(
 
 /**
  * Sets some properties of a plain object; `undefined` removes one. Concurrent changes of different
- * properties merge.
+ * properties merge. It is the only way to put a file into an object.
  */
 export function assign<Properties extends object>(properties: Properties): FieldOperator<'assign', Properties> {
   checkElements(
@@ -69,6 +70,15 @@ export function assign<Properties extends object>(properties: Properties): Field
     checkObject('assign', 'properties', properties).map(([name]) => name),
   );
   return new FieldOperator('assign', snapshot(properties));
+}
+
+/**
+ * Sets a field, and writes the value even if the field has it already. So if somebody changes the
+ * field at the same time, both values stay as a conflict. An equal value without this is skipped,
+ * and the other's change wins.
+ */
+export function confirmed<const Value>(value: Value): FieldOperator<'confirm', Value> {
+  return new FieldOperator('confirm', snapshot(value));
 }
 
 function checkElements<Element>(method: string, elements: Element[]): Element[] {

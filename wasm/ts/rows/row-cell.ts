@@ -1,6 +1,6 @@
 /** A row as it is stored, or as it will be after this tab's own writes. */
-import { bytesOf, isPlainObject } from '../built-in.js';
-import { decodeValue, encodeValue } from '../codec/codec.js';
+import { isPlainObject } from '../built-in.js';
+import { decodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
 import { fromBytes } from '../codec/payload.js';
 import type { EncodedRow } from '../gossipstore.js';
@@ -159,29 +159,9 @@ function areConflictsEqual(a: RowCell, b: RowCell): boolean {
   return ours.length === theirs.length && ours.every((value, i) => areEqual(value, theirs[i]));
 }
 
-/** The contents of the objects that cannot be frozen, such as sets, as they were handed out. */
-const firstContents = new WeakMap<object, unknown>();
-
-/** Freezes the arrays and plain objects in a value. Of other objects, it notes the contents. */
+/** Freezes the arrays and plain objects in a value. */
 export function freeze<T>(value: T): T {
-  if (Object.isFrozen(value)) return value;
-  if (!(Array.isArray(value) || isPlainObject(value))) {
-    if (!firstContents.has(value as object)) firstContents.set(value as object, contentsOf(value));
-    return value;
-  }
+  if (Object.isFrozen(value) || !(Array.isArray(value) || isPlainObject(value))) return value;
   for (const item of Object.values(value)) if (typeof item === 'object') freeze(item);
   return Object.freeze(value);
-}
-
-/** Returns whether the application has changed a result of `freeze`, as by `row.tags.add(…)`. */
-export function isMutated(value: unknown): boolean {
-  if (Array.isArray(value) || isPlainObject(value)) return Object.values(value).some(isMutated);
-  const first = firstContents.get(value as object);
-  return first !== undefined && !areEqual(first, contentsOf(value));
-}
-
-function contentsOf(value: unknown): unknown {
-  // Dates are common, and encoding each would slow down all reads.
-  if (value instanceof Date) return value.getTime();
-  return value instanceof Set || value instanceof Map || bytesOf(value) ? encodeValue(value) : undefined;
 }

@@ -3,7 +3,7 @@
 import type { ExpiryOptions, Sibling } from '../operations/siblings.js';
 import type { StoredDoc } from '../values/stored-doc.js';
 import type { Read, Written } from '../values/value-types.js';
-import type { OperatorOf } from './operators.js';
+import type { FieldOperator, OperatorOf } from './operators.js';
 
 /** The properties of every row beside its fields. */
 export interface RowInfo<T> {
@@ -14,7 +14,8 @@ export interface RowInfo<T> {
   readonly updatedBy: string;
   /**
    * The fields that several people have edited at the same time, each with all its values. The
-   * first is the one that the row shows. Setting the field resolves the conflict.
+   * first is the one that the row shows. Setting the field resolves the conflict. Values that
+   * the validator refuses for their field are left out.
    */
   readonly conflicts: { readonly [K in keyof T]?: readonly Sibling<Read<T[K]>>[] };
 }
@@ -40,7 +41,7 @@ export interface InsertOptions extends ExpiryOptions {
 export type Inserted = Promise<{ readonly id: string }> & { readonly id: string };
 
 /** A new value or an operator. A document can only be written back. */
-type FieldChange<V> = V extends StoredDoc ? V : Written<V> | OperatorOf<V>;
+type FieldChange<V> = V extends StoredDoc ? V : Written<V> | OperatorOf<V> | FieldOperator<'confirm', Written<V>>;
 
 /** New values or operators for all required fields. */
 export type RowFields<New> = { [K in keyof New]: FieldChange<New[K]> };
@@ -48,17 +49,31 @@ export type RowFields<New> = { [K in keyof New]: FieldChange<New[K]> };
 /** New values or operators for some fields. `undefined` removes a field. */
 export type RowChanges<New> = { [K in keyof New]?: FieldChange<New[K]> | undefined };
 
-/** Refuses unknown names, and `undefined` for a required field. */
-export type Exact<Changes, New> = [Mistakes<Changes, New>[keyof Changes]] extends [never]
+/**
+ * Refuses unknown names, and `undefined` for a required field.
+ * @typeParam Copy the mistake of passing a copy of a row; `never` allows that
+ */
+export type Exact<Changes, New, Copy = never> = [Mistakes<Changes, New, Copy>[keyof Changes]] extends [never]
   ? Changes
   : NoInfer<{
-      [K in keyof Changes]: [Mistakes<Changes, New>[K]] extends [never] ? Changes[K] : Mistakes<Changes, New>[K];
+      [K in keyof Changes]: [Mistakes<Changes, New, Copy>[K]] extends [never]
+        ? Changes[K]
+        : Mistakes<Changes, New, Copy>[K];
     }>;
 
+type UseForm = 'a copy of a row; save it by `form(row).save(values)`';
+
+/** The argument of `update`. Only its function may return a copy of the row. */
+export type Update<Changes, T, New> = Exact<Changes, New, UseForm> | ((row: Row<T>) => Exact<Changes, New>);
+
+/** Refuses a copy of a row, if the collection has a type. */
+export type NoRowCopy<New> = string extends keyof New ? unknown : { readonly conflicts?: UseForm };
+
 // biome-ignore format: one case on each line
-type Mistakes<Changes, New> = {
+type Mistakes<Changes, New, Copy> = {
   [K in keyof Changes]-?:
     string extends K ? never
+    : K extends 'conflicts' ? Copy
     : K extends keyof RowInfo<New> ? never
     : K extends keyof New
       ? undefined extends New[K] ? never : undefined extends Changes[K] ? MayRemove<Changes, K> : never
@@ -101,3 +116,9 @@ export const RESERVED_FIELDS: readonly string[] = [
   'updatedBy',
   'conflicts',
 ] satisfies (keyof RowInfo<unknown>)[];
+
+/** Returns whether an argument has the properties of a row that was read, with or without its id. */
+export function isRowCopy(fields: unknown): fields is Partial<RowInfo<unknown>> & { readonly conflicts: object } {
+  const has = (name: string) => name === 'id' || Object.hasOwn(fields as object, name);
+  return typeof fields === 'object' && fields !== null && RESERVED_FIELDS.every(has);
+}

@@ -1,4 +1,4 @@
-import type { Exact, Inserted, InsertOptions, NewRow, Row, RowChanges, RowFields } from './row.js';
+import type { Inserted, InsertOptions, NewRow, NoRowCopy, Row, RowChanges, RowFields, Update } from './row.js';
 
 /**
  * The result of `tx.collection`. Its methods are those of `Collection`, and take effect when the
@@ -13,12 +13,9 @@ export interface TransactionRows<T, New> {
    * Changes a row. With a function or a schema this reads the row, so views show it after the
    * commit.
    */
-  update<Changes extends RowChanges<New>>(
-    id: string,
-    changes: Exact<Changes, New> | ((row: Row<T>) => Exact<Changes, New>),
-  ): Promise<void>;
+  update<Changes extends RowChanges<New>>(id: string, changes: Update<Changes, T, New>): Promise<void>;
   /** Changes a row, or creates it. */
-  upsert(id: string, fields: RowFields<New>): Promise<void>;
+  upsert(id: string, fields: RowFields<New> & NoRowCopy<New>): Promise<void>;
   /** Deletes a row. */
   delete(id: string): Promise<void>;
 }

@@ -2,7 +2,7 @@
 import { classOf, isPlainObject } from '../built-in.js';
 import { invalidOptions } from '../check.js';
 import { areEqual } from '../codec/equal.js';
-import { FILE_DEPTH_IN_ROW } from '../codec/format.js';
+import { FILE_DEPTH_OF_PROPERTY } from '../codec/format.js';
 import { asFile, withPlaceholders } from '../values/attachments.js';
 import { RESERVED_FIELDS } from './row.js';
 
@@ -31,8 +31,10 @@ interface Issue {
 
 type SchemaResult = { readonly value: unknown; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
 
-/** The result of a validation: the output, or a text that names the faults. */
-export type ValidationResult = { readonly value: unknown } | { readonly problem: string };
+/** The result of a validation: the output, or a text that names the faults, and their fields. */
+export type ValidationResult =
+  | { readonly value: unknown }
+  | { readonly problem: string; readonly fields: readonly (string | undefined)[] };
 
 /** Returns a validator, or `undefined` if it checks nothing. */
 export function checkValidator(method: string, name: string, schema: StandardSchema): StandardSchema | undefined {
@@ -43,7 +45,7 @@ export function checkValidator(method: string, name: string, schema: StandardSch
 
 /** Validates the fields of a row, or a presence. */
 export function validate(schema: StandardSchema, value: unknown): ValidationResult {
-  const result = schema['~standard'].validate(withPlaceholders(value, FILE_DEPTH_IN_ROW)) as
+  const result = schema['~standard'].validate(withPlaceholders(value, FILE_DEPTH_OF_PROPERTY)) as
     | SchemaResult
     | Promise<unknown>;
   if (result instanceof Promise) {
@@ -52,12 +54,14 @@ export function validate(schema: StandardSchema, value: unknown): ValidationResu
     throw invalidOptions('schema', 'it validates asynchronously; use one that does not');
   }
   if (!result.issues) return { value: result.value };
+  const fields: (string | undefined)[] = [];
   const problems = result.issues.map(({ message, path = [] }) => {
     const names = path.map((part) => String(typeof part === 'object' ? part.key : part));
+    fields.push(names[0]);
     if (RESERVED_FIELDS.includes(names[0] ?? '')) return `\`${names[0]}\` is no field; leave it out of the schema`;
     return names.length > 0 ? `${names.join('.')}: ${message}` : message;
   });
-  return { problem: problems.join('; ') };
+  return { problem: problems.join('; '), fields };
 }
 
 /**

@@ -1,10 +1,10 @@
 /** Waiting for the uploads of a store. */
 
 import { unlessAborted } from '../abort.js';
-import type { Status } from '../gossipstore.js';
 import { accessErrors } from '../operations/access.js';
 import { hasCopy, untilStatus } from '../operations/synced.js';
 import type { StoreHost } from '../requests/host.js';
+import type { Status } from '../requests/status.js';
 
 /** How long a store may be offline or blocked before it is given up, in milliseconds. */
 const STALL_TIMEOUT_MS = 5_000;

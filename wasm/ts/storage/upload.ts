@@ -1,11 +1,11 @@
 /** Sends the unsent writes of stores that the application has not opened. */
 import { checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../check.js';
 import { placeOf } from '../directory/place.js';
-import type { Status } from '../gossipstore.js';
 import { acquire, isOpen } from '../openings/open-stores.js';
 import { hasCopy } from '../operations/synced.js';
 import { type CheckedOptions, checkOpen, type OpenOptions, type TokenProvider } from '../options.js';
 import { toError, toFailure } from '../requests/failure.js';
+import type { Status } from '../requests/status.js';
 import { describe, exists, type ListedStore, namesIn } from './list.js';
 import { whyUnsaved } from './saving.js';
 

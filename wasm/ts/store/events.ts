@@ -1,9 +1,9 @@
 /** The events of a store, for `addEventListener`. */
 
 import type { GossipStoreError } from '../errors.js';
-import type { Status } from '../gossipstore.js';
 import { toError } from '../requests/failure.js';
 import type { HostEvent } from '../requests/host.js';
+import type { Status } from '../requests/status.js';
 
 /**
  * `status`: the status has changed, for example because a peer connected, a relay disconnected or a

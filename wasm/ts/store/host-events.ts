@@ -2,6 +2,7 @@ import type { Failure } from '../errors.js';
 import type { Members } from '../membership/members.js';
 import { accessErrors, memberErrors } from '../operations/access.js';
 import { CLOSED, FORGOTTEN, toError } from '../requests/failure.js';
+import { toStatus } from '../requests/status.js';
 import { eventsOf, StoreErrorEvent, type StoreEventTarget } from './events.js';
 import type { Internals } from './internals.js';
 
@@ -45,7 +46,7 @@ export function dispatchHostEvents(target: StoreEventTarget, internals: Internal
       }
     }
     if (event.event === 'status') {
-      status.report(event.status);
+      status.report(toStatus(event.status));
       arrival.onStatus(event.status);
       reportAccess();
     }

@@ -22,11 +22,13 @@ import { SYSTEM } from '../platform/environment.js';
 import { presenceOf } from '../presence/presence.js';
 import { toError, toFailure } from '../requests/failure.js';
 import type { Simulation } from '../requests/host.js';
+import { toStatus } from '../requests/status.js';
 import { StatusTracker } from '../requests/status-tracker.js';
 import type { Schema } from '../values/schema-types.js';
 import { Arrival } from '../views/arrival.js';
 import { KeyViews } from '../views/key-views.js';
 import { Views } from '../views/views.js';
+import { Editors } from '../writes/editors.js';
 import { Transactions } from '../writes/transactions.js';
 import { Updates } from '../writes/updates.js';
 import { type Access, type Commit, Writer } from '../writes/writer.js';
@@ -50,7 +52,7 @@ export function assemble(
   const environment = simulation?.environment ?? SYSTEM;
   const reportError = (error: unknown) => void target.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
   const files = new Files(host, place === 'memory' ? state : JSON.stringify([me, place, name]), simulation);
-  const status = new StatusTracker(state.status, (status) => target.dispatchEvent(new StatusEvent(status)));
+  const status = new StatusTracker(toStatus(state.status), (status) => target.dispatchEvent(new StatusEvent(status)));
   const pending = new PendingWrites(status);
   const watched = new WatchedPrefixes((prefixes) => host.watch(prefixes));
   const arrival: Arrival = new Arrival(
@@ -73,6 +75,7 @@ export function assemble(
     views,
     keyViews,
     ranges,
+    editors: new Editors(),
     reportError,
   };
 
@@ -98,10 +101,7 @@ export function assemble(
     presences: acquired.presence,
     nameOf: (member) => target.members.get(member)?.name,
   });
-  const collections = new Collections(
-    { ...base, writer, updates, documents, isInTransaction: () => transactions.isInCallback },
-    definition,
-  );
+  const collections = new Collections({ ...base, writer, updates, documents, transactions }, definition);
   const isShared = state.status.storage.kind === 'indexeddb';
   const streams = new ChangeStreams(
     watched,

@@ -75,6 +75,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
   set<K extends Key<S>>(key: K, value: NoInfer<Written<ValueOf<S, K>>>, options?: SetOptions): Promise<void> {
     // Not an `async` function, because that would make one more promise for each write.
     try {
+      this.internals.transactions.checkOutside('set');
       return this.internals.writer.write(put(this.#checkKey(key), toBytes(value, 0), options && checkSet(options)));
     } catch (error) {
       return Promise.reject(error);
@@ -110,6 +111,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
    * value.
    */
   async delete(key: Key<S>, options?: WriteOptions): Promise<void> {
+    this.internals.transactions.checkOutside('delete');
     this.#checkKey(key);
     const deleted = this.internals.writer.write(
       put(key, undefined, options && { context: checkContext('delete', options) }),
@@ -122,12 +124,13 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
    * Adds an integer to the counter under a key, which starts at 0; a negative one subtracts.
    * Concurrent increments add up, and `get` returns the sum. `set` and `delete` replace those that
    * this device has seen. Rejects with `NotACounter` if the key holds a value of `set`, and with
-   * `TooLarge` if this device's own total would exceed 64 bits.
+   * `TooLarge` if the sum would exceed ±(2^53 - 1).
    */
   async increment<K extends Key<S>>(
     key: K & NoInfer<number extends ValueOf<S, K> ? unknown : { 'the key holds no number': never }>,
     by = 1,
   ): Promise<void> {
+    this.internals.transactions.checkOutside('increment');
     await this.internals.writer.write({ add: [this.#checkKey(key), increment(by).argument] });
   }
 
@@ -143,6 +146,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
         'this deletes the data of all members; pass `{ everywhere: true }`, or call `forget`',
       );
     }
+    this.internals.transactions.checkOutside('clear');
     checkComplete('clear', this.internals.status.current, 'await `synced()` first');
     this.internals.pending.flush();
     this.internals.ranges.skip(undefined);
@@ -156,6 +160,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
    * A `Blob` is read only in its turn, so one that cannot be read fails alone.
    */
   async setMany(entries: Iterable<Entry<S>>, options?: ExpiringBatchOptions): Promise<void> {
+    this.internals.transactions.checkOutside('setMany');
     checkIterable('setMany', 'entries, each an array of a key and a value', entries);
     const batch = checkExpiringBatch('setMany', options);
     await this.#writeMany(entries, batch, (entry, index, values) => {
@@ -169,6 +174,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
 
   /** Deletes many keys, in batches as `setMany` does. */
   async deleteMany(keys: Iterable<Key<S>>, options?: BatchOptions): Promise<void> {
+    this.internals.transactions.checkOutside('deleteMany');
     checkIterable('deleteMany', 'keys', keys);
     const deleted: string[] = [];
     await this.#writeMany(keys, checkBatch('deleteMany', options), (key, _, values) => {
@@ -233,6 +239,7 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
     options?: ExpiryOptions,
   ): Promise<void>;
   async update<T>(key: never, change: (value: T | undefined) => T | undefined, options?: ExpiryOptions): Promise<void> {
+    this.internals.transactions.checkOutside('update');
     const ttl = checkTtl('update', checkOptions('update', options, ['ttl']).ttl);
     checkFunction('update', 'change', change);
     this.#checkKey(key);

@@ -2,8 +2,10 @@
 import { checkFlag, checkOptions, checkSignal } from '../check.js';
 import { GossipStoreError } from '../errors.js';
 import type { Members } from '../membership/members.js';
+import { isShutOut } from '../operations/access.js';
 import { hasCopy } from '../operations/synced.js';
 import type { StoreOpener } from '../options.js';
+import type { Status } from '../requests/status.js';
 import { whyUnsaved } from '../storage/saving.js';
 import type { Internals } from './internals.js';
 
@@ -33,25 +35,31 @@ export async function leave(store: Store, options: LeaveOptions | undefined): Pr
   const signal = checkSignal('leave', checked.signal);
   const { statusSource, pending, documents, openedBy } = store.internals;
   const account = (openedBy.account as { opener: StoreOpener } | undefined)?.opener;
-  const untilSent = async (subject: string) => {
-    const reason = await whyUnsaved(statusSource, hasCopy, signal);
+  const until = async (isReached: (status: Status) => boolean, problem: string) => {
+    const reason = await whyUnsaved(statusSource, isReached, signal);
     if (reason === undefined || discard) return;
     const remedy = 'call `leave` again when it is online, or pass `{ discard: true }`';
-    throw new GossipStoreError('UnsavedWrites', `only this device has ${subject}: ${reason}; ${remedy}`);
+    throw new GossipStoreError('UnsavedWrites', `${problem}: ${reason}; ${remedy}`);
   };
 
   await pending.allSettled(signal);
   if (!discard) await documents.save();
+  await until(knowsMembers, 'the members have not arrived, so they cannot be told');
   const { access, arrived } = await statusSource.call({ call: 'status' });
   // An owner has to hand over first. Without anybody to hand over to, the store just stays in its
   // mailbox. That needs an account, because otherwise this device has its only key.
   const isAlone = account && arrived && store.members.current.length === 1 && access === 'admin';
   if (store.members.current.some(({ id }) => id === store.me) && !isAlone) {
-    await untilSent('some writes');
+    await until(hasCopy, 'only this device has some writes');
     await store.members.leave({ discard });
   }
   // Members and relays reject the writes of a removed member, so those can never be sent.
-  if (access !== 'removed') await untilSent('some writes, or the news of the leaving');
+  if (access !== 'removed') await until(hasCopy, 'only this device has some writes, or the news of the leaving');
   await account?.markLeft(store.name);
   await store.forget({ discard: discard || access === 'removed' });
+}
+
+/** Returns whether `members` tells if this device is a member. Before that, it may be empty. */
+function knowsMembers({ access, arrived }: Status): boolean {
+  return isShutOut(access) || (arrived && access !== 'joining');
 }

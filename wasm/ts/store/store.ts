@@ -21,7 +21,7 @@ import {
   readBackup,
   writeBackup,
 } from '../files/backup.js';
-import type { MemberChange, Status } from '../gossipstore.js';
+import type { MemberChange } from '../gossipstore.js';
 import {
   checkInvitation,
   checkInvite,
@@ -57,6 +57,7 @@ import { whenIdle } from '../platform/tasks.js';
 import type { Presence } from '../presence/presence.js';
 import { toError, toFailure } from '../requests/failure.js';
 import type { Simulation } from '../requests/host.js';
+import type { Status } from '../requests/status.js';
 import { untilCopied } from '../rows/copies.js';
 import { forget } from '../storage/forget.js';
 import { allNamesIn, type ListedStore, type ListOptions, list } from '../storage/list.js';
@@ -351,6 +352,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   async transaction<T>(work: (tx: Transaction<S>) => T | PromiseLike<T>): Promise<T> {
     const { pending, transactions, views } = this.internals;
     checkFunction('transaction', 'work', work);
+    transactions.checkOutside('transaction');
     pending.flush();
     const result = await pending.addTransaction(transactions.run<T>(work as never));
     await views.settled();
@@ -358,11 +360,10 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   }
 
   /**
-   * Undoes the last changes of this tab, in rows and in keys that a view with a subscriber covered.
-   * Changes within half a second are undone together. It removes only the writes of this device,
-   * and puts back all that this had replaced. So an insert stays once somebody else has changed the
-   * row. Batches such as `setMany`, and `clear`, cannot be undone. Resolves when the result is
-   * durable.
+   * Undoes the last changes of rows by this tab. Changes within half a second are undone together.
+   * It removes only the writes of this device, and puts back all that this had replaced. So an
+   * insert stays once somebody else has changed the row. Plain keys, batches such as `insertMany`,
+   * and `clear` cannot be undone. Resolves when the result is durable.
    */
   async undo(): Promise<void> {
     this.internals.pending.flush();

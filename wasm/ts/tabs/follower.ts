@@ -221,7 +221,7 @@ export class Follower {
     // The prefixes may have changed since this tab sent `join`.
     this.syncWatched();
     this.publishPresence();
-    outbox.route((call) => channel.send({ type: 'call', ...call }), term);
+    outbox.route((call) => channel.send({ type: 'call', ...call }));
   }
 
   #sendPing({ id, term }: FollowedLeader, channel: ReliableChannel<FollowerMessage>): void {

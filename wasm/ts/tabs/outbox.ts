@@ -9,7 +9,6 @@
  */
 
 import type { Failure } from '../errors.js';
-import type { WriteOutcome } from '../gossipstore.js';
 import { isSlow, isWrite, kindOf, type Reply, type RequestId, scopeOf, type WriteReply } from '../requests/host.js';
 import type { ForwardedRequest, ToFollower } from './messages.js';
 import type { TabId } from './names.js';
@@ -30,10 +29,8 @@ export interface OutgoingCall {
 interface PendingCall {
   readonly id: number;
   request: ForwardedRequest;
-  /** Of a `write`: the result of its last execution. */
-  outcome?: WriteOutcome;
-  /** The term of the leader that it was last sent to, if that is another tab. */
-  term?: number | undefined;
+  /** Of a `write`: the undo record of its last execution. */
+  undoRecord?: Uint8Array;
   readonly resolve: (reply: unknown) => void;
   readonly reject: (failure: Failure) => void;
 }
@@ -61,7 +58,6 @@ export class Outbox {
   #nextId = 1;
   #nextWriteNumber = 1;
   #send: ((call: OutgoingCall) => void) | undefined;
-  #term: number | undefined;
   #drainWaiters: (() => void)[] = [];
   /**
    * Whether there are, or may be, other tabs that could take over the pending writes. Only then do
@@ -88,10 +84,9 @@ export class Outbox {
     }) as Promise<Reply<R>>;
   }
 
-  /** Passes calls to `send`, the leader of `term`, from now on; `undefined`: they wait. */
-  route(send: ((call: OutgoingCall) => void) | undefined, term?: number): void {
+  /** Passes calls to `send` from now on; `undefined`: they wait. */
+  route(send: ((call: OutgoingCall) => void) | undefined): void {
     this.#send = send;
-    this.#term = term;
     this.#flush();
   }
 
@@ -111,44 +106,28 @@ export class Outbox {
     this.#notifyDrained();
   }
 
-  /** Keeps the outcome of a write for its reply, which may come from another leader. */
-  onExecuted({ caller, n }: RequestId, outcome: WriteOutcome): void {
+  /** Keeps the undo record of a write for its reply, which may come from another leader. */
+  onExecuted({ caller, n }: RequestId, undoRecord: Uint8Array): void {
     const call = caller === this.#caller ? this.#writesInFlight.get(n) : undefined;
-    if (call) call.outcome = outcome;
+    if (call) call.undoRecord = undoRecord;
   }
 
-  /**
-   * Handles a message of a former leader. Its last messages can arrive after the next leader has
-   * the lock, when this tab has already queued its calls again. Two kinds are still needed, because
-   * a retry would not give the same result:
-   * - The outcome of a write. The next leader only knows that the write was executed, and has
-   *   neither its failed operations nor its undo record.
-   * - The failure of a write. A retry could succeed, and overwrite this tab's later writes.
-   */
+  /** Takes an undo record from a former leader, whose last messages the next one can overtake. */
   onLateMessage(message: ToFollower): void {
-    const findRetry = (matches: (call: PendingCall) => boolean) =>
-      this.#queue.find((call) => call.term === message.term && matches(call));
-    if (message.type === 'event' && message.event.event === 'executed') {
-      const { requestId, outcome } = message.event;
-      const retry = findRetry(({ request }) => isWrite(request) && request.requestId?.n === requestId.n);
-      const sent = this.#writesInFlight.get(requestId.n);
-      if (retry) retry.outcome = outcome;
-      // The retry is already sent. If it has an outcome, the next leader has executed the write, so
-      // the former leader had not stored it. That newer outcome stays.
-      else if (sent) sent.outcome ??= outcome;
-    } else if (message.type === 'failure') {
-      const retry = findRetry(({ id, request }) => id === message.id && isWrite(request));
-      if (!retry) return;
-      this.#queue.splice(this.#queue.indexOf(retry), 1);
-      retry.reject(message.failure);
-      this.#flush();
-      queueMicrotask(() => this.#notifyDrained());
-    }
+    if (message.type !== 'event' || message.event.event !== 'executed') return;
+    const { requestId, undoRecord } = message.event;
+    const isRetry = ({ request }: PendingCall) => isWrite(request) && request.requestId?.n === requestId.n;
+    const call = this.#writesInFlight.get(requestId.n) ?? this.#queue.find(isRetry);
+    // A record that the call has already is of a later execution.
+    if (call && requestId.caller === this.#caller) call.undoRecord ??= undoRecord;
   }
 
   resolve(id: number, reply: unknown): void {
     const call = this.#take(id);
-    call?.resolve(call.outcome ? { ...call.outcome, revision: (reply as WriteReply).revision } : reply);
+    const { undoRecord } = call ?? {};
+    // Any other reply is that of a new execution, because the earlier one was never stored.
+    const lacksRecord = undoRecord && (reply as WriteReply).isIrreversible;
+    call?.resolve(lacksRecord ? { ...(reply as WriteReply), undoRecord, isIrreversible: false } : reply);
     this.#flush();
   }
 
@@ -225,7 +204,6 @@ export class Outbox {
         this.#writesInFlight.set(n, next);
       }
       this.#queue.shift();
-      next.term = this.#term;
       this.#sent.set(next.id, next);
       this.#countReads(next.request, 1);
       send({ id: next.id, request: next.request });

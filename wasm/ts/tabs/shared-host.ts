@@ -155,7 +155,7 @@ export class SharedHost implements StoreHost {
       onMessage: (message) => this.#role?.receive(message),
       onOpened: (opened) => this.#onOpened(tab, opened),
       onEvent: (event) => {
-        if (event.event === 'executed') tab.outbox.onExecuted(event.requestId, event.outcome);
+        if (event.event === 'executed') tab.outbox.onExecuted(event.requestId, event.undoRecord);
         else this.#emit(event);
       },
       onClosed: () => this.#lead(tab, false),

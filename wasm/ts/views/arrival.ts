@@ -1,7 +1,7 @@
 import type { GossipStoreError } from '../errors.js';
-import type { Status } from '../gossipstore.js';
 import { accessErrors, isShutOut } from '../operations/access.js';
 import { Listeners } from '../platform/listeners.js';
+import type { Status } from '../requests/status.js';
 
 /** A view of rows or keys. */
 export interface Arriving {

@@ -97,13 +97,8 @@ export class KeyViews {
   }
 
   /** Returns whether an operation writes a key in the range of a view. */
-  covers(operation: KeyOperation, test?: WindowTest): boolean {
-    return this.#table.hasWindows && targetsOf(operation).some((key) => this.#coversKey(key, test));
-  }
-
-  /** As `covers`, for the views that have a subscriber. */
-  isSubscribed(operation: KeyOperation): boolean {
-    return this.covers(operation, (window) => window.isSubscribed);
+  covers(operation: KeyOperation): boolean {
+    return this.#table.hasWindows && targetsOf(operation).some((key) => this.#coversKey(key));
   }
 
   /** Shows an own write in the views that cover its keys. */

@@ -1,3 +1,4 @@
+import { afterFirstCall } from '../platform/listeners.js';
 import type { View } from './view.js';
 
 /**
@@ -15,9 +16,8 @@ export function loadedView<T>(initial: T, read: () => T, onChange?: (listener: (
       return Promise.resolve(read());
     },
     subscribe(listener: (current: T) => void) {
-      const unsubscribe = onChange?.(() => listener(read())) ?? (() => {});
-      listener(read());
-      return unsubscribe;
+      const call = () => listener(read());
+      return afterFirstCall(onChange?.(call) ?? (() => {}), call);
     },
   });
 }

@@ -17,6 +17,8 @@ export interface CellType<C> {
   changesIn(event: ChangedEvent): ReadonlyMap<string, C | undefined> | undefined;
   /** Returns the cell to show for `after`, with the objects of `before` where they are equal. */
   reuse(before: C, after: C): C;
+  /** Whether the cells describe the store itself, so that `clear` leaves them alone. */
+  readonly isMetadata?: boolean;
 }
 
 /** The owner of all tables. */
@@ -82,9 +84,9 @@ export class Table<C extends Cell> {
     return this.someWindow(id, (window) => window.isSubscribed && window.shows(id)) ? this.shown(id) : undefined;
   }
 
-  /** Returns the ids of all cells that are shown. */
-  ids(): string[] {
-    return [...this.#slots.keys()];
+  /** Returns the ids of the shown cells that `clear` deletes. */
+  clearedIds(): string[] {
+    return this.#type.isMetadata ? [] : [...this.#slots.keys()];
   }
 
   /** Returns whether one of the windows that can have this id passes a test. */
@@ -112,7 +114,19 @@ export class Table<C extends Cell> {
     windows?.delete(window);
     if (id !== undefined && windows?.size === 0) this.#singles.delete(id);
     this.#cancelLoad(window);
+    this.#counting.delete(window);
+    this.#dirtyWindows.delete(window);
+    for (const slot of this.#installed.get(window) ?? NO_PATCHES) this.#moved.add(slot);
+    this.#installed.delete(window);
     window.close(this.#moved);
+  }
+
+  /** Forgets all that events have told. A table that is unused gets no events, so it would age. */
+  reset(): void {
+    this.#slots.clear();
+    this.#incoming.clear();
+    this.#isStale = false;
+    this.#changedAt = 0;
   }
 
   /**
@@ -228,7 +242,8 @@ export class Table<C extends Cell> {
     if (!count || isCurrent || this.#counting.has(window)) return;
     this.#counting.add(window);
     const onCounted = (counted: Window<C>['counted']) => {
-      this.#counting.delete(window);
+      // The window may have been closed meanwhile.
+      if (!this.#counting.delete(window)) return;
       window.counted = counted;
       this.#dirtyWindows.add(window);
       this.#host.update();

@@ -1,4 +1,5 @@
 /** Live data that is read synchronously, for rendering. */
+import { afterFirstCall } from '../platform/listeners.js';
 import type { Arrival } from './arrival.js';
 import { Signal } from './signal.js';
 import type { Placed, Window } from './window.js';
@@ -127,12 +128,12 @@ export class LiveView<T, Item> implements ListView<T, Item> {
     const unsubscribe = this.#signal.subscribe(call);
     this.#subscribed.add(this);
     this.#window.isSubscribed = true;
-    call();
-    return () => {
+    const end = () => {
       unsubscribe();
       this.#window.isSubscribed = this.#signal.hasListeners;
       if (!this.#signal.hasListeners) this.#subscribed.delete(this);
     };
+    return afterFirstCall(end, call);
   };
 
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */

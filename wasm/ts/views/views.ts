@@ -103,7 +103,7 @@ export class Views implements TableHost {
 
   /** Shows that every key and row is deleted. */
   clear(show: Show): void {
-    for (const table of this.#tables) for (const id of table.ids()) show(table, id, () => undefined);
+    for (const table of this.#tables) for (const id of table.clearedIds()) show(table, id, () => undefined);
   }
 
   /**
@@ -180,7 +180,7 @@ export class Views implements TableHost {
 
   #notify(): void {
     const windows = [...this.#tables].flatMap((table) => table.place());
-    for (const table of this.#tables) if (table.isUnused) this.#tables.delete(table);
+    for (const table of this.#tables) if (table.isUnused && this.#tables.delete(table)) table.reset();
     for (const window of windows) window.onChange();
   }
 

@@ -6,6 +6,7 @@
 import { checkFunction, checkOptions, checkSignal, checkTtl } from '../check.js';
 import { Packer } from '../codec/packed-values.js';
 import { snapshot } from '../codec/snapshot.js';
+import { GossipStoreError } from '../errors.js';
 import type { Limits } from '../gossipstore.js';
 import { TimeSlice } from '../platform/time-slice.js';
 import { type Put, puts } from '../requests/operation.js';
@@ -36,6 +37,9 @@ const TRANSACTIONS_IN_FLIGHT_MAX = 8;
  * encoding an item.
  */
 const ITEMS_PER_CLOCK_CHECK = 16;
+
+/** How many characters of an id or a key an error shows. */
+const ID_SHOWN_MAX = 100;
 
 export interface BatchOptions {
   /**
@@ -71,7 +75,7 @@ export function checkExpiringBatch(method: string, options: ExpiringBatchOptions
  */
 export type EncodeItem<T> = (item: T, index: number, values: Packer) => string | Put;
 
-type EncodeRow<T> = (item: T, index: number) => { readonly write: Write; readonly size: number };
+type EncodeRow<T> = (item: T) => { readonly write: Write; readonly size: number };
 
 /** Checks and encodes items, and splits them into transactions. */
 export interface Splitter<T> {
@@ -80,6 +84,8 @@ export interface Splitter<T> {
   /** The number of transactions that are full. */
   readonly fullCount: number;
   add(item: T): void;
+  /** Returns the id or the key of an item, for errors. The item may be invalid. */
+  idOf(item: T): unknown;
   /** Returns the transactions, each with the number of its items. */
   finish(): [transaction: Write[], count: number][];
 }
@@ -102,20 +108,37 @@ export async function writeBatch<T>(
   // Items are encoded at once until the batch is long and the time slice is used up. The rest are
   // encoded later, so they are copied now: the caller may change them after the call.
   const rest: T[] = [];
-  for (const item of items) {
-    if (rest.length > 0 || (isLong() && mustYield())) rest.push(snapshot(item));
-    else splitter.add(item);
-  }
+  const take = (item: T, isDeferred = false) => {
+    const index = splitter.count + (isDeferred ? rest.length : 0);
+    try {
+      if (isDeferred) rest.push(snapshot(item));
+      else splitter.add(item);
+    } catch (error) {
+      throw namingItem(error, index, splitter.idOf(item));
+    }
+  };
+  for (const item of items) take(item, rest.length > 0 || (isLong() && mustYield()));
   // A short batch is sent before this function returns, so it keeps its place among the calls. A
   // long one pauses between transactions, so `exclusive` has to hold later calls back.
   if (!isLong()) return sendAll(splitter, (transaction) => target.send(transaction), options);
   return target.exclusive(async (send) => {
-    for (rest.reverse(); rest.length > 0; splitter.add(rest.pop() as T)) {
+    for (rest.reverse(); rest.length > 0; take(rest.pop() as T)) {
       if (!mustYield()) continue;
       await slice.yield();
       options.signal?.throwIfAborted();
     }
     await sendAll(splitter, send, options, slice);
+  });
+}
+
+/** Returns an error whose message also says which item of a batch has caused it. */
+export function namingItem(error: unknown, index: number, id: unknown): unknown {
+  if (!(error instanceof GossipStoreError)) return error;
+  const item = typeof id === 'string' ? `, ${JSON.stringify(id.slice(0, ID_SHOWN_MAX))}` : '';
+  const { code, message, cause, isVisible } = error;
+  return new GossipStoreError(code, `${message} (at index ${index}${item})`, {
+    ...(cause !== undefined && { cause }),
+    isVisible,
   });
 }
 
@@ -157,12 +180,15 @@ async function sendAll(
  */
 export class ListSplitter<T> implements Splitter<T> {
   readonly #encode: EncodeRow<T>;
+  readonly idOf: (item: T) => unknown;
+  readonly #ids: unknown[] = [];
   readonly #lists: Write[][] = [];
   #bytes = Number.POSITIVE_INFINITY;
   count = 0;
 
-  constructor(encode: EncodeRow<T>) {
+  constructor(encode: EncodeRow<T>, idOf: (item: T) => unknown) {
     this.#encode = encode;
+    this.idOf = idOf;
   }
 
   get fullCount(): number {
@@ -170,7 +196,8 @@ export class ListSplitter<T> implements Splitter<T> {
   }
 
   add(item: T): void {
-    const { write, size } = this.#encode(item, this.count++);
+    const { write, size } = this.#encode(item);
+    this.count = this.#ids.push(this.idOf(item));
     this.#bytes += size + WRITE_OVERHEAD_BYTES;
     if (this.#bytes > TRANSACTION_BYTES_MAX) {
       this.#lists.push([]);
@@ -180,7 +207,13 @@ export class ListSplitter<T> implements Splitter<T> {
   }
 
   finish(): [Write[], number][] {
-    return this.#lists.splice(0).map((list) => [list, list.length]);
+    return this.#lists.map((list) => [list, list.length]);
+  }
+
+  /** As `namingItem`, for a write that the engine has refused. */
+  namingWrite(error: unknown, write: Write | undefined): unknown {
+    const index = this.#lists.flat().indexOf(write as Write);
+    return namingItem(error, index, this.#ids[index]);
   }
 }
 
@@ -206,6 +239,10 @@ export class KeySplitter<T> implements Splitter<T> {
 
   get fullCount(): number {
     return this.#transactions.length;
+  }
+
+  idOf(item: T): unknown {
+    return Array.isArray(item) ? item[0] : item;
   }
 
   add(item: T): void {

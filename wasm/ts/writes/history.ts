@@ -11,8 +11,8 @@ import type { WriteReply } from '../requests/host.js';
  */
 const MERGE_WINDOW_MS = 500;
 
-/** The most steps and bytes that are kept. The latest step is kept regardless of its size. */
-const STEPS_MAX = 100;
+/** The most steps and bytes that are kept. The engine makes no longer record than that. */
+export const STEPS_MAX = 100;
 const BYTES_MAX = 32 * 1024 * 1024;
 
 /** A step is undone in one transaction, so it takes no more writes than that may have. */
@@ -21,10 +21,21 @@ const WRITES_MAX = 65_536;
 /** A step that is refused with one of these codes can be reversed later. */
 const TRANSIENT_CODES = ['QuotaExceeded', 'NotDurable', 'NotAllowed'];
 
-interface Step {
+export interface Step {
   readonly number: number;
-  readonly records: Uint8Array[];
+  /** The records that reverse it: those of its writes, or of the last undo or redo. */
+  records: Uint8Array[];
   bytes: number;
+  isUndone: boolean;
+  /** One of its writes cannot be reversed. Then none is, since a step is undone whole or not at all. */
+  isIrreversible?: boolean;
+}
+
+/** Tells the maker of a write about it, once it is sent. */
+export interface Receipt {
+  /** The step whose undo takes it back. If it has changed nothing, that is an earlier one, or none. */
+  step?: Step | undefined;
+  reply?: Promise<WriteReply>;
 }
 
 export type Direction = 'undo' | 'redo';
@@ -40,49 +51,71 @@ export class History {
   /** How many recorded writes are not in a step yet, and a promise that resolves when all are. */
   #pendingCount = 0;
   #recorded = Promise.resolve();
-  #stepNumber = 0;
+  #step: Step | undefined;
   #stepWrites = 0;
   #lastChangeAt = Number.NEGATIVE_INFINITY;
+
+  /** How many calls of `undo` and `redo` have not ended. */
+  #reversingCount = 0;
+
+  /** Whether an undo or a redo is under way, so that `isUndone` of a step may change. */
+  get isReversing(): boolean {
+    return this.#reversingCount > 0;
+  }
 
   can(direction: Direction): boolean {
     return this.#pendingCount > 0 ? direction === 'undo' : this.#stacks[direction].length > 0;
   }
 
-  /** Returns the number of the step for a change of so many writes at this time. */
-  stepAt(time: number, writes: number): number {
+  /** Returns the step for a change of so many writes at this time. */
+  stepAt(time: number, writes: number): Step {
     this.#stepWrites += writes;
-    if (Math.abs(time - this.#lastChangeAt) > MERGE_WINDOW_MS || this.#stepWrites > WRITES_MAX) {
-      this.#stepNumber = ++lastStepNumber;
+    if (!this.#step || Math.abs(time - this.#lastChangeAt) > MERGE_WINDOW_MS || this.#stepWrites > WRITES_MAX) {
+      this.#step = { number: ++lastStepNumber, records: [], bytes: 0, isUndone: false };
       this.#stepWrites = writes;
     }
     this.#lastChangeAt = time;
-    return this.#stepNumber;
+    return this.#step;
   }
 
   /** Adds a write to a step, once the engine has said that it changed something. */
-  record(number: number, reply: Promise<WriteReply>): void {
+  record(step: Step, reply: Promise<WriteReply>, receipt: Receipt): void {
     this.#pendingCount += 1;
     // In the order of the writes, which is not always that of their replies.
     this.#recorded = Promise.allSettled([reply, this.#recorded]).then(([outcome]) => {
       this.#pendingCount -= 1;
-      if (outcome.status === 'rejected' && (outcome.reason as Failure | undefined)?.isVisible) this.#clear();
-      if (outcome.status === 'fulfilled' && this.#push('undo', number, outcome.value)) this.#stacks.redo.length = 0;
+      if (outcome.status === 'rejected' && (outcome.reason as Failure | undefined)?.isVisible) this.#abandon(step);
+      if (outcome.status === 'rejected') return;
+      if (this.#push('undo', step, outcome.value)) this.#stacks.redo.splice(0).forEach(release);
+      receipt.step = this.#stacks.undo.at(-1);
     });
   }
 
   /**
-   * Undoes or redoes the last step, if there is one. No other write may be sent meanwhile.
+   * Undoes or redoes the last step, if there is one.
+   * @param exclusive runs a function after all earlier writes, and before all later ones
    * @param reverse makes the engine reverse these records, and rejects with a `Failure`
    */
-  async reverse(direction: Direction, reverse: (records: Uint8Array[]) => Promise<WriteReply>): Promise<void> {
+  reverse(
+    direction: Direction,
+    exclusive: (work: () => Promise<void>) => Promise<void>,
+    reverse: (records: Uint8Array[]) => Promise<WriteReply>,
+  ): Promise<void> {
+    this.#reversingCount += 1;
+    return exclusive(() => this.#reverse(direction, reverse)).finally(() => (this.#reversingCount -= 1));
+  }
+
+  async #reverse(direction: Direction, reverse: (records: Uint8Array[]) => Promise<WriteReply>): Promise<void> {
     await this.#recorded;
     this.#lastChangeAt = Number.NEGATIVE_INFINITY;
     const step = this.#stacks[direction].pop();
     if (!step) return;
     try {
-      this.#push(direction === 'undo' ? 'redo' : 'undo', ++lastStepNumber, await reverse(step.records));
+      const reply = await reverse(step.records);
+      if (reply.undoRecord || reply.isIrreversible) step.isUndone = direction === 'undo';
+      this.#push(direction === 'undo' ? 'redo' : 'undo', step, reply);
     } catch (error) {
-      if ((error as Failure).isVisible) this.#clear();
+      if ((error as Failure).isVisible) this.#abandon(step);
       else if (TRANSIENT_CODES.includes((error as Failure).code)) this.#stacks[direction].push(step);
       throw error;
     }
@@ -95,27 +128,38 @@ export class History {
   }
 
   /**
-   * Forgets all steps. It is also called when a write has taken effect but its undo record is
-   * missing: the storage has failed afterwards (`isVisible`), or the record was lost in a failover
-   * (`isPartial`). Otherwise the next `undo` would skip that write, and reverse an earlier one.
+   * Gives up a step of which a write has taken effect but has no undo record: the storage has
+   * failed afterwards (`isVisible`), or the record is too large or was lost in a failover. All other
+   * steps go too. Otherwise the next `undo` would skip that write, and reverse an earlier one.
    */
+  #abandon(step: Step): void {
+    step.isIrreversible = true;
+    this.#lastChangeAt = Number.NEGATIVE_INFINITY;
+    this.#clear();
+  }
+
   #clear(): void {
-    for (const steps of Object.values(this.#stacks)) steps.length = 0;
+    for (const steps of Object.values(this.#stacks)) steps.splice(0).forEach(release);
   }
 
   /** Returns whether the reply has brought a record. */
-  #push(direction: Direction, number: number, { undoRecord, isPartial }: WriteReply): boolean {
+  #push(direction: Direction, step: Step, { undoRecord, isIrreversible }: WriteReply): boolean {
     const stack = this.#stacks[direction];
-    if (isPartial) this.#clear();
-    if (!undoRecord) return false;
-    if (stack.at(-1)?.number !== number) stack.push({ number, records: [], bytes: 0 });
-    const step = stack.at(-1) as Step;
+    if (isIrreversible) this.#abandon(step);
+    if (!undoRecord || step.isIrreversible) return false;
+    if (stack.at(-1) !== step) stack.push(release(step));
     // Writes that were sent together share their record.
     if (step.records.at(-1) === undoRecord) return true;
     step.records.push(undoRecord);
     step.bytes += undoRecord.length;
     const isTooLarge = () => stack.reduce((sum, { bytes }) => sum + bytes, 0) > BYTES_MAX;
-    while (stack.length > STEPS_MAX || (stack.length > 1 && isTooLarge())) stack.shift();
+    while (stack.length > STEPS_MAX || (stack.length > 1 && isTooLarge())) release(stack.shift() as Step);
+    if (step.bytes > BYTES_MAX) this.#abandon(step);
     return true;
   }
+}
+
+/** Frees the records of a step, which a form may still refer to. */
+function release(step: Step): Step {
+  return Object.assign(step, { records: [], bytes: 0 });
 }

@@ -66,8 +66,6 @@ export class Transaction<S extends Schema = Schema> {
    * delete of that row has to wait for this transaction.
    */
   readonly givenRows: unknown[] = [];
-  /** @internal Called when this attempt has ended. */
-  readonly outcomeListeners: ((isCommitted: boolean) => void)[] = [];
   readonly #collection: TransactionStore['collection'];
   readonly #writes = new Map<string, Put>();
   readonly #readSet = new Map<string, Context>();

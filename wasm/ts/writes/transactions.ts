@@ -1,3 +1,4 @@
+import { invalidOptions } from '../check.js';
 import { GossipStoreError } from '../errors.js';
 import { pendingCopies, trackCopy } from '../rows/copies.js';
 import { Transaction, type TransactionStore } from './transaction.js';
@@ -38,7 +39,7 @@ export class Transactions {
   readonly #access: Access;
   readonly #exclusive: Exclusive | undefined;
   /** Whether a callback is running and has not reached its first `await`. */
-  isInCallback = false;
+  #isInCallback = false;
   /** Resolves when the last callback in the queue of repeated ones has had its turn. */
   #lastTurn: Promise<void> = Promise.resolve();
 
@@ -60,6 +61,16 @@ export class Transactions {
     } finally {
       release();
     }
+  }
+
+  get isInCallback(): boolean {
+    return this.#isInCallback;
+  }
+
+  /** Throws if a callback is running, because a write beside it is most likely a mistake. */
+  checkOutside(method: string): void {
+    if (!this.#isInCallback) return;
+    throw invalidOptions(method, 'this write would not be part of the running transaction; write through `tx`');
   }
 
   async #repeat<T>(
@@ -98,17 +109,13 @@ export class Transactions {
       const committed = request && (acquired ? await acquired : this.#access).commit(request);
       // The engine has the commit, so the reads of the next callback see its writes.
       endTurn?.();
-      let isCommitted = false;
       try {
         await committed;
-        isCommitted = 'result' in outcome;
       } catch (error) {
         if (isConflict(error)) continue;
         // If the callback itself has failed, its own error is the better explanation and is thrown
         // below.
         if ('result' in outcome) throw error;
-      } finally {
-        for (const listener of tx.outcomeListeners) listener(isCommitted);
       }
       if ('result' in outcome) return outcome.result;
       throw outcome.error;
@@ -120,12 +127,12 @@ export class Transactions {
   }
 
   #call<T>(callback: (tx: Transaction) => T, tx: Transaction): T {
-    const wasInCallback = this.isInCallback;
-    this.isInCallback = true;
+    const wasInCallback = this.#isInCallback;
+    this.#isInCallback = true;
     try {
       return callback(tx);
     } finally {
-      this.isInCallback = wasInCallback;
+      this.#isInCallback = wasInCallback;
     }
   }
 

@@ -14,8 +14,8 @@ import type { StatusTracker } from '../requests/status-tracker.js';
 import { untilCopied } from '../rows/copies.js';
 import type { KeyViews } from '../views/key-views.js';
 import type { Show, Views } from '../views/views.js';
-import { EditedField } from './edited-field.js';
-import { type Direction, History } from './history.js';
+import type { Editors } from './editors.js';
+import { type Direction, History, type Receipt } from './history.js';
 import { prepareWrite } from './postponed.js';
 
 /**
@@ -23,7 +23,7 @@ import { prepareWrite } from './postponed.js';
  * so it is a function. `show` is `undefined` if views show the write only after the commit; `time`
  * is that of the call, in milliseconds since 1970.
  */
-export type Write = KeyOperation | ((show: Show | undefined, time: number) => WriteOperation);
+export type Write = KeyOperation | ((show: Show | undefined, time: number, receipt?: Receipt) => WriteOperation);
 
 /** The writes of a transaction, and the reads on which they depend. */
 export interface Commit {
@@ -48,10 +48,8 @@ export interface BatchTarget {
 interface Mode {
   readonly isAtomic: boolean;
   readonly mayBeUndone: boolean;
-  /** Whether the latest editor makes the write. */
-  readonly isEdit?: boolean;
   /** Takes the errors of single operations. Default: the call rejects with the first. */
-  readonly onFailure?: ((error: unknown) => void) | undefined;
+  readonly onFailure?: ((error: unknown, write: Write | undefined) => void) | undefined;
 }
 
 const SINGLE: Mode = { isAtomic: false, mayBeUndone: true };
@@ -64,14 +62,13 @@ interface WriterStore {
   readonly views: Views;
   readonly keyViews: KeyViews;
   readonly status: StatusTracker;
+  readonly editors: Editors;
   readonly environment: Environment;
 }
 
 export class Writer {
   readonly #store: WriterStore;
   readonly history = new History();
-  /** The field of the latest editor. */
-  #edited: EditedField | undefined;
   /** Writes that share their reply also share the promise that their callers get. */
   #last: { readonly reply: Promise<WriteReply>; readonly done: Promise<void> } | undefined;
 
@@ -98,17 +95,6 @@ export class Writer {
       return commit().then(() => ({ revision: 0 }));
     });
     return reply.then(() => views.settled());
-  }
-
-  /** Returns the field of a new editor. Only the latest one is told of other writes. */
-  beginEditing(collection: string, id: string, field: string): EditedField {
-    this.#edited = new EditedField(collection, id, field);
-    return this.#edited;
-  }
-
-  /** As `write`, for an editor. */
-  writeEdited(write: Write): Promise<void> {
-    return this.#write([write], { ...SINGLE, isEdit: true });
   }
 
   /** As `write`, for a document. `undo` skips it, because editors have an undo of their own. */
@@ -143,8 +129,8 @@ export class Writer {
 
   /** Deletes every key and row, after the pending copies of rows have been made. */
   clear(): Promise<void> {
-    const { scheduler, views, files } = this.#store;
-    if (this.#edited) this.#edited.isSuperseded = true;
+    const { scheduler, views, files, editors } = this.#store;
+    editors.supersedeAll();
     const request = { call: 'clear' } as const;
     const copied = untilCopied('the store was not cleared', files.replica);
     const prepare = copied && ((earlier: Promise<unknown>) => copied.finally(() => earlier).then(() => request));
@@ -152,78 +138,77 @@ export class Writer {
       views.clear(show);
       return scheduler.write(() => scheduler.send(request, prepare));
     });
-    return this.#whenShown(this.#track(reply, ATOMIC));
+    return this.#whenShown(this.#track(reply, ATOMIC, []));
   }
 
   /** Undoes or redoes the last step of the history. */
   reverse(direction: Direction): Promise<void> {
-    const { scheduler, views, environment } = this.#store;
-    if (this.#edited) this.#edited.isSuperseded = true;
+    const { scheduler, views, environment, editors } = this.#store;
+    editors.supersedeAll();
     const reverse = async (undo: Uint8Array[]) => {
       const request = { operations: [{ undo }], isAtomic: true, isUndoable: true, time: environment.now() };
       const reply = await scheduler.send({ call: 'write', ...request });
       views.expect(reply.revision);
       return reply;
     };
-    return this.#whenShown(scheduler.exclusive(() => this.history.reverse(direction, reverse).catch(rethrow)));
+    const exclusive = (work: () => Promise<void>) => scheduler.exclusive(() => work().catch(rethrow));
+    return this.#whenShown(this.history.reverse(direction, exclusive, reverse));
   }
 
   /** Shows writes in the views and sends them. If the first write throws, nothing has changed. */
   #write(writes: readonly Write[], mode: Mode): Promise<void> {
     const { scheduler, views, keyViews, environment } = this.#store;
     const reply = views.show((show) => {
-      const request = this.#toRequest(writes, mode, environment.turnTime(), show);
-      return scheduler.write(() => this.#send(request));
+      const receipt = {};
+      const request = this.#toRequest(writes, mode, environment.turnTime(), receipt, show);
+      return scheduler.write(() => this.#send(request, receipt));
     });
-    const done = this.#track(reply, mode);
+    const done = this.#track(reply, mode, writes);
     return writes.some((write) => typeof write === 'function' || keyViews.covers(write)) ? this.#whenShown(done) : done;
   }
 
   /** Commits a transaction that has its turn. Views may show it a little later. */
   async #commitNow({ writes, reads }: Commit, mode: Mode, time = this.#store.environment.turnTime()): Promise<void> {
-    const reply = this.#send({ ...this.#toRequest(writes, mode, time), ...reads });
+    const receipt = {};
+    const reply = this.#send({ ...this.#toRequest(writes, mode, time, receipt), ...reads }, receipt);
     // The status does not count a transaction that only compares.
-    await (writes.length > 0 ? this.#track(reply, mode) : this.#onReply(reply, mode));
+    await (writes.length > 0 ? this.#track(reply, mode, writes) : this.#onReply(reply, mode, writes));
   }
 
-  #toRequest(writes: readonly Write[], mode: Mode, time: number, show?: Show): RequestOf<'write'> {
+  #toRequest(writes: readonly Write[], mode: Mode, time: number, receipt: Receipt, show?: Show): RequestOf<'write'> {
     const { keyViews } = this.#store;
     const operations = writes.map((write) => {
-      if (typeof write === 'function') return write(show, time);
+      if (typeof write === 'function') return write(show, time, receipt);
       if (show) keyViews.show(write, show);
       return write;
     });
-    if (!mode.isEdit) for (const operation of operations) this.#edited?.onWrite(operation);
-    // A request is recorded for `undo` only if it writes a row, or a key that is in a view with a
-    // subscriber.
-    const isUndoable =
-      mode.mayBeUndone && writes.some((write) => typeof write === 'function' || keyViews.isSubscribed(write));
+    const isUndoable = mode.mayBeUndone && writes.some((write) => typeof write === 'function');
     return { call: 'write', operations, isAtomic: mode.isAtomic, isUndoable, time };
   }
 
-  #send(write: RequestOf<'write'>): Promise<WriteReply> {
-    const request = write.isUndoable
-      ? { ...write, undoStep: this.history.stepAt(write.time, write.operations.length) }
-      : write;
+  #send(write: RequestOf<'write'>, receipt: Receipt): Promise<WriteReply> {
+    const step = write.isUndoable ? this.history.stepAt(write.time, write.operations.length) : undefined;
+    const request = step ? { ...write, undoStep: step.number } : write;
     const reply = this.#store.scheduler.send(request, prepareWrite(request, this.#store.files));
-    if (request.undoStep !== undefined) this.history.record(request.undoStep, reply);
+    receipt.reply = reply;
+    if (step) this.history.record(step, reply, receipt);
     return reply;
   }
 
   /** Counts a write in the status. Resolves when it is durable. */
-  #track(reply: Promise<WriteReply>, mode: Mode): Promise<void> {
+  #track(reply: Promise<WriteReply>, mode: Mode, writes: readonly Write[]): Promise<void> {
     if (this.#last?.reply === reply) return this.#last.done;
     this.#store.status.track(reply);
-    this.#last = { reply, done: this.#onReply(reply, mode) };
+    this.#last = { reply, done: this.#onReply(reply, mode, writes) };
     return this.#last.done;
   }
 
-  #onReply(reply: Promise<WriteReply>, { onFailure }: Mode): Promise<void> {
+  #onReply(reply: Promise<WriteReply>, { onFailure }: Mode, writes: readonly Write[]): Promise<void> {
     return reply.then(({ revision, failures }) => {
       this.#store.views.expect(revision);
-      for (const [, failure] of failures) {
+      for (const [index, failure] of failures) {
         if (!onFailure) throw toError(failure);
-        onFailure(toError(failure));
+        onFailure(toError(failure), writes[index]);
       }
     }, rethrow);
   }

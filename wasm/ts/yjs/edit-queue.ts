@@ -2,7 +2,8 @@
 import { mergeUpdates } from 'yjs';
 import type { DocumentSource } from '../documents/document-format.js';
 import type { ErrorCode, GossipStoreError } from '../errors.js';
-import type { Access, Status } from '../gossipstore.js';
+import type { Access } from '../gossipstore.js';
+import type { Status } from '../requests/status.js';
 import type { UpdateLog } from './update-log.js';
 
 /** The pause before a failed write is repeated, unless another edit comes first. */

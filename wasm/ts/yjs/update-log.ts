@@ -2,7 +2,7 @@
 import { mergeUpdates } from 'yjs';
 import { areEqualBytes } from '../codec/equal.js';
 import type { Compaction, Updates } from '../documents/document-format.js';
-import type { Status } from '../gossipstore.js';
+import type { Status } from '../requests/status.js';
 import { Coverage } from './coverage.js';
 import { compact } from './updates.js';
 
