@@ -61,6 +61,9 @@ test('a guest exports a notebook and leaves it, and its owner deletes it @gate',
   await ben.shows(NOTEBOOKS);
   await ben.press('New notebook');
   await ben.type('Name', 'Copy');
+  await ben.type('Start from an export (optional)', import.meta.filename);
+  await ben.press('Create');
+  await ben.shows('dialog [role=alert]', expect.stringContaining('Choose another'));
   await ben.type('Start from an export (optional)', exported);
   await ben.press('Create', 'Welcome');
   await ben.shows('.ql-editor', expect.stringContaining('Things to try'));

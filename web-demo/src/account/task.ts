@@ -17,7 +17,7 @@ const ERRORS: Words = {
   NoSuchAccount: 'That does not open your account. Check the words and their order, or choose another passkey.',
   NotAllowed: 'No passkey was confirmed. Please try again.',
   PasskeyUnsupported: 'This browser cannot use your passkey. Please type your 12 words.',
-  SignedOut: 'Another device has signed this one out. Please sign in again.',
+  LockedOut: 'Another device has signed this one out. Please sign in again.',
 };
 
 /** @param words the texts of errors that have a special meaning for this call */

@@ -1,4 +1,5 @@
 import { useSortable } from '@dnd-kit/react/sortable';
+import { confirmed } from '@gossipstore/core';
 import { useText, useView } from '@gossipstore/core/react';
 import { Clock, GripVertical, Heart } from 'lucide-react';
 import { type KeyboardEvent, memo, type RefObject, useEffect, useMemo, useRef } from 'react';
@@ -108,6 +109,10 @@ export const CardView = memo((props: Props) => {
           <Versions
             versions={conflicts.title}
             onKeep={(title) => board.cards.update(id, { title }).then(focusTitle)}
+            onCombine={() => {
+              const form = board.cards.form(card);
+              return (title) => form.save({ title: confirmed(title) }).then(focusTitle);
+            }}
             onKeepAll={(titles) => board.keepAll(card, titles).then(focusTitle)}
           />
         )}

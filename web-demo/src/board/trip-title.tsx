@@ -1,3 +1,4 @@
+import { confirmed } from '@gossipstore/core';
 import { useField, useView } from '@gossipstore/core/react';
 import { TRIP } from '../data/board.js';
 import { useBoard, useCanEdit } from './context.js';
@@ -19,7 +20,14 @@ export function TripTitle() {
         <input aria-label="Name of the trip" placeholder={placeholder} maxLength={60} {...field} readOnly={!canEdit} />
       </h1>
       {canEdit && trip?.conflicts.title && (
-        <Versions versions={trip.conflicts.title} onKeep={(title) => trips.update(TRIP, { title })} />
+        <Versions
+          versions={trip.conflicts.title}
+          onKeep={(title) => trips.update(TRIP, { title })}
+          onCombine={() => {
+            const form = trips.form(trip);
+            return (title) => form.save({ title: confirmed(title) });
+          }}
+        />
       )}
     </>
   );

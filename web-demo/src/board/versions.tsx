@@ -8,8 +8,10 @@ import { TITLE_CHARS_MAX } from './card-parts.js';
 import { Face, useBoard, useNameOf, usePerson } from './context.js';
 
 interface Props {
-  readonly versions: readonly Sibling[];
+  readonly versions: readonly Sibling<string>[];
   onKeep(title: string): unknown;
+  /** Opens a form of the row, and returns the function that saves its title. */
+  onCombine(): (title: string) => unknown;
   onKeepAll?(titles: string[]): unknown;
 }
 
@@ -21,13 +23,13 @@ const combine = (one: string, other: string) =>
     .flatMap(({ value }) => value)
     .join(' ');
 
-export function Versions({ versions, onKeep, onKeepAll }: Props) {
+export function Versions({ versions, onKeep, onCombine, onKeepAll }: Props) {
   const { me } = useBoard().store;
   const nameOf = useNameOf();
   const now = useNow();
-  const [isCombining, setCombining] = useState(false);
-  // The schema checks only the value that the row shows.
-  const all = versions.map(({ value, by, at }) => ({ title: typeof value === 'string' ? value : '', by, at }));
+  // A version that arrives while the person is combining is not in the input, so the form keeps it.
+  const [combining, setCombining] = useState<{ save(title: string): unknown }>();
+  const all = versions.map(({ value, by, at }) => ({ title: value, by, at }));
   all.sort((one, other) => one.at - other.at);
   const titles = all.map(({ title }) => title);
   const authors = [...new Set(all.map(({ by }) => by))].sort((one, other) => Number(other === me) - Number(one === me));
@@ -54,8 +56,14 @@ export function Versions({ versions, onKeep, onKeepAll }: Props) {
           </button>
         </div>
       ))}
-      {isCombining ? (
-        <form className="row" action={(form) => void onKeep(String(form.get('title')))}>
+      {combining ? (
+        <form
+          className="row"
+          action={(form) => {
+            setCombining(undefined);
+            combining.save(String(form.get('title')));
+          }}
+        >
           <input
             className="field grow"
             name="title"
@@ -75,7 +83,7 @@ export function Versions({ versions, onKeep, onKeepAll }: Props) {
               Keep {all.length === 2 ? 'both' : 'all'}
             </button>
           )}
-          <button type="button" className="link" onClick={() => setCombining(true)}>
+          <button type="button" className="link" onClick={() => setCombining({ save: onCombine() })}>
             Combine…
           </button>
         </div>

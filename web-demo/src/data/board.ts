@@ -2,7 +2,7 @@
 import { add, between, defineCollection, defineSchema, type GossipStore, increment, remove } from '@gossipstore/core';
 import { yjs } from '@gossipstore/core/yjs';
 import * as z from 'zod/mini';
-import { dayOf, Place, placeBetween, rangeOf } from './place.js';
+import { dayOf, OrderKey, Place, placeBetween, rangeOf } from './place.js';
 import { NAMES } from './sample.js';
 
 // Any member can write anything, so every collection has a schema.
@@ -17,7 +17,7 @@ const Card = z.object({
   likes: z.int(),
   deletedBy: z.string(),
 });
-const Item = z.object({ card: z.string(), text: z.string(), done: z.boolean(), order: z.string() });
+const Item = z.object({ card: z.string(), text: z.string(), done: z.boolean(), order: OrderKey });
 const Person = z.object({ name: z.string(), colour: z.int() });
 
 const collections = {

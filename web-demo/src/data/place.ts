@@ -2,7 +2,8 @@
 import { between } from '@gossipstore/core';
 import * as z from 'zod/mini';
 
-export const Place = z.string().check(z.regex(/^[0-2]\/[\dA-Za-z]+$/));
+export const OrderKey = z.string().check(z.refine(isOrderKey));
+export const Place = z.string().check(z.refine((place) => /^[0-2]\//.test(place) && isOrderKey(place.slice(2))));
 
 export const dayOf = (place: string): number => Number(place[0]);
 
@@ -12,4 +13,13 @@ export const rangeOf = (day: number) => ({ gte: `${day}/`, lt: `${day + 1}/` });
 /** Returns a place between two others of a day. `undefined` stands for the beginning or the end. */
 export function placeBetween(day: number, before?: string, after?: string): string {
   return `${day}/${between(before?.slice(2), after?.slice(2))}`;
+}
+
+/** Returns whether `between` accepts a text. Any other one would keep people from adding beside it. */
+function isOrderKey(text: string): boolean {
+  try {
+    return /^[\dA-Za-z]+$/.test(text) && between(text) > text;
+  } catch {
+    return false;
+  }
 }

@@ -70,7 +70,7 @@ export async function openBoard(
   store.addEventListener('error', ({ error }) => {
     // The board has moved into the account, or this device signs out; perhaps in another tab.
     if (error.code === 'Forgotten' && hasAccount()) reopen(location.href);
-    else if (error.code === 'SignedOut' && store.status.access !== 'signed-out') reopen('./');
+    else if (error.code === 'SignedOut') reopen('./');
     else onError(error);
   });
   const board = new Board(store);

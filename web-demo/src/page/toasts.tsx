@@ -42,7 +42,7 @@ export function showError(error: unknown): void {
   // The status shows these.
   if (
     error instanceof GossipStoreError &&
-    /^(SyncFailed|MailboxUnreachable|Removed|SignedOut|AwaitingApproval|Invitation.*)$/.test(error.code)
+    /^(SyncFailed|MailboxUnreachable|Removed|LockedOut|AwaitingApproval|Invitation.*)$/.test(error.code)
   )
     return;
   showToast({ text: describeError(error), isFault: true });

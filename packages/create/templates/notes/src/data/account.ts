@@ -7,7 +7,7 @@ import { relays } from './relays';
 export const accountOptions = { relays, scope: 'notes' };
 
 /** These errors have a place of their own on the screen. */
-const SHOWN_ELSEWHERE = ['SignedOut', 'AwaitingApproval', 'InvitationEnded', 'InvalidRow', 'Forgotten'];
+const SHOWN_ELSEWHERE = ['SignedOut', 'LockedOut', 'AwaitingApproval', 'InvitationEnded', 'InvalidRow', 'Forgotten'];
 
 export async function openNotebook(account: Account, name: string): Promise<Notebook> {
   const notebook = await GossipStore.open(name, { account, relays, schema });
@@ -24,6 +24,12 @@ export async function createNotebook(account: Account, title: string, fill?: (no
   };
   await prepare().finally(() => notebook.close());
   return notebook.id;
+}
+
+/** Throws if a file is no complete export. A notebook cannot be taken out of the account again. */
+export async function checkExport(file: Blob): Promise<void> {
+  const trial = await GossipStore.open(crypto.randomUUID(), { storage: 'memory', relays: [] });
+  await trial.import(file).finally(() => trial.forget({ discard: true }));
 }
 
 /** Adds the notebook of an invitation to the account, and returns its id. */

@@ -1,6 +1,6 @@
 import type { Account, AccountStore } from '@gossipstore/core/account';
 import { Book, Plus } from 'lucide-react';
-import { createNotebook } from '../data/account';
+import { checkExport, createNotebook } from '../data/account';
 import type { Notebook } from '../data/notebook';
 import { DialogButton } from '../ui/dialog';
 import { Field, Form } from '../ui/form';
@@ -22,9 +22,9 @@ export function NotebookList({ account, stores, current, onChoose }: Props) {
   );
 
   async function create(title: string, backup: unknown) {
-    const fill = async (notebook: Notebook) => {
-      if (backup instanceof File && backup.name) await notebook.import(backup);
-    };
+    const file = backup instanceof File && backup.name ? backup : undefined;
+    if (file) await checkExport(file);
+    const fill = file && ((notebook: Notebook) => notebook.import(file));
     location.assign(hrefOf(await createNotebook(account, title, fill)));
     onChoose();
   }
