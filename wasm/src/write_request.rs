@@ -131,11 +131,11 @@ impl TryFrom<WriteRequest> for WriteBatch {
         for operation in request.operations {
             operation.append_to(&mut batch.operations)?;
         }
-        for (key, bytes) in request.expected_keys.into_iter().flatten() {
+        for (key, bytes) in request.expected_keys.unwrap_or_default() {
             let (key, context) = (key.into(), context(bytes)?);
             batch.expected.push(Expected { key, context });
         }
-        for (collection, id, text) in request.expected_rows.into_iter().flatten() {
+        for (collection, id, text) in request.expected_rows.unwrap_or_default() {
             batch.expected_rows.push((row_key(&collection, &id)?, version(&text)?));
         }
         Ok(batch)

@@ -173,7 +173,9 @@ fn put_hash(
         Kind::Value => 1,
         Kind::Counter => 2,
     });
-    bytes.extend(expires.iter().flat_map(|at| at.0.to_le_bytes()));
+    if let Some(at) = expires {
+        bytes.extend_from_slice(&at.0.to_le_bytes());
+    }
     // Keys have at most 1,024 bytes.
     bytes.extend_from_slice(&(key.len() as u16).to_le_bytes());
     bytes.extend_from_slice(key.as_bytes());

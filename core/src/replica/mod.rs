@@ -364,39 +364,32 @@ impl Replica {
         if self.upkeep.reload.is_due() {
             return Some(Timestamp::default());
         }
-        if self.links.is_empty() {
-            // Without peers there are no sessions and digests to schedule.
-            return [
-                self.stage_expires_at(),
-                self.upkeep.crowded.next_due(),
-                self.upkeep.join_at,
-                self.expiry_timeout(),
-                self.presences.poll_timeout(false),
-            ]
-            .into_iter()
-            .flatten()
-            .min();
-        }
-        let links = self
-            .links
-            .values()
-            .flat_map(|link| [self.session_deadline(link), self.repair_at(link)]);
-        links
-            .chain([
+        let has_peers = !self.links.is_empty();
+        let mut earliest = None;
+        let mut consider =
+            |times: &[Option<Timestamp>]| earliest = times.iter().flatten().copied().chain(earliest).min();
+        consider(&[
+            self.stage_expires_at(),
+            self.upkeep.crowded.next_due(),
+            self.upkeep.join_at,
+            self.expiry_timeout(),
+            self.presences.poll_timeout(has_peers),
+        ]);
+        // Without peers there are no sessions and digests to schedule.
+        if has_peers {
+            consider(&[
                 self.pending_txns.gap_at,
-                self.stage_expires_at(),
-                self.upkeep.crowded.next_due(),
-                self.upkeep.join_at,
-                self.expiry_timeout(),
                 self.fetcher.lost.retry_at,
                 self.fetcher.retry_at,
                 self.upkeep.reload.poll_timeout(),
                 self.divergence_timeout(),
-                self.presences.poll_timeout(true),
                 Some(self.sessions.poll_timeout()),
-            ])
-            .flatten()
-            .min()
+            ]);
+        }
+        for link in self.links.values() {
+            consider(&[self.session_deadline(link), self.repair_at(link)]);
+        }
+        earliest
     }
 }
 

@@ -320,7 +320,8 @@ impl Roster {
             .application
             .iter()
             .filter(|operation| is_member || !operation.is_name());
-        let message: Vec<u8> = offered.flat_map(|operation| operation.bytes()).copied().collect();
+        let mut message = Vec::new();
+        offered.for_each(|operation| message.extend_from_slice(operation.bytes()));
         if !message.is_empty() {
             self.send_parts(peer, PartKind::Push, &message);
         }

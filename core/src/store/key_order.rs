@@ -97,19 +97,28 @@ impl KeyOrder {
     }
 
     /// Iterates over the numbers between two positions, backwards if `reverse` is set.
-    pub(super) fn range(&self, first: Position, end: Position, reverse: bool) -> impl Iterator<Item = KeyNumber> {
-        let chunks = if first < end {
-            &self.chunks[first.0..=end.0]
-        } else {
-            &[]
-        };
-        let last = chunks.len().wrapping_sub(1);
-        let mut numbers = chunks.iter().enumerate().flat_map(move |(at, chunk)| {
-            let from = if at == 0 { first.1 } else { 0 };
-            let to = if at == last { end.1 } else { chunk.len() };
-            chunk.items[from..to].iter().map(|item| item.number)
-        });
-        core::iter::from_fn(move || if reverse { numbers.next_back() } else { numbers.next() })
+    pub(super) fn range(
+        &self,
+        mut first: Position,
+        mut end: Position,
+        reverse: bool,
+    ) -> impl Iterator<Item = KeyNumber> {
+        core::iter::from_fn(move || {
+            while first < end {
+                let Position(chunk, at) = if reverse { end } else { first };
+                let item = self.chunks[chunk].items.get(at.wrapping_sub(reverse.into()));
+                match (item, reverse) {
+                    (Some(_), false) => first.1 += 1,
+                    (Some(_), true) => end.1 -= 1,
+                    (None, false) => first = Position(chunk + 1, 0),
+                    (None, true) => end = Position(chunk - 1, self.chunks[chunk - 1].len()),
+                }
+                if let Some(item) = item {
+                    return Some(item.number);
+                }
+            }
+            None
+        })
     }
 
     /// Returns the index of the chunk in which a text belongs: the last chunk whose first text is

@@ -322,7 +322,15 @@ impl Store {
     /// Iterates over the slots of a key's entries, the greatest rank first, including those that
     /// readers do not see.
     fn chain(&self, key: KeyNumber) -> impl Iterator<Item = Slot> + Clone {
-        let mut next = self.keys.get(key).head;
+        self.chain_from(self.keys.get(key).head)
+    }
+
+    /// As [`Self::chain`], for the text of a key that may have no entries.
+    fn chain_of(&self, key: &str) -> impl Iterator<Item = Slot> + Clone + use<'_> {
+        self.chain_from(self.keys.find(key).map_or(NO_SLOT, |key| self.keys.get(key).head))
+    }
+
+    fn chain_from(&self, mut next: Slot) -> impl Iterator<Item = Slot> + Clone {
         core::iter::from_fn(move || {
             let slot = (next != NO_SLOT).then_some(next)?;
             next = self.slots[slot].next;

@@ -67,8 +67,8 @@ impl Removals {
     pub(super) fn dots(&self, event: CompactDot, removes: Removes) -> impl Iterator<Item = CompactDot> {
         let one = (removes != Removes::NONE && removes != Removes::MANY).then(|| removes.dot());
         let many = (removes == Removes::MANY).then(|| self.lists.get(&event)).flatten();
-        one.into_iter()
-            .chain(many.into_iter().flat_map(|dots| dots.iter().copied()))
+        let many: &[CompactDot] = many.map_or(&[], |dots| dots);
+        one.into_iter().chain(many.iter().copied())
     }
 }
 

@@ -39,13 +39,14 @@ impl Store {
 
     /// Iterates over the live entries of a key by rank. That includes hidden ones.
     pub fn live_siblings(&self, key: &str) -> impl Iterator<Item = EntryRef<'_>> {
-        let slots = self.keys.find(key).into_iter().flat_map(|key| self.chain(key));
+        let slots = self.chain_of(key);
         slots.filter(|slot| self.is_visible(*slot)).map(|slot| self.entry(slot))
     }
 
     /// Iterates over the entries of a key that readers see, the winner first.
     pub fn siblings(&self, key: &str) -> impl Iterator<Item = EntryRef<'_>> {
-        self.keys.find(key).into_iter().flat_map(|key| self.shown_entries(key))
+        let slots = self.chain_of(key);
+        slots.filter(|slot| self.is_shown(*slot)).map(|slot| self.entry(slot))
     }
 
     /// Returns the context of a key: the dots of all its live entries.
@@ -55,7 +56,7 @@ impl Store {
 
     /// Iterates over the dots of a key's live entries, the winner's first.
     pub fn dots(&self, key: &str) -> impl Iterator<Item = Dot> {
-        let slots = self.keys.find(key).into_iter().flat_map(|key| self.chain(key));
+        let slots = self.chain_of(key);
         slots
             .filter(|slot| self.is_shown(*slot))
             .map(|slot| self.authors.dot(self.slots[slot].dot()))
@@ -101,9 +102,8 @@ impl Store {
             .authors
             .number(&author)
             .and_then(|author| self.live_dots.get(author as usize));
-        let slots = live_index
-            .into_iter()
-            .flat_map(move |live_index| live_index.range(after, upto));
+        let mut range = live_index.map(|live_index| live_index.range(after, upto));
+        let slots = core::iter::from_fn(move || range.as_mut()?.next());
         slots.filter(|slot| self.is_visible(*slot)).map(|slot| self.entry(slot))
     }
 

@@ -1,6 +1,7 @@
 //! Compares the live dots of both ends in a descent (PROTOCOL.md, section 3, Descents).
 
 use alloc::vec::Vec;
+use core::slice;
 
 use super::{
     SessionError, Source,
@@ -169,24 +170,26 @@ fn first_difference(ours: &Bits, theirs: &Bits) -> Option<u64> {
 /// Finds the dots of a block under which the two ends hold different live events. `first` is the
 /// block's first dot. Each end is given by its bitmap of live dots and their fingerprints in order.
 fn conflicts(first: Dot, ours: (&Bits, &[u64]), theirs: (&Bits, &[u64])) -> Vec<Equivocation> {
-    let by_number = |(live, fingerprints): (&Bits, &[u64])| {
-        let numbers = (0..).zip(live).flat_map(|(word, bits)| {
-            let bits = *bits;
-            (0..64)
-                .filter(move |bit| bits >> bit & 1 == 1)
-                .map(move |bit| 64 * word + bit)
-        });
-        let numbers: Vec<u64> = numbers.collect();
-        // The n-th fingerprint belongs to the n-th live dot. If there are not equally many of both,
-        // they cannot be paired, and the block yields no conflict.
-        let fits = numbers.len() == fingerprints.len();
-        let pairs = numbers.into_iter().zip(fingerprints.iter().copied());
-        pairs.filter(|_| fits).collect::<OrderedMap<u64, u64>>()
-    };
-    let theirs = by_number(theirs);
-    let ours = by_number(ours).into_iter();
-    ours.filter_map(|(n, fingerprint)| {
-        Equivocation::of_events(Dot::new(first.author, first.n + n), fingerprint, *theirs.get(&n)?)
-    })
-    .collect()
+    let count = |live: &Bits| live.iter().map(|bits| bits.count_ones() as usize).sum::<usize>();
+    // The n-th fingerprint belongs to the n-th live dot. If there are not equally many of both,
+    // they cannot be paired, and the block yields no conflict.
+    if count(ours.0) != ours.1.len() || count(theirs.0) != theirs.1.len() {
+        return Vec::new();
+    }
+    let mut ends = [ours, theirs].map(|(live, fingerprints)| (live, fingerprints.iter()));
+    let mut conflicts = Vec::new();
+    for n in 0..64 * ours.0.len() {
+        let next = |(live, fingerprints): &mut (&Bits, slice::Iter<'_, u64>)| match live[n / 64] >> (n % 64) & 1 {
+            1 => fingerprints.next().copied(),
+            _ => None,
+        };
+        if let [Some(own), Some(other)] = ends.each_mut().map(next) {
+            conflicts.extend(Equivocation::of_events(
+                Dot::new(first.author, first.n + n as u64),
+                own,
+                other,
+            ));
+        }
+    }
+    conflicts
 }

@@ -123,7 +123,9 @@ impl SharedReplica {
 
     pub(crate) fn take_trace(&self) -> Vec<TracedMessage> {
         let trace = &mut self.lock().trace;
-        trace.iter_mut().flat_map(|trace| trace.0.drain(..)).collect()
+        trace
+            .as_mut()
+            .map_or_else(Vec::new, |trace| std::mem::take(&mut trace.0).into())
     }
 
     /// Counts an envelope of a link in the status, and traces it. Returns whether the link is

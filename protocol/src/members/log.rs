@@ -337,11 +337,8 @@ impl Log {
             .iter()
             .map(|join| join.enrollment())
             .filter(|enrollment| enrollment.member == *identity);
-        self.member(identity)
-            .into_iter()
-            .flat_map(Member::enrollments)
-            .chain(waiting)
-            .collect()
+        let joins = self.member(identity).map_or(&[][..], |member| &member.joins);
+        joins.iter().map(|join| join.enrollment()).chain(waiting).collect()
     }
 
     /// Returns the open invitations, also those that are expired or used up.

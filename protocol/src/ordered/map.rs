@@ -213,15 +213,17 @@ impl<K: Ord, V> OrderedMap<K, V> {
     /// Inserts an entry at the place that [`Self::find`] has returned. Returns its place.
     fn insert_at(&mut self, (mut chunk, mut at): Position, key: K, value: V) -> Position {
         self.len += 1;
-        if self.chunks.is_empty() {
+        let count = self.chunks.len();
+        if self.chunks.get(chunk).is_none_or(|entries| entries.len() == CHUNK_MAX) {
             // Many maps never get a second entry.
-            self.chunks.insert(0, Vec::with_capacity(1));
-        } else if self.chunks[chunk].len() == CHUNK_MAX {
+            let mut upper = Vec::with_capacity(1);
             // Keys are often added in order. Then the last chunk stays full.
-            let is_append = at == CHUNK_MAX && chunk + 1 == self.chunks.len();
+            let is_append = at == CHUNK_MAX && chunk + 1 == count;
             let middle = if is_append { at } else { CHUNK_MAX / 2 };
-            let upper = self.chunks[chunk].split_off(middle);
-            self.chunks.insert(chunk + 1, upper);
+            if let Some(full) = self.chunks.get_mut(chunk) {
+                upper = full.split_off(middle);
+            }
+            self.chunks.insert(count.min(chunk + 1), upper);
             if at >= middle {
                 chunk += 1;
                 at -= middle;
@@ -398,10 +400,15 @@ impl<K: Ord, V> Extend<(K, V)> for OrderedMap<K, V> {
 
 impl<K, V> IntoIterator for OrderedMap<K, V> {
     type Item = (K, V);
-    type IntoIter = Flatten<alloc::vec::IntoIter<Vec<(K, V)>>>;
+    type IntoIter = alloc::vec::IntoIter<(K, V)>;
 
-    fn into_iter(self) -> Self::IntoIter {
-        self.chunks.into_iter().flatten()
+    /// Joins the chunks first. An iterator that flattens them takes much more code for each type.
+    fn into_iter(mut self) -> Self::IntoIter {
+        let mut entries = Vec::with_capacity(self.len);
+        for chunk in &mut self.chunks {
+            entries.append(chunk);
+        }
+        entries.into_iter()
     }
 }
 

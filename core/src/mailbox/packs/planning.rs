@@ -123,7 +123,9 @@ impl Packs {
         if vector.beyond(&upload.since).count() > RECENT_COUNTS_MAX {
             let is_recent = |pack: &&Pack| vector.beyond(&pack.vector).nth(RECENT_COUNTS_MAX).is_none();
             let oldest = self.packs.iter().find(is_recent);
-            upload.recent = oldest.iter().flat_map(|pack| vector.beyond(&pack.vector)).collect();
+            upload.recent = oldest
+                .map(|pack| vector.beyond(&pack.vector).collect())
+                .unwrap_or_default();
         }
     }
 

@@ -62,7 +62,8 @@ impl Replica {
         // A vector that is named by its digest only needs no counts.
         let named = (!Arc::ptr_eq(&vector, &base_vector)).then_some(&base_vector);
         let authors = named.map(|base| AuthorTable::new(base)).unwrap_or_default();
-        let counts = named.into_iter().flat_map(|base| vector.differing(base));
+        let mut differing = named.map(|base| vector.differing(base));
+        let counts = core::iter::from_fn(move || differing.as_mut()?.next());
         let mut frames = Hello::frames(self.config.store, tag, flags, (base, announced_digest), authors, counts);
         if flags.have {
             frames.extend(staged.have_frames(tag, &missing));

@@ -11,7 +11,7 @@ use crate::{
     files::Reference,
     limits::KEY_BYTES_MAX,
     mutation::Mutation,
-    ordered::{self, OrderedSet},
+    ordered,
     rows::{
         self, Candidate, DIGEST_BYTES_MAX, Field, Item, Part, Register, RowKey, Subtotal, Total, Unreadable,
         cbor::{self, Pair, UNDEFINED},
@@ -185,13 +185,17 @@ impl FieldWriter<'_> {
                 found.map_or(UNDEFINED, |at| items[at].1)
             });
             let mut register = Register::find(self.row, self.field.entries, &key);
-            let mut embedded = containers.iter().flatten().map(|container| container.get(name));
-            register.embedded.extend(embedded.next().flatten());
+            let (winner, others) = containers.as_deref().unwrap_or_default().split_first().unzip();
+            register
+                .embedded
+                .extend(winner.and_then(|container| container.get(name)));
             if shown_value == Some(value) && register.values().is_ok_and(|values| values.len() <= 1) {
                 continue;
             }
             // Any of the other containers may become the winner.
-            register.embedded.extend(embedded.flatten());
+            for container in others.unwrap_or_default() {
+                register.embedded.extend(container.get(name));
+            }
             if kind == Item::Property {
                 self.check_removal(value, containers.as_ref().err().copied())?;
             }
@@ -258,7 +262,7 @@ impl FieldWriter<'_> {
             Some(winner) => entry.value.loaded().is_some_and(|value| **value == *winner.value),
             None => has_read(entry),
         };
-        let mut keys = OrderedSet::new();
+        let mut keys = Vec::new();
         for entry in &register.entries {
             if self.has_seen(entry) || is_blind && is_shown(entry) {
                 changes.remove([*entry]);
@@ -269,11 +273,9 @@ impl FieldWriter<'_> {
         let is_replaced = |one: &&Candidate<'_>| self.has_seen(one.entry) || is_blind && Some(one.value) == shown;
         let replaced = unreplaced.iter().filter(|one| !one.is_weak).filter(is_replaced);
         keys.extend(replaced.map(|one| self.row.with_digest(&key, &one.digest())));
-        if keys.is_empty() {
-            [key].into()
-        } else {
-            keys.into_iter().collect()
-        }
+        ordered::sort(&mut keys);
+        keys.dedup();
+        if keys.is_empty() { [key].into() } else { keys }
     }
 
     /// Returns whether the caller is known to have had an entry.

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     causality::{Entry, Key, Kind, VersionVector, is_reserved},
     mutation::Mutation,
-    ordered::{self, OrderedSet},
+    ordered,
     rows::{Part, Place, RowKey, siblings_in},
 };
 
@@ -48,11 +48,15 @@ pub(super) fn apply(
     if let Some(row) = &row {
         // A field that was set since keeps all its keys: the backup's items would override it.
         let later = draft.entries.iter().filter(|entry| !is_seen(entry));
-        let set_since = OrderedSet::from_iter(later.filter_map(|entry| match row.place(&entry.key) {
+        let mut set_since = Vec::from_iter(later.filter_map(|entry| match row.place(&entry.key) {
             Place::Field(name, Part::Whole) => Some(name),
             _ => None,
         }));
-        keys.retain(|key| row.field_of(key).is_none_or(|name| !set_since.contains(name)));
+        ordered::sort(&mut set_since);
+        keys.retain(|key| {
+            row.field_of(key)
+                .is_none_or(|name| set_since.binary_search(&name).is_err())
+        });
     }
     for key in keys {
         let (present, wanted) = (draft.siblings(key), siblings_in(wanted, key));
