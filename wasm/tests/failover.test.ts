@@ -296,3 +296,27 @@ it('lets a follower undo no earlier step in place of a write that is visible but
   expect(await insert('later')).toEqual({ code: 'QuotaExceeded', isVisible: true });
   await expect.poll(canUndo).toBe(false);
 });
+
+it('shows a counting view again that was garbage-collected under the former leader', async () => {
+  const [first, second] = [await tab(), await tab()];
+  const dropped = await second.evaluateHandle(async () => {
+    const rows = (stores.list as GossipStore).collection('rows');
+    const view = rows.view({ limit: 10, count: true });
+    await view.ready;
+    for (let n = 0; n < 40; n += 1) await rows.insert({});
+    const state = { isCollected: false, finalizer: new FinalizationRegistry(() => (state.isCollected = true)) };
+    state.finalizer.register(view, undefined);
+    return state;
+  });
+  await expect.poll(() => second.requestGC().then(() => dropped.evaluate(({ isCollected }) => isCollected))).toBe(true);
+  await first.close();
+  await expect.poll(() => role(second)).toBe('leader');
+  const total = await second.evaluate(async () => {
+    const view = (stores.list as GossipStore).collection('rows').view({ limit: 10, count: true });
+    await view.ready;
+    // A page that counts for ever runs no timer.
+    await new Promise((resolve) => setTimeout(resolve));
+    return view.total;
+  });
+  expect(total).toBe(40);
+});

@@ -263,8 +263,8 @@ impl Catalog {
     /// `bytes_max`. The second has the files that would be evicted if a mailbox confirmed them.
     ///
     /// `is_referenced` is `None` while deferred values have yet to arrive. Any of them may be a
-    /// reference, so all files count as referenced then. `is_in_sync` is false while others may have
-    /// brought a reference back unnoticed. Garbage then goes only if its room is needed.
+    /// reference, so all files count as referenced then. `is_in_sync` is false while others may
+    /// have brought a reference back unnoticed. Garbage then goes only if its room is needed.
     pub fn tidy(
         &mut self,
         is_referenced: Option<&dyn Fn(&FileId) -> bool>,

@@ -112,7 +112,7 @@ impl RowKey {
         self.below(field, "r", "")
     }
 
-    /// Returns the key of an author's subtotal among the sorted entries of a row, or else a new key.
+    /// Returns the key of an author's subtotal among the sorted entries of a row, or a new key.
     ///
     /// A new key has the number of the author's last event. Otherwise a subtotal that begins again
     /// after a delete would share its key with the earlier one, which an undo may bring back.

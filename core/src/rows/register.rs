@@ -134,7 +134,7 @@ pub(crate) fn is_marker(entry: &Entry) -> bool {
     is_undefined || Total::of_marker(&entry.value).is_some()
 }
 
-/// Returns whether an entry wins over another. The key decides before the dot, which a copy changes.
+/// Returns whether an entry wins over another. The key comes before the dot, which a copy changes.
 pub(crate) fn outranks(one: &Entry, other: &Entry) -> bool {
     (one.hlc, &one.key, one.dot) > (other.hlc, &other.key, other.dot)
 }

@@ -124,7 +124,7 @@ class Story {
   readonly #dice: Dice;
   readonly #ids: string[];
   #lastWord = 0;
-  /** For each tab, the words of its last step if it can undo that, and the first row that it read. */
+  /** For each tab, the words of its last step if it can undo that, and the first row it read. */
   readonly #lastSteps = new Map<number, string[]>();
   readonly #oldRows = new Map<number, Row<Fields>>();
 

@@ -261,17 +261,24 @@ class Schedule {
     const rows = this.#client(FRAME).store.collection('counted');
     const query = { limit: 2, count: true };
     const insert = () => rows.insertMany(Array.from({ length: 40 }, () => ({})));
+    let isCollected = false;
+    const finalizer = new FinalizationRegistry(() => (isCollected = true));
     const checkView = async () => {
       const view = rows.view(query);
       await view.ready;
       await insert();
       expectEqual(view.total, await rows.count(), 'the total of a view');
-      return new WeakRef(view);
+      finalizer.register(view, undefined, query);
     };
-    const dropped = await checkView();
-    for (let rounds = 0; rounds < 5 && dropped.deref(); rounds += 1) await collectGarbage();
+    await checkView();
+    for (let rounds = 0; rounds < 10 && !isCollected; rounds += 1) await collectGarbage();
+    finalizer.unregister(query);
     return async () => {
-      await rows.view(query).ready;
+      const view = rows.view(query);
+      await view.ready;
+      // A task passes without a change, in which the view has to finish its count.
+      await new Promise((resolve) => setTimeout(resolve));
+      expectEqual(view.total, await rows.count(), 'the total of a view that is opened again');
       await checkView();
     };
   }

@@ -125,7 +125,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
    * that the row's subscribers have not got yet, become conflicts.
    *
    * A copy of the row, such as `{ ...row, title }`, rejects with `InvalidOptions`: its old values
-   * would revert the changes of others. Use `form` for that. Only a function may return such a copy.
+   * would revert the changes of others. Use `form` for that. Only a function may return one.
    *
    * Views that hold the row show the change at once; with a schema, one of them needs a subscriber
    * for that. A function gets the row, is called again if that changes before the commit, and is

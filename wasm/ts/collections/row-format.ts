@@ -97,7 +97,7 @@ export class RowFormat {
     return row;
   }
 
-  /** Returns the fields of `looseRowOf` as they were before the application changed any in place. */
+  /** Returns the fields of `looseRowOf` without the changes that the application made in place. */
   unchangedFieldsOf(cell: RowCell): Fields {
     const shown = fieldsOf(this.looseRowOf(cell));
     const isComputedObject = (name: string) =>
@@ -172,8 +172,8 @@ export class RowFormat {
   }
 
   /**
-   * Leaves out the concurrent values that the validator refuses for their field, and the fields that
-   * have fewer than `valuesMin` then. The application relies on their types, as on those of a row.
+   * Leaves out the concurrent values that the validator refuses for their field, and the fields
+   * that have fewer than `valuesMin` then. The application relies on their types.
    */
   #validated(conflicts: Conflicts, values: Fields, valuesMin: number): Conflicts {
     const { definition } = this;

@@ -117,7 +117,7 @@ export const RESERVED_FIELDS: readonly string[] = [
   'conflicts',
 ] satisfies (keyof RowInfo<unknown>)[];
 
-/** Returns whether an argument has the properties of a row that was read, with or without its id. */
+/** Returns whether an argument has the properties of a row that was read. It may lack the id. */
 export function isRowCopy(fields: unknown): fields is Partial<RowInfo<unknown>> & { readonly conflicts: object } {
   const has = (name: string) => name === 'id' || Object.hasOwn(fields as object, name);
   return typeof fields === 'object' && fields !== null && RESERVED_FIELDS.every(has);

@@ -27,13 +27,13 @@ export interface Step {
   records: Uint8Array[];
   bytes: number;
   isUndone: boolean;
-  /** One of its writes cannot be reversed. Then none is, since a step is undone whole or not at all. */
+  /** One of its writes cannot be reversed. Then none is: a step is undone whole or not at all. */
   isIrreversible?: boolean;
 }
 
 /** Tells the maker of a write about it, once it is sent. */
 export interface Receipt {
-  /** The step whose undo takes it back. If it has changed nothing, that is an earlier one, or none. */
+  /** The step whose undo takes it back. If it has changed nothing, an earlier one or none. */
   step?: Step | undefined;
   reply?: Promise<WriteReply>;
 }
@@ -129,8 +129,8 @@ export class History {
 
   /**
    * Gives up a step of which a write has taken effect but has no undo record: the storage has
-   * failed afterwards (`isVisible`), or the record is too large or was lost in a failover. All other
-   * steps go too. Otherwise the next `undo` would skip that write, and reverse an earlier one.
+   * failed afterwards (`isVisible`), or the record is too large or was lost in a failover. All
+   * other steps go too, or the next `undo` would skip that write and reverse an earlier one.
    */
   #abandon(step: Step): void {
     step.isIrreversible = true;

@@ -15,7 +15,7 @@ export function placeBetween(day: number, before?: string, after?: string): stri
   return `${day}/${between(before?.slice(2), after?.slice(2))}`;
 }
 
-/** Returns whether `between` accepts a text. Any other one would keep people from adding beside it. */
+/** Returns whether `between` accepts a text. Any other would keep people from adding beside it. */
 function isOrderKey(text: string): boolean {
   try {
     return /^[\dA-Za-z]+$/.test(text) && between(text) > text;

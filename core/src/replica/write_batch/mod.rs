@@ -84,7 +84,8 @@ pub enum Operation {
     /// Writes a row.
     Row(RowKey, RowAction),
     /// Reverses the changes of rows by earlier batches of this replica, given their undo records
-    /// from the oldest to the latest. It removes no entry of another replica. Its own undo record is the redo.
+    /// from the oldest to the latest. It removes no entry of another replica. Its own undo record
+    /// is the redo.
     Undo(Vec<Value>),
     /// Makes a put, an insert or an upsert whose value expires after a time. A row that exists
     /// keeps its expiry.

@@ -178,8 +178,8 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
     commit(draft, changes)
 }
 
-/// Returns the initial value to store beside the subtotals that a delete has left behind. Those that
-/// a write of the field has ended must not be added to it.
+/// Returns the initial value to store beside the subtotals that a delete has left behind. Those
+/// that a write of the field has ended must not be added to it.
 fn without_ended_increments<'a>(value: &'a [u8], leftover: &Field<'_>) -> Cow<'a, [u8]> {
     let offset = || {
         let total = leftover.total()?;

@@ -86,7 +86,7 @@ impl Undo<'_, '_> {
         }
     }
 
-    /// Returns whether the entries of a row are all this replica's, and read as the batch left them.
+    /// Returns whether these entries are all this replica's, and read as the batch has left them.
     fn is_as_inserted(&self, entries: &[Entry]) -> bool {
         let mut totals = OrderedMap::<&str, Total>::new();
         let mut count = |name, change| {

@@ -273,7 +273,7 @@ impl World {
                         .filter(|(by, _)| *by == at)
                         .map(|(_, call)| call.number),
                 );
-                // A merge event drops the call with its value, and not with a start, a copy or a marker.
+                // A merge event drops the call with its value, not with a start, copy or marker.
                 let is_copy = |key: &str| matches!(kind, Kind::Set(..)) && key.contains("\0+");
                 let entries = batch.entries.iter();
                 let entries = entries.filter(|entry| !entry.key.ends_with("\0d") && !is_copy(&entry.key));
