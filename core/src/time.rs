@@ -51,12 +51,17 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Returns the timestamp of a new local transaction.
-    pub fn tick(&mut self, now: Timestamp) -> Hlc {
+    /// Returns the timestamp for a new local transaction. The clock stays as it is, because the
+    /// transaction may turn out empty.
+    pub fn peek(&self, now: Timestamp) -> Hlc {
         // When the 16-bit counter overflows, it carries into the milliseconds. The order stays
         // right.
-        self.last = Hlc::at(now).max(Hlc(self.last.0.saturating_add(1)));
-        self.last
+        Hlc::at(now).max(Hlc(self.last.0.saturating_add(1)))
+    }
+
+    /// Notes that a transaction has taken the result of [`Self::peek`].
+    pub fn advance(&mut self, hlc: Hlc) {
+        self.last = self.last.max(hlc);
     }
 
     /// Takes a remote timestamp into account, so that the next local one is later.
@@ -71,12 +76,18 @@ impl Clock {
 mod tests {
     use super::*;
 
+    fn tick(clock: &mut Clock, now: Timestamp) -> Hlc {
+        let hlc = clock.peek(now);
+        clock.advance(hlc);
+        hlc
+    }
+
     #[test]
     fn timestamps_increase_when_the_clock_stops_or_runs_backwards() {
         let mut clock = Clock::default();
-        let first = clock.tick(Timestamp(1_000));
-        let second = clock.tick(Timestamp(1_000));
-        let third = clock.tick(Timestamp(10));
+        let first = tick(&mut clock, Timestamp(1_000));
+        let second = tick(&mut clock, Timestamp(1_000));
+        let third = tick(&mut clock, Timestamp(10));
         assert!(first < second && second < third);
         assert_eq!(first, Hlc::at(Timestamp(1_000)));
     }
@@ -86,11 +97,11 @@ mod tests {
         let mut clock = Clock::default();
         let now = Timestamp(1_000_000);
         clock.observe(Hlc::at(now + DRIFT_MAX), now);
-        assert!(clock.tick(now) > Hlc::at(now + DRIFT_MAX));
+        assert!(tick(&mut clock, now) > Hlc::at(now + DRIFT_MAX));
 
         let mut clock = Clock::default();
         clock.observe(Hlc::at(now + DRIFT_MAX + Duration::from_millis(1)), now);
-        assert_eq!(clock.tick(now), Hlc::at(now));
+        assert_eq!(tick(&mut clock, now), Hlc::at(now));
     }
 
     #[test]

@@ -87,7 +87,7 @@ impl Replica {
         match command.kind {
             CommandKind::Write(batch) => {
                 job.size = batch.operations.len();
-                let hlc = self.clock.tick(batch.time.unwrap_or(now));
+                let hlc = self.clock.peek(batch.time.unwrap_or(now));
                 job.phase = Phase::Plan(Planner::new(*batch, &self.store, self.upkeep.expiry.later(now), hlc)?.into());
             }
             CommandKind::Clear(view) => {
@@ -229,7 +229,8 @@ impl Replica {
         self.commands.unused_author = None;
         let last = Dot::new(job.author, self.store.vector().get(&job.author));
         let first = Dot::new(job.author, last.n + 1);
-        let hlc = job.plan.hlc.unwrap_or_else(|| self.clock.tick(now));
+        let hlc = job.plan.hlc.unwrap_or_else(|| self.clock.peek(now));
+        self.clock.advance(hlc);
         let deps = self.store.frontier().tips();
         self.commands
             .txn_writer
