@@ -36,7 +36,7 @@ it('has no side effects when it is imported', () => {
     const exported = Object.keys(await import('${pathToFileURL(join(built, 'index.js'))}')).sort().join(' ');
     console.log(exported, before === Object.getOwnPropertyNames(globalThis).join(), process.getActiveResourcesInfo().length);`;
   const exported =
-    'GossipStore GossipStoreError LRUCache StoredFile UnreadableValue add assign between defineCollection defineSchema increment remove typed';
+    'GossipStore GossipStoreError LRUCache StoredFile UnreadableValue add assign between confirmed defineCollection defineSchema increment remove typed';
   expect(node(script)).toMatch(new RegExp(`^${exported} true \\d$`));
 });
 
