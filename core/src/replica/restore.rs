@@ -180,7 +180,7 @@ impl Restore {
         let kept = Vec::from_iter(present.iter().filter(is_kept).cloned());
         match kept.is_empty() {
             true => wanted,
-            false => with_kept(&row, &backup, kept),
+            false => with_kept(&row, &backup, kept, &Fields::new(&row, present, Mutated::default())),
         }
     }
 }
@@ -192,7 +192,7 @@ fn depends_on_start(field: &Field<'_>) -> bool {
 }
 
 /// Returns entries that read like a row of the backup, but have `kept` under their keys.
-fn with_kept(row: &RowKey, backup: &Fields<'_>, kept: Vec<Entry>) -> Vec<Entry> {
+fn with_kept(row: &RowKey, backup: &Fields<'_>, kept: Vec<Entry>, present: &Fields<'_>) -> Vec<Entry> {
     let all = backup.heads.iter().chain(backup.later);
     let mut entries = Vec::from_iter(
         all.filter(|entry| rows::siblings_in(&kept, &entry.key).is_empty())
@@ -207,10 +207,22 @@ fn with_kept(row: &RowKey, backup: &Fields<'_>, kept: Vec<Entry>) -> Vec<Entry> 
         let name = row.field_of(&of_field[0].key).unwrap_or_default();
         let (before, after) = (backup.get(name), merged.get(name));
         let added = after.total().unwrap_or_default() - before.total().unwrap_or_default();
-        let hlc = later_than(backup.heads.iter().chain(after.entries), Hlc::default());
+        // A new value is later than those it replaces, or an undo could mistake it for one.
+        let present = present.get(name);
+        let earlier = [backup.heads, after.entries, present.entries];
+        let hlc = earlier
+            .into_iter()
+            .fold(Hlc::default(), |hlc, entries| later_than(entries, hlc));
         if added != Total::default()
-            && let Some(replacing) = compensate(row, name, &before, added, hlc)
+            && let Some(mut replacing) = compensate(row, name, &before, added, hlc)
         {
+            // After an earlier restore, the values may be right already.
+            ordered::sort_by(&mut replacing, rows::rank_order);
+            let stored = &present.entries[..present.whole.entries.len()];
+            let is_same = |(one, other): (&Entry, &Entry)| one.key == other.key && one.value == other.value;
+            if stored.len() == replacing.len() && stored.iter().zip(&replacing).all(is_same) {
+                replacing = stored.to_vec();
+            }
             compensated.push(row.field(name));
             wholes.extend(replacing);
         }
