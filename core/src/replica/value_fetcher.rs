@@ -50,6 +50,9 @@ pub(super) struct ValueFetcher {
     /// key is `None` at the start, and after the last key.
     window: OrderedSet<Dot>,
     cursor: Option<Key>,
+    /// The values of the cursor's key that did not fit into the window. They come next. Otherwise a
+    /// value that nobody has would keep them out of every later window, too.
+    overflow: OrderedSet<Dot>,
     /// The peer that brought values last, and the peers that lack the rest of the window.
     last_source: Option<Peer>,
     tried: OrderedSet<Peer>,
@@ -129,6 +132,7 @@ impl Replica {
         let ValueFetcher {
             window,
             cursor,
+            overflow,
             tried,
             has_new_source,
             ..
@@ -138,6 +142,12 @@ impl Replica {
             return;
         }
         tried.clear();
+        while let Some(dot) = overflow.pop_first() {
+            if store.is_deferred(&dot) {
+                window.insert(dot);
+                return;
+            }
+        }
         let mut bytes = 0;
         // After the last key, continue with the first.
         for _ in 0..2 {
@@ -145,6 +155,8 @@ impl Replica {
                 bytes += store.evicted_len(&dot).unwrap_or(0);
                 if window.is_empty() || bytes <= bytes_max {
                     window.insert(dot);
+                } else {
+                    overflow.insert(dot);
                 }
                 window.len() < REQUESTED_VALUES_MAX && bytes < bytes_max
             });
