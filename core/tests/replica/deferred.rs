@@ -282,6 +282,29 @@ fn stops_waiting_for_a_value_that_no_peer_has() {
 }
 
 #[test]
+fn a_value_that_nobody_has_does_not_hold_back_its_sibling() {
+    let [mut gone, mut source, mut newcomer] = [1, 2, 3].map(|seed| Driver::with(small_config(seed)));
+    // Each value fills a window, and the winner is searched first.
+    source.set("k", &"a".repeat(INLINE_VALUE_BYTES_MAX + 1));
+    gone.advance_time(Duration::from_secs(1));
+    gone.set("k", &"b".repeat(INLINE_VALUE_BYTES_MAX + 1));
+    connect(&mut gone, &mut source);
+    while source.replica.store().live_siblings("k").count() < 2 {
+        assert!(deliver(&mut source, &mut gone) + deliver(&mut gone, &mut source) > 0);
+    }
+    disconnect(&mut gone, &mut source);
+    assert_eq!(deferred(&source), 1);
+
+    connect(&mut source, &mut newcomer);
+    for _ in 0..5 {
+        settle(&mut source, &mut newcomer);
+        source.advance_time(Duration::from_secs(60));
+        newcomer.advance_time(Duration::from_secs(60));
+    }
+    assert_eq!((newcomer.replica.len(), deferred(&newcomer)), (1, 1));
+}
+
+#[test]
 fn values_overwritten_or_deleted_meanwhile_are_not_fetched() {
     let (mut a, mut b) = (filled(1), Driver::with(small_config(2)));
     connect(&mut a, &mut b);
