@@ -34,7 +34,7 @@ type Bug = [name: string, part: Part, file: string, code: string | RegExp, repla
 const BUGS: Bug[] = [
   ['restore only adds', 'text', YJS, 'history.undo();', ''],
   ['a delete passes a failed copy', 'text', STORE, 'awaited.length === 0', 'true'],
-  ['an upgrade has no record', 'upgrades', STORE, 'upgrade?.recordsFor(cell, replacesAll)', '[]'],
+  ['an upgrade has no record', 'upgrades', STORE, /upgrade\.recordsFor\(edit\..*?\)\)(?=\.map)/, '[]'],
   [
     'lost updates are stored again',
     'text',
