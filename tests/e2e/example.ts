@@ -47,7 +47,7 @@ export const test = base.extend<{ openExample: (name: string) => Promise<OpenedE
       const ann = await open(`${server.origin}/examples/${name}/`);
       const follow = async () => {
         await ann.getByRole('button', { name: 'Copy link' }).click();
-        await expect.poll(() => ann.evaluate(() => window.copied)).toBeDefined();
+        await expect.poll(() => ann.evaluate(() => window.copied ?? '')).toMatch(/^http/);
         return open((await ann.evaluate(() => window.copied)) as string);
       };
       return { ann, follow };

@@ -78,6 +78,7 @@ test('document: two people format one text, online and offline', { tag: '@gate' 
   await text(ann).press('Backspace');
   await text(ann).pressSequentially('Hello ');
   await ann.getByRole('button', { name: 'Bold' }).click();
+  await expect(text(ann)).toBeFocused();
   await ann.keyboard.type('world');
   const ben = await follow();
   await expect(ben.locator('strong')).toHaveText('world');
