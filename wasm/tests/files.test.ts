@@ -1,7 +1,7 @@
 /** Files as values and fields. Their way through mailboxes is tested in `net` and `tests/e2e`. */
 import { readFileSync } from 'node:fs';
 import { assign, defineCollection, defineSchema, GossipStore, type StoredFile, typed } from '@gossipstore/core';
-import { connect, createNetwork } from '@gossipstore/core/testing';
+import { connect, createNetwork, type Network } from '@gossipstore/core/testing';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { decodeValue, encodeValue } from '../ts/codec/codec.js';
@@ -196,6 +196,42 @@ it('passes files over a simulated network', async () => {
   void ada.set('a', photo(2 * CHUNK));
   await ada.synced();
   expect(await same(await read(ben, 'a'), contents(2 * CHUNK))).toBe(true);
+  await network.close();
+});
+
+it('keeps a deleted file while a writer is away who has not written before', async () => {
+  const network = createNetwork({ seed: 1 });
+  const [ada, ben] = [await network.add(), await network.add()];
+  await ada.set('original', photo());
+  await network.settle();
+  network.cut(ada, ben);
+  await network.run(ben.set('copy', await read(ben, 'original')));
+  await ada.delete('original');
+  await network.advance(26 * 3_600_000);
+  network.heal();
+  await network.settle();
+  expect(await network.run(same(await read(ada, 'copy'), contents(3)))).toBe(true);
+  await network.close();
+});
+
+it.each([
+  [
+    'deletes',
+    'it is alone',
+    (_: Network, { members }: GossipStore) => members.revoke(members.invitations[0]?.id ?? ''),
+  ],
+  ['deletes', 'it is in sync', (network: Network) => network.add()],
+  ['keeps', 'a writer may have joined by an invitation', async () => {}],
+])('a device %s a file a day after its last reference if %s', async (expected, _, prepare) => {
+  const network = createNetwork({ seed: 1 });
+  const ada = await network.add();
+  await network.run<unknown>(prepare(network, ada));
+  await ada.set('file', photo());
+  const file = await read(ada, 'file');
+  await ada.delete('file');
+  await network.advance(26 * 3_600_000);
+  const bytes = network.run(file.bytes());
+  await (expected === 'keeps' ? bytes : failure('FileUnavailable', () => bytes));
   await network.close();
 });
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 use futures::future::{Either, OptionFuture, join3, select};
 use gossipstore_core::{
     files::{CONFIRMATION_LIFETIME, FileId, Update},
+    membership::Role,
     ordered::OrderedSet,
+    roster::Roster,
     wire::FileFrame,
 };
 
@@ -34,11 +36,14 @@ impl Files {
         let Status { peers, mailboxes, .. } = self.store.status();
         let has_synced = peers.iter().any(|peer| peer.in_sync)
             || mailboxes.iter().any(|mailbox| mailbox.state == MailboxState::Saved);
+        let has_other_writers = self.store.read_roster(|roster, _| may_have_other_writers(roster));
         let removed = self.store.with_files(|files, store, now| {
-            let is_alone = store
-                .vector()
-                .iter()
-                .all(|(author, _)| store.own_authors().contains(&author));
+            // The other devices of this member are known only by their events.
+            let is_alone = !has_other_writers
+                && store
+                    .vector()
+                    .iter()
+                    .all(|(author, _)| store.own_authors().contains(&author));
             let is_referenced = |id: &FileId| store.refers_to(id);
             let is_referenced = (store.deferred_count() == 0).then_some(&is_referenced as _);
             let bytes_max = match files.limit {
@@ -131,4 +136,16 @@ impl Files {
             }
         }
     }
+}
+
+/// Returns whether another member may write, or may have joined unnoticed as a writer. An expired
+/// invitation counts, because somebody may have used it in time.
+fn may_have_other_writers(roster: &Roster) -> bool {
+    let log = roster.log();
+    let me = roster.keys().identity();
+    let mut others = log.members().iter().filter(|member| member.identity != me);
+    let invitations = log.invitations();
+    let mut open = invitations.iter().filter(|invitation| !invitation.is_used_up());
+    others.any(|member| member.role >= Some(Role::Writer))
+        || open.any(|invitation| invitation.terms.role >= Role::Writer)
 }
