@@ -247,9 +247,11 @@ fn compensate(row: &RowKey, name: &str, field: &Field<'_>, added: Total, hlc: Hl
     } else if wholes.iter().all(|whole| rows::integer_of(whole.value).is_none()) {
         return None;
     }
+    let shortfalls = field.shortfalls();
     for whole in wholes.iter().rev() {
+        let amount = rows::Shortfall::of(&shortfalls, whole.entry.hlc, whole.value).deleted_amount - added.amount;
         values.push(match rows::integer_of(whole.value) {
-            Some(integer) => counter::encode(i64::try_from(i128::from(integer) - added.amount).ok()?),
+            Some(integer) => counter::encode(i64::try_from(i128::from(integer) + amount).ok()?),
             None => whole.value.into(),
         });
     }

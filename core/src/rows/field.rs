@@ -4,14 +4,15 @@
 use alloc::{borrow::Cow, vec::Vec};
 
 use super::{
-    Candidate, Item, Part, Place, Register, RowKey, Subtotal, Total, Unreadable,
+    Candidate, Item, PIN, Part, Place, Register, RowKey, Subtotal, Total, Unreadable,
     cbor::{self, Pair},
-    is_marker,
+    digest, holds, is_marker, siblings_in,
 };
 use crate::{
     causality::{Entry, counter},
     mutation::{Mutated, Mutation},
     ordered,
+    time::Hlc,
 };
 
 /// How many concurrent values of one property are listed. Each makes a copy of the whole object,
@@ -32,6 +33,17 @@ pub(crate) struct Field<'a> {
 
 /// A value of a field as a reader gets it, and the entry that it is attributed to.
 pub(crate) type Shown<'a> = (Cow<'a, [u8]>, &'a Entry);
+
+/// The increments that a whole value has subtracted, and that are gone.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Shortfall<'a> {
+    /// The timestamp and the digest of the value.
+    owner: (Hlc, &'a str),
+    /// Those that a concurrent undo or delete has taken away.
+    total: Total,
+    /// The amount of those that were deleted.
+    pub(crate) deleted_amount: i128,
+}
 
 /// An object or a set that items apply to.
 pub(crate) struct Container<'a> {
@@ -67,9 +79,7 @@ impl<'a> Field<'a> {
         if self.parts().is_empty() {
             return Ok(values);
         }
-        if let Some(total) = self.total() {
-            self.add_increments(total, &mut values)?;
-        }
+        self.add_increments(&mut values)?;
         for kind in [Item::Property, Item::Element] {
             let variants = self.merge_items(kind, &wholes)?;
             // The items apply to the first value of their type. Without one they make a further
@@ -97,7 +107,7 @@ impl<'a> Field<'a> {
         self.heads_problem.map_or_else(|| self.whole.values(), Err)
     }
 
-    /// Returns the entries beside the whole values: the start, items, subtotals and updates.
+    /// Returns the entries beside the whole values: the start, items, subtotals, bases and updates.
     pub(crate) fn parts(&self) -> &'a [Entry] {
         &self.entries[self.whole.entries.len()..]
     }
@@ -109,7 +119,7 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Iterates over the entries of the start or of the subtotals.
+    /// Iterates over the entries of the start, the subtotals or the bases.
     pub(crate) fn entries_of(&self, part: Part<'a>) -> impl Iterator<Item = &'a Entry> {
         self.parts().iter().filter(move |entry| self.part(entry) == part)
     }
@@ -138,11 +148,45 @@ impl<'a> Field<'a> {
         keys.filter(|siblings| self.part(&siblings[0]) == Part::Subtotal)
     }
 
-    /// Returns the increments that the latest removal of the field has ended.
+    /// Returns the increments that the removal of the field has ended. Of concurrent removals, the
+    /// one counts that has ended the most.
     pub(crate) fn removed_total(&self) -> Total {
-        let markers = self.whole.entries.iter();
-        let mut totals = markers.filter_map(|entry| Total::of_marker(&entry.value));
-        totals.next().unwrap_or_default()
+        let shortfalls = self.shortfalls();
+        let mut most = None;
+        for entry in &self.whole.entries {
+            if let Some((ended, marker)) = Total::of_marker(&entry.value).zip(entry.value.loaded()) {
+                most = most.max(Some(ended - Shortfall::of(&shortfalls, entry.hlc, marker).total));
+            }
+        }
+        most.unwrap_or_default()
+    }
+
+    /// Compares each basis with its subtotal, and returns the differences, the latest first.
+    pub(crate) fn shortfalls(&self) -> Vec<Shortfall<'a>> {
+        let mut shortfalls = Vec::<Shortfall<'a>>::new();
+        let mut previous = None;
+        for entry in Register::new(self.row, self.entries_of(Part::Basis).collect()).entries {
+            let Some((digest, key)) = self.row.split_basis(&entry.key) else {
+                continue;
+            };
+            let present = siblings_in(self.entries, &key).first();
+            let present_total = present.map(|subtotal| Subtotal::decode(&subtotal.value).total);
+            let gone = Subtotal::decode(&entry.value).total - present_total.unwrap_or_default();
+            // A subtotal counts once, also if two replicas have put back copies of its basis.
+            let is_repeated = previous.replace((entry.hlc, &entry.key)) == Some((entry.hlc, &entry.key));
+            if is_repeated || present.is_some() && gone.increments <= 0 {
+                continue;
+            }
+            let owner = (entry.hlc, digest);
+            let mut shortfall = shortfalls.pop_if(|last| last.owner == owner).unwrap_or_default();
+            shortfall.owner = owner;
+            shortfall.total = shortfall.total + gone;
+            if present.is_none() {
+                shortfall.deleted_amount += gone.amount;
+            }
+            shortfalls.push(shortfall);
+        }
+        shortfalls
     }
 
     /// Returns the whole values of this kind, or else the start if it has that kind.
@@ -179,21 +223,26 @@ impl<'a> Field<'a> {
         items
     }
 
-    fn add_increments(&self, total: Total, values: &mut Vec<Shown<'a>>) -> Result<(), Unreadable> {
+    fn add_increments(&self, values: &mut Vec<Shown<'a>>) -> Result<(), Unreadable> {
         let plus = |integer: i64, amount: i128| {
             Cow::Owned(counter::encode(counter::clamp(amount + i128::from(integer))).to_vec())
         };
+        let total = self.total().unwrap_or_default();
         let counted = total - self.removed_total();
-        if values.is_empty() && counted.increments > 0 {
+        // An author may have undone an ended increment, and made another in its place.
+        if values.is_empty() && (counted.increments > 0 || counted.increments == 0 && counted.amount != 0) {
             let start = self.start()?.and_then(|start| integer_of(start.value));
             let entry = self
                 .entries_of(Part::Subtotal)
                 .max_by_key(|entry| (entry.hlc, entry.dot));
             values.extend(entry.map(|entry| (plus(start.unwrap_or(0), counted.amount), entry)));
-        } else if total.amount != 0 {
-            for (value, _) in values {
-                if let Some(integer) = integer_of(value) {
-                    *value = plus(integer, total.amount);
+        } else {
+            let shortfalls = self.shortfalls();
+            for (value, entry) in values {
+                let Some(integer) = integer_of(value) else { continue };
+                let amount = total.amount + Shortfall::of(&shortfalls, entry.hlc, value).deleted_amount;
+                if amount != 0 {
+                    *value = plus(integer, amount);
                 }
             }
         }
@@ -203,7 +252,8 @@ impl<'a> Field<'a> {
     /// Returns the first container with its items, or nothing if these make no difference. If
     /// properties are in conflict, the second result has the second value of each, and so on.
     fn merge_items(&self, kind: Item, wholes: &[Candidate<'a>]) -> Result<Vec<Shown<'a>>, Unreadable> {
-        let Some(first_item) = self.parts().iter().find(|entry| self.part(entry).is_of_items()) else {
+        let is_item = |entry: &&'a Entry| self.part(entry).is_of_items() && !holds(entry, PIN);
+        let Some(first_item) = self.parts().iter().find(is_item) else {
             return Ok(Vec::new());
         };
         let whole = wholes.iter().find(|one| Item::of(one.value) == Some(kind));
@@ -238,6 +288,15 @@ impl<'a> Field<'a> {
             (value.into(), entry)
         });
         Ok(variants.collect())
+    }
+}
+
+impl Shortfall<'_> {
+    /// Returns that of a whole value, given the result of [`Field::shortfalls`].
+    pub(crate) fn of(all: &[Self], hlc: Hlc, value: &[u8]) -> Self {
+        let owner = (hlc, &*digest(value));
+        let found = all.get(all.partition_point(|one| one.owner > owner));
+        found.filter(|one| one.owner == owner).copied().unwrap_or_default()
     }
 }
 

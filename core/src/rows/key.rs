@@ -8,8 +8,9 @@
 //! ·collection·id·field·p name·digest   a property of an object. The digest may be empty
 //! ·collection·id·field·e text          a text in a set
 //! ·collection·id·field·n hex           a number in a set, by its encoding
-//! ·collection·id·field·r               the trace of an item that was removed without a marker
 //! ·collection·id·field·+ author n      a subtotal that an author has begun after its n-th event
+//! ·collection·id·field·b digest·author n
+//!                                      a basis: that subtotal when this value was set
 //! ·collection·id·field·u hash          an update of a document
 //! ```
 
@@ -17,7 +18,7 @@ use alloc::{string::String, vec::Vec};
 
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 
-use super::cbor;
+use super::{cbor, digest};
 use crate::{
     causality::{Entry, Key},
     id::Dot,
@@ -108,10 +109,6 @@ impl RowKey {
         self.below(field, "d", "")
     }
 
-    pub(crate) fn trace(&self, field: &str) -> Key {
-        self.below(field, "r", "")
-    }
-
     /// Returns the key of an author's subtotal among the sorted entries of a row, or a new key.
     ///
     /// A new key has the number of the author's last event. Otherwise a subtotal that begins again
@@ -123,6 +120,20 @@ impl RowKey {
             Some(entry) => entry.key.clone(),
             None => alloc::format!("{prefix}{}", last.n).into(),
         }
+    }
+
+    /// Returns the key of a basis, given the key of the subtotal and the stored value.
+    pub(crate) fn basis(&self, field: &str, subtotal: &str, value: &[u8]) -> Key {
+        let name = &subtotal[self.below(field, "+", "").len()..];
+        self.below(field, "b", &[&digest(value), "\0", name].concat())
+    }
+
+    /// Returns the digest of the value and the key of the subtotal, given the key of a basis.
+    pub(crate) fn split_basis<'a>(&self, key: &'a str) -> Option<(&'a str, Key)> {
+        let field = self.field_of(key)?;
+        let rest = key.strip_prefix(self.below(field, "b", "").as_str())?;
+        let (digest, name) = rest.split_once(SEPARATOR)?;
+        Some((digest, self.below(field, "+", name)))
     }
 
     pub(crate) fn update(&self, field: &str, id: &str) -> Key {
@@ -182,9 +193,9 @@ impl RowKey {
             _ if field.is_empty() => return Place::Unknown,
             None if part.is_empty() => Part::Whole,
             Some(("\0", _)) => Part::Whole,
-            Some(("r", "")) => Part::Trace,
             Some(("d", "")) => Part::Start,
             Some(("+", _)) => Part::Subtotal,
+            Some(("b", _)) => Part::Basis,
             Some(("p", rest)) => rest
                 .rsplit_once(SEPARATOR)
                 .map_or(Part::Unknown, |(name, _)| Part::Property(name)),
@@ -211,8 +222,8 @@ pub(crate) enum Place<'a> {
 pub(crate) enum Part<'a> {
     Whole,
     Start,
-    Trace,
     Subtotal,
+    Basis,
     Property(&'a str),
     Text(&'a str),
     Number(&'a str),
@@ -229,9 +240,9 @@ pub(crate) enum Item {
 }
 
 impl Part<'_> {
-    /// Returns whether this is an item or its trace. Setting the field replaces those.
+    /// Returns whether this is an item. Setting the field replaces those.
     pub(crate) fn is_of_items(self) -> bool {
-        matches!(self, Self::Property(_) | Self::Text(_) | Self::Number(_) | Self::Trace)
+        matches!(self, Self::Property(_) | Self::Text(_) | Self::Number(_))
     }
 
     /// Returns the kind and the encoded name, if this is an item.

@@ -27,7 +27,7 @@ pub use document::{Document, DocumentVersion};
 pub(crate) use document::{documents_in, update_key, updates_in};
 pub use entries::{Loaded, ROW_BYTES_MAX, ValueSource, value_dots};
 pub(crate) use entries::{entries_of, live_entries, rank_order, siblings_in, stored_size};
-pub(crate) use field::{Field, integer_of, items_of};
+pub(crate) use field::{Field, Shortfall, integer_of, items_of};
 pub(crate) use fields::{Fields, SEED_TAG};
 pub use index::Indexes;
 pub(crate) use key::{Item, Part, Place, is_name};
@@ -35,7 +35,9 @@ pub use key::{RowKey, collection_prefix, is_metadata};
 pub use lifetime::unexpired_files;
 pub(crate) use lifetime::{expired_dots, take_expired};
 pub use query::{Column, Page, Query, Selection};
-pub(crate) use register::{Candidate, DIGEST_BYTES_MAX, Register, is_marker, outranks};
+pub(crate) use register::{
+    Candidate, DIGEST_BYTES_MAX, PIN, Register, TRACE, digest, holds, is_inert, is_marker, outranks,
+};
 pub use row::{Conflict, FieldAuthor, FieldValue, Row, Unreadable};
 pub use sort_key::write_sort_key;
 pub(crate) use subtotal::{Subtotal, Total};

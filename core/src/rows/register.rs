@@ -24,6 +24,13 @@ const HASH_BYTES: usize = 6;
 /// The most bytes that a digest adds to a key.
 pub(crate) const DIGEST_BYTES_MAX: usize = 2 + HASH_BYTES * 4 / 3;
 
+/// The value of a *trace*: `null` with the tag 130. It tells an undo that the item was deleted.
+pub(crate) const TRACE: &[u8] = &[0xd8, 130, 0xf6];
+
+/// The value of a *pin*: `null` with the tag 131. It makes the digest of its key void, for objects
+/// that are not older: they may have that value anew, unseen by any entry with the same digest.
+pub(crate) const PIN: &[u8] = &[0xd8, 131, 0xf6];
+
 /// An encoded value, and the entry that holds it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate<'a> {
@@ -97,23 +104,41 @@ impl<'a> Register<'a> {
     /// Returns the embedded values that no entry has replaced.
     pub(crate) fn unreplaced(&self) -> Vec<Candidate<'a>> {
         let mut embedded = self.embedded.clone();
-        if !self.entries.is_empty() && !embedded.is_empty() {
-            let mut named = Vec::from_iter(self.entries.iter().map(|entry| self.row.split_digest(&entry.key).1));
+        if !embedded.is_empty() && self.latest().is_some() {
+            let (mut named, mut pinned) = (Vec::new(), Vec::new());
+            for entry in self.entries.iter().filter(|entry| !holds(entry, TRACE)) {
+                let (_, digest) = self.row.split_digest(&entry.key);
+                if !holds(entry, PIN) {
+                    named.push(digest);
+                } else if entry.hlc <= embedded[0].entry.hlc {
+                    pinned.push(digest);
+                }
+            }
             ordered::sort(&mut named);
-            embedded.retain(|one| !one.is_weak && named.binary_search(&one.digest().as_str()).is_err());
+            ordered::sort(&mut pinned);
+            embedded.retain(|one| {
+                let is_named =
+                    |digest: &str| named.binary_search(&digest).is_ok() && pinned.binary_search(&digest).is_err();
+                !one.is_weak && !is_named(&one.digest())
+            });
         }
         embedded
     }
 
+    /// Returns the first entry that has set the register.
+    pub(crate) fn latest(&self) -> Option<&'a Entry> {
+        self.entries.iter().copied().find(|entry| !is_inert(entry))
+    }
+
     /// Returns whether the register was set since an earlier moment, given the timestamp of its
-    /// first entry then, if it had any.
+    /// latest entry then, if it had any.
     ///
     /// A new entry is later than those that it replaces, and a copy keeps its timestamp. So the
     /// timestamp identifies the entry, also after an undo has removed it and put it back.
     pub(crate) fn was_set_since(&self, earlier: Option<Hlc>) -> bool {
         match earlier {
             Some(hlc) => self.entries.iter().all(|entry| entry.hlc != hlc),
-            None => !self.entries.is_empty(),
+            None => self.latest().is_some(),
         }
     }
 }
@@ -121,17 +146,31 @@ impl<'a> Register<'a> {
 impl Candidate<'_> {
     /// Returns the text by which a key names this value.
     pub(crate) fn digest(&self) -> String {
-        match self.value.len() < HASH_BYTES {
-            true => Base64UrlUnpadded::encode_string(self.value),
-            false => Base64UrlUnpadded::encode_string(&blake3::hash(self.value).as_bytes()[..HASH_BYTES]),
-        }
+        digest(self.value)
     }
 }
 
-/// Returns whether an entry marks a removal.
+/// Returns the text by which a key names a value.
+pub(crate) fn digest(value: &[u8]) -> String {
+    match value.len() < HASH_BYTES {
+        true => Base64UrlUnpadded::encode_string(value),
+        false => Base64UrlUnpadded::encode_string(&blake3::hash(value).as_bytes()[..HASH_BYTES]),
+    }
+}
+
+/// Returns whether an entry has no value: it marks a removal, or is inert.
 pub(crate) fn is_marker(entry: &Entry) -> bool {
-    let is_undefined = entry.value.loaded().is_some_and(|value| **value == *cbor::UNDEFINED);
-    is_undefined || Total::of_marker(&entry.value).is_some()
+    holds(entry, cbor::UNDEFINED) || is_inert(entry) || Total::of_marker(&entry.value).is_some()
+}
+
+/// Returns whether an entry is a trace or a pin. Neither replaces an embedded value.
+pub(crate) fn is_inert(entry: &Entry) -> bool {
+    holds(entry, TRACE) || holds(entry, PIN)
+}
+
+/// Returns whether an entry has this value in memory.
+pub(crate) fn holds(entry: &Entry, value: &[u8]) -> bool {
+    entry.value.loaded().is_some_and(|loaded| **loaded == *value)
 }
 
 /// Returns whether an entry wins over another. The key comes before the dot, which a copy changes.

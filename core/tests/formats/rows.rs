@@ -57,6 +57,13 @@ fn the_entries_of_a_row_never_change() {
             "style",
             FieldOperation::Assign(encode(&object([("color", "red".into())]))),
         ),
+        // A confirmed object pins its properties.
+        update("s", "size", FieldOperation::Set(encode(&object([("width", 1.into())])))),
+        update(
+            "s",
+            "size",
+            FieldOperation::Confirm(encode(&object([("width", 1.into())]))),
+        ),
     ];
     calls.into_iter().for_each(|call| drop(write(&mut driver, [call])));
     let entries = driver.replica.store().entries(&Scan::default());

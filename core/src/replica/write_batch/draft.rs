@@ -108,8 +108,8 @@ impl Changes {
         &self.puts
     }
 
-    pub(super) fn removes(&self) -> usize {
-        self.removes.len()
+    pub(super) fn removes(&self) -> &[Dot] {
+        &self.removes
     }
 }
 

@@ -13,11 +13,16 @@ use crate::{
     mutation::Mutation,
     ordered,
     rows::{
-        self, Candidate, DIGEST_BYTES_MAX, Field, Item, Part, Register, RowKey, Subtotal, Total, Unreadable,
+        self, Candidate, DIGEST_BYTES_MAX, Field, Item, PIN, Part, Register, RowKey, Subtotal, TRACE, Total,
+        Unreadable,
         cbor::{self, Pair, UNDEFINED},
-        integer_of,
+        holds, integer_of,
     },
 };
+
+/// How many traces of deleted items a field keeps. Without a bound, a set would grow with each
+/// element that it ever had.
+const TRACES_MAX: usize = 64;
 
 /// Makes the changes for one field.
 pub(super) struct FieldWriter<'a> {
@@ -68,16 +73,11 @@ impl FieldWriter<'_> {
             return Err(CommandError::FileInObject { field });
         }
         self.check_removal(value, self.field.heads_problem)?;
-        // An item that stayed would override the new value. The start and the subtotals do stay:
-        // concurrent operators go on from them.
-        let is_seen = |entry: &Entry| {
-            self.has_seen(entry) || self.change.seen.includes_winners() && self.writer.could_see(&entry.dot)
-        };
-        let is_replaced = |entry: &&Entry| match self.field.part(entry) {
-            Part::Subtotal => self.is(Mutation::AssignmentRemovesSubtotals),
-            part => part.is_of_items() && is_seen(entry) && !self.is(Mutation::AssignmentKeepsItems),
-        };
-        changes.remove(self.field.parts().iter().filter(is_replaced));
+        self.replace_items(value, changes);
+        // The start and the subtotals stay: concurrent operators go on from them.
+        if self.is(Mutation::AssignmentRemovesSubtotals) {
+            changes.remove(self.field.entries_of(Part::Subtotal));
+        }
         let total = self
             .field
             .total()
@@ -90,24 +90,72 @@ impl FieldWriter<'_> {
             _ => Some(value.into()),
         };
         let stored = stored.ok_or_else(|| self.overflow())?;
+        let keys = self.replace_whole(changes);
         if *stored != *value {
-            self.renew_subtotals(changes);
+            self.write_bases(&stored, changes);
         }
-        let keys = self.replace(&self.field.whole, self.row.field(&self.change.field), changes);
         if value != UNDEFINED || !self.is(Mutation::NoFieldMarker) {
             put_once(keys, &stored, changes);
         }
         Ok(())
     }
 
-    /// Replaces the subtotals by copies, for a value that is stored relative to their total. If the
-    /// row is deleted concurrently, they stay with that value, and it reads as it was written.
-    fn renew_subtotals(&self, changes: &mut Changes) {
+    /// Removes the items, which would override a new whole value, and pins their digests.
+    ///
+    /// Ada assigns red in place of black. Then she sets an object with black, while Ben assigns
+    /// blue. His key inherits the digest of the first black, which must not replace the second.
+    fn replace_items(&self, value: &[u8], changes: &mut Changes) {
+        let is_confirmed = matches!(self.change.operation, FieldOperation::Confirm(_));
+        let mut pins = Vec::new();
+        for entry in self.field.parts() {
+            let is_seen =
+                self.has_seen(entry) || self.change.seen.includes_winners() && self.writer.could_see(&entry.dot);
+            if !is_seen || !self.field.part(entry).is_of_items() || self.is(Mutation::AssignmentKeepsItems) {
+                continue;
+            }
+            // A pin stays until an item replaces it, or a confirmation with its own pins.
+            let is_pin = holds(entry, PIN);
+            changes.remove(Some(entry).filter(|_| !is_pin || is_confirmed));
+            if !is_pin && !self.row.split_digest(&entry.key).1.is_empty() {
+                pins.push(entry.key.clone());
+            }
+        }
+        let had_value = !self.field.whole.entries.is_empty() || !self.field.whole.embedded.is_empty();
+        if is_confirmed && had_value {
+            for (name, property) in cbor::pairs(value).unwrap_or_default() {
+                let key = self.row.item(&self.change.field, Item::Property, name);
+                pins.extend(key.map(|key| self.row.with_digest(&key, &rows::digest(property))));
+            }
+        }
+        ordered::sort(&mut pins);
+        pins.dedup();
+        for key in pins {
+            changes.put(key, PIN);
+        }
+    }
+
+    /// Like [`Self::replace`] for the whole values. Their bases go with them.
+    fn replace_whole(&self, changes: &mut Changes) -> Vec<Key> {
+        let removes_before = changes.removes().len();
+        let keys = self.replace(&self.field.whole, self.row.field(&self.change.field), changes);
+        let removes_after = changes.removes().len();
+        for basis in self.field.entries_of(Part::Basis) {
+            let removed = &changes.removes()[removes_before..removes_after];
+            let is_based = |entry: &&Entry| entry.hlc == basis.hlc && !removed.contains(&entry.dot);
+            if !self.field.whole.entries.iter().any(is_based) {
+                changes.remove([basis]);
+            }
+        }
+        keys
+    }
+
+    /// Records the subtotals beside a value that is stored relative to their total. If a concurrent
+    /// delete removes them, the value still reads as it was written.
+    fn write_bases(&self, stored: &[u8], changes: &mut Changes) {
         for siblings in self.field.subtotals() {
-            let latest = siblings.iter().max_by_key(|entry| Subtotal::decode(&entry.value));
-            if let Some(latest) = latest.filter(|entry| !entry.value.is_evictable()) {
-                changes.remove(siblings);
-                changes.put_copies(core::slice::from_ref(latest));
+            if let Some(basis) = Subtotal::of(siblings).plus(Total::default()) {
+                let key = self.row.basis(&self.change.field, &siblings[0].key, stored);
+                changes.put(key, &basis);
             }
         }
     }
@@ -126,12 +174,16 @@ impl FieldWriter<'_> {
         if amount == 0 && !is_missing {
             return Ok(());
         }
-        let total = self.field.total().unwrap_or_default();
-        if is_missing && self.field.removed_total() != total {
+        let ended = match is_missing {
+            true => self.field.total().unwrap_or_default(),
+            false => self.field.removed_total(),
+        };
+        let is_removed = self.field.whole_values().is_ok_and(|wholes| wholes.is_empty());
+        if is_removed && (ended != self.field.removed_total() || !self.field.shortfalls().is_empty()) {
             // The increments that the marker has ended were undone or deleted concurrently. It
             // would subtract them from the new ones.
-            let keys = self.replace(&self.field.whole, self.row.field(&self.change.field), changes);
-            put_once(keys, &total.to_marker().ok_or_else(|| self.overflow())?, changes);
+            let keys = self.replace_whole(changes);
+            put_once(keys, &ended.to_marker().ok_or_else(|| self.overflow())?, changes);
         }
         self.write_start(
             default,
@@ -177,7 +229,8 @@ impl FieldWriter<'_> {
             // The start of a missing field is about to become the default.
             containers.retain(|_| !is_missing);
         }
-        let (puts_before, mut needs_trace) = (changes.puts().len(), false);
+        let puts_before = changes.puts().len();
+        let mut traces = 0;
         for (name, value) in items {
             let key = item_key(self.row, &self.change.field, kind, name)?;
             let shown_value = shown_items.as_deref().map(|items| {
@@ -199,21 +252,23 @@ impl FieldWriter<'_> {
             if kind == Item::Property {
                 self.check_removal(value, containers.as_ref().err().copied())?;
             }
-            let removes_before = changes.removes();
-            let keys = self.replace(&register, key, changes);
+            let removes_before = changes.removes().len();
+            let keys = self.replace(&register, key.clone(), changes);
             // Without a marker, the item of a container would show again.
             let needs_marker = is_missing || containers.is_err() || !register.embedded.is_empty();
             if value != UNDEFINED || needs_marker && !self.is(Mutation::NoItemMarker) {
                 put_once(keys, value, changes);
-            } else {
-                needs_trace |= changes.removes() > removes_before;
+            } else if changes.removes().len() > removes_before && traces < TRACES_MAX {
+                // A delete leaves no entry. The trace gives the row its time, keeps the start of
+                // the field shown when its last item is gone, and keeps an undo from reviving it.
+                changes.put(key, TRACE);
+                traces += 1;
             }
         }
-        if needs_trace {
-            // A delete leaves no entry. The trace gives the row its time, and keeps the start of
-            // the field shown when its last item is gone.
-            changes.remove(self.field.entries_of(Part::Trace));
-            changes.put(self.row.trace(&self.change.field), UNDEFINED);
+        if traces > 0 {
+            let earlier = self.field.parts().iter().filter(|entry| holds(entry, TRACE));
+            let earlier = Register::new(self.row, earlier.collect()).entries;
+            changes.remove(earlier.into_iter().skip(TRACES_MAX - traces));
         }
         if changes.puts().len() > puts_before {
             let is_needed = is_missing || default != empty && Item::of(default) == Some(kind);
@@ -259,7 +314,7 @@ impl FieldWriter<'_> {
         let is_shown = |entry: &Entry| match embedded_winner {
             // A marker holds no value that could be lost.
             _ if rows::is_marker(entry) => could_see(entry),
-            Some(winner) => entry.value.loaded().is_some_and(|value| **value == *winner.value),
+            Some(winner) => holds(entry, winner.value),
             None => has_read(entry),
         };
         let mut keys = Vec::new();
@@ -267,7 +322,7 @@ impl FieldWriter<'_> {
             if self.has_seen(entry) || is_blind && is_shown(entry) {
                 changes.remove([*entry]);
                 // The embedded value that the entry has replaced must not return.
-                keys.extend((entry.key != key).then(|| entry.key.clone()));
+                keys.extend((entry.key != key && !holds(entry, PIN)).then(|| entry.key.clone()));
             }
         }
         let is_replaced = |one: &&Candidate<'_>| self.has_seen(one.entry) || is_blind && Some(one.value) == shown;

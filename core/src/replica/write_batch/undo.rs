@@ -11,8 +11,7 @@ use super::{
 use crate::{
     causality::Entry,
     mutation::Mutation,
-    ordered::OrderedMap,
-    rows::{Fields, Item, Part, Place, Register, RowKey, Subtotal, Total, cbor},
+    rows::{self, Fields, Item, PIN, Part, Place, Register, RowKey, Subtotal, Total, cbor},
 };
 
 pub(super) fn apply(
@@ -57,7 +56,8 @@ impl Undo<'_, '_> {
         if !head.added.is_empty() {
             // Updates that an earlier delete has left behind are older than the head. They stay.
             let is_leftover = |entry: &Entry| {
-                entry.key != *self.row.head() && entry.hlc < head.added[0].hlc && !self.was_added(entry)
+                let is_older = entry.key != *self.row.head() && entry.hlc < head.added[0].hlc;
+                (is_older || self.is_kept_subtotal(entry)) && !self.was_added(entry)
             };
             let inserted = Vec::from_iter(self.draft.entries.iter().filter(|entry| !is_leftover(entry)).cloned());
             if self.is_as_inserted(&inserted) {
@@ -86,51 +86,56 @@ impl Undo<'_, '_> {
         }
     }
 
+    /// Returns whether an entry is a subtotal with the total that it had before the batch. An
+    /// increment and its undo give it a new timestamp.
+    fn is_kept_subtotal(&self, entry: &Entry) -> bool {
+        let kept = self
+            .differences
+            .get(&entry.key)
+            .map_or(&[][..], |difference| &difference.kept);
+        matches!(self.row.place(&entry.key), Place::Field(_, Part::Subtotal))
+            && !kept.is_empty()
+            && Subtotal::of(kept).total == Subtotal::decode(&entry.value).total
+    }
+
     /// Returns whether these entries are all this replica's, and read as the batch has left them.
     fn is_as_inserted(&self, entries: &[Entry]) -> bool {
-        let mut totals = OrderedMap::<&str, Total>::new();
-        let mut count = |name, change| {
-            let total = totals.entry(name).or_default();
-            *total = *total + change;
-        };
-        for (key, difference) in self.differences {
-            if let Place::Field(name, Part::Subtotal) = self.row.place(key) {
-                count(name, Total::default() - Subtotal::of(&difference.added).total);
-            }
-        }
         let mut keys = entries.chunk_by(|one, other| one.key == other.key);
         let are_all_added = keys.all(|siblings| match self.row.place(&siblings[0].key) {
             // An operator that was undone leaves its subtotal and its start behind.
-            Place::Field(name, Part::Subtotal) => {
-                count(name, Subtotal::of(siblings).total);
-                true
+            Place::Field(_, Part::Subtotal) => {
+                let added = self
+                    .differences
+                    .get(&siblings[0].key)
+                    .map(|difference| Subtotal::of(&difference.added));
+                Subtotal::of(siblings).total == added.unwrap_or_default().total
             }
             Place::Field(_, Part::Start) => true,
             _ => siblings.iter().all(|entry| self.was_added(entry)),
         });
         let is_own = entries.iter().all(|entry| self.may_remove(entry));
         let exists = self.row.exists(entries, self.writer.store.mutated());
-        exists && is_own && are_all_added && totals.values().all(|total| *total == Total::default())
+        exists && is_own && are_all_added
     }
 
     /// Reverses updates, register by register.
     fn fields(&mut self) -> Result<(), CommandError> {
-        let mut opposites = OrderedMap::<&str, Total>::new();
         for (key, difference) in self.differences {
             let Place::Field(name, part) = self.row.place(key) else {
                 continue;
             };
             let is_field_set = self.was_set_since(&self.row.field(name));
             match part {
-                // The author goes on counting from a subtotal, so it gets the opposite increments.
+                // The author goes on counting from a subtotal, so it gets the opposite increments,
+                // also if this replica has a new author by now: a removal compares it with its basis.
                 // Setting the field has ended these already, and so has removing their subtotal.
                 Part::Subtotal => {
                     let has_ended = is_field_set && !self.is(Mutation::UndoIgnoresAssignment)
                         || self.draft.siblings(key).is_empty();
-                    if !has_ended {
-                        let opposite = opposites.entry(name).or_default();
-                        *opposite =
-                            *opposite + Subtotal::of(&difference.removed).total - Subtotal::of(&difference.added).total;
+                    let opposite = Subtotal::of(&difference.removed).total - Subtotal::of(&difference.added).total;
+                    if !has_ended && opposite != Total::default() {
+                        let added = add_to_subtotal(&self.draft.entries, key.clone(), opposite, &mut self.changes);
+                        added.ok_or_else(|| CommandError::CounterOverflow { key: name.into() })?;
                     }
                 }
                 // Concurrent operators rely on a default, and alone it is not shown. Items imply
@@ -145,27 +150,24 @@ impl Undo<'_, '_> {
                 _ => drop(self.swap(key, difference, !is_field_set)?),
             }
         }
-        for (name, opposite) in opposites.into_iter().filter(|(_, total)| *total != Total::default()) {
-            let key = self.row.subtotal(name, self.writer.last_event(), &self.draft.entries);
-            let added = add_to_subtotal(&self.draft.entries, key, opposite, &mut self.changes);
-            added.ok_or_else(|| CommandError::CounterOverflow { key: name.into() })?;
-        }
         Ok(())
     }
 
     /// Removes the entries that the batch has added to a register. With `puts_back`, the ones that
-    /// it has removed return. Does nothing and returns `false` if the register was set since.
+    /// it has removed return. Returns `false` if the register was set since: nothing returns then.
     fn swap(&mut self, key: &str, difference: &Difference, puts_back: bool) -> Result<bool, CommandError> {
         let mut added = Register::find(self.row, &self.draft.entries, key).entries;
         added.retain(|entry| self.may_remove(entry) && self.was_added(entry));
-        let is_replaced = match difference.added.is_empty() {
+        // Others remove traces and pins without setting their registers.
+        let is_replaced = match difference.added.iter().all(rows::is_inert) {
             true => self.was_set_since(key),
             false => added.is_empty(),
         };
-        if is_replaced || added.is_empty() && difference.removed.is_empty() {
+        let is_unchanged = added.is_empty() && difference.removed.is_empty();
+        self.changes.remove(added);
+        if is_replaced || is_unchanged {
             return Ok(false);
         }
-        self.changes.remove(added);
         if puts_back {
             self.put_back(difference)?;
         }
@@ -180,12 +182,31 @@ impl Undo<'_, '_> {
 
     fn put_back(&mut self, difference: &Difference) -> Result<(), CommandError> {
         let mut removed = difference.removed.clone();
+        removed.retain(|entry| !self.is_superseded(entry));
         for entry in &mut removed {
             entry.value.loaded().ok_or(CommandError::UndoValueLost)?;
             entry.expires.take_if(|_| self.is(Mutation::UndoDropsExpiry));
         }
         self.changes.put_copies(&removed);
         Ok(())
+    }
+
+    /// Returns whether another write has replaced a removed entry, too: a later removal, or for an
+    /// item a later whole value. Beside a later value of its own register it returns as a conflict,
+    /// because that value may be concurrent.
+    fn is_superseded(&self, removed: &Entry) -> bool {
+        let has_later = |register: &str, counts_values: bool| {
+            let entries = Register::find(self.row, &self.draft.entries, register).entries;
+            entries.iter().any(|entry| {
+                let is_undone = self.may_remove(entry) && self.was_added(entry);
+                let replaces = counts_values || rows::is_marker(entry) && !rows::holds(entry, PIN);
+                replaces && entry.hlc > removed.hlc && !is_undone && !was_there(self.differences, register, entry)
+            })
+        };
+        match self.row.place(&removed.key) {
+            Place::Field(name, part) if part.is_of_items() && has_later(&self.row.field(name), true) => true,
+            _ => has_later(self.row.split_digest(&removed.key).0, false),
+        }
     }
 
     fn was_set_since(&self, register: &str) -> bool {
@@ -228,12 +249,22 @@ fn keep_later_properties(
             .and_then(|wholes| field.containers(Item::Property, &wholes));
         for (_, register) in field.items(Item::Property, containers.unwrap_or_default().first()) {
             let (key, _) = row.split_digest(&register.entries[0].key);
-            for earlier in register.unreplaced().iter().filter(|_| !differences.contains_key(key)) {
+            let is_later = |entry: &&Entry| !rows::is_inert(entry) && !was_there(differences, key, entry);
+            let has_later = register.entries.iter().any(is_later);
+            for earlier in register.unreplaced().iter().filter(|_| has_later) {
                 markers.put(row.with_digest(key, &earlier.digest()), cbor::UNDEFINED);
             }
         }
     }
     markers
+}
+
+/// Returns whether a register had an entry before the batch, or the original of this copy.
+fn was_there(differences: &Differences, register: &str, entry: &Entry) -> bool {
+    differences.get(register).is_some_and(|difference| {
+        let mut earlier = difference.kept.iter().chain(&difference.removed);
+        earlier.any(|other| other.key == entry.key && other.hlc == entry.hlc)
+    })
 }
 
 /// Returns whether the difference of a head has created a row without initial values.
@@ -242,6 +273,5 @@ fn is_upsert(head: &Difference) -> bool {
 }
 
 fn is_empty(entry: &Entry) -> bool {
-    let value = entry.value.loaded();
-    value.is_some_and(|value| [cbor::EMPTY_MAP, cbor::EMPTY_SET].contains(&&**value))
+    rows::holds(entry, cbor::EMPTY_MAP) || rows::holds(entry, cbor::EMPTY_SET)
 }

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! record = to the end: flags (1 byte), key (length, text), hlc, [expiry], [length, value]
-//! flags  = 1 added, 2 the latest entry of its register afterwards, neither: removed;
+//! flags  = 0 removed, 1 added, 2 the latest entry of its register afterwards, 3 kept;
 //!          4 an expiry follows, 8 a value follows
 //! ```
 
@@ -13,14 +13,14 @@ use alloc::vec::Vec;
 
 use super::{
     CommandError, Outcome,
-    draft::{Draft, unwritten_entry},
+    draft::{Draft, is_new, unwritten_entry},
 };
 use crate::{
     causality::{Entry, Key, StoredValue},
     id::ContentHash,
     limits::{EXPIRY_MAX, KEY_BYTES_MAX, UNDO_BYTES_MAX, VALUE_BYTES_MAX},
     ordered::{OrderedMap, OrderedSet},
-    rows::{Register, RowKey},
+    rows::{Part, Place, Register, RowKey},
     store::Store,
     time::{Hlc, Timestamp},
     wire::bytes::{DecodeError, Reader, Writer as _},
@@ -29,6 +29,7 @@ use crate::{
 const REMOVED: u8 = 0;
 const ADDED: u8 = 1;
 const LATEST: u8 = 2;
+const KEPT: u8 = 3;
 const EXPIRES: u8 = 4;
 const VALUE: u8 = 8;
 
@@ -39,6 +40,8 @@ pub(super) struct Difference {
     /// Their long values are left out.
     pub(super) added: Vec<Entry>,
     pub(super) removed: Vec<Entry>,
+    /// The entries that the batch has left in the register. Their long values are left out.
+    pub(super) kept: Vec<Entry>,
     /// The timestamp of the latest entry after the batch; see [`Register::was_set_since`].
     pub(super) set_at: Option<Hlc>,
 }
@@ -73,9 +76,21 @@ impl Recorder {
             registers.extend([row.head().clone(), row.split_digest(&entry.key).0.into()]);
             registers.extend(row.field_of(&entry.key).map(|name| row.field(name)));
         }
+        if draft.siblings(row.head()).iter().any(is_new) {
+            // The undo of an insert has to recognise the subtotals that a delete has left behind.
+            for entry in &draft.entries {
+                if matches!(row.place(&entry.key), Place::Field(_, Part::Subtotal)) {
+                    registers.insert(entry.key.clone());
+                }
+            }
+        }
         for key in registers {
-            if let Some(latest) = Register::find(&row, &draft.entries, &key).entries.first() {
+            let register = Register::find(&row, &draft.entries, &key);
+            if let Some(latest) = register.latest() {
                 self.write(latest, LATEST);
+            }
+            for entry in register.entries.iter().filter(|entry| !is_new(entry)) {
+                self.write(entry, KEPT);
             }
         }
     }
@@ -86,7 +101,7 @@ impl Recorder {
     }
 
     fn write(&mut self, entry: &Entry, role: u8) {
-        let is_needed = role == REMOVED || role == ADDED && !entry.value.is_evictable();
+        let is_needed = role == REMOVED || role != LATEST && !entry.value.is_evictable();
         let value = entry.value.loaded().filter(|_| is_needed);
         let out = &mut self.record;
         out.byte(role | entry.expires.map_or(0, |_| EXPIRES) | value.map_or(0, |_| VALUE));
@@ -112,6 +127,7 @@ pub(super) fn decode(record: &[u8]) -> Result<OrderedMap<RowKey, Differences>, C
         match role {
             REMOVED => difference.removed.push(entry),
             ADDED => difference.added.push(entry),
+            KEPT => difference.kept.push(entry),
             _ => difference.set_at = Some(entry.hlc),
         }
     }

@@ -198,10 +198,10 @@ impl<'a> Oracle<'a> {
         }
     }
 
-    /// Returns whether a delete was concurrent with a change of the counter. If the id is used
-    /// again, such a change may bring back earlier increments.
+    /// Returns whether a delete was concurrent with an increment. If the id is used again, that
+    /// may bring back earlier increments.
     fn is_counted_during_a_delete(&self) -> bool {
-        let is_change = |call: &&&Call| matches!(call.kind, Kind::Increment(_) | Kind::Set(COUNTER, _));
+        let is_change = |call: &&&Call| matches!(call.kind, Kind::Increment(_));
         self.calls.iter().filter(is_change).any(|change| {
             let mut deletes = self.calls.iter().filter(|call| matches!(call.kind, Kind::Delete));
             deletes.any(|delete| !delete.seen.contains(&change.number) && !change.past.contains(&delete.number))

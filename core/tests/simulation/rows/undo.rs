@@ -11,7 +11,7 @@ use gossipstore_core::{
 
 use super::{
     device::Device,
-    oracle::{COUNTER, FIELDS, Kind},
+    oracle::{COUNTER, FIELDS},
     world::{World, operation},
 };
 use crate::support::rows::{self, Cbor, object, values_of};
@@ -45,8 +45,6 @@ fn random_steps(mut world: World) -> Result<(), String> {
 /// Makes some calls, undoes and redoes them, and returns the records for the next undo.
 fn step(world: &mut World, at: usize) -> Result<Vec<Value>, String> {
     let before = reading(&world.devices[at])?;
-    let replica = &world.devices[at].driver.replica;
-    let has_leftover_count = before.is_none() && replica.live_dots().any(|dot| is_subtotal(replica, &dot));
     let (mut records, mut kinds) = (Vec::new(), Vec::new());
     for _ in 0..=world.random.below(3) {
         let row = world.devices[at].read(ID)?;
@@ -68,9 +66,7 @@ fn step(world: &mut World, at: usize) -> Result<Vec<Value>, String> {
     let after = reading(device)?;
     let redo = undo(device, records)?;
     let undone = reading(device)?;
-    // An insert stays if its device has gone on with increments that were concurrent with a delete.
-    let is_kept = has_leftover_count && undone.is_some() && kinds.iter().any(|kind| matches!(kind, Kind::Increment(_)));
-    if undone != before && !is_kept {
+    if undone != before {
         return Err(format!("the undo of {kinds:?} gives {undone:?} instead of {before:?}"));
     }
     let records = undo(device, redo)?;
