@@ -102,6 +102,16 @@ describe.each([
     },
   );
 
+  it('an update by a function follows the saves before it, although none is awaited', async () => {
+    const { form, mine, expectRow } = await openForm();
+    await Promise.all([
+      form.save({ title: 'Dinner' }),
+      form.save({ cents: 10 }),
+      mine.update('r', ({ cents }) => ({ cents: cents + 1 })),
+    ]);
+    await expectRow({ title: 'Dinner', cents: 11 });
+  });
+
   it('a second save does not repeat the first', async () => {
     const { form, change, expectRow, sync } = await openForm();
     await form.save({ ...FIRST, cents: 10 });

@@ -367,11 +367,11 @@ export class Collection<T = Record<string, unknown>, New = T> {
 
   #updateInTurn(origin: Origin, changes: () => Promise<Fields>): Promise<void> {
     const id = this.#begin('save', origin.opened.id);
-    const { scheduler, updates, pending } = this.#store;
+    const { scheduler, pending } = this.#store;
     const edits = scheduler.exclusive(async () => this.#editsFrom(origin, 'save', await changes()));
     // The update awaits it only when it has its turn.
     edits.catch(() => {});
-    return pending.add(updates.add(async (tx) => this.inTransaction(tx).readAndUpdate('update', id, await edits)));
+    return pending.add(this.#readAndUpdate('update', id, edits, true));
   }
 
   #editsFrom(origin: Origin, method: string, changes: Fields): Edit[] {
@@ -428,7 +428,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
   #readAndUpdate(
     method: UpdateMethod,
     id: string,
-    change: Change,
+    change: Change | Promise<Change>,
     isUndoable: boolean,
     signal?: AbortSignal,
   ): Promise<void> {

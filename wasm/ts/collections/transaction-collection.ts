@@ -73,8 +73,8 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
   }
 
   /** @internal Reads a row and changes it. If that fails, nothing else does. */
-  async readAndUpdate(method: UpdateMethod, id: string, change: Change): Promise<void> {
-    return this.#tx.sequence(`\0${this.#collection}\0${id}`, () => this.#readAndUpdate(method, id, change));
+  async readAndUpdate(method: UpdateMethod, id: string, change: Change | Promise<Change>): Promise<void> {
+    return this.#tx.sequence(`\0${this.#collection}\0${id}`, async () => this.#readAndUpdate(method, id, await change));
   }
 
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
