@@ -168,6 +168,19 @@ describe.each([
     await expectRow({ title: 'Dinner' });
   });
 
+  it.each([
+    ['the undo of another step', {}],
+    ['its own undo', { cents: 1 }],
+  ])('a field returns to its first value after a save that has not changed it, and %s', async (_, others) => {
+    const { store, form, mine, change, expectRow } = await openForm();
+    await mine.insert({ ...FIRST, id: 'unrelated' });
+    await change({ title: 'Dinner' });
+    await form.save({ title: 'Dinner', ...others });
+    await store.undo();
+    await form.save({ title: 'Lunch' });
+    await expectRow({}, { title: ['Lunch', 'Dinner'] });
+  });
+
   it('a set in another order is no change', async () => {
     const { form, change, expectRow, sync } = await openForm();
     await form.save({ tags: new Set(['a', 'b']) });

@@ -33,7 +33,7 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
     'false',
     /the view .* differs/,
   ],
-  ['a form writes all its fields', /isSame\d*\(own\(this\.#openedValues, name\), value\)/, 'false', /differs/],
+  ['a form writes all its fields', /isSame\d*\(base, value\)/, 'false', /differs/],
   [
     'an own increment is shown twice',
     /for \(const \{ field, value, resolvesConflict \} of results\) \{/,

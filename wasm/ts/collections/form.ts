@@ -55,8 +55,9 @@ export class Form<New = Record<string, unknown>> {
 
   /**
    * Writes the values that differ from this form's last save, or from its row before the first one.
-   * A save that has failed or was undone does not count. Operators are always written, and only
-   * `confirmed` counts as a save of its field.
+   * A save that has failed does not count. After the undo of a save, the fields that it has changed
+   * are written again. Operators are always written, and only `confirmed` counts as a save of its
+   * field.
    *
    * The values replace those of the form's row and this device's own. If another member has changed
    * the same field since, both values stay as a conflict. It resolves and rejects like `update`.
@@ -89,7 +90,9 @@ export class Form<New = Record<string, unknown>> {
 
   /** Returns the changes among the values of a save, and notes them. */
   #begin(save: Save, values: unknown): Fields {
-    const changes = changedFields('save', values, (name, value) => this.#isSaved(name, value));
+    const changes = changedFields('save', values, (name, value) =>
+      this.#basesOf(name).every((base) => isSame(base, value)),
+    );
     for (const [name, change] of Object.entries(changes)) {
       if (!isOperator(change)) this.#add(name, { value: snapshot(change), save });
       else if (change.kind === 'confirm') this.#add(name, { value: change.argument, save });
@@ -121,12 +124,15 @@ export class Form<New = Record<string, unknown>> {
     }
   }
 
-  #isSaved(name: string, value: unknown): boolean {
-    const last = this.#saves
-      .get(name)
-      ?.filter(({ save }) => !save.receipt?.step?.isUndone)
-      .at(-1);
-    return last ? last.save.isStored && isSame(last.value, value) : isSame(own(this.#openedValues, name), value);
+  /**
+   * Returns the values that a field may have by this form's saves: that of the last one that holds,
+   * and those of all later ones. An undo does not take back a value that the field had already.
+   */
+  #basesOf(name: string): unknown[] {
+    let bases = [own(this.#openedValues, name)];
+    for (const { value, save } of this.#saves.get(name) ?? [])
+      bases = save.isStored && !save.receipt?.step?.isUndone ? [value] : [...bases, value];
+    return bases;
   }
 
   #add(name: string, saved: Saved): void {
