@@ -289,6 +289,127 @@ describe.each([
   });
 });
 
+describe.each([
+  { isValidated: false, hasView: false },
+  { isValidated: false, hasView: true },
+  { isValidated: true, hasView: false },
+  { isValidated: true, hasView: true },
+])('a set or an object, with a validator: $isValidated, with a view: $hasView', ({ isValidated, hasView }) => {
+  const RANGE = z.object({ start: z.number(), end: z.number(), unit: z.string().optional() });
+  const ITEMS = z.object({
+    tags: z.set(z.string().trim()).nullish(),
+    range: RANGE.refine(({ start, end }) => start <= end).nullish(),
+  });
+  const VALUES = { tags: new Set(['a', 'b']), range: { start: 1, end: 10, unit: 'h' } };
+  const BEGINNINGS = {
+    'an insert': (rows: Collection) => rows.insert({ id: 'r', ...VALUES }),
+    'a seed': (rows: Collection) => rows.insert({ id: 'r', ...VALUES }, { ifMissing: true }),
+    'a default': (rows: Collection) => rows.insert({ id: 'r' }),
+    operators: (rows: Collection) => rows.upsert('r', { tags: add('a', 'b'), range: assign(VALUES.range) }),
+  };
+  const beginnings = Object.keys(BEGINNINGS) as (keyof typeof BEGINNINGS)[];
+
+  /** Ben has made a row with `VALUES`. `open` gives Ada a form for it. */
+  async function begin(beginning: keyof typeof BEGINNINGS = 'an insert') {
+    const [ada, ben] = [await member(), await member()];
+    const options = beginning === 'a default' ? { defaults: VALUES } : {};
+    const define = (fields: object) => defineCollection(fields as never, options as never);
+    const { store, rows } = await withRows(ada, define(isValidated ? ITEMS : typed()));
+    const mine = rows as unknown as Collection;
+    const theirs = (await withRows(ben, define(typed()))).rows as unknown as Collection;
+    const sync = () => meet(ada, ben).then(() => skipTime());
+    await BEGINNINGS[beginning](theirs);
+    await sync();
+    if (hasView) await mine.view().ready.then(() => mine.view().subscribe(() => {}));
+    /** Checks all values of a field on both devices, the shown one first. */
+    const expectValues = async (field: string, ...values: unknown[]) => {
+      await sync();
+      for (const row of [await mine.get('r'), await theirs.get('r')])
+        expect(row?.conflicts[field]?.map(({ value }) => value) ?? [row?.[field]]).toEqual(values);
+    };
+    const open = async () => mine.form((await mine.get('r')) as never);
+    const change = (changes: object) => theirs.update('r', changes as never).then(sync);
+    return { store, mine, theirs, open, change, sync, expectValues };
+  }
+
+  it.each(beginnings)('from %s keeps the items that another member has changed', async (beginning) => {
+    const { store, open, change, expectValues } = await begin(beginning);
+    const form = await open();
+    await change({ tags: remove('a'), range: assign({ end: 20, unit: undefined }) });
+    await form.save({ tags: new Set(['a', 'c']), range: { ...VALUES.range, start: 5 } });
+    await expectValues('tags', new Set(['c']));
+    await expectValues('range', { start: 5, end: 20 });
+    await store.undo();
+    await expectValues('tags', new Set(['b']));
+    await expectValues('range', { start: 1, end: 20 });
+  });
+
+  it.each(beginnings)('from %s merges with changes that arrive after the save', async (beginning) => {
+    const { mine, theirs, open, expectValues } = await begin(beginning);
+    await theirs.update('r', { tags: add('x'), range: assign({ end: 20 }) });
+    const saved = (await open()).save({ tags: new Set(['a', 'c']), range: { start: 5, end: 10 } });
+    if (hasView) expect(mine.view().current[0]?.tags).toEqual(new Set(['a', 'c']));
+    await saved;
+    await expectValues('tags', new Set(['a', 'c', 'x']));
+    await expectValues('range', { start: 5, end: 20 });
+  });
+
+  it('returns to an item that another member has changed', async () => {
+    const { open, change, expectValues } = await begin();
+    const form = await open();
+    await change({ tags: remove('a'), range: assign({ start: 2 }) });
+    await form.save({ tags: new Set(['b']), range: { ...VALUES.range, start: 3 } });
+    await form.save(VALUES);
+    await expectValues('tags', VALUES.tags);
+    await expectValues('range', VALUES.range, { ...VALUES.range, start: 2 });
+  });
+
+  it.each([null, undefined])('is written whole if another member has set the field to %s', async (cleared) => {
+    const { open, change, expectValues } = await begin();
+    const form = await open();
+    await change({ range: cleared });
+    const range = { start: 5, end: 10 };
+    await form.save({ range });
+    await expectValues('range', range, ...(cleared === null ? [null] : []));
+  });
+
+  it('resolves the conflict that the form has opened with', async () => {
+    const { mine, theirs, open, change, sync, expectValues } = await begin();
+    await theirs.update('r', { tags: new Set(['z']) });
+    await skipTime();
+    await mine.update('r', { tags: new Set(['a', 'b', 'c']) });
+    await sync();
+    const form = await open();
+    await change({ tags: remove('a') });
+    await form.save({ tags: new Set(['a', 'b', 'z']) });
+    await expectValues('tags', new Set(['b', 'z']));
+  });
+
+  it.runIf(isValidated)('is refused if it does not fit beside the change of another member', async () => {
+    const { open, change, expectValues } = await begin();
+    const form = await open();
+    await change({ range: assign({ end: 3 }) });
+    await failure('InvalidRow', () => form.save({ range: { ...VALUES.range, start: 5 } }));
+    await expectValues('range', { ...VALUES.range, end: 3 });
+  });
+
+  it.runIf(isValidated)('is stored as the validator returns it', async () => {
+    const { open, change, expectValues } = await begin('operators');
+    const form = await open();
+    await change({ tags: remove('a') });
+    await form.save({ tags: new Set(['a', ' c ']) });
+    await expectValues('tags', new Set(['c']));
+  });
+});
+
+it('saves a set of values that `add` does not take', async () => {
+  const rows = (await member()).collection('rows');
+  await rows.insert({ id: 'r', days: new Set([new Date(1)]) });
+  const days = new Set([new Date(2)]);
+  await rows.form((await rows.get('r')) as never).save({ days });
+  expect((await rows.get('r'))?.days).toEqual(days);
+});
+
 it('saves a chosen file once', async () => {
   const store = await member();
   const rows = store.collection('rows');

@@ -392,9 +392,8 @@ export class Collection<T = Record<string, unknown>, New = T> {
       return readFirst();
     }
     const { write } = this.#writes.update(method, id, edits);
-    // The row decides whether a validator accepts a value, and whether it transforms it. If the
-    // views may be behind, they only show their guess, and the stored row decides.
-    const isGuess = this.#format.definition.validator && this.#mayLag(this.#reads.table.seen(id));
+    // If the views may be behind, they only show their guess, and the stored row decides.
+    const isGuess = this.#writes.dependsOnValues(change) && this.#mayLag(this.#reads.table.seen(id));
     return isGuess ? writer.preview(write, readFirst) : writer.write(write);
   }
 

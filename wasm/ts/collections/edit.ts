@@ -24,6 +24,8 @@ export interface Edit {
 export interface Origin {
   /** The row that it has opened with. The edit replaces only its values, and this device's own. */
   readonly opened: RowCell;
+  /** For each set or object that is written item by item, the values that its input has had. */
+  readonly bases?: ReadonlyMap<string, readonly unknown[]>;
   /** Set when the edit is sent. */
   receipt?: Receipt | undefined;
 }

@@ -5,20 +5,20 @@
  * then the person saves `{ title: 'Dinner', cents: 6000 }`. Both fields differ from the present
  * row, but the person has changed only `title`.
  */
-import { classOf } from '../built-in.js';
 import { checkObject, invalidOptions } from '../check.js';
-import { areEqual } from '../codec/equal.js';
 import { snapshot } from '../codec/snapshot.js';
 import { DocumentHandle } from '../documents/document-handle.js';
 import { type Exact, isRowCopy, RESERVED_FIELDS, type RowChanges } from '../rows/row.js';
 import { type Fields, own, type RowCell } from '../rows/row-cell.js';
 import { type History, STEPS_MAX } from '../writes/history.js';
-import { isOperator, type Origin, sorted } from './edit.js';
+import { isOperator, type Origin } from './edit.js';
+import { haveItems, isSame } from './item-edits.js';
 
 /** One call of `save`. */
 interface Save extends Origin {
   /** Whether the row has its values for good. After a failure with `isVisible`, that is unknown. */
   isStored: boolean;
+  readonly bases: Map<string, unknown[]>;
 }
 
 /** The value that a save has given a field. */
@@ -60,7 +60,9 @@ export class Form<New = Record<string, unknown>> {
    * field.
    *
    * The values replace those of the form's row and this device's own. If another member has changed
-   * the same field since, both values stay as a conflict. It resolves and rejects like `update`.
+   * the same field since, both values stay as a conflict. Of a set or a plain object, only the
+   * changed elements and properties are written, unless it is `confirmed`. It resolves and rejects
+   * like `update`.
    *
    * @param values some or all fields. They may be a copy of the row, also behind a proxy
    */
@@ -68,7 +70,7 @@ export class Form<New = Record<string, unknown>> {
     const { id = this.#opened.id } = isRowCopy(values) ? values : {};
     if (id !== this.#opened.id) throw invalidOptions('save', `this is not the form of the row ${id}; open a new one`);
     const earlier = [...this.#pending];
-    const save: Save = { opened: this.#opened, isStored: false };
+    const save: Save = { opened: this.#opened, isStored: false, bases: new Map() };
     this.#pending.add(save);
     try {
       // The outcome of an earlier save or undo decides which values are changes.
@@ -94,6 +96,8 @@ export class Form<New = Record<string, unknown>> {
       this.#basesOf(name).every((base) => isSame(base, value)),
     );
     for (const [name, change] of Object.entries(changes)) {
+      const bases = this.#basesOf(name);
+      if (haveItems([change, ...bases])) save.bases.set(name, bases);
       if (!isOperator(change)) this.#add(name, { value: snapshot(change), save });
       else if (change.kind === 'confirm') this.#add(name, { value: change.argument, save });
     }
@@ -144,12 +148,6 @@ export class Form<New = Record<string, unknown>> {
     };
     this.#saves.set(name, [...earlier.filter((one, at) => !isCovered(one, at)).slice(-STEPS_MAX), saved]);
   }
-}
-
-/** As `areEqual`. Inputs such as checkboxes do not keep the order of a set. */
-function isSame(one: unknown, other: unknown): boolean {
-  const areSets = classOf(one) === 'Set' && classOf(other) === 'Set';
-  return areSets ? areEqual(sorted(one as Set<unknown>), sorted(other as Set<unknown>)) : areEqual(one, other);
 }
 
 /** Returns the operators and changed values among some fields, which may be a copy of a row. */

@@ -1,16 +1,18 @@
-/** Turns the edits of a call into those to store, where a validator or an upgrade has a say. */
+/** Turns the edits of a call into those to store, where the present row has a say. */
 import { decodeValue } from '../codec/codec.js';
 import { areEqual } from '../codec/equal.js';
 import { FieldOperator } from '../rows/operators.js';
 import { type Fields, NO_FIELDS, own, type RowCell } from '../rows/row-cell.js';
 import { asFile, filesIn } from '../values/attachments.js';
 import { applyEdit, type Edit, toEdit } from './edit.js';
+import { toItemEdits } from './item-edits.js';
 import type { RowFormat } from './row-format.js';
 
 /** Returns the row as it is shown, and after the edits: before and after the validator. */
 export function checkEdits(method: string, format: RowFormat, cell: RowCell | undefined, edits: readonly Edit[]) {
   const shown = cell ? format.unchangedFieldsOf(cell) : format.definition.withDefaults(NO_FIELDS);
-  const results = new Map(edits.map((edit) => [edit.name, applyEdit(own(shown, edit.name), edit)]));
+  const results = new Map(edits.map(({ name }) => [name, own(shown, name)]));
+  for (const edit of edits) results.set(edit.name, applyEdit(results.get(edit.name), edit));
   const present = [...new Map([...Object.entries(shown), ...results])].filter(([, value]) => value !== undefined);
   const input = format.definition.withDefaults(Object.fromEntries(present));
   const changed = [...results.keys()].filter((name) => !cell || !areEqual(results.get(name), own(shown, name)));
@@ -25,9 +27,10 @@ export function resolveEdits(
   method: string,
   format: RowFormat,
   cell: RowCell | undefined,
-  edits: readonly Edit[],
+  given: readonly Edit[],
   isSeen: boolean,
 ): Edit[] {
+  const edits = cell ? given.flatMap((edit) => toItemEdits(format, cell, edit)) : given;
   const { shown, results, changed, output } = checkEdits(method, format, cell, edits);
   const resolve = (edit: Edit): Edit | Edit[] => {
     const { name } = edit;
@@ -51,7 +54,9 @@ export function resolveEdits(
     const hasFiles = edit.kind === 'assign' && filesIn(own(shown, name)).length > 0;
     return [hasFiles ? withFiles(validated, own(output, name) as Fields) : validated, ...records];
   };
-  return edits.flatMap((edit) => [resolve(edit)].flat().map((resolved) => ({ ...resolved, origin: edit.origin })));
+  const all = edits.flatMap((edit) => [resolve(edit)].flat().map((resolved) => ({ ...resolved, origin: edit.origin })));
+  // If the validator transforms a set, both its `add` and its `remove` have become its output.
+  return all.filter(({ name, kind }, at) => kind !== 'set' || name !== all[at - 1]?.name);
 }
 
 /** Returns an edit that gives the validator's `output` instead of `result`. */

@@ -258,9 +258,17 @@ export class RowWrites {
 
   /** Returns whether edits can be made only with the row at hand. */
   needsRow(method: UpdateMethod, edits: readonly Edit[]): boolean {
-    const { validator, upgrades } = this.#definition;
-    if (validator || (method === 'upsert' && upgrades.size > 0)) return true;
+    const { upgrades } = this.#definition;
+    if (this.dependsOnValues(edits) || (method === 'upsert' && upgrades.size > 0)) return true;
     return edits.some(({ name }) => upgrades.has(name));
+  }
+
+  /**
+   * Returns whether the row's values decide what is written: whether a validator accepts or
+   * transforms a value, and whether a form can write it item by item.
+   */
+  dependsOnValues(edits: readonly Edit[]): boolean {
+    return Boolean(this.#definition.validator || edits[0]?.origin?.bases?.size);
   }
 
   /**
@@ -363,7 +371,11 @@ export class RowWrites {
       const field = isRecord(name) ? name : this.#definition.storedName('update', name);
       const version = origin ? (versionOf(origin.opened, field) ?? '') : seen && versionOf(seen, field);
       const start = this.#startOf(name, field, seen ?? shown, kind);
-      const result = shown && this.#resultOf(edit, own(shown.values, field), start?.value);
+      // A form's `add` and `remove` of one set follow each other.
+      const earlier = results.at(-1);
+      const result =
+        shown &&
+        this.#resultOf(edit, earlier?.field === field ? earlier.value : own(shown.values, field), start?.value);
       const resolvesConflict = kind === 'set' && shown !== undefined && Object.hasOwn(shown.conflicts, field);
       if (result && (!result.isSame || resolvesConflict))
         results.push({ field, value: result.value, version, resolvesConflict });

@@ -81,11 +81,15 @@ export function confirmed<const Value>(value: Value): FieldOperator<'confirm', V
   return new FieldOperator('confirm', snapshot(value));
 }
 
+/** Returns whether `add` and `remove` take a value. */
+export function isElement(value: unknown): boolean {
+  return typeof value === 'number' || (typeof value === 'string' && isWellFormed(value));
+}
+
 function checkElements<Element>(method: string, elements: Element[]): Element[] {
   return elements.map((element) => {
     // A `Set` holds -0 as 0.
-    if (typeof element === 'number') return (element === 0 ? 0 : element) as Element;
-    if (typeof element === 'string' && isWellFormed(element)) return element;
+    if (isElement(element)) return (element === 0 ? 0 : element) as Element;
     throw invalidOptions(
       method,
       'expected numbers, or texts of whole characters; set the whole field for other values',
