@@ -13,7 +13,7 @@ import {
 import { describe, expect, it } from 'vitest';
 import { reactive } from 'vue';
 import { z } from 'zod';
-import { fieldsOf, skipTime } from './cards.js';
+import { fieldsOf, skipTime, two } from './cards.js';
 import { failure, meet, member, withRows } from './store.js';
 
 const EXPENSE = z.object({ title: z.string(), cents: z.number(), tags: z.set(z.string()), due: z.date().optional() });
@@ -408,6 +408,20 @@ it('saves a set of values that `add` does not take', async () => {
   const days = new Set([new Date(2)]);
   await rows.form((await rows.get('r')) as never).save({ days });
   expect((await rows.get('r'))?.days).toEqual(days);
+});
+
+it.each([true, false])('replaces the values below a pending write of its row (subscriber: %s)', async (subscribes) => {
+  const { ada, ben } = await two({ likes: 5, tags: new Set(['a']) });
+  const view = ben.cards.row('r');
+  if (subscribes) view.subscribe(() => {});
+  await view.ready;
+  const updated = ben.cards.update('r', { likes: increment(1), tags: add('b') });
+  const form = ben.cards.form(view.current as never);
+  await updated;
+  await form.save({ likes: 9, tags: confirmed(new Set(['b'])) });
+  await meet(ada.store, ben.store);
+  const row = await ada.cards.get('r');
+  expect([fieldsOf(row), row?.conflicts]).toEqual([{ likes: 9, tags: new Set(['b']) }, {}]);
 });
 
 it('saves a chosen file once', async () => {

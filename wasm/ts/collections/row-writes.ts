@@ -377,11 +377,14 @@ export class RowWrites {
         shown &&
         this.#resultOf(edit, earlier?.field === field ? earlier.value : own(shown.values, field), start?.value);
       const resolvesConflict = kind === 'set' && shown !== undefined && Object.hasOwn(shown.conflicts, field);
-      if (result && (!result.isSame || resolvesConflict))
-        results.push({ field, value: result.value, version, resolvesConflict });
+      const seenVersion = version ?? this.#readVersions.get(id) ?? '';
+      if (result && (!result.isSame || resolvesConflict)) {
+        // A blind write replaces the shown value, but of a conflict only what was read.
+        const replaced = version ?? (resolvesConflict ? seenVersion : versionOf(shown, field));
+        results.push({ field, value: result.value, version: replaced, resolvesConflict });
+      }
       const isKept =
         kind === 'set' && result?.isSame && !resolvesConflict && seen === shown && seen === this.#table.seen(id);
-      const seenVersion = version ?? this.#readVersions.get(id) ?? '';
       return {
         field,
         kind: isConfirmed ? 'confirm' : isKept ? 'keep' : kind,
