@@ -424,6 +424,24 @@ it.each([true, false])('replaces the values below a pending write of its row (su
   expect([fieldsOf(row), row?.conflicts]).toEqual([{ likes: 9, tags: new Set(['b']) }, {}]);
 });
 
+it('has values that inputs may change in place, without changing the row', async () => {
+  const rows = (await member()).collection<{ address: { city: string }; tags: Set<string>; photo: Blob }>('rows');
+  await rows.insert({ id: 'r', address: { city: 'Faro' }, tags: new Set(['a']), photo: new Blob(['photo']) });
+  const view = rows.row('r');
+  view.subscribe(() => {});
+  const row = (await view.ready) as NonNullable<typeof view.current>;
+  reactive(rows.form(row).values).tags.add('cancelled');
+  expect(row.tags).toEqual(new Set(['a']));
+
+  const form = rows.form(row);
+  const values = reactive(form.values) as typeof form.values;
+  values.address.city = 'Porto';
+  values.tags.add('b');
+  await form.save(values);
+  expect(view.current).toMatchObject({ address: { city: 'Porto' }, tags: new Set(['a', 'b']) });
+  expect(await (await view.current?.photo.blob())?.text()).toBe('photo');
+});
+
 it('saves a chosen file once', async () => {
   const store = await member();
   const rows = store.collection('rows');

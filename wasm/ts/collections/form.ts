@@ -10,6 +10,7 @@ import { snapshot } from '../codec/snapshot.js';
 import { DocumentHandle } from '../documents/document-handle.js';
 import { type Exact, isRowCopy, RESERVED_FIELDS, type RowChanges } from '../rows/row.js';
 import { type Fields, own, type RowCell } from '../rows/row-cell.js';
+import type { Written } from '../values/value-types.js';
 import { type History, STEPS_MAX } from '../writes/history.js';
 import { isOperator, type Origin } from './edit.js';
 import { haveItems, isSame } from './item-edits.js';
@@ -37,6 +38,11 @@ export interface FormTarget {
 
 /** The inputs of one row, from their opening on; see `Collection.form`. */
 export class Form<New = Record<string, unknown>> {
+  /**
+   * A deep copy of the row's fields without its documents, for the inputs to begin with. Unlike
+   * the row, it may be changed in place, and then be given to `save`.
+   */
+  readonly values: { [K in keyof New]: NonNullable<New[K]> extends Blob ? Written<New[K]> : New[K] };
   readonly #opened: RowCell;
   readonly #openedValues: Fields;
   readonly #target: FormTarget;
@@ -50,6 +56,7 @@ export class Form<New = Record<string, unknown>> {
     this.#opened = opened;
     // A copy, because an input may change a set or a date of the row in place.
     this.#openedValues = snapshot(values);
+    this.values = snapshot(values) as never;
     this.#target = target;
   }
 
