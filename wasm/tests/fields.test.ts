@@ -390,6 +390,58 @@ it('lists a valid value beside an invalid winner, and one that only a rule for t
   expect(starts).toEqual([[1], [2, 20]]);
 });
 
+describe('every concurrent value is listed, and as unverified unless the validator accepts it:', () => {
+  const NOTE = z.object({ title: z.string(), notes: z.string() });
+  const RANGE = z.object({ start: z.number(), end: z.number().nullable() });
+  const valuesOf = (lists: Record<string, readonly { value: unknown }[] | undefined> = {}) =>
+    Object.fromEntries(Object.entries(lists).map(([name, list]) => [name, list?.map(({ value }) => value)]));
+
+  it.each([
+    {
+      name: 'a value that only a rule refuses, beside one of another type',
+      schema: RANGE.refine(({ start, end }) => end === null || start <= end, { path: ['end'] }),
+      mine: { start: 10, end: null },
+      theirs: { end: 5 },
+      fields: { end: [null, 5] },
+      unverified: {},
+    },
+    ...Object.entries({ 'an object': NOTE, 'a union': z.union([NOTE, NOTE.extend({ n: z.number() })]) }).map(
+      ([name, schema]) => ({
+        name: `a value of the wrong type, in ${name}`,
+        schema,
+        mine: { title: 'Ada', notes: '' },
+        theirs: { title: { evil: true } },
+        fields: {},
+        unverified: { title: [{ evil: true }] },
+      }),
+    ),
+  ])('$name', async ({ schema, mine, theirs, fields, unverified }) => {
+    const [ada, ben] = [await member(), await member()];
+    const { rows } = await withRows(ada, defineCollection(schema as z.ZodType<object, object>));
+    await ben.collection('rows').insert({ id: 'r', ...theirs });
+    await skipTime();
+    await rows.insert({ id: 'r', ...mine });
+    await meet(ada, ben);
+    const [listed] = await rows.conflicts();
+    const lists = [(await rows.get('r'))?.conflicts, listed?.fields, listed?.unverified];
+    expect(lists.map((list) => valuesOf(list))).toEqual([fields, fields, unverified]);
+
+    await rows.update('r', mine as never);
+    expect(await rows.conflicts()).toEqual([]);
+  });
+
+  it('the update of a deleted row, for which the validator throws', async () => {
+    const [ada, ben] = [await member(), await member()];
+    const schema = z.preprocess((row: z.infer<typeof NOTE>) => ({ ...row, title: row.title.trim() }), NOTE);
+    const { rows } = await withRows(ada, defineCollection(schema));
+    await rows.insert({ id: 'r', title: 'a', notes: '' });
+    await meet(ada, ben);
+    await Promise.all([rows.delete('r'), ben.collection('rows').update('r', { notes: 'work' })]);
+    await meet(ada, ben);
+    expect(await rows.conflicts()).toMatchObject([{ deleted: true, unverified: { notes: [{ value: 'work' }] } }]);
+  });
+});
+
 it('writes a set that was changed in place, although the validator has filled it in', async () => {
   const store = await member();
   await store.collection('rows').insert({ id: 'r' });

@@ -1,5 +1,4 @@
 /** Converts stored fields to the application's rows, by the definition of a collection. */
-import { classOf } from '../built-in.js';
 import { areEqual } from '../codec/equal.js';
 import { DocumentHandle } from '../documents/document-handle.js';
 import type { Documents } from '../documents/documents.js';
@@ -18,6 +17,12 @@ import { fieldsOfRecord, isRecord } from './upgrade.js';
 const REPORTED_IDS_MAX = 10_000;
 
 type Conflicts = Fields<readonly Sibling[]>;
+
+/** The concurrent values that have the types of their fields, and all others if there are any. */
+interface CheckedConflicts {
+  readonly fields: Conflicts;
+  readonly unverified?: Conflicts;
+}
 
 /** The parts of a store that rows need. */
 export interface FormatStore {
@@ -112,17 +117,15 @@ export class RowFormat {
   }
 
   /** Returns the fields in conflict. Those of a deleted row are all that it has. */
-  conflictsOf(cell: RowCell, isDeleted: boolean): Conflicts {
+  conflictsOf(cell: RowCell, isDeleted: boolean): CheckedConflicts {
     const valuesMin = isDeleted ? 1 : 2;
     const upgraded = this.#upgraded(cell, valuesMin);
     // The row that is left out shows none of its values, so the only valid one is listed, too.
-    const conflicts = this.#validated(upgraded.conflicts, upgraded.values, isDeleted || !this.quietRowOf(cell) ? 1 : 2);
-    if (!isDeleted) return conflicts;
+    const checked = this.#validated(upgraded.conflicts, upgraded.values, isDeleted || !this.quietRowOf(cell) ? 1 : 2);
+    if (!isDeleted) return checked;
     const edited = this.#documentsOf(cell, true).filter(([, { version }]) => version !== '');
-    return {
-      ...conflicts,
-      ...Object.fromEntries(edited.map(([name, value]) => [name, [{ value, by: cell.by, at: cell.at }]])),
-    };
+    const documents = Object.fromEntries(edited.map(([name, value]) => [name, [{ value, by: cell.by, at: cell.at }]]));
+    return { ...checked, fields: { ...checked.fields, ...documents } };
   }
 
   /**
@@ -167,36 +170,46 @@ export class RowFormat {
       id: cell.id,
       updatedAt: cell.at,
       updatedBy: cell.by,
-      conflicts: { ...this.#validated(conflicts, values, 2) },
+      conflicts: { ...this.#validated(conflicts, values, 2).fields },
     };
   }
 
   /**
-   * Leaves out the concurrent values that the validator refuses for their field, and the fields
-   * that have fewer than `valuesMin` then. The application relies on their types.
+   * Sorts concurrent values by whether the validator is known to accept them for their field,
+   * because the application relies on their types. A field needs `valuesMin` accepted ones.
    */
-  #validated(conflicts: Conflicts, values: Fields, valuesMin: number): Conflicts {
+  #validated(conflicts: Conflicts, values: Fields, valuesMin: number): CheckedConflicts {
     const { definition } = this;
     const { validator } = definition;
-    if (!validator || conflicts === NO_FIELDS) return conflicts;
-    const check = (name: string, sibling: Sibling): Sibling[] => {
-      const input = definition.withDefaults({ ...values, [name]: sibling.value });
+    if (!validator || conflicts === NO_FIELDS) return { fields: conflicts };
+    const verify = (name: string, sibling: Sibling, others: Fields): Sibling | undefined => {
       try {
+        const input = { ...others, [name]: sibling.value };
         const result = validate(validator, input);
-        if ('value' in result) return [{ ...sibling, value: completed(input, result.value)[name] }];
-        if (!result.fields.includes(name)) return [sibling];
-        // A rule such as `start <= end` may blame a valid value. It does not run on a single field.
-        const alone = validate(validator, { [name]: sibling.value });
-        const isRefused = 'problem' in alone && alone.fields.includes(name);
-        return isRefused || classOf(sibling.value) !== classOf(own(values, name)) ? [] : [sibling];
+        if ('value' in result) return { ...sibling, value: completed(input, result.value)[name] };
+        if (result.fields.includes(name)) return undefined;
+        // That proves nothing, unless the validator would have blamed a value of a wrong type.
+        const control = validate(validator, { ...others, [name]: Symbol() });
+        return 'problem' in control && control.fields.includes(name) ? sibling : undefined;
       } catch {
-        return [];
+        return undefined;
       }
     };
-    const checked = Object.entries(conflicts).map(
-      ([name, siblings]) => [name, siblings.flatMap((sibling) => check(name, sibling))] as const,
-    );
-    return Object.fromEntries(checked.filter(([, siblings]) => siblings.length >= valuesMin));
+    const fields: [string, Sibling[]][] = [];
+    const unverified: typeof fields = [];
+    for (const [name, siblings] of Object.entries(conflicts)) {
+      // A rule such as `start <= end` may blame a valid value. It does not run on a single field.
+      const verified = siblings.map(
+        (sibling) => verify(name, sibling, definition.withDefaults(values)) ?? verify(name, sibling, NO_FIELDS),
+      );
+      const accepted = verified.filter((sibling) => sibling !== undefined);
+      if (accepted.length >= valuesMin) fields.push([name, accepted]);
+      if (accepted.length < siblings.length) unverified.push([name, siblings.filter((_, at) => !verified[at])]);
+    }
+    return {
+      fields: Object.fromEntries(fields),
+      ...(unverified.length > 0 && { unverified: Object.fromEntries(unverified) }),
+    };
   }
 
   /** Returns values and conflicts by the names of the application, with old fields converted. */

@@ -124,12 +124,12 @@ export class RowReads {
     const toConflict = (cell: RowCell, deleted: boolean) => {
       const format = this.#format;
       const isReadable = cell.problem === undefined;
-      const fields = isReadable ? format.conflictsOf(cell, deleted) : NO_FIELDS;
+      const checked = isReadable ? format.conflictsOf(cell, deleted) : { fields: NO_FIELDS };
       const reason = deleted ? undefined : format.problemOf(cell);
-      if (reason === undefined && Object.keys(fields).length === 0) return undefined;
+      if (reason === undefined && !checked.unverified && Object.keys(checked.fields).length === 0) return undefined;
       this.#onRead(cell);
       const invalid = reason && { reason, values: isReadable ? format.valuesOf(cell) : NO_FIELDS };
-      return freeze({ id: cell.id, deleted, fields, ...(invalid && { invalid }) });
+      return freeze({ id: cell.id, deleted, ...checked, ...(invalid && { invalid }) });
     };
     const read = (select: 'conflicts' | 'rows') =>
       this.#read((size, after) => all.request(select, size, after), all.limit, toConflict);

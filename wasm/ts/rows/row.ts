@@ -14,8 +14,8 @@ export interface RowInfo<T> {
   readonly updatedBy: string;
   /**
    * The fields that several people have edited at the same time, each with all its values. The
-   * first is the one that the row shows. Setting the field resolves the conflict. Values that
-   * the validator refuses for their field are left out.
+   * first is the one that the row shows. Setting the field resolves the conflict. With a
+   * validator, it has only the values that this accepts; see `RowConflict.unverified`.
    */
   readonly conflicts: { readonly [K in keyof T]?: readonly Sibling<Read<T[K]>>[] };
 }
@@ -97,6 +97,11 @@ export interface RowConflict<T> {
   readonly deleted: boolean;
   /** As `conflicts` of a row. Of a deleted row, the values of all its updated fields. */
   readonly fields: RowInfo<T>['conflicts'];
+  /**
+   * The values that `fields` leaves out, if any: the validator refuses them, or cannot check them
+   * without the rest of their row. They may have any types. Setting the field discards them.
+   */
+  readonly unverified?: Readonly<Record<string, readonly Sibling[]>>;
   /**
    * Set if queries leave the row out: it does not fit the validator, a newer version has replaced
    * one of its fields, or it cannot be read. An `update` that makes it fit brings it back.
