@@ -3,6 +3,7 @@ import { setTimeout } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { defineCollection, increment } from '@gossipstore/core';
+import { connect } from '@gossipstore/core/testing';
 import { describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { card, engineOf, type Member, siblings, skipTime, two } from './cards.js';
@@ -163,4 +164,28 @@ it('shows present rows after a view was collected during its count', async () =>
   await ada.cards.get('z');
   await ada.cards.update('a0', { title: 'new' });
   expect((await ada.cards.view({ limit: 1 }).ready)[0]?.title).toBe('new');
+});
+
+it('shows the present row in a new view, if the last one was collected during a slow write', async () => {
+  const { ada, ben, sync } = await two({ title: 'old' });
+  const dropped = new WeakRef(ada.cards.row('r'));
+  const holder = [dropped.deref()];
+  await holder[0]?.ready;
+  let failReading = (_: Error) => {};
+  const read = new Promise<never>((_, reject) => (failReading = reject));
+  const file = Object.assign(new Blob(['x']), { slice: () => ({ arrayBuffer: () => read }) });
+  const written = codesOf([ada.cards.update('r', { any: file })]);
+  holder.pop();
+  while (dropped.deref()) await setTimeout().then(collectGarbage);
+  await setTimeout(20);
+  await ben.cards.update('r', { title: 'new' });
+  const separate = await connect(ada.store, ben.store);
+  await ben.store.synced();
+  separate();
+
+  const view = ada.cards.row('r');
+  failReading(new Error('unreadable'));
+  expect(await written).toEqual(['InvalidFile']);
+  await sync();
+  expect((await view.ready)?.title).toBe('new');
 });

@@ -97,7 +97,17 @@ export class Table<C extends Cell> {
   }
 
   open(window: Window<C>): void {
-    const { id } = window.selection;
+    const { id, prefix } = window.selection;
+    // A pending write keeps its slot after the windows have closed, but events come only for the
+    // prefixes of windows. All rows of a table have one prefix, and a key is its own id.
+    const windows = this.#patched.size > 0 ? this.#windows() : [];
+    for (const slot of this.#patched) {
+      const isWatched = ({ selection }: Window<C>) =>
+        selection.prefix === prefix || slot.id.startsWith(selection.prefix);
+      if (windows.some(isWatched)) continue;
+      slot.stored = undefined;
+      this.#refresh(slot);
+    }
     if (id === undefined) this.#ranges.add(window);
     else this.#singles.set(id, (this.#singles.get(id) ?? new Set()).add(window));
     // Another view may hold the only cell already.
