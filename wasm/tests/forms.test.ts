@@ -463,6 +463,18 @@ it('supersedes every editor of a field that is written in another way, and no ot
   expect(editors.map(({ isSuperseded }) => isSuperseded)).toEqual([false, true, true, false]);
 });
 
+it.each([true, false])('an update supersedes no editor that is made after it (subscriber: %s)', async (subscribes) => {
+  const { rows } = await withRows(await member(), defineCollection(z.object({ title: z.string() })));
+  await rows.insert({ id: 'r', title: 'a' });
+  if (subscribes) rows.view().subscribe(() => {});
+  const row = (await rows.view().ready)[0] as never;
+  const earlier = rows.edit(row, 'title');
+  const updated = rows.update('r', { title: 'b' });
+  const later = rows.edit(row, 'title');
+  await updated;
+  expect([earlier.isSuperseded, later.isSuperseded]).toEqual([true, false]);
+});
+
 it('refuses a deep copy of a file, which would replace its content', async () => {
   const rows = (await member()).collection('rows');
   await rows.insert({ id: 'r', photo: new Blob(['a']) });

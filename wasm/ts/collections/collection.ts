@@ -386,11 +386,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
   #write(method: UpdateMethod, id: string, change: readonly Edit[], readFirst: () => Promise<void>): Promise<void> {
     const { writer } = this.#store;
     const edits = this.#checkedNow(method, id, change);
-    if (!edits) {
-      // Editors learn of it at the call, as they would if a view had the row.
-      this.#writes.supersedeEditors(id, change);
-      return readFirst();
-    }
+    if (!edits) return readFirst();
     const { write } = this.#writes.update(method, id, edits);
     // If the views may be behind, they only show their guess, and the stored row decides.
     const isGuess = this.#writes.dependsOnValues(change) && this.#mayLag(this.#reads.table.seen(id));
@@ -431,9 +427,12 @@ export class Collection<T = Record<string, unknown>, New = T> {
     isUndoable: boolean,
     signal?: AbortSignal,
   ): Promise<void> {
+    // Editors learn of it at the call, as they would if a view had the row.
+    const hasSuperseded = Array.isArray(change);
+    if (hasSuperseded) this.#writes.supersedeEditors(id, change);
     return this.#store.updates.add(async (tx) => {
       signal?.throwIfAborted();
-      await this.inTransaction(tx).readAndUpdate(method, id, change);
+      await this.inTransaction(tx).readAndUpdate(method, id, change, hasSuperseded);
     }, isUndoable);
   }
 

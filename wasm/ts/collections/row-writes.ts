@@ -312,8 +312,15 @@ export class RowWrites {
   /**
    * Returns an update.
    * @param base returns the row that the caller has seen. Default: the one that subscribers have
+   * @param hasSuperseded whether the caller has called `supersedeEditors` already
    */
-  update(method: UpdateMethod, id: string, edits: readonly Edit[], base?: () => RowCell | undefined): RowWrite {
+  update(
+    method: UpdateMethod,
+    id: string,
+    edits: readonly Edit[],
+    base?: () => RowCell | undefined,
+    hasSuperseded = false,
+  ): RowWrite {
     const orNew = (cell: RowCell | undefined, time: number) =>
       cell ?? (method === 'upsert' ? newCell(id, NO_FIELDS, time, this.#me) : undefined);
     const patch = (results: readonly Result[], time: number) => (before: RowCell | undefined) => {
@@ -333,7 +340,7 @@ export class RowWrites {
         );
         const origin = edits[0]?.origin;
         if (origin) origin.receipt = receipt;
-        this.supersedeEditors(id, edits);
+        if (!hasSuperseded) this.supersedeEditors(id, edits);
         if (results.length > 0 || method === 'upsert') show?.(this.#table, id, patch(results, time));
         return method === 'update'
           ? { update: [this.#collection, id, changes] }

@@ -73,8 +73,15 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
   }
 
   /** @internal Reads a row and changes it. If that fails, nothing else does. */
-  async readAndUpdate(method: UpdateMethod, id: string, change: Change | Promise<Change>): Promise<void> {
-    return this.#tx.sequence(`\0${this.#collection}\0${id}`, async () => this.#readAndUpdate(method, id, await change));
+  async readAndUpdate(
+    method: UpdateMethod,
+    id: string,
+    change: Change | Promise<Change>,
+    hasSuperseded: boolean,
+  ): Promise<void> {
+    return this.#tx.sequence(`\0${this.#collection}\0${id}`, async () =>
+      this.#readAndUpdate(method, id, await change, hasSuperseded),
+    );
   }
 
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
@@ -92,7 +99,7 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
     return this.#tx.require(Promise.resolve(done).then(() => {}));
   }
 
-  async #readAndUpdate(method: UpdateMethod, id: string, change: Change): Promise<void> {
+  async #readAndUpdate(method: UpdateMethod, id: string, change: Change, hasSuperseded = false): Promise<void> {
     const { stored, current } = await this.#read(id);
     if (!current && method === 'update') throw this.#writes.noSuchRow(id);
     const given = typeof change === 'function' ? this.#writes.editsBy(method, current as RowCell, change) : change;
@@ -105,7 +112,7 @@ export class TransactionCollection<T, New> implements TransactionRows<T, New> {
     const seen = current && { ...current, version, fieldVersions };
     this.#write(
       id,
-      this.#writes.update(method, id, edits, () => seen),
+      this.#writes.update(method, id, edits, () => seen, hasSuperseded),
     );
   }
 
