@@ -467,6 +467,12 @@ it('updates many rows from a generator that changes one object', async () => {
 describe('the error of a batch names its row', () => {
   const rows = (length: number) => Array.from({ length }, (_, n) => ({ id: `r${n}`, name: `${n}`, n: 0 }));
 
+  it('for a value in a map that cannot be stored', async () => {
+    const { cards } = await person();
+    const updates = new Map([['a', { any: new (class Money {})() }]]);
+    expect((await failure('ValueNotStorable', () => cards.updateMany(updates))).message).toContain('(at index 0, "a")');
+  });
+
   it.each([3, 4_711])('at index %i, for a validator', async (at) => {
     const { rows: articles } = await withRows(await member(), defineCollection(z.object({ name: z.string().min(1) })));
     const given = rows(5_000).map((row, n) => ({ ...row, name: n === at ? '' : row.name.padEnd(100) }));

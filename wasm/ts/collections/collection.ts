@@ -216,9 +216,11 @@ export class Collection<T = Record<string, unknown>, New = T> {
       checkIterable(method, 'entries, each an array of an id and changes', entries),
       (entry, index) => {
         const [id, changes] = checkEntry(method, entry, index);
-        const fields = naming(index, id, () => this.#writes.withoutRowInfo(method, id, changes));
-        // A generator may yield one object again and again.
-        return [id, Array.isArray(entries) ? fields : snapshot(fields)] as const;
+        return naming(index, id, () => {
+          const fields = this.#writes.withoutRowInfo(method, id, changes);
+          // A generator may yield one object again and again.
+          return [id, Array.isArray(entries) ? fields : snapshot(fields)] as const;
+        });
       },
     );
     const changeOf = ([id, changes]: (typeof all)[number]) => toChange(this.#writes, 'update', id, changes);
