@@ -112,6 +112,13 @@ describe.each([
     await expectRow({ title: 'Dinner', cents: 11 });
   });
 
+  it('an update replaces the shown set below a save that is not awaited', async () => {
+    const { form, mine, change, expectRow } = await openForm();
+    await change({ tags: new Set(['z']) });
+    await Promise.all([form.save({ tags: add('trip') }), mine.update('r', { tags: new Set(['last']) })]);
+    await expectRow({ tags: new Set(['last']) });
+  });
+
   it('a second save does not repeat the first', async () => {
     const { form, change, expectRow, sync } = await openForm();
     await form.save({ ...FIRST, cents: 10 });

@@ -386,8 +386,10 @@ export class RowWrites {
       const resolvesConflict = kind === 'set' && shown !== undefined && Object.hasOwn(shown.conflicts, field);
       const seenVersion = version ?? this.#readVersions.get(id) ?? '';
       if (result && (!result.isSame || resolvesConflict)) {
-        // A blind write replaces the shown value, but of a conflict only what was read.
-        const replaced = version ?? (resolvesConflict ? seenVersion : versionOf(shown, field));
+        // Operators and blind writes go on from the shown value. Of a conflict, only the values
+        // that were read are replaced.
+        const isFromShown = kind !== 'set' || (version === undefined && !resolvesConflict);
+        const replaced = isFromShown ? versionOf(shown, field) : seenVersion;
         results.push({ field, value: result.value, version: replaced, resolvesConflict });
       }
       const isKept =
