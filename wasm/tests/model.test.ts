@@ -25,8 +25,11 @@ const LAWS = {
 };
 const STORIES_PER_SEED = 12;
 
-/** Deliberate bugs in the tab's code. Those of the engine are in `core/src/mutation.rs`. */
-const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp][] = [
+/**
+ * Deliberate bugs in the tab's code. Those of the engine are in `core/src/mutation.rs`. Without a
+ * law, the schedules have to find the bug.
+ */
+const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp, law?: keyof typeof LAWS][] = [
   [
     'a row beyond the window enters it',
     /end !== void 0 && selection\.compare\(position, end\) > 0/,
@@ -60,6 +63,20 @@ const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp
     /a write during a restore/,
   ],
   ['a call overtakes the file of its row', /overlap\(held\.scope, \w+\)/, 'false', /differs/],
+  [
+    'a long batch drops the items that it encodes later',
+    /rest\.push\(snapshot\(item\)\)/,
+    'void 0',
+    /the list of lost values/,
+    'checkNothingLost',
+  ],
+  [
+    'a collected view keeps its rows',
+    /table\.close\(window\d*\);(?=\s+unwatch)/,
+    '',
+    /the state after (undo|redo)/,
+    'checkUndo',
+  ],
 ];
 
 let script: string;
@@ -102,7 +119,7 @@ it.for(seeds(SEEDS).flatMap((seed) => Object.entries(LAWS).map(([entry, law]) =>
   },
 );
 
-it.each(BUGS)('finds the bug that %s @gate', { timeout: 300_000 }, async (_, code, replacement, difference) => {
+it.each(BUGS)('finds the bug that %s @gate', { timeout: 300_000 }, async (_, code, replacement, difference, law?) => {
   const source = readFileSync(new URL('../dist/replicated-store.js', import.meta.url), 'utf8');
   expect(source).toMatch(code);
   const page = await emptyTab();
@@ -112,7 +129,7 @@ it.each(BUGS)('finds the bug that %s @gate', { timeout: 300_000 }, async (_, cod
   const search = async () => {
     for (let seed = 0; seed < 20; seed += 1) {
       await page.reload();
-      await run(page, seed);
+      await (law ? run(page, seed, law, STORIES_PER_SEED) : run(page, seed));
     }
   };
   await expect(search()).rejects.toThrow(difference);

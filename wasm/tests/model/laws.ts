@@ -5,17 +5,20 @@
  */
 import type * as Testing from '@gossipstore/core/testing';
 import { Dice } from '../../../scripts/random.mjs';
-import { MEMBERS, Story, wordsIn } from './story.js';
+import { MEMBERS, Story } from './story.js';
 import { FRAME, World } from './world.js';
 
 /** Without concurrent writes, undo returns to the state before, and redo to the state after. */
 export function checkUndo(testing: typeof Testing, seed: number, count: number): Promise<number> {
   return runStories(testing, seed, count, async (story, dice) => {
     const [first, tab] = [dice.pick(MEMBERS), dice.pick([...MEMBERS, FRAME])];
-    for (let steps = dice.below(12); steps > 0; steps -= 1) await story.step(first);
+    for (let steps = dice.below(12); steps > 0; steps -= 1) {
+      await (dice.chance(0.15) ? story.writeInLongBatch(first) : story.step(first));
+    }
     await story.settle();
     const states = [await story.state(tab)];
     for (let [steps, at] = [60, 0]; steps > 0; steps -= 1) {
+      if (dice.chance(0.02)) await story.stayAway();
       const direction = dice.pick(['step', 'step', 'step', 'undo', 'undo', 'redo'] as const);
       if (direction === 'step') {
         await story.step(tab);
@@ -40,6 +43,8 @@ export function checkRestore(testing: typeof Testing, seed: number, count: numbe
       for (let steps = 8; steps > 0; steps -= 1) {
         if (dice.chance(0.5)) backups.push({ file: await store.export(), state: await read() });
         for (let writes = dice.below(4); writes > 0; writes -= 1) await story.step(tab);
+        if (dice.chance(0.05)) await story.writeInLongBatch(tab);
+        if (dice.chance(0.05)) await story.stayAway();
         await story.count(tab);
         const backup = dice.chance(0.5) && dice.pick(backups);
         if (!backup) continue;
@@ -57,12 +62,8 @@ export function checkNothingLost(testing: typeof Testing, seed: number, count: n
   return runStories(testing, seed, count, async (story, dice) => {
     const check = async () => {
       await story.settle();
-      const found = wordsIn(await story.stored(dice.pick(MEMBERS)));
-      story.expect(
-        [...story.words].filter((word) => !found.includes(word)),
-        [],
-        'the list of lost values',
-      );
+      const lost = await story.lost(dice.pick(MEMBERS));
+      story.expect(lost.join(', '), '', 'the list of lost values');
     };
     for (let steps = 1; steps <= 40; steps += 1) {
       const [tab, other] = [dice.pick(MEMBERS), dice.pick(MEMBERS)];
@@ -71,6 +72,7 @@ export function checkNothingLost(testing: typeof Testing, seed: number, count: n
       else if (roll < 22) await story.undoLastStep(tab);
       else if (roll < 25) await story.stayAway();
       else if (roll < 33) await story.saveOldRow(tab);
+      else if (roll < 38) await story.writeInLongBatch(tab);
       else await story.step(tab);
       if (steps % 10 === 0) await check();
     }

@@ -3,16 +3,22 @@ import type { Collection, GossipStore, Row } from '@gossipstore/core';
 import type { Dice } from '../../../scripts/random.mjs';
 import type { Internals } from '../../ts/store/internals.js';
 import { expectEqual, type Fields } from './model.js';
+import { Tracers, tracersIn } from './tracers.js';
 import { collectGarbage, PAGE, skipTime, type Tab, type World } from './world.js';
 
 export const MEMBERS = [PAGE, 2, 3];
 const MONTH_MS = 32 * 24 * 3_600_000;
 
-/** Each of these fills a transaction of a batch, so that a few rows make a long batch. */
-const FILLER = ' '.repeat(41_000);
+/**
+ * The first items of a long batch, nine of which are too large to share a transaction. From the
+ * 17th item on, a batch with eight full transactions may put off encoding.
+ */
+const FILLERS = Array.from({ length: 16 }, (_, n) => ({ filler: `${n}`.padEnd(n < 9 ? 21_000 : 0) }));
 
 /** A change of one field, and the part of its present values that the change may replace. */
-type Change = [field: string, argument: unknown, replaces: (value: never) => unknown];
+type Change = [field: string, argument: () => unknown, replaces: (value: never) => unknown];
+
+type Method = 'insert' | 'insertMany' | 'update' | 'updateMany' | 'upsert' | 'delete';
 
 const ALL = (value: unknown) => value;
 const NOTHING = () => undefined;
@@ -20,14 +26,17 @@ const NOTHING = () => undefined;
 export class Story {
   readonly name: string;
   readonly log: string[] = [];
-  /** The written words that nobody has replaced. Each is unique, and stands for one value. */
-  readonly words = new Set<string>();
+  /** The written tracers that nobody has replaced. */
+  readonly written = new Set<string>();
   checks = 0;
   readonly #world: World;
   readonly #dice: Dice;
   readonly #ids: string[];
-  #lastWord = 0;
-  /** For each tab, the words of its last step if it can undo that, and the first row it read. */
+  readonly #tracers = new Tracers();
+  /** Whether the story reads through views, and collects garbage between its steps. */
+  readonly #hasViews: boolean;
+  readonly #subscriptions: (() => void)[];
+  /** For each tab, the tracers of its last step if it can undo that, and the first row it read. */
   readonly #lastSteps = new Map<number, string[]>();
   readonly #oldRows = new Map<number, Row<Fields>>();
 
@@ -36,6 +45,11 @@ export class Story {
     this.#world = world;
     this.#dice = dice;
     this.#ids = [`${name} a`, `${name} a`, `${name} b`];
+    this.#hasViews = dice.chance(0.5);
+    // A subscribed view survives the collector, and a write of its row takes another path.
+    const subscribers = [...world.tabs.keys()].filter(() => this.#hasViews && dice.chance(0.3));
+    const views = subscribers.map((tab) => this.#rows(tab).row(`${name} a`));
+    this.#subscriptions = views.map((view) => view.subscribe(() => {}));
   }
 
   tab(tab: number): Tab {
@@ -52,7 +66,16 @@ export class Story {
     for (let writes = dice.pick([1, 1, 2]); writes > 0; writes -= 1) written.push(...(await this.#write(tab)));
     this.#lastSteps.set(tab, written);
     if (dice.chance(0.1)) void this.#rows(tab).view({ limit: 1, count: true });
-    if (dice.chance(0.01)) await collectGarbage();
+    if (this.#hasViews && dice.chance(0.04)) {
+      this.log.push('garbage is collected');
+      await collectGarbage();
+    }
+  }
+
+  /** Makes one write as the last item of a long batch, which cannot be undone. */
+  async writeInLongBatch(tab: number): Promise<void> {
+    this.#lastSteps.delete(tab);
+    await this.#write(tab, { isBatch: true });
   }
 
   async reverse(tab: number, direction: 'undo' | 'redo'): Promise<void> {
@@ -62,7 +85,7 @@ export class Story {
 
   /** An undo may remove the values of its own step, and no others. */
   async undoLastStep(tab: number): Promise<void> {
-    for (const word of this.#lastSteps.get(tab) ?? []) this.words.delete(word);
+    for (const tracer of this.#lastSteps.get(tab) ?? []) this.written.delete(tracer);
     if (this.#lastSteps.delete(tab)) await this.reverse(tab, 'undo');
   }
 
@@ -92,9 +115,8 @@ export class Story {
     const values = { ...row, saved: this.#dice.fraction() };
     const isBatch = this.#dice.chance(0.5);
     this.log.push(`${tab} saves an old copy of ${row.id} by ${isBatch ? 'a long batch' : 'a form'}`);
-    const fillers = Array.from({ length: 20 }, (_, n) => [row.id, { filler: n + FILLER }] as const);
-    const save = () => (isBatch ? rows.updateMany([...fillers, [row.id, values]]) : rows.form(row).save(values));
-    await ignoring(['NoSuchRow', 'InvalidOptions'], withExpiredTimeSlices(save));
+    const saved = isBatch ? this.#updateInLongBatch(tab, row.id, values) : rows.form(row).save(values);
+    await ignoring(['NoSuchRow', 'InvalidOptions'], saved);
   }
 
   /** Lets a month pass, in which each device runs alone with what it knows. */
@@ -115,21 +137,13 @@ export class Story {
 
   /** Returns the rows as the application reads them. */
   async state(tab: number): Promise<unknown> {
-    const rows = await this.#rows(tab).find({ where: { id: { startsWith: `${this.name} ` } } });
-    return rows.map(({ updatedAt: _at, updatedBy: _by, ...fields }) => describe(fields));
+    return (await this.#read(tab)).map(({ updatedAt: _at, updatedBy: _by, ...fields }) => describe(fields));
   }
 
-  /**
-   * Returns the shown and the listed values of each field. They are read past the application's
-   * collection, so that its next update does not count them as read.
-   */
-  async stored(tab: number, id?: string): Promise<Fields[]> {
-    const rows = (this.tab(tab).store as GossipStore & { internals: Internals }).internals.collections.raw('laws');
-    const listed = (await rows.conflicts()).flatMap(({ id, fields }) =>
-      Object.entries(fields).flatMap(([field, siblings = []]) => siblings.map(({ value }) => ({ id, [field]: value }))),
-    );
-    const shown = (await rows.find()).map(({ conflicts: _, updatedBy: _by, ...fields }) => fields);
-    return [...shown, ...listed].filter((row) => id === undefined || row.id === id);
+  /** Returns the written tracers that are neither shown nor listed as a conflict. */
+  async lost(tab: number): Promise<string[]> {
+    const found = tracersIn([(await this.#read(tab)).map(valuesOf), await this.#listed(tab)]);
+    return [...this.written].filter((tracer) => !found.includes(tracer));
   }
 
   expect(actual: unknown, expected: unknown, what: string): void {
@@ -138,36 +152,86 @@ export class Story {
   }
 
   async end(): Promise<void> {
+    for (const unsubscribe of this.#subscriptions) unsubscribe();
     await this.settle();
     await this.#rows(PAGE).deleteMany(this.#ids);
   }
 
-  /** Makes one call, and returns the words that it has written. */
-  async #write(tab: number): Promise<string[]> {
+  /**
+   * Reads the rows by a query or a view. Equal views are shared, so this one has followed the
+   * writes since an earlier read, unless the garbage collector has taken it meanwhile.
+   */
+  async #read(tab: number): Promise<readonly Row<Fields>[]> {
+    const query = { where: { id: { startsWith: `${this.name} ` } } };
+    // The query also lets a follower catch up with its leader.
+    const found = await this.#rows(tab).find(query);
+    return this.#hasViews && this.#dice.chance(0.8) ? this.#rows(tab).view(query).ready : found;
+  }
+
+  /** Returns the shown and the listed values of a row. */
+  async #stored(tab: number, id: string): Promise<Fields[]> {
+    const shown = await this.#rawRows(tab).find({ where: { id } });
+    return [...shown.map(valuesOf), ...(await this.#listed(tab)).filter((row) => row.id === id)];
+  }
+
+  /** Returns each value that `conflicts` lists, as a row with one field. */
+  async #listed(tab: number): Promise<Fields[]> {
+    const conflicts = (await this.#rawRows(tab).conflicts()).filter(({ id }) => this.#ids.includes(id));
+    return conflicts.flatMap(({ id, fields }) =>
+      Object.entries(fields).flatMap(([field, siblings = []]) => siblings.map(({ value }) => ({ id, [field]: value }))),
+    );
+  }
+
+  /** Makes one call, and returns the tracers that it has written. */
+  async #write(tab: number, { isBatch = false } = {}): Promise<string[]> {
     const [dice, rows] = [this.#dice, this.#rows(tab)];
     const id = dice.pick(this.#ids);
-    const had = await this.stored(tab, id);
-    if (dice.chance(0.3)) await rows.get(id);
+    const had = await this.#stored(tab, id);
+    if (dice.chance(0.3)) await (this.#hasViews ? this.#read(tab) : rows.get(id));
     const exists = (await rows.count({ where: { id } })) > 0;
-    const method = dice.pick(exists ? [...Array(6).fill('update'), 'delete'] : ['insert', 'insert', 'upsert']);
-    const changes = Array.from({ length: method === 'insert' ? 4 : 1 }, () => this.#change(tab, method === 'insert'));
-    const fields = Object.fromEntries(changes.map(([field, argument]) => [field, argument]));
-    this.log.push(`${tab} calls ${method} of ${id} ${method === 'delete' ? '' : describe(fields).slice(0, 300)}`);
-    const call = () => (method === 'insert' ? rows.insert({ ...fields, id }) : rows[method as 'update'](id, fields));
+    const single = dice.pick(exists ? [...Array(6).fill('update'), 'delete'] : ['insert', 'insert', 'upsert']);
+    const method: Method = isBatch ? (exists ? 'updateMany' : 'insertMany') : single;
+    const isInsert = method === 'insert' || method === 'insertMany';
+    const changes = Array.from({ length: isInsert ? 4 : 1 }, () => this.#change(tab, isInsert));
+    const fields = method === 'delete' ? {} : Object.fromEntries(changes.map(([field, make]) => [field, make()]));
+    this.log.push(`${tab} calls ${method} of ${id} ${describe(fields).slice(0, 300)}`);
     // An operator may not suit the type of its field.
-    if (!(await ignoring(['InvalidRow', 'NotACounter'], method === 'delete' ? rows.delete(id) : call()))) return [];
+    if (!(await ignoring(['InvalidRow', 'NotACounter'], this.#call(tab, method, id, fields)))) return [];
     const replaced = (row: Fields) => changes.map(([field, , replaces]) => replaces(row[field] as never));
-    for (const word of wordsIn(method === 'delete' ? had : had.map(replaced))) this.words.delete(word);
-    const written = method === 'delete' ? [] : wordsIn(fields);
-    for (const word of written) this.words.add(word);
+    for (const tracer of tracersIn(method === 'delete' ? had : had.map(replaced))) this.written.delete(tracer);
+    const written = tracersIn(fields);
+    for (const tracer of written) this.written.add(tracer);
     return written;
+  }
+
+  #call(tab: number, method: Method, id: string, fields: Fields): Promise<unknown> {
+    const rows = this.#rows(tab);
+    switch (method) {
+      case 'delete':
+        return rows.delete(id);
+      case 'insert':
+        return rows.insert({ ...fields, id });
+      case 'insertMany': {
+        const inserted = withExpiredTimeSlices(() => rows.insertMany([...FILLERS, { ...fields, id }]));
+        return inserted.then((ids) => rows.deleteMany(ids.slice(0, -1)));
+      }
+      case 'updateMany':
+        return this.#updateInLongBatch(tab, id, fields);
+      default:
+        return rows[method](id, fields);
+    }
+  }
+
+  #updateInLongBatch(tab: number, id: string, fields: Fields): Promise<void> {
+    const updates = [...FILLERS, fields].map((changes) => [id, changes] as const);
+    return withExpiredTimeSlices(() => this.#rows(tab).updateMany(updates));
   }
 
   #change(tab: number, isWhole: boolean): Change {
     const dice = this.#dice;
     const { add, assign, increment, remove } = this.tab(tab).core;
     // Above 256 bytes, an initial value does not stay in the head of its row.
-    const word = () => `w${++this.#lastWord}w`.padEnd(dice.chance(0.3) ? 300 : 0);
+    const word = () => this.#tracers.word().padEnd(dice.chance(0.3) ? 300 : 0);
     // The first field of each pair has a default.
     const [counter, object, set] = [
       ['stock', 'likes'],
@@ -176,25 +240,32 @@ export class Story {
     ].map((fields) => dice.pick(fields)) as [string, string, string];
     const property = dice.pick(['color', 'font']);
     const ofProperty = (value: Fields | undefined) => value?.[property];
+    // Small numbers are no tracers, but they make equal values and sums of 0.
     const wholes: Change[] = [
-      ['title', word(), ALL],
-      ['title', word(), ALL],
-      [counter, dice.below(4), ALL],
-      [object, { color: word(), font: word() }, ALL],
-      [set, new Set([word(), 'x']), ALL],
+      ['title', word, ALL],
+      ['title', word, ALL],
+      [counter, () => (dice.chance(0.5) ? this.#tracers.number() : dice.below(4)), ALL],
+      [object, () => ({ color: word(), font: word() }), ALL],
+      [set, () => new Set([word(), 'x']), ALL],
     ];
     const others: Change[] = [
-      [dice.pick(['title', counter, object, set]), undefined, ALL],
-      [dice.pick([object, set]), word(), ALL],
-      [counter, increment(dice.pick([1, -1, 5])), NOTHING],
-      [counter, increment(1), NOTHING],
-      [object, assign({ [property]: word() }), ofProperty],
-      [object, assign({ [property]: word() }), ofProperty],
-      [object, assign({ [property]: undefined }), ofProperty],
-      [set, add(dice.pick([word(), 'x'])), NOTHING],
-      [set, remove(dice.pick(['x', 'new'])), NOTHING],
+      [dice.pick(['title', counter, object, set]), () => undefined, ALL],
+      [dice.pick([object, set]), word, ALL],
+      [counter, () => increment(dice.pick([1, 1, -1, 5])), NOTHING],
+      [counter, () => increment(this.#tracers.amount()), NOTHING],
+      [counter, () => increment(this.#tracers.amount()), NOTHING],
+      [object, () => assign({ [property]: word() }), ofProperty],
+      [object, () => assign({ [property]: word() }), ofProperty],
+      [object, () => assign({ [property]: undefined }), ofProperty],
+      [set, () => add(dice.pick([word(), 'x'])), NOTHING],
+      [set, () => remove(dice.pick(['x', 'new'])), NOTHING],
     ];
     return dice.pick(isWhole ? wholes : [...wholes, ...others]);
+  }
+
+  /** Reads past the collection of the app, so that its next update counts no conflict as read. */
+  #rawRows(tab: number) {
+    return (this.tab(tab).store as GossipStore & { internals: Internals }).internals.collections.raw('laws');
   }
 
   #rows(tab: number): Collection<Fields> {
@@ -211,8 +282,8 @@ function describe(value: unknown): string {
   return text.replace(/ {2,}/g, '…');
 }
 
-export function wordsIn(value: unknown): string[] {
-  return describe(value).match(/w\d+w/g) ?? [];
+function valuesOf({ conflicts: _, updatedAt: _at, updatedBy: _by, ...values }: Row<Fields>): Fields {
+  return values;
 }
 
 /** Returns whether a call has succeeded. It may fail with these codes. */
