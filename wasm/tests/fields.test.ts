@@ -1,11 +1,12 @@
 /** A field has one meaning over all its keys: for reads, writes, undo and restore. */
-import { add, assign, confirmed, defineCollection, increment, remove } from '@gossipstore/core';
-import { connect } from '@gossipstore/core/testing';
-import { describe, expect, it } from 'vitest';
+import { add, assign, confirmed, defineCollection, increment, remove, typed } from '@gossipstore/core';
+import { connect, createNetwork } from '@gossipstore/core/testing';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { type Card, card, type Member, person, siblings, skipTime, two } from './cards.js';
 import { failure, meet, member, withRows } from './store.js';
 
+const DAY_MS = 24 * 3_600_000;
 const LONG = 'long '.repeat(60);
 const STYLE = { color: 'black', font: 'serif' };
 
@@ -226,6 +227,26 @@ it('an insert is not changed by a removal that was concurrent with a delete', as
   expect(await card(ada)).toEqual(fields);
 });
 
+it('lists an edit of a deleted row that was offline for 31 days, also two days after it arrives', async () => {
+  const network = createNetwork({ seed: 1 });
+  onTestFinished(() => network.close());
+  const [ada, ben] = [await network.add('Ada'), await network.add('Ben')];
+  await ada.collection('cards').insert({ id: 'r', title: 'Lisbon' });
+  await network.settle();
+  network.cut(ada, ben);
+  await Promise.all([ada.collection('cards').delete('r'), ben.collection('cards').update('r', { title: 'Faro' })]);
+  await network.advance(31 * DAY_MS);
+  network.heal();
+  for (const days of [0, 2]) {
+    await network.advance(days * DAY_MS);
+    await network.settle();
+    for (const store of [ada, ben]) {
+      const listed = await store.collection('cards').conflicts();
+      expect(listed).toMatchObject([{ id: 'r', deleted: true, fields: { title: [{ value: 'Faro' }] } }]);
+    }
+  }
+});
+
 describe('a counted field', () => {
   it('has its default after two restores', async () => {
     const { ada } = await two({}, { defaults: { likes: 7 } });
@@ -306,6 +327,14 @@ describe('a counted field', () => {
     expect(await card(ada)).toEqual({ likes: 104 });
   });
 
+  it.each([1, -1])('rejects an increment of %i beyond the safe integers of JavaScript', async (sign) => {
+    const limit = sign * Number.MAX_SAFE_INTEGER;
+    const { ada } = await two({ likes: limit - sign });
+    await ada.cards.update('r', { likes: increment(sign) });
+    await failure('TooLarge', () => ada.cards.update('r', { likes: increment(sign) }));
+    expect(await card(ada)).toEqual({ likes: limit });
+  });
+
   it('may be -0', async () => {
     const { ada } = await two({ likes: -0 });
     await ada.cards.update('r', { likes: increment(2) });
@@ -351,6 +380,16 @@ describe.each(['no view', 'a subscriber', 'a validator'])('with %s, an equal val
     await bens.update('r', { qty: increment(-3) });
     await bens.update('r', { qty: 97 });
     expect(await values('qty')).toEqual([97, 94]);
+  });
+
+  it('is written if it is a number beside increments, and another member sets it later', async () => {
+    const { adas, bens, values } = await shelf();
+    await bens.update('r', { qty: increment(-3) });
+    await bens.update('r', { qty: 97 });
+    await skipTime();
+    await adas.update('r', { qty: 97 });
+    // Ada has not seen the increment, so it is added to her number.
+    expect(await values('qty')).toEqual([94, 97]);
   });
 });
 
@@ -481,6 +520,23 @@ describe('the error of a batch names its row', () => {
     await articles.insertMany(rows(5_000));
     const updates = given.map(({ id, name }) => [id, { name }] as const);
     expect((await failure('InvalidRow', () => articles.updateMany(updates))).message).toContain(named);
+  });
+
+  it.each([
+    ['without a validator', typed<{ name: string }>()],
+    ['with a validator', z.object({ name: z.string() })],
+  ])('if it is missing, %s', async (_, type) => {
+    const { rows: articles } = await withRows(
+      await member(),
+      defineCollection<{ name: string }, { name: string }>(type),
+    );
+    const given = rows(2_000);
+    await articles.insertMany(given.filter(({ id }) => id !== 'r1711'));
+    const updates = given.map(({ id }) => [id, { name: 'new' }] as const);
+    expect((await failure('NoSuchRow', () => articles.updateMany(updates))).message).toContain(
+      '(at index 1711, "r1711")',
+    );
+    expect(await articles.count({ where: { name: 'new' } })).toBe(1_999);
   });
 
   it('for the engine, and for a value that cannot be stored', async () => {

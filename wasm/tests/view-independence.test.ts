@@ -136,6 +136,18 @@ it.each([
   expect(await siblings(ada, 'title')).toEqual(['rice', 'soy']);
 });
 
+it('keeps a concurrent value of a row that only a validator has read, for `count`', async () => {
+  const { ada, ben, sync } = await two();
+  const { rows } = await withRows(ada.store, defineCollection(z.object({ title: z.string() })));
+  await ben.store.collection('rows').insert({ id: 'r', title: 'soy' });
+  await skipTime();
+  await rows.insert({ id: 'r', title: 'oat' });
+  await sync();
+  expect(await rows.count()).toBe(1);
+  await rows.update('r', { title: 'rice' });
+  expect((await rows.get('r'))?.conflicts.title?.map(({ value }) => value)).toEqual(['rice', 'soy']);
+});
+
 it('shows present rows after a view was collected during its count', async () => {
   const { ada } = await two();
   await ada.cards.insertMany(Array.from({ length: 60 }, (_, n) => ({ id: `a${n}`, title: 'old' })));
