@@ -275,3 +275,15 @@ it('refuses every write through the store inside the callback', async () => {
   for (const call of calls) await failure('InvalidOptions', () => store.transaction(call as () => unknown));
   expect(store.size).toBe(0);
 });
+
+it('keeps a write through the store after an `await`, although the callback throws', async () => {
+  const store = await open();
+  const failed = store.transaction(async (tx) => {
+    await tx.get('inside');
+    tx.set('inside', 1);
+    await store.set('outside', 1);
+    throw new Error('cancelled');
+  });
+  await expect(failed).rejects.toThrow('cancelled');
+  expect(await store.getMany(['inside', 'outside'])).toEqual([undefined, 1]);
+});
