@@ -58,6 +58,9 @@ impl FromStr for AddressRange {
         if prefix > length {
             return Err(InvalidRange);
         }
+        // Clients are compared by their canonical addresses, in which `::ffff:1.2.3.4` is `1.2.3.4`.
+        let network = network.to_canonical();
+        let prefix = prefix.checked_sub(length - bits(network).1).ok_or(InvalidRange)?;
         Ok(Self { network, prefix })
     }
 }
@@ -121,6 +124,8 @@ mod tests {
             ("::/0", "2001:db8::1", "203.0.113.9"),
             ("2001:db8::/33", "2001:db8:7fff::1", "2001:db8:8000::1"),
             ("::1/128", "::1", "::2"),
+            ("::ffff:127.0.0.1", "127.0.0.1", "127.0.0.2"),
+            ("::ffff:10.0.0.0/104", "::ffff:10.9.9.9", "11.0.0.0"),
         ] {
             let parsed: AddressRange = range.parse().unwrap();
             assert!(parsed.contains(ip(inside)), "{range} {inside}");
