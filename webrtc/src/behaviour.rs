@@ -12,11 +12,15 @@ use std::{
 
 use either::Either;
 use futures::{StreamExt as _, channel::mpsc};
-use libp2p_core::{Endpoint, Multiaddr, transport::PortUse, util::unreachable};
+use libp2p_core::{
+    Endpoint, Multiaddr,
+    transport::{PortUse, TransportError},
+    util::unreachable,
+};
 use libp2p_identity::PeerId;
 use libp2p_swarm::{
-    ConnectionDenied, ConnectionId, DialFailure, ExpiredListenAddr, FromSwarm, NetworkBehaviour, NewListenAddr,
-    NotifyHandler, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
+    ConnectionDenied, ConnectionId, DialError, DialFailure, ExpiredListenAddr, FromSwarm, NetworkBehaviour,
+    NewListenAddr, NotifyHandler, THandler, THandlerInEvent, THandlerOutEvent, ToSwarm,
     behaviour::{ConnectionClosed, ConnectionEstablished},
     dial_opts::{DialOpts, PeerCondition},
     dummy,
@@ -238,7 +242,7 @@ impl NetworkBehaviour for Behaviour {
                     return;
                 };
                 for request in requests {
-                    let reason = error.to_string();
+                    let reason = explain(error);
                     let _ = request.reply.send(Err(Error::NoCircuit { peer, reason }));
                 }
             }
@@ -305,5 +309,19 @@ fn endpoint_address(endpoint: &libp2p_core::ConnectedPoint) -> &Multiaddr {
     match endpoint {
         libp2p_core::ConnectedPoint::Dialer { address, .. } => address,
         libp2p_core::ConnectedPoint::Listener { local_addr, .. } => local_addr,
+    }
+}
+
+/// Returns why a circuit was not opened. libp2p's own message has addresses. To print those, a page
+/// would have to download the encodings of all protocols.
+fn explain(error: &DialError) -> String {
+    match error {
+        DialError::Transport(attempts) => match attempts.first() {
+            Some((_, TransportError::Other(error))) => error.to_string(),
+            _ => "no transport supports the address of the circuit".into(),
+        },
+        DialError::WrongPeerId { obtained, .. } => format!("another peer answers there, {obtained}"),
+        DialError::Denied { .. } => "a behaviour of this node has denied the connection".into(),
+        _ => "the dial was given up".into(),
     }
 }

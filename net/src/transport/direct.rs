@@ -33,7 +33,7 @@ mod platform {
     use super::*;
     use crate::{
         limits::LINKS_MAX,
-        transport::{address_filter::AddressFilter, dial_error::root_cause},
+        transport::{address_filter::AddressFilter, dial_error::explain_transport},
     };
 
     /// The longest transfer over one circuit, in bytes. Two members exchange handshakes, an offer,
@@ -132,7 +132,9 @@ mod platform {
     /// Accepts direct connections over all circuits, present and future. Fails with the reason if
     /// this browser cannot make direct connections.
     pub(crate) fn listen(swarm: &mut Swarm<impl NetworkBehaviour>) -> Result<(), String> {
-        swarm.listen_on(webrtc_address()).map_err(|error| root_cause(&error))?;
+        swarm
+            .listen_on(webrtc_address())
+            .map_err(|error| explain_transport(&error))?;
         // This address is sent to members that make a reservation here. Without an address they
         // could not use the reservation.
         swarm.add_external_address(webrtc_address());

@@ -15,7 +15,7 @@ use crate::{
     link::liveness::LivenessAction,
     transport::{
         address,
-        dial_error::{explain_attempt, explain_dial, root_cause},
+        dial_error::{explain_attempt, explain_dial, explain_transport},
         direct,
     },
 };
@@ -40,7 +40,9 @@ impl Connections {
             }
             RelayAction::Reserve { relay, circuit } => match self.swarm.listen_on(circuit) {
                 Ok(listener) => self.relays.on_reserving(&relay, listener),
-                Err(error) => self.relays.on_failed(&relay, root_cause(&error), now, &mut self.rng),
+                Err(error) => self
+                    .relays
+                    .on_failed(&relay, explain_transport(&error), now, &mut self.rng),
             },
             RelayAction::Disconnect(peer) => {
                 // An error means that the peer is already disconnected.

@@ -16,7 +16,7 @@ use crate::{
     transport,
     transport::{
         address,
-        dial_error::{explain_attempt, explain_dial, root_cause},
+        dial_error::{explain_attempt, explain_dial, explain_incoming, root_cause},
         direct,
         direct::ReservationEvent,
     },
@@ -113,7 +113,7 @@ impl Connections {
                 // libp2p names no peer for a failed handshake, but the address of WebRTC has it.
                 let mut parts = send_back_addr.iter();
                 if let (Some(Protocol::WebRTC), Some(Protocol::P2p(peer))) = (parts.next(), parts.next()) {
-                    self.upgrades.on_incoming_failed(&peer, root_cause(&error));
+                    self.upgrades.on_incoming_failed(&peer, explain_incoming(&error));
                 }
             }
             SwarmEvent::ListenerClosed {
