@@ -2,7 +2,6 @@
 
 use std::{env, error::Error, time::Duration};
 
-use futures::StreamExt as _;
 use gossipstore_core::{
     replica::{NewRow, Operation, RowAction, WriteBatch},
     rows::{Query, RowKey},
@@ -49,7 +48,7 @@ async fn wait_until_saved(store: &Handle) -> Result {
     let mut events = store.events();
     let saved = async {
         while store.status().sync != SyncState::Saved {
-            events.next().await.ok_or("the store is closed")?;
+            events.next().await?;
         }
         Ok(())
     };

@@ -198,6 +198,19 @@ pub(crate) enum Command {
     Status,
 }
 
+impl Command {
+    /// Returns whether it prints lines, of which a reader may want only the first.
+    pub(crate) fn prints_list(&self) -> bool {
+        matches!(
+            self,
+            Self::List { .. }
+                | Self::Watch { .. }
+                | Self::Rows(RowsCommand::List { .. })
+                | Self::Members(MembersCommand::Members)
+        )
+    }
+}
+
 #[derive(Subcommand)]
 pub(crate) enum MembersCommand {
     /// Prints the members, the newcomers that wait and the open invitations as JSON.

@@ -9,23 +9,25 @@ mod member;
 mod members;
 mod output;
 mod rows;
+mod stop_signal;
 mod token;
 
 use std::{
+    convert::Infallible,
     error::Error,
     io::{self, Write as _},
     process::ExitCode,
 };
 
 use clap::Parser as _;
-use futures::StreamExt as _;
 use gossipstore_core::replica::{Key, Operation, Restored, Scan, Write};
 use gossipstore_net::{Handle, NodeEvent, RestoreOptions, is_watched};
 
 use crate::{
     arguments::{Arguments, Command, RowsCommand},
     backup::Backup,
-    member::{Member, describe, summary},
+    member::{Member, check_access, describe, summary},
+    stop_signal::StopSignal,
 };
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -33,16 +35,21 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 const EXIT_NO_VALUE: u8 = 1;
 const EXIT_FAILED: u8 = 2;
 
+const INTERRUPTED: &str = "interrupted";
+
 fn main() -> ExitCode {
+    let arguments = Arguments::parse();
+    let prints_list = arguments.command.prints_list();
     let outcome = tokio::runtime::Runtime::new().map_err(Into::into).and_then(|runtime| {
-        let outcome = runtime.block_on(run(Arguments::parse()));
-        // A request to a relay that does not answer must not delay the exit.
+        let outcome = runtime.block_on(run(arguments));
+        // A request to a relay that does not answer must not delay the exit. Each `Member` has
+        // closed its file by now.
         runtime.shutdown_background();
         outcome
     });
     outcome.unwrap_or_else(|error| match error.downcast_ref::<io::Error>() {
-        // The reader of the output has seen enough, as in `gossipstore watch | head`.
-        Some(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+        // The reader of the list has seen enough, as in `gossipstore watch | head`.
+        Some(error) if prints_list && error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         _ => {
             eprintln!("gossipstore: {error}");
             EXIT_FAILED.into()
@@ -62,31 +69,36 @@ async fn run(mut arguments: Arguments) -> Result<ExitCode> {
         }
         _ => {}
     }
+    // From here on a signal does not kill the process, which would leave its files open.
+    let mut stop = StopSignal::listen()?;
     if let Command::ReplicateAccount(account) = &arguments.command {
-        let mut device = account::Device::open(&arguments, account).await?;
-        let outcome = tokio::select! {
-            biased;
-            Ok(()) = stop_signal() => if account.fill_mailboxes { Err("interrupted".into()) } else { Ok(()) },
-            outcome = device.run(account) => outcome,
-        };
-        device.close().await;
-        return outcome.map(|()| ExitCode::SUCCESS);
+        let opened = stop.unless_raised(account::Device::open(&arguments, account)).await;
+        let mut device = opened.ok_or(INTERRUPTED)??;
+        let outcome = stop.unless_raised(device.run(account)).await;
+        let closed = device.close().await;
+        match outcome {
+            Some(outcome) => outcome?,
+            None if account.fill_mailboxes => return Err(INTERRUPTED.into()),
+            None => {}
+        }
+        return closed.map(|()| ExitCode::SUCCESS);
     }
     let member = Member::open(&arguments).await?;
     let runs_until_signal = matches!(arguments.command, Command::Replicate { .. } | Command::Watch { .. });
-    let outcome = tokio::select! {
-        biased;
-        Ok(()) = stop_signal() => if runs_until_signal { Ok(ExitCode::SUCCESS) } else { Err("interrupted".into()) },
-        outcome = execute(arguments.command, &member) => outcome,
+    let outcome = stop.unless_raised(execute(arguments.command, &member)).await;
+    let closed = member.close().await;
+    let code = match outcome {
+        Some(outcome) => outcome?,
+        None if runs_until_signal => ExitCode::SUCCESS,
+        None => return Err(INTERRUPTED.into()),
     };
-    member.close().await;
-    outcome
+    closed.map(|()| code)
 }
 
 async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
     let store = &member.store;
     match command {
-        Command::Replicate { .. } => report_status(store).await,
+        Command::Replicate { .. } => match report_status(store).await? {},
         Command::ReplicateAccount(_) => unreachable!("it opens no single member"),
         Command::Join { .. } => {
             member.sync_log().await?;
@@ -130,7 +142,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
         }
         Command::Watch { prefix } => {
             member.sync().await?;
-            watch(store, &prefix).await?;
+            match watch(store, &prefix).await? {}
         }
         Command::Files(command) => return files::execute(command, member).await,
         Command::Export {
@@ -144,6 +156,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
                 return Err("no mailbox and no member has data of this store; no backup was written".into());
             }
             check_complete(store, allow_partial)?;
+            member.warn_of_unread_mailboxes().await?;
             backup::export(store, &backup, !no_files, skip_missing_files).await?;
         }
         Command::Import { backup } => {
@@ -199,16 +212,18 @@ fn check_complete(store: &Handle, allows_partial: bool) -> Result<()> {
     Ok(())
 }
 
-async fn watch(store: &Handle, prefix: &str) -> Result<()> {
+/// Prints the entries under a prefix, and then their changes. It ends only with an error.
+async fn watch(store: &Handle, prefix: &str) -> Result<Infallible> {
     let mut events = store.events();
     print_entries(store, keys_under(store, prefix)).await?;
-    while let Some(event) = events.next().await {
-        if let NodeEvent::Changed { changes, .. } = event {
+    loop {
+        if let NodeEvent::Changed { changes, .. } = events.next().await? {
             let keys = changes.into_iter().map(|change| change.key);
             print_entries(store, keys.filter(|key| is_watched(&[prefix.into()], key)).collect()).await?;
+        } else {
+            check_access(&store.status())?;
         }
     }
-    Ok(())
 }
 
 fn keys_under(store: &Handle, prefix: &str) -> Vec<Key> {
@@ -230,35 +245,20 @@ async fn print_entries(store: &Handle, keys: Vec<Key>) -> Result<()> {
     Ok(())
 }
 
-/// Prints a line whenever connections or problems change.
-async fn report_status(store: &Handle) {
+/// Prints a line whenever connections or problems change. It ends only with an error.
+async fn report_status(store: &Handle) -> Result<Infallible> {
     let mut events = store.events();
     let mut last = String::new();
     loop {
-        let line = summary(&store.status());
+        let status = store.status();
+        check_access(&status)?;
+        let line = summary(&status);
         if line != last {
             eprintln!("{} keys; {line}", store.read(|replica| replica.store().len()));
             last = line;
         }
-        match events.next().await {
-            Some(NodeEvent::SiblingsDropped { key, values }) => {
-                eprintln!("{key:?} had too many concurrent values; the oldest {values} were dropped");
-            }
-            Some(_) => {}
-            None => return,
+        if let NodeEvent::SiblingsDropped { key, values } = events.next().await? {
+            eprintln!("{key:?} had too many concurrent values; the oldest {values} were dropped");
         }
     }
-}
-
-async fn stop_signal() -> io::Result<()> {
-    #[cfg(unix)]
-    {
-        let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
-        tokio::select! {
-            interrupted = tokio::signal::ctrl_c() => interrupted,
-            _ = terminate.recv() => Ok(()),
-        }
-    }
-    #[cfg(not(unix))]
-    tokio::signal::ctrl_c().await
 }

@@ -2,14 +2,13 @@
 
 use std::{fs::File, io, path::Path, time::Duration};
 
-use futures::StreamExt as _;
 use gossipstore_core::{
     causality::Entry,
     replica::{Operation, Replica, WriteBatch},
 };
 use gossipstore_net::{
-    Access, Endpoints, FileLimit, FilesStatus, Handle, Invitation, InvitationRefusal, MailboxState, MemberRole,
-    Membership, Network, OpenError, Options, PeerStatus, Status, StorageKind,
+    Access, Ended, Endpoints, FileLimit, FilesStatus, Handle, Invitation, InvitationRefusal, MailboxState,
+    MailboxStatus, MemberRole, Membership, Network, OpenError, Options, PeerStatus, Status, StorageKind,
     mailbox::{Mailboxes, NativeHttpClient, Referrals},
     storage::RedbStorage,
 };
@@ -41,6 +40,16 @@ pub(crate) struct Member {
     mailboxes: Option<Mailboxes>,
     /// `None` if commands do not wait for others.
     timeout: Option<Duration>,
+    _file: Option<OpenFile>,
+}
+
+/// Closes the file on every way out, although tasks may still hold its storage.
+struct OpenFile(RedbStorage);
+
+impl Drop for OpenFile {
+    fn drop(&mut self) {
+        self.0.close();
+    }
 }
 
 impl Member {
@@ -96,12 +105,15 @@ impl Member {
             .all(|relay| arguments.relay.contains(relay));
         let token = token::read(arguments)?.filter(|_| is_trusted);
         options.needs_token = token.is_some();
+        let mut open_file = None;
         let (node, store) = match file {
             Some(file) => {
                 open_private_file(file).map_err(|error| format!("cannot open {}: {error}", file.display()))?;
-                let opened = gossipstore_net::open_stored(options, RedbStorage::open(file)?).await;
+                let OpenFile(storage) = open_file.insert(OpenFile(RedbStorage::open(file)?));
+                let opened = gossipstore_net::open_stored(options, storage.clone()).await;
                 if opened.is_err() && !has_joined {
                     // The next start would take the empty file for a new store.
+                    storage.close();
                     std::fs::remove_file(file)?;
                 }
                 opened.map_err(|error| match error {
@@ -131,6 +143,7 @@ impl Member {
             store,
             mailboxes,
             timeout,
+            _file: open_file,
         })
     }
 
@@ -197,17 +210,13 @@ impl Member {
             let has_changed = |status: &Status| {
                 status.files.pending < files.pending || status.files.problem.is_some() && !has_problem
             };
-            if tokio::time::timeout(timeout, self.wait_until(has_changed))
+            let late = |_| {
+                let summary = summary(&self.store.status());
+                format!("{} files have no copy elsewhere: {summary}", files.pending)
+            };
+            tokio::time::timeout(timeout, self.wait_until(has_changed))
                 .await
-                .is_err()
-            {
-                return Err(format!(
-                    "{} files have no copy elsewhere: {}",
-                    files.pending,
-                    summary(&self.store.status())
-                )
-                .into());
-            }
+                .map_err(late)??;
         }
         Ok(())
     }
@@ -217,8 +226,9 @@ impl Member {
         self.store.read(|replica| replica.vector().is_empty())
     }
 
-    /// Closes the store. Uploads first, because the source of the writes may leave soon.
-    pub(crate) async fn close(self) {
+    /// Closes the store. Uploads first, because the source of the writes may leave soon. Fails
+    /// if its file lacks changes.
+    pub(crate) async fn close(self) -> Result<()> {
         for mailbox in self.store.status().mailboxes {
             if mailbox.has_stranded_writes {
                 eprintln!("gossipstore: {}: {STRANDED}", mailbox.relay);
@@ -231,21 +241,50 @@ impl Member {
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, mailboxes.flush()).await;
         }
         self.store.close().await;
+        let problem = self.store.status().storage.problem;
+        problem.map_or(Ok(()), |problem| {
+            Err(format!("the file lacks the last changes: {problem}").into())
+        })
     }
 
     /// Waits for the online members. The mailbox is often faster than the links to them.
-    async fn sync_with_online_members(&self) {
-        self.wait_until(|status| status.network != Network::Connecting).await;
+    async fn sync_with_online_members(&self) -> std::result::Result<(), Ended> {
+        self.wait_until(|status| status.network != Network::Connecting).await?;
         let linked = self.wait_until(|status| !status.peers.is_empty());
-        if tokio::time::timeout(DIAL_TIME, linked).await.is_ok() {
-            self.wait_until(|status| status.peers.iter().all(|peer| peer.in_sync))
-                .await;
+        match tokio::time::timeout(DIAL_TIME, linked).await {
+            Ok(_) => {
+                self.wait_until(|status| status.peers.iter().all(|peer| peer.in_sync))
+                    .await
+            }
+            Err(_) => Ok(()),
         }
     }
 
-    async fn wait_until(&self, condition: impl Fn(&Status) -> bool) {
+    async fn wait_until(&self, condition: impl Fn(&Status) -> bool) -> std::result::Result<(), Ended> {
         let mut events = self.store.events();
-        while !condition(&self.store.status()) && events.next().await.is_some() {}
+        while !condition(&self.store.status()) {
+            events.next().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for all mailboxes, and names those that cannot be read. They may have newer writes.
+    pub(crate) async fn warn_of_unread_mailboxes(&self) -> Result<()> {
+        let Some(timeout) = self.timeout else { return Ok(()) };
+        let is_reading = |mailbox: &MailboxStatus| mailbox.state == MailboxState::Reading;
+        let read = self.wait_until(|status| !status.mailboxes.iter().any(is_reading));
+        // After a timeout, the mailbox is named below.
+        tokio::time::timeout(timeout, read).await.unwrap_or(Ok(()))?;
+        for mailbox in self.store.status().mailboxes {
+            if is_reading(&mailbox) || mailbox.error.is_some() {
+                let reason = mailbox.error.as_deref().unwrap_or("it does not answer");
+                eprintln!(
+                    "gossipstore: the backup lacks any writes that only {} has: {reason}",
+                    mailbox.relay
+                );
+            }
+        }
+        Ok(())
     }
 
     /// Waits until a writer holds the same data, or a mailbox if no writer is linked.
@@ -262,12 +301,12 @@ impl Member {
             if self.is_blank() {
                 tokio::time::sleep(LINK_GRACE_PERIOD.min(timeout / 2)).await;
             }
-            self.wait_until(is_saved).await;
+            self.wait_until(is_saved).await
         };
         let synced = async {
             tokio::select! {
-                () = with_mailbox => {}
-                () = self.wait_until(|status| writers(status).any(|peer| peer.in_sync) || shut_out(status).is_some()) => {}
+                saved = with_mailbox => saved,
+                synced = self.wait_until(|status| writers(status).any(|peer| peer.in_sync) || shut_out(status).is_some()) => synced,
             }
         };
         tokio::time::timeout(timeout, synced).await.map_err(|_| {
@@ -276,7 +315,7 @@ impl Member {
                 timeout.as_secs(),
                 summary(&self.store.status())
             )
-        })?;
+        })??;
         shut_out(&self.store.status()).map_or(Ok(()), |reason| Err(reason.into()))
     }
 
@@ -303,11 +342,9 @@ impl Member {
                 "the change has not reached all others: {}",
                 summary(&self.store.status())
             )
-            .into()
         };
-        tokio::time::timeout(timeout, self.wait_until(|status| status.pending == 0))
-            .await
-            .map_err(late)
+        let told = self.wait_until(|status| status.pending == 0);
+        Ok(tokio::time::timeout(timeout, told).await.map_err(late)??)
     }
 
     /// Syncs, and waits until the mailboxes have the membership log, too. Newcomers and removed
@@ -364,6 +401,13 @@ fn is_saved(status: &Status) -> bool {
             .mailboxes
             .iter()
             .any(|mailbox| mailbox.state == MailboxState::Saved || mailbox.missing_files > 0)
+}
+
+/// Fails if nobody exchanges data with this member any more. One that waits for an admin may still
+/// be accepted.
+pub(crate) fn check_access(status: &Status) -> Result<()> {
+    let reason = shut_out(status).filter(|_| status.access != Access::Waiting);
+    reason.map_or(Ok(()), |reason| Err(reason.into()))
 }
 
 /// Returns why nobody exchanges data with this member.

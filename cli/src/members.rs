@@ -1,9 +1,6 @@
 //! The commands for members and invitations.
 
-use std::{
-    io::{self, Write as _},
-    time::SystemTime,
-};
+use std::io::{self, Write as _};
 
 use gossipstore_core::id::MemberId;
 use gossipstore_net::{
@@ -35,12 +32,10 @@ pub(crate) async fn execute(command: MembersCommand, member: &Member) -> Result<
             expires,
             public,
         } => {
-            let now = SystemTime::UNIX_EPOCH.elapsed()?;
-            let expires = expires.map(|time| now.saturating_add(time).as_secs().saturating_add(1));
             let options = InviteOptions {
                 role: role.map(Into::into),
                 uses,
-                expires,
+                ttl: expires,
                 is_public: public,
             };
             output = Some(members.invite(options).await?);

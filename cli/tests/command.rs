@@ -125,7 +125,12 @@ async fn a_bot_joins_is_promoted_and_removed() {
     let id = member.unwrap()["id"].as_str().unwrap();
     shell.run(&format!("set-role {id} writer"), 0).await;
     bot("set a 2", 0).await;
-    shell.run(&format!("remove {id}"), 0).await;
+    let replicate = async { bot("replicate --file bot.redb", 2).await };
+    let remove = async {
+        bot("get a", 0).await;
+        shell.run(&format!("remove {id}"), 0).await
+    };
+    assert!(tokio::join!(replicate, remove).0.contains("was removed"));
     assert!(bot("get a", 2).await.contains("was removed"));
     assert_eq!(shell.run("get a", 0).await, "2");
 }
@@ -350,4 +355,77 @@ async fn a_key_that_begins_with_a_hyphen_is_no_flag() {
     let shell = Shell::new().await;
     let answer = shell.run_as_guest("get a --key=-py8H", 2).await;
     assert_eq!(shell.run_as_guest("get a --key -py8H", 2).await, answer);
+}
+
+#[tokio::test]
+async fn a_broken_pipe_is_a_failure_unless_the_command_prints_a_list() {
+    let shell = Shell::new().await;
+    shell.run("set a 1", 0).await;
+    for (line, code) in [("list", 0), ("export /dev/stdout", 2)] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let status = shell.command(line).stdout(writer).stderr(Stdio::null()).status().await;
+        assert_eq!(status.unwrap().code(), Some(code), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn an_export_names_a_relay_that_it_cannot_read() {
+    let shell = Shell::new().await;
+    shell.run("set a 1", 0).await;
+    let relay = Membership::from_text(&shell.key).unwrap().relays.remove(0);
+    let output = shell
+        .run(&format!("export backup --relay {relay} --relay ws://127.0.0.1:1"), 0)
+        .await;
+    assert!(
+        output.contains("lacks any writes that only ws://127.0.0.1:1 has"),
+        "{output}"
+    );
+}
+
+#[tokio::test]
+async fn every_command_closes_its_file_so_that_a_damaged_value_costs_only_itself() {
+    let shell = Shell::new().await;
+    let local = "--file store.redb --no-wait --no-mailbox";
+    let path = shell.folder.path().join("store.redb");
+    shell.run(&format!("set other 1 {local}"), 0).await;
+    for letter in b'a'..b'k' {
+        let text = String::from_utf8(vec![letter; 8_000]).unwrap();
+        shell.run(&format!("set large \"{text}\" {local}"), 0).await;
+        let mut bytes = std::fs::read(&path).unwrap();
+        let at = bytes
+            .windows(1_000)
+            .position(|window| window == &text.as_bytes()[..1_000]);
+        bytes[at.unwrap() + 500] ^= 1;
+        std::fs::write(&path, bytes).unwrap();
+        assert!(shell.run(&format!("get large {local}"), 2).await.contains("is damaged"));
+        assert_eq!(shell.run(&format!("get other {local}"), 0).await, "1");
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_replica_whose_file_fails_does_not_exit_with_success() {
+    let shell = Shell::new().await;
+    let mut replica = Command::new("sh")
+        .args([
+            "-c",
+            "trap '' XFSZ; exec \"$0\" replicate",
+            env!("CARGO_BIN_EXE_gossipstore"),
+        ])
+        .env("GOSSIPSTORE_KEY", &shell.key)
+        .current_dir(&shell.folder)
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let id = replica.id().unwrap();
+    let run = async |line: String| assert!(Command::new("sh").args(["-c", &line]).status().await.unwrap().success());
+    let mut lines = BufReader::new(replica.stderr.take().unwrap()).lines();
+    lines.next_line().await.unwrap();
+    run(format!("prlimit --pid {id} --fsize=1")).await;
+    let _writer = shell.command("set a 1").spawn().unwrap();
+    while !lines.next_line().await.unwrap().unwrap().contains("retried") {}
+    run(format!("kill {id}")).await;
+    assert_eq!(replica.wait().await.unwrap().code(), Some(2));
 }

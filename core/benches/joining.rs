@@ -110,7 +110,7 @@ fn join(case: &Case) -> io::Result<()> {
     }
     let store = newcomer.replica.store();
     assert_eq!(
-        (newcomer.replica.len(), store.deferred_count()),
+        (newcomer.replica.len(), store.missing_count()),
         (case.entries, 0),
         "{}",
         case.name

@@ -3,8 +3,9 @@
 use std::{error::Error, fmt};
 
 use gossipstore_core::{
+    disk::{DiskError, FORMAT},
     pack::BackupError,
-    replica::{CommandError, Key},
+    replica::{CommandError, Key, OpeningError},
     roster::MemberError,
     rows::RowKey,
     wire::PRESENCE_BYTES_MAX,
@@ -32,11 +33,13 @@ pub enum OpenError {
         /// The problem with the address, and an example of a valid one.
         reason: String,
     },
-    /// The stored data is damaged or has an unknown format. It was left unchanged.
-    Unreadable {
+    /// The stored data is damaged. It was left unchanged.
+    Damaged {
         /// The problem that was found.
         reason: String,
     },
+    /// A newer version has written the stored data, in this format. It was left unchanged.
+    NewerFormat(u8),
     /// The storage cannot be read at present. Its contents were left unchanged.
     Unreachable(StorageError),
     /// A different store is already stored under this name, or the same for another member. It was
@@ -68,7 +71,12 @@ impl fmt::Display for OpenError {
             Self::InvalidRelayAddress { address, reason } => {
                 write!(f, "the relay address `{address}` cannot be used: {reason}")
             }
-            Self::Unreadable { reason } => write!(
+            Self::NewerFormat(format) => write!(
+                f,
+                "the stored data of this store cannot be read: {}; update GossipStore, and the store opens with all its data",
+                DiskError::Format(*format)
+            ),
+            Self::Damaged { reason } => write!(
                 f,
                 "the stored data of this store cannot be read: {reason}; save the readable part with `rescue`, then delete the store and start over with the data of other members"
             ),
@@ -88,14 +96,56 @@ impl fmt::Display for OpenError {
 
 impl Error for OpenError {}
 
+impl From<OpeningError> for OpenError {
+    fn from(error: OpeningError) -> Self {
+        match error {
+            OpeningError::Disk(DiskError::Format(format)) if format > FORMAT => Self::NewerFormat(format),
+            error => damaged(&error),
+        }
+    }
+}
+
+impl From<DiskError> for OpenError {
+    fn from(error: DiskError) -> Self {
+        OpeningError::Disk(error).into()
+    }
+}
+
+/// Why a store has ended. All its waiting and later calls fail with the same reason.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Ended {
+    /// A caller has closed the store, or has dropped its node.
+    Closed,
+    /// Another process has taken over the storage. A caller of
+    /// [`Handle::call`](crate::Handle::call) repeats its request there. Peers may already have
+    /// received a write made with [`Handle::command`](crate::Handle::command).
+    Superseded,
+    /// The stored data was deleted while the store was open.
+    StorageLost,
+}
+
+impl fmt::Display for Ended {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Closed => "the store is closed; open it again",
+            Self::Superseded => "another process has taken over the store; open it again",
+            Self::StorageLost => {
+                "the stored data was deleted while the store was open; open it again, and it fetches the data of other members"
+            }
+        })
+    }
+}
+
+impl Error for Ended {}
+
 /// Why a write did not succeed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum StoreError {
     /// The replica refused the command. The inner error says whether anything was changed.
     Command(CommandError),
-    /// The store was closed, or its node has ended. Nothing was changed.
-    Closed,
+    /// The store has ended, before the call or before its write was durable.
+    Ended(Ended),
     /// Another replica could not be merged: it sent invalid data or stopped responding. Part of its
     /// data may have been merged.
     MergeFailed,
@@ -128,16 +178,22 @@ pub enum StoreError {
         /// The length of the value in bytes.
         bytes: usize,
     },
-    /// Another process took over the storage before this write was durable. A caller of
-    /// [`Handle::call`](crate::Handle::call) repeats its request there. Peers may already have
-    /// received a write made with [`Handle::command`](crate::Handle::command).
-    Superseded,
 }
 
 impl From<StorageError> for StoreError {
     fn from(error: StorageError) -> Self {
-        let reason = error.to_string();
-        Self::Unreadable { reason }
+        match error.ended() {
+            Some(ended) => ended.into(),
+            None => Self::Unreadable {
+                reason: error.to_string(),
+            },
+        }
+    }
+}
+
+impl From<Ended> for StoreError {
+    fn from(ended: Ended) -> Self {
+        Self::Ended(ended)
     }
 }
 
@@ -151,7 +207,7 @@ impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Command(error) => error.fmt(f),
-            Self::Closed => write!(f, "the store is closed; open it again to write"),
+            Self::Ended(ended) => ended.fmt(f),
             Self::MergeFailed => write!(f, "the other replica could not be merged; try again"),
             Self::Unreadable { reason } => write!(f, "the stored data cannot be read at present: {reason}"),
             Self::ValueLost { key } => write!(
@@ -175,7 +231,6 @@ impl fmt::Display for StoreError {
                 f,
                 "the presence value takes {bytes} bytes; at most {PRESENCE_BYTES_MAX} are allowed: store large data under a key and share the key"
             ),
-            Self::Superseded => write!(f, "another process has taken over the store; this write was not saved"),
         }
     }
 }
@@ -184,17 +239,7 @@ impl Error for StoreError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
         match self {
             Self::Command(error) => Some(error),
-            Self::Closed
-            | Self::MergeFailed
-            | Self::Unreadable { .. }
-            | Self::ValueLost { .. }
-            | Self::ValueNotArrived { .. }
-            | Self::FileUnavailable
-            | Self::FileTooLarge
-            | Self::BackupTooLarge
-            | Self::FileDamaged
-            | Self::PresenceTooLarge { .. }
-            | Self::Superseded => None,
+            _ => None,
         }
     }
 }
@@ -244,10 +289,10 @@ impl Error for ImportError {
     }
 }
 
-/// Makes the error for stored data that is damaged or has an unknown format.
-pub(crate) fn unreadable(reason: &impl ToString) -> OpenError {
+/// Makes the error for stored data that is damaged.
+pub(crate) fn damaged(reason: &impl ToString) -> OpenError {
     let reason = reason.to_string();
-    OpenError::Unreadable { reason }
+    OpenError::Damaged { reason }
 }
 
 /// Makes the error for a resource that the system did not provide.
@@ -256,7 +301,7 @@ pub(crate) fn system_error(error: &impl ToString) -> OpenError {
     OpenError::System { reason }
 }
 
-/// Why a storage operation failed. Nothing was changed unless the variant says otherwise.
+/// Why a storage operation failed. A failed transaction may have been applied, but only as a whole.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum StorageError {
@@ -267,13 +312,9 @@ pub enum StorageError {
         /// The quota in bytes, if known.
         quota: Option<u64>,
     },
-    /// The stored data was deleted, or access to it was withdrawn.
-    Gone {
-        /// The system's error message.
-        reason: String,
-    },
-    /// The connection to the stored data is lost, but not the data. The running transaction may
-    /// have been applied. The next read connects again.
+    /// The stored data was deleted.
+    Gone,
+    /// The connection to the stored data is lost, but not the data. The next read connects again.
     Disconnected {
         /// The system's error message, and a remedy.
         reason: String,
@@ -285,6 +326,17 @@ pub enum StorageError {
         /// The system's error message.
         reason: String,
     },
+}
+
+impl StorageError {
+    /// Returns the end that this error means for the store, if no retry can succeed.
+    pub(crate) fn ended(&self) -> Option<Ended> {
+        match self {
+            Self::Gone => Some(Ended::StorageLost),
+            Self::Superseded => Some(Ended::Superseded),
+            Self::Full { .. } | Self::Disconnected { .. } | Self::Failed { .. } => None,
+        }
+    }
 }
 
 impl fmt::Display for StorageError {
@@ -299,7 +351,7 @@ impl fmt::Display for StorageError {
             ),
             Self::Full { .. } => write!(f, "the storage is full; free disk space, or delete unneeded entries"),
             Self::Superseded => write!(f, "another process has taken over the store"),
-            Self::Gone { reason } => write!(f, "the stored data was lost: {reason}"),
+            Self::Gone => write!(f, "the stored data was deleted"),
             Self::Disconnected { reason } => write!(f, "the connection to the stored data was lost: {reason}"),
             Self::Failed { reason } => write!(f, "{reason}"),
         }

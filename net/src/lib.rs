@@ -66,7 +66,7 @@ mod validated_options;
 
 pub use account::{Account, AccountError, AccountStore, FirstSignIn, NewMember, Sighting};
 pub use endpoint::Endpoints;
-pub use error::{ImportError, OpenError, StoreError};
+pub use error::{Ended, ImportError, OpenError, StoreError};
 pub use files::{FileWriter, Files};
 pub use gossipstore_core::{
     account::{Root, Slot},

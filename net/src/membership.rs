@@ -11,7 +11,7 @@ use gossipstore_core::{
 };
 
 use crate::{
-    error::{OpenError, system_error, unreadable},
+    error::{OpenError, system_error},
     options::Options,
     storage::{Storage, StorageError},
     transport::address,
@@ -66,7 +66,7 @@ pub(crate) async fn load(storage: &mut dyn Storage) -> Result<Option<StoredMembe
     let records = records
         .each_ref()
         .map(|record| record.as_ref().map(|(key, record)| (&key[..], &record[..])));
-    StoredMembership::read(records).map_err(|error| unreadable(&error))
+    Ok(StoredMembership::read(records)?)
 }
 
 /// Determines the membership from the stored record, its recovery copy and the options.
@@ -340,7 +340,7 @@ mod tests {
         let explicit = Options::new("list").secret(Secret::new([1; 32]));
         for options in [explicit, Options::new("list")] {
             let refused = open(&options, &mut storage);
-            assert!(matches!(refused, Err(OpenError::Unreadable { .. })), "{refused:?}");
+            assert!(matches!(refused, Err(OpenError::Damaged { .. })), "{refused:?}");
         }
     }
 }

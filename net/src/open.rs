@@ -162,12 +162,21 @@ impl Opening {
     /// Fails like [`open_stored`].
     pub async fn begin(options: Options, storage: Box<dyn Storage>) -> Result<Self, OpenError> {
         let mut storage = SealedStorage::wrap(storage, options.storage_key.as_ref(), &options.name);
+        let mut is_new = false;
+        if options.takes_over {
+            // The other process may write until it is fenced, so nothing that is read before the
+            // fence is kept. But a disk with a fence and without a membership would be invalid.
+            if membership::load(&mut *storage).await?.is_none() {
+                is_new = membership::load_or_create(&options, &mut *storage).await?.1.is_none();
+            }
+            take_over(&mut *storage, StoreId::from_name(&options.name)).await?;
+        }
         let (membership, before) = membership::load_or_create(&options, &mut *storage).await?;
         let relays = &membership.membership.relays;
         let mut former_relays = before.iter().flat_map(|before| &before.relays);
         let has_left_relay = !relays.is_empty() && former_relays.any(|relay| !address::is_listed(relays, relay));
         Ok(Self {
-            is_new: before.is_none(),
+            is_new: is_new || before.is_none(),
             has_left_relay,
             ..Self::read_journal(options, membership, storage).await?
         })
@@ -176,19 +185,12 @@ impl Opening {
     async fn read_journal(
         options: Options,
         membership: StoredMembership,
-        mut storage: Box<dyn Storage>,
+        storage: Box<dyn Storage>,
     ) -> Result<Self, OpenError> {
-        let Options {
-            resume_from,
-            takes_over,
-            ..
-        } = options;
+        let resume_from = options.resume_from;
         let kind = storage.kind();
         let mut clock = Clock::new(&options.environment);
         let validated = ValidatedOptions::new(options, membership, clock.now())?;
-        if takes_over {
-            take_over(&mut *storage, validated.disk_id).await?;
-        }
         let sizes = Sizes::for_limits(&validated.cache);
         // The planner for an empty storage. `finish` replaces it if there are records.
         let planner = StoragePlanner::new(validated.disk_id, sizes);
@@ -261,6 +263,8 @@ impl Opening {
             }
             None => Replica::new(self.validated.stored_config(), self.clock.now()),
         };
+        let referenced = replica.store().files().map(|entry| entry.file);
+        self.catalog.rebuild(referenced, self.clock.now());
         let (node, handle) = start(self.validated, replica, self.clock, Some((self.writer, self.catalog)));
         if self.has_left_relay {
             // That relay may have been the only one to confirm a write or a file. So all count as

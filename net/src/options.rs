@@ -46,7 +46,7 @@ pub struct Options {
     /// [`Replica::resume_after`](gossipstore_core::replica::Replica::resume_after).
     pub resume_from: Option<Dot>,
     /// Whether to fence off another process that may still have the storage open. Its later writes
-    /// fail, and its store ends with [`StoreError::Superseded`](crate::StoreError::Superseded).
+    /// fail, and its store ends with [`Ended::Superseded`](crate::Ended::Superseded).
     pub takes_over: bool,
     /// How much memory the values of a stored replica may use. The others are read when needed.
     pub cache: Limits,

@@ -1,7 +1,7 @@
 //! Recovering the readable part of a store that does not open.
 
 use gossipstore_core::{
-    disk::FIRST_PART_KEY,
+    disk::BODIES_END,
     id::StoreId,
     pack::{Rescue, Rescued},
 };
@@ -27,7 +27,7 @@ pub async fn rescue(name: &str, mut storage: Box<dyn Storage>) -> Result<Option<
     let mut yield_now = YieldNow::default();
     let mut last: Option<Vec<u8>> = None;
     loop {
-        let mut records = match storage.read(last.as_deref()).await {
+        let records = match storage.read(last.as_deref(), BODIES_END).await {
             Ok(records) => records,
             Err(error) if last.is_none() => return Err(OpenError::Unreachable(error)),
             Err(_) => {
@@ -35,7 +35,6 @@ pub async fn rescue(name: &str, mut storage: Box<dyn Storage>) -> Result<Option<
                 break;
             }
         };
-        records.retain(|(key, _)| key[..] < FIRST_PART_KEY[..]);
         for (key, record) in &records {
             rescue.push(key, record);
         }

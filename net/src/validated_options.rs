@@ -6,7 +6,7 @@ use gossipstore_core::{
 };
 
 use crate::{
-    error::{OpenError, system_error, unreadable},
+    error::{OpenError, damaged, system_error},
     options::{FileLimit, IceServer, Options},
     status::RelayStatus,
     transport::{address, address::RelayAddress},
@@ -40,7 +40,7 @@ const BUNDLED_VALUE_BYTES_MAX: usize = 16 * 1024 * 1024;
 impl ValidatedOptions {
     pub(crate) fn new(options: Options, stored: StoredMembership, now: Timestamp) -> Result<Self, OpenError> {
         let roster = Roster::open(stored.membership, &stored.roster, options.member_name, now);
-        let mut roster = roster.map_err(|error| unreadable(&error))?;
+        let mut roster = roster.map_err(|error| damaged(&error))?;
         let relays = address::parse(&roster.membership().relays)?;
         roster.mutate(options.mutated);
         if let Some(delegation) = options.membership.as_ref().and_then(|given| given.delegation()) {

@@ -209,7 +209,7 @@ export class AccountTab {
 
   /**
    * Returns the names of the origin's databases, storage keys and caches. It leaves out the
-   * database `gossipstore`, which all stores share: `log_rotation.rs` keeps random marks there.
+   * database `gossipstore`, which all stores share: `log-rotation.ts` keeps random marks there.
    */
   stored(): Promise<string[]> {
     return this.page.evaluate(async () => {

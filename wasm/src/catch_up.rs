@@ -10,7 +10,7 @@
 
 use gossipstore_core::{
     ordered::OrderedMap,
-    replica::{Change, Item, Key, Origin, Replica, Scan, Winner},
+    replica::{Change, Item, Key, Origin, Replica, Scan, ValueState, Winner},
     wire::bytes::{DecodeError, Reader, Writer as _},
 };
 use gossipstore_net::Handle;
@@ -71,7 +71,7 @@ fn compare(replica: &Replica, prefix: &str, known: Option<&Known>) -> (Vec<Chang
         let before = known.map(|known| known.get(item.key).copied().unwrap_or(ABSENT));
         // A deferred value has not arrived, so it cannot be reported yet. The snapshot keeps the
         // version that the tab knows, and the change is reported when the value arrives.
-        let now = match replica.store().is_deferred(&item.dot) {
+        let now = match replica.value_state(&item.dot) == Some(ValueState::Awaited) {
             true => before.unwrap_or(ABSENT),
             false => version(item.dot, item.value),
         };

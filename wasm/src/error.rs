@@ -10,7 +10,7 @@ use gossipstore_core::{
     replica::{CommandError, RefusalKind, StorageFailure},
 };
 use gossipstore_net::{
-    AccountError, ImportError, MemberError, MembersError, OpenError, StoreError,
+    AccountError, Ended, ImportError, MemberError, MembersError, OpenError, StoreError,
     mailbox::{EraseError, FillError, HttpError},
     storage::StorageError,
 };
@@ -60,8 +60,13 @@ impl Failure {
 
 /// Returns the message of a value that JavaScript has thrown.
 pub(crate) fn message_of(thrown: &JsValue) -> String {
-    let message = js_sys::Reflect::get(thrown, &"message".into()).unwrap_or_else(|_| thrown.clone());
-    message.as_string().unwrap_or_else(|| "no reason was given".into())
+    let message = text_of(thrown, "message").or_else(|| thrown.as_string());
+    message.unwrap_or_else(|| "no reason was given".into())
+}
+
+/// Returns a property of a value, if that is an object and the property a string.
+pub(crate) fn text_of(value: &JsValue, property: &str) -> Option<String> {
+    js_sys::Reflect::get(value, &property.into()).ok()?.as_string()
 }
 
 /// Returns the code for writes that cannot be stored at present.
@@ -127,9 +132,8 @@ impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Self {
         let code = match error {
             StoreError::Command(error) => return error.into(),
-            StoreError::Closed => "Closed",
-            StoreError::Superseded => "Superseded",
-            StoreError::Unreadable { .. } => "StorageUnreadable",
+            StoreError::Ended(ended) => return ended.into(),
+            StoreError::Unreadable { .. } => "StorageUnavailable",
             StoreError::ValueLost { .. } => "ValueLost",
             StoreError::ValueNotArrived { .. } => "StorePartial",
             StoreError::FileUnavailable => "FileUnavailable",
@@ -139,6 +143,17 @@ impl From<StoreError> for Failure {
             _ => return Self::internal(error),
         };
         Self::new(code, &error)
+    }
+}
+
+impl From<Ended> for Failure {
+    fn from(ended: Ended) -> Self {
+        let code = match ended {
+            Ended::Closed => "Closed",
+            Ended::Superseded => "Superseded",
+            Ended::StorageLost => "StorageLost",
+        };
+        Self::new(code, &ended)
     }
 }
 
@@ -174,7 +189,7 @@ impl From<MembersError> for Failure {
                 "LimitReached"
             }
             MembersError::Refused(MemberError::SignedOut | MemberError::LaterKeys) => "LockedOut",
-            MembersError::Refused(MemberError::KeysFromFuture) => "WrongClock",
+            MembersError::Refused(MemberError::KeysFromFuture | MemberError::ClockAhead { .. }) => "WrongClock",
             MembersError::NotAccepted => "AwaitingApproval",
             MembersError::Refused(_) => "InvalidOptions",
             MembersError::MailboxUnreachable { .. } | MembersError::MembersLost | MembersError::NoWriterLinked => {
@@ -221,13 +236,6 @@ impl From<InvitationError> for Failure {
     }
 }
 
-impl From<StorageError> for Failure {
-    /// Converts the error of a storage that cannot be opened.
-    fn from(error: StorageError) -> Self {
-        Self::new("StorageRefused", &error)
-    }
-}
-
 impl From<OpenError> for Failure {
     fn from(error: OpenError) -> Self {
         let code = match error {
@@ -235,10 +243,13 @@ impl From<OpenError> for Failure {
             | OpenError::MemberNameTooLong
             | OpenError::TooManyRelays { .. }
             | OpenError::InvalidRelayAddress { .. } => "InvalidOptions",
-            OpenError::Unreadable { .. } | OpenError::Unreachable(_) => "StorageUnreadable",
+            OpenError::Damaged { .. } | OpenError::NewerFormat(_) => "StorageUnreadable",
             OpenError::NameTaken { .. } => "NameTaken",
-            OpenError::StorageUnavailable(StorageError::Full { .. }) => "QuotaExceeded",
-            OpenError::StorageUnavailable(_) => "StorageRefused",
+            OpenError::Unreachable(ref cause) | OpenError::StorageUnavailable(ref cause) => match cause {
+                StorageError::Full { .. } => "QuotaExceeded",
+                StorageError::Gone => return Ended::StorageLost.into(),
+                _ => "StorageUnavailable",
+            },
             OpenError::System { .. } => "EngineUnavailable",
             _ => return Self::internal(error),
         };

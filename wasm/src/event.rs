@@ -5,7 +5,7 @@ use gossipstore_core::{
     causality::is_reserved,
     id::Dot,
     ordered::{OrderedMap, OrderedSet},
-    replica::{Change, Key, Origin, Replica, StoredValue, Value, ValueRef, Winner},
+    replica::{Change, Key, Origin, Replica, StoredValue, Value, ValueRef, ValueState, Winner},
     rows::RowKey,
 };
 use gossipstore_net::{Events, Handle, MemberList, NodeEvent, WatchedPrefixes, is_watched};
@@ -56,6 +56,10 @@ pub(crate) enum EngineEvent {
     },
     /// An error that belongs to no pending call.
     Error {
+        failure: Failure,
+    },
+    /// The last event: the store has ended for this reason.
+    Ended {
         failure: Failure,
     },
 }
@@ -159,10 +163,6 @@ pub(crate) async fn from_node(
             );
             failure("SyncFailed", message)
         }
-        NodeEvent::Fenced => failure(
-            "Superseded",
-            "another process has written to the store; open it again".into(),
-        ),
         NodeEvent::StorageFailed(error) => {
             let message = format!("writes cannot be stored: {}", error.reason);
             failure(storage_code(&error), message)
@@ -233,13 +233,15 @@ async fn load(changes: &[&Change], handle: &Handle) -> OrderedMap<Dot, Value> {
     handle.load(refs).await.unwrap_or_default().into_iter().collect()
 }
 
-/// Returns the deferred values among the changes.
+/// Returns the awaited values among the changes.
 fn deferred(changes: &[&Change], replica: &Replica) -> OrderedSet<Dot> {
-    if replica.store().deferred_count() == 0 {
+    if !replica.awaits_values() {
         return OrderedSet::new();
     }
     let winner = changes.iter().filter_map(|change| Some(change.current.as_ref()?.dot));
-    winner.filter(|dot| replica.store().is_deferred(dot)).collect()
+    winner
+        .filter(|dot| replica.value_state(dot) == Some(ValueState::Awaited))
+        .collect()
 }
 
 /// Returns a hash of a key's winner that fits a JavaScript number and is never 0.

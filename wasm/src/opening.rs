@@ -1,7 +1,7 @@
 //! Opens a store in IndexedDB.
 
 use futures::future::{Either, select};
-use gossipstore_net::{Endpoints, OpenError, Opening, Options, StoreError, storage::Storage};
+use gossipstore_net::{Ended, Endpoints, Opening, Options, storage::Storage};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
@@ -9,7 +9,7 @@ use crate::{
     convert,
     error::Failure,
     event::EventListener,
-    indexed_db::{Creation, IndexedDb},
+    indexed_db::{IndexedDb, OpenedDatabase},
     listener::first_of,
     options,
     record_store::{JsRecordStore, RecordStore},
@@ -25,31 +25,30 @@ impl WasmStore {
     #[wasm_bindgen(js_name = openStored)]
     pub async fn open_stored(
         #[wasm_bindgen(unchecked_param_type = "StoreOptions")] options: JsValue,
+        database: OpenedDatabase,
         #[wasm_bindgen(js_name = takesOver)] takes_over: bool,
         superseded: AbortSignal,
         listener: EventListener,
     ) -> Result<WasmStore, Failure> {
+        // First, so that each way out closes the database.
+        let storage = IndexedDb::new(&database);
         let (options, endpoints) = options::read(options)?;
         let (aborted, _listener) = first_of(&superseded, ["abort"]);
-        // Not cancelled when `superseded` is aborted: opening the database does not fence anybody,
-        // and cancelling it halfway would leave it open.
-        let storage = IndexedDb::open(&options.name).await?;
         if superseded.aborted() {
-            return Err(StoreError::Superseded.into());
+            return Err(Ended::Superseded.into());
         }
         // Cancelled when `superseded` is aborted: a tab that was waiting for the disk must not
         // fence the tab that has taken over meanwhile.
-        let creation = storage.creation().cloned();
         let opening = open_on(
             Box::new(storage),
-            creation,
+            database.damage(),
             options.takes_over(takes_over),
             endpoints,
             listener,
         );
         match select(std::pin::pin!(opening), aborted).await {
             Either::Left((opened, _)) => opened,
-            Either::Right(_) => Err(StoreError::Superseded.into()),
+            Either::Right(_) => Err(Ended::Superseded.into()),
         }
     }
 
@@ -66,19 +65,16 @@ impl WasmStore {
     }
 }
 
-/// Reads the state of a store in IndexedDB without opening it. Returns `undefined` if nothing is
-/// stored under the name.
+/// Reads the state of a store in IndexedDB without opening it. Returns `undefined` if the
+/// database is empty.
 #[wasm_bindgen(unchecked_return_type = "Summary | undefined")]
-pub async fn summarize(name: String) -> Result<JsValue, Failure> {
-    let Some(storage) = IndexedDb::open_existing(&name).await.map_err(OpenError::Unreachable)? else {
-        return Ok(JsValue::UNDEFINED);
-    };
-    convert::to_js(&gossipstore_net::summarize(&name, Box::new(storage)).await?)
+pub async fn summarize(name: String, database: OpenedDatabase) -> Result<JsValue, Failure> {
+    convert::to_js(&gossipstore_net::summarize(&name, Box::new(IndexedDb::new(&database))).await?)
 }
 
 async fn open_on(
     storage: Box<dyn Storage>,
-    creation: Option<Creation>,
+    damage: Option<String>,
     options: Options,
     endpoints: Endpoints,
     listener: EventListener,
@@ -88,7 +84,7 @@ async fn open_on(
     let recovered = recovery.filter(|store| *store == opening.store());
     let lost = opening
         .is_new()
-        .then(|| describe_loss(creation.as_ref(), recovered.is_some()))
+        .then(|| describe_loss(damage, recovered.is_some()))
         .flatten();
     if let Some(partial) = opening.partial_store() {
         return Ok(WasmStore::load(partial, opening, endpoints, listener, lost));
@@ -99,8 +95,8 @@ async fn open_on(
 
 /// Describes how the stored data was lost, for a store that has none. `is_same` says whether the
 /// recovery copy has restored the same store.
-fn describe_loss(creation: Option<&Creation>, is_same: bool) -> Option<String> {
-    let reason = match creation.and_then(|creation| creation.lost.as_ref()) {
+fn describe_loss(damage: Option<String>, is_same: bool) -> Option<String> {
+    let reason = match damage {
         Some(reason) => format!("the browser found the database files damaged and deleted them ({reason})"),
         None if is_same => "it was deleted, by the browser for lack of space or by the user".into(),
         // There is no sign that anything was stored before.

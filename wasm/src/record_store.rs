@@ -8,10 +8,10 @@ use gossipstore_net::{
     StorageKind,
     storage::{Pending, READ_BYTES, Record, Storage, StorageError, StorageReader},
 };
-use js_sys::{Array, Reflect, Uint8Array};
+use js_sys::{Array, Uint8Array};
 use wasm_bindgen::prelude::*;
 
-use crate::error::message_of;
+use crate::error::{message_of, text_of};
 
 #[wasm_bindgen(typescript_custom_section)]
 const IMPORT: &str = "import type { RecordStore } from './directory/directory.js';";
@@ -24,7 +24,12 @@ extern "C" {
     pub type JsRecordStore;
 
     #[wasm_bindgen(method, catch)]
-    async fn read(this: &JsRecordStore, after: Option<Uint8Array>, bytes: u32) -> Result<JsValue, JsValue>;
+    async fn read(
+        this: &JsRecordStore,
+        after: Option<Uint8Array>,
+        end: Uint8Array,
+        bytes: u32,
+    ) -> Result<JsValue, JsValue>;
 
     #[wasm_bindgen(method, catch)]
     async fn last(this: &JsRecordStore, upto: Uint8Array) -> Result<JsValue, JsValue>;
@@ -62,8 +67,7 @@ impl RecordStore {
 }
 
 fn storage_error(error: &JsValue) -> StorageError {
-    let code = Reflect::get(error, &"code".into()).ok();
-    match code.and_then(|code| code.as_string()).as_deref() {
+    match text_of(error, "code").as_deref() {
         Some("ENOSPC" | "EDQUOT") => StorageError::Full {
             used: None,
             quota: None,
@@ -83,10 +87,11 @@ impl Storage for RecordStore {
         StorageKind::File
     }
 
-    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+    fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
         let (store, after) = (Rc::clone(&self.0), after.map(Uint8Array::from));
+        let end = Uint8Array::from(end);
         Box::pin(async move {
-            let found = store.0.read(after, READ_BYTES as u32).await;
+            let found = store.0.read(after, end, READ_BYTES as u32).await;
             let found: Array = found.map_err(|error| storage_error(&error))?.unchecked_into();
             let record = |record: JsValue| {
                 let record: Array = record.unchecked_into();

@@ -1,7 +1,7 @@
 //! Saves the readable part of a store that does not open.
 
 use gossipstore_net::{
-    OpenError, Rescued,
+    Rescued,
     storage::{SealedStorage, Storage},
 };
 use serde::Serialize;
@@ -11,7 +11,7 @@ use wasm_bindgen::prelude::*;
 use crate::{
     convert::{self, Bytes},
     error::Failure,
-    indexed_db::IndexedDb,
+    indexed_db::{IndexedDb, OpenedDatabase},
     invitation::secret_of,
     record_store::{JsRecordStore, RecordStore},
 };
@@ -29,16 +29,19 @@ struct RescuedFile {
     left_out: Vec<String>,
 }
 
-/// Reads as much as possible of a store in `records`, or else in IndexedDB. Returns `undefined` if
+/// Reads as much as possible of a store in `records`, or else in `database`. Returns `undefined` if
 /// nothing is stored there. `key` is the option `storageKey`.
 #[wasm_bindgen(unchecked_return_type = "RescuedFile | undefined")]
-pub async fn rescue(name: String, records: Option<JsRecordStore>, key: Option<Vec<u8>>) -> Result<JsValue, Failure> {
-    let storage: Box<dyn Storage> = match records {
-        Some(records) => Box::new(RecordStore::new(records)),
-        None => match IndexedDb::open_existing(&name).await.map_err(OpenError::Unreachable)? {
-            Some(database) => Box::new(database),
-            None => return Ok(JsValue::UNDEFINED),
-        },
+pub async fn rescue(
+    name: String,
+    records: Option<JsRecordStore>,
+    database: Option<OpenedDatabase>,
+    key: Option<Vec<u8>>,
+) -> Result<JsValue, Failure> {
+    let storage: Box<dyn Storage> = match (records, database) {
+        (Some(records), _) => Box::new(RecordStore::new(records)),
+        (None, Some(database)) => Box::new(IndexedDb::new(&database)),
+        (None, None) => return Ok(JsValue::UNDEFINED),
     };
     let key = key.as_deref().map(secret_of).transpose()?;
     let storage = SealedStorage::wrap(storage, key.as_ref(), &name);

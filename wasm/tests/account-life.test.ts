@@ -187,6 +187,20 @@ it('tells the first device if the new one goes away while the words are compared
   await failure('InvitationEnded', () => linking);
 });
 
+it('links a device while the clock of the first one is behind', async () => {
+  const { account } = await create();
+  const { now } = Date;
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() - 15 * 60_000);
+  onTestFinished(() => clock.mockRestore());
+  let linking: Promise<boolean> | undefined;
+  const link = await new Promise<string>((onLink) => {
+    linking = account.linkDevice({ onLink, confirm: () => true });
+  });
+  clock.mockRestore();
+  expect((await signIn({ link, onWords() {} })).id).toBe(account.id);
+  expect(await linking).toBe(true);
+});
+
 it('gives up on a link whose dialog was closed @gate', async () => {
   const { account } = await create();
   const abort = new AbortController();

@@ -483,3 +483,29 @@ it('is replicated by the command line, until that is signed out', async () => {
   await account.signOutOthers({ phrase });
   expect((await exited)[0]).toBe(2);
 });
+
+it('lets the command line open a store later that another process had open', async () => {
+  const { account, phrase } = await create();
+  const store = await saved('notes', { account });
+  await account.upload();
+  const { directory } = relay.device().storage;
+  const run = (args: string[], env = {}) => {
+    const command = spawn(join(programsFolder('dev'), 'gossipstore'), args, { env });
+    onTestFinished(() => void command.kill());
+    let output = '';
+    for (const stream of [command.stdout, command.stderr]) stream.on('data', (text) => (output += text));
+    const stop = async () => command.kill() && (await once(command, 'exit'))[0];
+    return { stop, prints: (text: string) => expect.poll(() => output).toContain(text) };
+  };
+  const first = run(['replicate-account', directory, '--relay', relay.url], { GOSSIPSTORE_PHRASE: phrase });
+  await first.prints('replicating "notes"');
+  expect(await first.stop()).toBe(0);
+
+  const file = readdirSync(directory).find((name) => name !== 'account.redb') as string;
+  const watch = run(['watch', '--file', join(directory, file)]);
+  await watch.prints(await store.get('key').then(String));
+  const second = run(['replicate-account', directory]);
+  await second.prints('"notes" is left out');
+  await watch.stop();
+  await second.prints('replicating "notes"');
+});

@@ -2,7 +2,7 @@
  * Backups: a store exported to a file. Importing it merges all of its data with the store, and an
  * invalid file changes nothing.
  */
-import { defineCollection, increment, type StoredFile, typed } from '@gossipstore/core';
+import { add, defineCollection, increment, type StoredFile, typed } from '@gossipstore/core';
 import { vector } from '@gossipstore/core/inspect';
 import { describe, expect, it } from 'vitest';
 import { skipTime } from './cards.js';
@@ -226,4 +226,19 @@ it.each([9, increment(2)])('brings back nothing of an expired row with the same 
   await skipTime(61_000);
   await store.restore(backup);
   expect(await rows.get('r')).toEqual(row);
+});
+
+it('restores a row that has outgrown one transaction, and the rows after it', async () => {
+  const store = await open();
+  const rows = store.collection<{ title: string; tags: Set<number> }>('rows');
+  await rows.insertMany(['large', 'later'].map((id) => ({ id, title: id, tags: new Set() })));
+  for (const first of [0, 35_000]) {
+    await rows.update('large', { tags: add(...Array.from({ length: 35_000 }, (_, n) => first + n)) });
+  }
+  await rows.update('large', { title: 'edited' });
+  const backup = await store.export();
+  await rows.deleteMany(['large', 'later']);
+  expect(await store.restore(backup)).toMatchObject({ written: 2 });
+  const [large, later] = [await rows.get('large'), await rows.get('later')];
+  expect([large?.title, large?.tags.size, later?.title]).toEqual(['edited', 70_000, 'later']);
 });

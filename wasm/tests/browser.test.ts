@@ -386,7 +386,7 @@ it('forgets a store in memory without touching the stored one of the same name',
     const again = await GossipStore.open('same', { relays: [] });
     return [code, await again.get('k'), (await GossipStore.list()).map(({ name }) => name)];
   });
-  expect(found).toEqual(['Closed', 'stored', ['same']]);
+  expect(found).toEqual(['Forgotten', 'stored', ['same']]);
 });
 
 it('accepts arguments from another frame', async () => {

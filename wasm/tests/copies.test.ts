@@ -65,8 +65,8 @@ it('takes no move into a store whose `forget` waits for a copy', async () => {
   void kept.notes.insert({ ...forgotten.note, id: 'saved' });
   await Promise.all([
     forgotten.store.forget({ discard: true }),
-    failure('Closed', () => forgotten.notes.insert({ ...kept.note, id: 'lost' })),
-    failure('Closed', () => kept.notes.delete('r')),
+    failure('Forgotten', () => forgotten.notes.insert({ ...kept.note, id: 'lost' })),
+    failure('Forgotten', () => kept.notes.delete('r')),
   ]);
   for (const id of ['r', 'saved']) await expectWhole(kept.store, id);
 });

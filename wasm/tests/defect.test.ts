@@ -11,6 +11,12 @@ import type { HostEvent } from '../ts/requests/host.js';
 import { write } from './requests.js';
 import { NOTHING_REFUSED } from './store.js';
 
+// The fake engine needs no database, and Node has none.
+vi.mock('../ts/platform/databases.js', async (original) => ({
+  ...(await original()),
+  openDatabase: async () => ({ identity: 'database' }),
+}));
+
 const ADDRESS = '/ip4/127.0.0.1/tcp/1/ws/p2p/x';
 
 const CONNECTED: Status = {
@@ -120,7 +126,7 @@ it('fails pending calls when the engine panics, and reports it once', async () =
   await expect(stuck).rejects.toEqual(internal);
   await expect(stuck).rejects.toMatchObject({ message: expect.stringContaining('panicked at somewhere') });
   const emptyPresence = { event: 'presence', present: [], changed: [] };
-  expect(events).toEqual([offlineEvent('defect'), emptyPresence, { event: 'error', failure: internal }]);
+  expect(events).toEqual([emptyPresence, offlineEvent('defect'), { event: 'ended', failure: internal }]);
 
   await expect(host.call({ call: 'clear' })).rejects.toEqual(internal);
   await expect(host.call({ call: 'close' })).rejects.toEqual(internal);
@@ -152,6 +158,9 @@ it('does not report a panic to a closed store', async () => {
   const { host, events, reportDefect } = await openHost();
   await host.call({ call: 'close' });
   reportDefect('panicked at somewhere');
-  expect(events).toEqual([offlineEvent('closed')]);
+  expect(events).toEqual([
+    offlineEvent('closed'),
+    { event: 'ended', failure: expect.objectContaining({ code: 'Closed' }) },
+  ]);
   await expect(host.call({ call: 'clear' })).rejects.toMatchObject({ code: 'Closed' });
 });

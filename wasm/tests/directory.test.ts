@@ -6,7 +6,8 @@ import { join, relative } from 'node:path';
 import { GossipStore } from '@gossipstore/core';
 import { rescue as rescueStore } from '@gossipstore/core/inspect';
 import { connect } from '@gossipstore/core/testing';
-import { beforeEach, describe, expect, it } from 'vitest';
+import { ClassicLevel } from 'classic-level';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { failure, imported, meet, member, open, temporaryFolder } from './store.js';
 
 let directory: string;
@@ -45,7 +46,7 @@ it('keeps the data from process to process, also if the store is not closed', as
 
 it('refuses a store that another process has open, and says so', async () => {
   const store = await open({ relays: [], storage: { directory } }, 'a/b');
-  expect(visit()).toMatch(/^StorageUnreadable .* another process has the store open/);
+  expect(visit()).toMatch(/^StorageUnavailable .* another process has the store open/);
   await store.close();
   expect(visit()).toBe('1');
 });
@@ -54,7 +55,7 @@ it('deletes a store from the device', async () => {
   const store = await open({ relays: [], storage: { directory } }, 'a/b');
   await store.set('k', 1);
   await store.forget({ discard: true });
-  await failure('Closed', () => store.get('k'));
+  await failure('Forgotten', () => store.get('k'));
   expect(readdirSync(directory)).toEqual([]);
   expect(visit()).toBe('1');
   await GossipStore.forget('a/b', { storage: { directory }, discard: true });
@@ -198,6 +199,42 @@ it.each([[[]], [['ws://127.0.0.1:1']]])(
     await unawaited;
   },
 );
+
+it('keeps the files of a damaged record of the catalog', async () => {
+  const store = await open({ storage: { directory } }, 'photos');
+  await store.set('photo', new Blob(['photo'.repeat(10_000)]));
+  await store.close();
+  const level = new ClassicLevel<Uint8Array, Uint8Array>(join(directory, 'photos'), {
+    keyEncoding: 'view',
+    valueEncoding: 'view',
+  });
+  const buckets = await level.keys({ gt: Uint8Array.of(0, 3), lt: Uint8Array.of(0, 4) }).all();
+  expect(buckets).toHaveLength(1);
+  await level.put(buckets[0] as Uint8Array, new Uint8Array(100));
+  await level.close();
+  const reopened = await open({ storage: { directory } }, 'photos');
+  expect(await (await reopened.get<Blob>('photo'))?.text()).toBe('photo'.repeat(10_000));
+  expect(reopened.status.files.pending).toBe(1);
+});
+
+it('goes on after a write whose `fsync` has failed', async () => {
+  const store = await open({ storage: { directory } });
+  await store.set('first', 1);
+  // LevelDB has the write in its log then, but shows it only after a reopening.
+  const { batch, close } = ClassicLevel.prototype;
+  vi.spyOn(ClassicLevel.prototype, 'batch').mockImplementationOnce(function (this: ClassicLevel, ...args: unknown[]) {
+    vi.spyOn(ClassicLevel.prototype, 'close').mockImplementationOnce(async () => {
+      await Reflect.apply(batch, this, args);
+      return close.call(this);
+    });
+    throw new Error('IO error: Input/output error');
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  await failure('NotDurable', () => store.set('second', 2));
+  await expect.poll(() => store.set('third', 3).catch(({ code }) => code)).toBeUndefined();
+  await store.close();
+  expect((await open({ storage: { directory } }, store.name)).size).toBe(3);
+});
 
 it('lists a store whose marker is damaged', async () => {
   visit();

@@ -1,9 +1,11 @@
 /** Titles, previews of links, former members and leaving, with a real relay. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { GossipStore } from '@gossipstore/core';
 import { Account } from '@gossipstore/core/account';
 import { collections } from '@gossipstore/core/inspect';
 import { addMember } from '@gossipstore/core/testing';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Relay } from './accounts.js';
 import { failure, open, temporaryFolder } from './store.js';
 
@@ -145,6 +147,60 @@ it('keeps the store while nobody takes its last writes, and completes the leavin
   expect([ben.status.access, await ben.get('unsent')]).toEqual(['writer', 1]);
   await ben.reconnect();
   await ben.leave();
+});
+
+it('refills a mailbox that has lost its writes before it leaves', async () => {
+  const own = await new Relay().start();
+  onTestFinished(() => own.destroy());
+  const [adas, bens] = [own.device(), own.device()];
+  const ada = await open(adas);
+  const link = await ada.link();
+  await ada.synced();
+  const ben = await GossipStore.join(link, bens);
+  await ben.synced();
+  await expect.poll(() => ada.members.get(ben.me)).toBeDefined();
+  await ada.close();
+  await ben.set('key', 'only in the mailbox');
+  await expect.poll(() => ben.status.mailboxes[0]?.state).toBe('saved');
+  await ben.close();
+  await own.stop();
+  rmSync(join(own.folder, 'data'), { recursive: true });
+  await own.start();
+
+  await (await open(bens, ben.name)).leave();
+  const later = await open(adas, ada.name);
+  await expect.poll(() => later.get('key')).toBe('only in the mailbox');
+});
+
+it('keeps the unsent writes of a removed member unless they are discarded', async () => {
+  const { ada, ben } = await trip();
+  await ben.disconnect();
+  await ben.set('unsent', 1);
+  await ada.members.remove(ben.me);
+  await ben.reconnect();
+  await expect.poll(() => ben.status.access).toBe('removed');
+  await failure('UnsavedWrites', () => ben.leave());
+  expect(await ben.get('unsent')).toBe(1);
+  await ben.leave({ discard: true });
+  expect(ben.signal.reason.code).toBe('Forgotten');
+});
+
+it('makes links by the clock of the relay, or says how wrong the own one is', async () => {
+  const { now } = Date;
+  const clock = vi.spyOn(Date, 'now');
+  onTestFinished(() => clock.mockRestore());
+  const minutes = (count: number) => count * 60_000;
+
+  clock.mockImplementation(() => now() - minutes(15));
+  const behind = await open(relay.device());
+  await behind.link({ ttl: minutes(10) });
+  const left = (behind.members.invitations[0]?.expires ?? 0) - now();
+  expect(Math.round(left / minutes(1))).toBe(10);
+
+  clock.mockImplementation(() => now() + minutes(120));
+  const ahead = await open(relay.device());
+  const { message } = await failure('WrongClock', () => ahead.link({ ttl: minutes(60) }));
+  expect(message).toMatch(/12[01] minutes ahead/);
 });
 
 it('lets an owner with an account leave a store that has no other member', async () => {

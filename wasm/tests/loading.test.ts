@@ -14,6 +14,12 @@ import { targetOf } from '../ts/requests/operation.js';
 import { write } from './requests.js';
 import { NOTHING_REFUSED } from './store.js';
 
+// The fake engine needs no database, and Node has none.
+vi.mock('../ts/platform/databases.js', async (original) => ({
+  ...(await original()),
+  openDatabase: async () => ({ identity: 'database' }),
+}));
+
 const STATUS: Status = {
   tab: 'leader',
   arrived: true,
@@ -50,7 +56,12 @@ class LoadingStore {
     });
   }
 
-  static async openStored(_options: object, _takesOver: boolean, superseded: AbortSignal): Promise<LoadingStore> {
+  static async openStored(
+    _options: object,
+    _database: object,
+    _takesOver: boolean,
+    superseded: AbortSignal,
+  ): Promise<LoadingStore> {
     LoadingStore.superseded = superseded;
     await LoadingStore.openGate;
     return new LoadingStore();
@@ -171,7 +182,7 @@ it('fails pending calls if the stored data cannot be read', async () => {
   await expect(written).rejects.toEqual(failure);
   await expect(read).rejects.toEqual(failure);
   await expect(host.call({ call: 'get', keys: ['a'] })).rejects.toEqual(failure);
-  expect(events.at(-1)).toEqual({ event: 'error', failure });
+  expect(events.at(-1)).toEqual({ event: 'ended', failure });
   expect(store.log).toEqual(['early moved']);
 });
 

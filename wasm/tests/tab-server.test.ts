@@ -68,9 +68,9 @@ beforeEach(() => {
 
 const deliver = (message: Partial<ToLeader>) => server.receive({ tab: 1, term: TERM, ...message } as ToLeader);
 const join = (prefixes: readonly string[], joinId = 1) =>
-  deliver({ type: 'join', joinId, watched: prefixes, visible: true });
+  deliver({ type: 'join', joinId, watched: prefixes, wantsLead: true });
 const ping = (received: number, resend = false) =>
-  deliver({ type: 'ping', visible: true, sent: sentCount, received, resend });
+  deliver({ type: 'ping', wantsLead: true, sent: sentCount, received, resend });
 
 /** The number of messages that the tab has sent with a number. */
 let sentCount: number;
@@ -146,7 +146,7 @@ it('keeps the presence of a reloaded tab when its previous page is gone', () => 
   join([]);
   send({ type: 'present', id: 'ada', value: bytes(1) });
   const leave = killTab;
-  deliver({ type: 'join', tab: 2, joinId: 1, watched: [], visible: true });
+  deliver({ type: 'join', tab: 2, joinId: 1, watched: [], wantsLead: true });
   deliver({ type: 'present', tab: 2, id: 'ada', value: bytes(2), number: 1 } as Partial<ToLeader>);
   leave();
   expect(calls).toEqual(['present ada 1', 'present ada 2']);

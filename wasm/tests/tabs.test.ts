@@ -153,7 +153,7 @@ it('rejects `forget` while a tab that does not respond has the database open', a
   const failure = await first.evaluate(() =>
     core.GossipStore.forget('list', { discard: true }).catch(({ code, message }) => [code, message]),
   );
-  expect(failure).toEqual(['NotDurable', expect.stringContaining('close it')]);
+  expect(failure).toEqual(['NotDurable', expect.stringContaining('close that tab')]);
   await second.close();
   await open(first, 'list');
   expect(await get(first, 'k')).toBeUndefined();

@@ -43,6 +43,7 @@ export type ErrorCode =
   | 'RowExists'
   | 'SignedOut'
   | 'StorageLost'
+  | 'StorageUnavailable'
   | 'StorageUnreadable'
   | 'StorePartial'
   | 'Superseded'
@@ -65,8 +66,8 @@ export class GossipStoreError extends Error {
   readonly code: ErrorCode;
   /**
    * Whether a write has taken effect although it has failed: it is visible, but not stored yet. It
-   * is stored when the storage works again, and lost if the tab closes before that. Only
-   * `NotDurable` and `QuotaExceeded` can have it.
+   * is stored when the storage works again, and lost if the leading tab closes or gives up the
+   * lead before that. Only `NotDurable` and `QuotaExceeded` can have it.
    */
   readonly isVisible: boolean;
 
@@ -88,12 +89,17 @@ export function isStorePartial(error: unknown): boolean {
  */
 export interface Failure {
   /**
-   * `StorageRefused`: the store cannot be stored here. The caller keeps it in memory instead, so
-   * the application never gets this code.
+   * `StorageRefused`: the browser forbids this page to store anything. `open` keeps the store in
+   * memory instead, so the application never gets this code.
    */
   readonly code: ErrorCode | 'StorageRefused';
   readonly message: string;
   readonly cause?: unknown;
   /** Whether a write was executed, and has then failed in the storage. */
   readonly isVisible?: boolean;
+}
+
+/** Returns whether a call has failed because the storage does not work at present. It may later. */
+export function isStorageFailure({ code }: Pick<Failure, 'code'>): boolean {
+  return code === 'QuotaExceeded' || code === 'NotDurable' || code === 'StorageUnavailable';
 }

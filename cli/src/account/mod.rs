@@ -2,18 +2,18 @@
 
 mod watch;
 
-use std::{collections::BTreeMap, fs::DirBuilder, path::Path};
+use std::{collections::BTreeMap, convert::Infallible, fs::DirBuilder, path::Path, time::Duration};
 
 use bip39::{Language, Mnemonic};
 use data_encoding::HEXLOWER_PERMISSIVE;
-use futures::{
-    StreamExt as _,
-    future::{OptionFuture, join_all},
-};
+use futures::future::{OptionFuture, join_all};
 use gossipstore_net::{
-    Access, AccountStore, Endpoints, FileLimit, FirstSignIn, MemberError, NodeEvent, Options, Root, Secret, Slot,
+    Access, AccountStore, Ended, Endpoints, FileLimit, FirstSignIn, MemberError, NodeEvent, Options, Root, Secret, Slot,
 };
-use tokio::task::JoinHandle;
+use tokio::{
+    task::JoinHandle,
+    time::{Instant, interval_at},
+};
 
 use self::watch::watch;
 use crate::{
@@ -28,6 +28,9 @@ const ACCOUNT_FILE: &str = "account.redb";
 /// The most stores that are kept open. A thief can add thousands to the list.
 const STORES_MAX: usize = 1_000;
 
+/// How often the stores that are not running are opened again.
+const REOPEN_INTERVAL: Duration = Duration::from_secs(5);
+
 /// The account's own store, and those that it lists.
 pub(crate) struct Device<'a> {
     arguments: &'a Arguments,
@@ -40,8 +43,8 @@ pub(crate) struct Device<'a> {
 /// A listed store on this device.
 struct Replica {
     listed: AccountStore,
-    /// The store, and the task that reports on it. `None` if it has failed to open.
-    open: Option<(Member, JoinHandle<()>)>,
+    /// The store and the task that reports on it, or the reason why it has not opened.
+    open: std::result::Result<(Member, JoinHandle<Ended>), String>,
 }
 
 impl<'a> Device<'a> {
@@ -73,6 +76,7 @@ impl<'a> Device<'a> {
             };
             if let Err(error) = signed_in {
                 own.store.close().await;
+                drop(own);
                 // The next start would take the file for a device that is signed in.
                 is_first.then(|| std::fs::remove_file(&file)).transpose()?;
                 return Err(error.into());
@@ -91,21 +95,29 @@ impl<'a> Device<'a> {
     pub(crate) async fn run(&mut self, account: &AccountArguments) -> Result<()> {
         match account.fill_mailboxes {
             true => self.fill_mailboxes().await,
-            false => self.replicate().await,
+            false => match self.replicate().await? {},
         }
     }
 
-    pub(crate) async fn close(self) {
-        join_all(self.stores.into_values().map(Replica::close)).await;
-        self.own.close().await;
+    /// Fails if a file lacks changes.
+    pub(crate) async fn close(self) -> Result<()> {
+        let closed = join_all(self.stores.into_values().map(Replica::close)).await;
+        self.own.close().await?;
+        closed.into_iter().collect()
     }
 
     /// Opens each store that the account lists, now or later. Fails when it is signed out.
-    async fn replicate(&mut self) -> Result<()> {
+    async fn replicate(&mut self) -> Result<Infallible> {
         let mut events = self.own.store.events();
         loop {
             self.follow_list().await?;
-            while events.next().await.is_some_and(|event| !is_news(&event)) {}
+            let mut retries = interval_at(Instant::now() + REOPEN_INTERVAL, REOPEN_INTERVAL);
+            loop {
+                tokio::select! {
+                    event = events.next() => if is_news(&event?) { break },
+                    _ = retries.tick() => if !self.stores.values().all(Replica::is_running) { break },
+                }
+            }
         }
     }
 
@@ -120,12 +132,12 @@ impl<'a> Device<'a> {
                 continue;
             }
             let filled = match open {
-                Some((member, _)) => match member.fill_mailboxes(Some(relays.clone())).await {
+                Ok((member, _)) => match member.fill_mailboxes(Some(relays.clone())).await {
                     // Its data is no longer the person's to keep.
                     Err(_) if matches!(member.store.status().access, Access::Left | Access::Removed) => continue,
                     filled => filled,
                 },
-                None => Err("it cannot be opened".into()),
+                Err(_) => Err("it cannot be opened".into()),
             };
             match filled {
                 Ok(()) => eprintln!("copied {:?}", listed.name),
@@ -157,15 +169,28 @@ impl<'a> Device<'a> {
         for listed in stores {
             match self.stores.remove(&listed.slot) {
                 // A store has one set of relays while it is open.
-                Some(present) if listed.relays.iter().all(|relay| present.listed.relays.contains(relay)) => {
-                    if let Some((member, _)) = &present.open {
+                Some(present)
+                    if present.is_running()
+                        && listed.relays.iter().all(|relay| present.listed.relays.contains(relay)) =>
+                {
+                    if let Ok((member, _)) = &present.open {
                         member.store.members().use_keys(&listed.membership)?;
                     }
                     self.stores.insert(listed.slot, present);
                 }
                 former => {
-                    OptionFuture::from(former.map(Replica::close)).await;
+                    let reported = former.as_ref().and_then(|former| former.open.as_ref().err().cloned());
+                    // The new opening fetches what the file lacks.
+                    let _ = OptionFuture::from(former.map(Replica::close)).await;
                     let replica = self.open_store(listed).await;
+                    if let Err(error) = &replica.open
+                        && reported.as_ref() != Some(error)
+                    {
+                        eprintln!(
+                            "gossipstore: {:?} is left out until it opens: {error}",
+                            replica.listed.name
+                        );
+                    }
                     self.stores.insert(replica.listed.slot, replica);
                 }
             }
@@ -182,8 +207,7 @@ impl<'a> Device<'a> {
         };
         let file = self.directory.join(format!("{}.redb", listed.slot));
         let opened = Member::start(options, Some(&file), self.arguments, &self.endpoints).await;
-        let opened = opened.inspect_err(|error| eprintln!("gossipstore: {:?} is left out: {error}", listed.name));
-        let open = opened.ok().map(|member| {
+        let open = opened.map_err(|error| error.to_string()).map(|member| {
             let task = tokio::spawn(watch(self.own.store.account(), listed.clone(), member.store.clone()));
             (member, task)
         });
@@ -192,11 +216,14 @@ impl<'a> Device<'a> {
 }
 
 impl Replica {
-    async fn close(self) {
-        if let Some((member, task)) = self.open {
-            task.abort();
-            member.close().await;
-        }
+    fn is_running(&self) -> bool {
+        self.open.as_ref().is_ok_and(|(_, task)| !task.is_finished())
+    }
+
+    async fn close(self) -> Result<()> {
+        let Ok((member, task)) = self.open else { return Ok(()) };
+        task.abort();
+        member.close().await
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use futures::{StreamExt as _, future::OptionFuture};
-use gossipstore_net::{Account, AccountStore, Handle, MailboxState, Network, Sighting, Status};
+use futures::future::OptionFuture;
+use gossipstore_net::{Account, AccountStore, Ended, Handle, MailboxState, Network, Sighting, Status};
 use tokio::time::{Instant, sleep_until};
 
 use crate::member::summary;
@@ -12,7 +12,8 @@ use crate::member::summary;
 const REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// Reports whether a store is being replicated, and records its present state in the account.
-pub(super) async fn watch(account: Account, listed: AccountStore, store: Handle) {
+/// Returns when the store has ended.
+pub(super) async fn watch(account: Account, listed: AccountStore, store: Handle) -> Ended {
     let mut events = store.events();
     let mut recorded = Sighting::default();
     let mut reported = None;
@@ -38,7 +39,7 @@ pub(super) async fn watch(account: Account, listed: AccountStore, store: Handle)
         let pause = OptionFuture::from(report_at.filter(|_| has_source != reported).map(sleep_until));
         tokio::select! {
             Some(()) = pause => {}
-            event = events.next() => if event.is_none() { return },
+            event = events.next() => if let Err(ended) = event { return ended },
         }
     }
 }

@@ -153,7 +153,10 @@ fn name(input: &Input) -> &'static str {
         | Input::StorageRecovered
         | Input::FinishStep
         | Input::ValuesPersisted { .. }
-        | Input::Loaded { .. } => "storage",
+        | Input::Loaded { .. }
+        | Input::LoadFailed { .. }
+        | Input::Repair { .. }
+        | Input::ValuesNotFound => "storage",
         Input::SetPresence { .. } | Input::RestorePresences { .. } => "presence",
         Input::Replay { .. } | Input::Backlog { .. } | Input::DeclineBacklogs { .. } => "replay",
         Input::Mailbox { .. } | Input::Uploaded { .. } | Input::CopiesLost => "mailbox",

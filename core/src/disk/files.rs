@@ -11,9 +11,6 @@ use crate::{
     time::Timestamp,
 };
 
-/// No record from this key on is needed to open a replica.
-pub const FIRST_PART_KEY: [u8; 1] = [5];
-
 /// Updates of files for one transaction.
 #[derive(Debug, Default)]
 pub struct FileRecords {

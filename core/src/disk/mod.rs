@@ -63,6 +63,13 @@
 //! *fence*, an empty commit ([`DiskReader::fencing_transaction`]). All later transactions of the
 //! former process then fail. Fences stay on the disk when the journal is truncated.
 //!
+//! # Damage
+//!
+//! A damaged record costs only what it holds. A body is a lost value, and the replica does without
+//! a ring, the clock, the sync points and the backlog. The catalog is rebuilt. A store does not open if its
+//! state, its membership, a commit or a page is damaged, because it would seem to have removed those
+//! entries.
+//!
 //! # Pages
 //!
 //! Pages are sorted by key, not by dot. An overwrite then changes one page and leaves no gap in
@@ -105,13 +112,13 @@ mod value_ref;
 
 pub use cipher::{PAGE_KIND, RecordCipher};
 pub use error::DiskError;
-pub use files::{FIRST_PART_KEY, FileRecords};
+pub use files::FileRecords;
 pub use membership::StoredMembership;
 pub use planner::{Maintenance, StoragePlanner};
 pub use point_reader::{PointRead, PointReader};
 pub use preview::{Preview, PreviewVersion};
 pub use reader::{DiskContents, DiskEntry, DiskReader};
-pub use record::{CHECKSUM_BYTES, Outcome, Transaction};
+pub use record::{BODIES_END, CHECKSUM_BYTES, JOURNAL_END, Outcome, PAGES_END, STATE_END, Transaction};
 pub use value_ref::values;
 
 use crate::{cache::Limits, causality::StoredValue};

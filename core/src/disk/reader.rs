@@ -162,21 +162,21 @@ impl DiskReader {
     /// Reads the next record.
     ///
     /// # Errors
-    /// If the record is damaged or one before it is missing. The disk then holds no valid replica.
+    /// If a record with entries or members is damaged, or one before it is missing. The disk then
+    /// holds no valid replica.
     pub fn push(&mut self, key: &[u8], record: &[u8]) -> Result<(), DiskError> {
         let parsed = match RecordKey::parse(key) {
-            // No data depends on these, so the disk is readable even if they are damaged.
             Ok(RecordKey::Preview | RecordKey::PreviewPatch | RecordKey::List(_)) => return Ok(()),
-            Ok(parsed @ (RecordKey::SyncPoints | RecordKey::Backlog)) => {
-                return self.push_payload(parsed, unseal(key, record, parsed.name()).unwrap_or_default());
-            }
             Ok(RecordKey::Part(..)) if self.state.is_some() => return self.end_pages(),
             Ok(RecordKey::Part(..)) => return Ok(()),
-            // Files may be added before the first commit.
-            Ok(parsed @ (RecordKey::Clock | RecordKey::Catalog(_) | RecordKey::Roster)) => {
-                let read = unseal(key, record, parsed.name()).and_then(|payload| self.push_payload(parsed, payload));
-                return read.or_else(|error| self.skip_or_fail(error));
-            }
+            // These may be written before the first commit.
+            Ok(
+                parsed @ (RecordKey::SyncPoints
+                | RecordKey::Backlog
+                | RecordKey::Clock
+                | RecordKey::Catalog(_)
+                | RecordKey::Roster),
+            ) => return self.push_record(parsed, key, record),
             Ok(parsed) => parsed,
             Err(error) => return self.skip_or_fail(error),
         };
@@ -186,20 +186,42 @@ impl DiskReader {
             self.state = Some(State::empty(self.store));
         }
         self.past_commits = !is_first && !matches!(parsed, RecordKey::Commit(_));
-        let result = unseal(key, record, parsed.name()).and_then(|payload| self.push_payload(parsed, payload));
-        result.or_else(|error| {
-            match parsed {
-                // The first key of the damaged page still tells where the page before it ends.
-                RecordKey::Page(first) => {
-                    self.close_page(Some(&Key::from(first)));
-                    self.next_page = Some(None);
-                }
-                // Count the damaged commit, so that a rescue does not also report it as missing.
-                RecordKey::Commit(number) => self.layout.journal.push_back((number, 0)),
-                _ => {}
+        if matches!(parsed, RecordKey::Body(_)) {
+            self.end_pages()?;
+        }
+        self.push_record(parsed, key, record)
+    }
+
+    /// Reads a record. A damaged one is an error only if it holds entries or members.
+    fn push_record(&mut self, parsed: RecordKey<'_>, key: &[u8], record: &[u8]) -> Result<(), DiskError> {
+        let Err(error) = unseal(key, record, parsed.name()).and_then(|payload| self.push_payload(parsed, payload))
+        else {
+            return Ok(());
+        };
+        match parsed {
+            // These only save work, or are learned again.
+            RecordKey::SyncPoints | RecordKey::Backlog | RecordKey::Clock => return Ok(()),
+            // The segment stays listed, so that a later checkpoint deletes it.
+            RecordKey::Ring(number) => {
+                self.layout.segments.push(number);
+                return Ok(());
             }
-            self.skip_or_fail(error)
-        })
+            // The value counts as lost when it is read.
+            RecordKey::Body(_) if self.skipped.is_none() => return Ok(()),
+            RecordKey::Catalog(number) if self.skipped.is_none() => {
+                self.catalog.on_bucket_damaged(number);
+                return Ok(());
+            }
+            // The first key of the damaged page still tells where the page before it ends.
+            RecordKey::Page(first) => {
+                self.close_page(Some(&Key::from(first)));
+                self.next_page = Some(None);
+            }
+            // Count the damaged commit, so that a rescue does not also report it as missing.
+            RecordKey::Commit(number) => self.layout.journal.push_back((number, 0)),
+            _ => {}
+        }
+        self.skip_or_fail(error)
     }
 
     fn push_payload(&mut self, parsed: RecordKey<'_>, payload: &[u8]) -> Result<(), DiskError> {
@@ -219,13 +241,13 @@ impl DiskReader {
             RecordKey::Catalog(_) => self.catalog.load(payload).map_err(|error| damaged(error.into()))?,
             RecordKey::Commit(number) => self.read_commit(number, payload)?,
             RecordKey::Ring(number) => {
-                self.layout.segments.push(number);
                 // The records of the journal are read before these, but are younger.
                 let mut of_journal = self.records.split_off(self.layout.ring_records);
                 let decoded = ring::decode(payload, |dot, removes| self.records.push_back((dot, removes)));
                 self.layout.ring_records = self.records.len();
                 self.records.append(&mut of_journal);
                 decoded.map_err(damaged)?;
+                self.layout.segments.push(number);
             }
             RecordKey::Page(first) => {
                 let first = Key::from(first);
@@ -236,10 +258,7 @@ impl DiskReader {
                 self.page = entries;
                 self.layout.pages.push((first, payload.len()));
             }
-            RecordKey::Body(dot) => {
-                self.end_pages()?;
-                self.bodies.push((dot, Value::from(payload)));
-            }
+            RecordKey::Body(dot) => self.bodies.push((dot, Value::from(payload))),
         }
         Ok(())
     }

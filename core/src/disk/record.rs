@@ -16,6 +16,15 @@ use crate::{
 /// The number of the first commit on a disk.
 pub(super) const FIRST_COMMIT: u64 = 1;
 
+/// The first key after the state record.
+pub const STATE_END: &[u8] = &[0, 0];
+/// The first key after the commits.
+pub const JOURNAL_END: &[u8] = &[2];
+/// The first key after the pages. An opening needs no record from here on.
+pub const PAGES_END: &[u8] = &[PAGE_KIND + 1];
+/// The first key after the large values. The parts of files follow.
+pub const BODIES_END: &[u8] = &[5];
+
 /// Changes that a storage executes as a whole or not at all. The storage reports success once they
 /// survive a crash.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

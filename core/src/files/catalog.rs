@@ -57,6 +57,8 @@ pub struct Catalog {
     dirty: u64,
     /// The dirty buckets that [`Self::take_buckets`] took last.
     taken: u64,
+    /// The buckets whose records are damaged, until [`Self::rebuild`].
+    damaged: u64,
     bytes: u64,
     mutated: Mutated,
 }
@@ -131,6 +133,23 @@ impl Catalog {
             self.unsent.extend(is_unsent.then_some(id));
         }
         Ok(())
+    }
+
+    /// Notes that the record of a bucket is damaged.
+    pub fn on_bucket_damaged(&mut self, number: u8) {
+        self.damaged |= 1 << (number % BUCKETS);
+    }
+
+    /// Lists the referenced files of damaged buckets again. Any of them may be the only copy, so
+    /// each counts as complete and unsent. A read finds the parts that are not on the disk.
+    pub fn rebuild(&mut self, referenced: impl Iterator<Item = Reference>, now: Timestamp) {
+        let damaged = core::mem::take(&mut self.damaged);
+        self.dirty |= damaged;
+        for file in referenced.take_while(|_| damaged != 0) {
+            if damaged >> bucket_of(&file.id()) & 1 == 1 && self.get(&file.id()).is_none() {
+                (0..file.parts()).for_each(|part| self.apply(&Update::Add(file, part), now));
+            }
+        }
     }
 
     /// Returns the size of all stored parts, in bytes.

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! summary = salt (8), length, sealed facts, sealed counts
-//! facts   = version (1), length of the index, length before compression, count, count x id of a
-//!           damaged pack (16), recent counts
+//! facts   = version (1), length of the index, length before compression, number of lost values,
+//!           count, count x id of a damaged pack (16), recent counts
 //! counts  = to the end: author (16), n
 //! ```
 
@@ -33,6 +33,8 @@ pub(super) type Counts = Vec<(AuthorId, u64)>;
 pub(super) struct Summary {
     pub(super) index_length: u64,
     pub(super) text_length: u64,
+    /// How many of the entries are in the pack without their values.
+    pub(super) lost_values: u64,
     /// The damaged packs that stay.
     pub(super) reports: Vec<PackId>,
     /// A few of many `counts`: those that have changed last. With them, a member that has seen the
@@ -54,6 +56,7 @@ impl Summary {
         let mut facts = Vec::from([VERSION]);
         facts.varint(self.index_length);
         facts.varint(self.text_length);
+        facts.varint(self.lost_values);
         facts.varint(self.reports.len() as u64);
         self.reports.iter().for_each(|id| facts.put(&id.0));
         facts.put(&encode(&self.recent));
@@ -98,6 +101,7 @@ impl<'a> OpenedFacts<'a> {
         let summary = Summary {
             index_length: reader.varint()?,
             text_length: reader.varint()?,
+            lost_values: reader.varint()?,
             reports: (0..reader.length("reports", PACKS_MAX)?)
                 .map(|_| reader.array().map(PackId))
                 .collect::<Result<_, _>>()?,

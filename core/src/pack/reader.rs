@@ -184,17 +184,15 @@ impl PackReader {
     /// the event is in none of the segment's bundles: then only the session can contain the value.
     fn is_needed(&self, at: usize, replica: &Replica) -> bool {
         let store = replica.store();
-        let has_deferred = |counts| {
+        let has_missing = |counts| {
             let bundled = self.bundled_before(at);
-            let since = self.vector_before(at);
-            store
-                .deferred_between(&since, counts)
-                .any(|dot| !bundled.contains(&dot))
+            let missing = store.missing_between(&self.vector_before(at), counts);
+            missing.iter().any(|dot| !bundled.contains(dot))
         };
         match &self.chunks[at].contents {
             Contents::Bundle(contents) => replica.needs(contents) || self.mutated.is(Mutation::KnownBundlesRead),
             Contents::Session(counts) => {
-                !store.vector().dominates(counts) || store.deferred_count() > 0 && has_deferred(counts)
+                !store.vector().dominates(counts) || store.missing_count() > 0 && has_missing(counts)
             }
         }
     }

@@ -11,7 +11,7 @@ use core::time::Duration;
 use super::{Event, Output, Replica};
 use crate::{
     causality::VersionVector,
-    id::{Dot, Peer},
+    id::Peer,
     limits::DOT_NUMBER_MAX,
     store::{Batch, Store},
     sync::Progress,
@@ -94,11 +94,6 @@ impl Replica {
         self.upkeep.backlog.as_ref().map(Backlog::progress)
     }
 
-    /// Returns whether the value of a live entry has yet to arrive, and has not been given up.
-    pub fn expects_value(&self, dot: &Dot) -> bool {
-        self.upkeep.backlog.is_some() && self.store.is_deferred(dot)
-    }
-
     /// Begins a backlog if a short transfer of so many events has deferred values.
     pub(super) fn expect_values(&mut self, events: u64, now: Timestamp) {
         if self.upkeep.backlog.is_none() && self.store.deferred_count() > self.upkeep.lost_values {
@@ -115,8 +110,10 @@ impl Replica {
     }
 
     /// Gives up the missing values, unless events are missing too.
-    pub(super) fn give_up_values(&mut self) {
-        self.end_backlog_if(&|backlog, store| store.vector().dominates(&backlog.goal));
+    pub(super) fn give_up_values(&mut self, now: Timestamp) {
+        if self.end_backlog_if(&|backlog, store| store.vector().dominates(&backlog.goal)) {
+            self.report_if_complete(now);
+        }
     }
 
     /// Takes the announcement of so many further events, among which `goal` has the last.
@@ -166,7 +163,9 @@ impl Replica {
 
     /// Ends the backlog if nobody announces it any more. Call it when a source has nothing further.
     pub(super) fn end_stale_backlog(&mut self, now: Timestamp) {
-        self.end_backlog_if(&|backlog, _| backlog.announced_at + GIVE_UP_AFTER <= now);
+        if self.end_backlog_if(&|backlog, _| backlog.announced_at + GIVE_UP_AFTER <= now) {
+            self.report_if_complete(now);
+        }
     }
 
     /// Lets the next source replace the goal, because announced events may be void or erased.
@@ -176,18 +175,16 @@ impl Replica {
         }
     }
 
-    fn end_backlog_if(&mut self, has_ended: &dyn Fn(&Backlog, &Store) -> bool) {
-        if self
-            .upkeep
-            .backlog
-            .take_if(|backlog| has_ended(backlog, &self.store))
-            .is_some()
-        {
+    /// Returns whether it has ended the backlog.
+    fn end_backlog_if(&mut self, has_ended: &dyn Fn(&Backlog, &Store) -> bool) -> bool {
+        let ended = self.upkeep.backlog.take_if(|backlog| has_ended(backlog, &self.store));
+        if ended.is_some() {
             self.store_backlog();
         }
         if self.upkeep.backlog.is_none() {
             self.upkeep.lost_values = self.store.deferred_count();
         }
+        ended.is_some()
     }
 
     fn store_backlog(&mut self) {

@@ -214,11 +214,26 @@ pub enum Input {
         /// The peer of the [`Output::Load`]. `None` if a reader has loaded the values.
         peer: Option<Peer>,
         /// The values by event. `None` means that the disk has lost the value, which is then
-        /// fetched from a peer. An empty list means that the disk could not be read.
+        /// fetched from a peer.
         values: Vec<(Dot, Option<Value>)>,
     },
+    /// The answer to [`Output::Load`] if the disk could not be read. The peer gets the entries
+    /// without their values, which do not count as lost here.
+    LoadFailed {
+        /// The peer of the [`Output::Load`].
+        peer: Peer,
+        /// The events that wrote the entries.
+        dots: Vec<Dot>,
+    },
+    /// Values from a backup for entries that miss theirs. One with another hash is ignored.
+    Repair {
+        /// The values by event.
+        values: Vec<(Dot, Value)>,
+    },
+    /// A mailbox has all entries whose values are awaited, and says that it lacks these values.
+    ValuesNotFound,
     /// A reader waits for the values of these entries, which the disk does not hold. They are
-    /// requested from peers before all others, while [`super::Replica::is_awaited`] returns `true`.
+    /// requested from peers before all others, while [`super::Replica::is_requested`] returns `true`.
     /// Has no effect without peers.
     AwaitValues {
         /// The events that wrote the entries.

@@ -308,8 +308,8 @@ impl Merge {
             }
             if edit.store().vector().covers(&entry.dot) {
                 self.live_at_sender.insert(entry.dot);
-                if let Some(value) = entry.value.loaded().filter(|_| edit.store().is_deferred(&entry.dot)) {
-                    // Another session has brought the event in the meantime, but not its value.
+                if let Some(value) = entry.value.loaded().filter(|_| edit.store().is_missing(&entry.dot)) {
+                    // Another session has brought the event without its value, or the disk has lost it.
                     edit.restore_value(&entry.dot, Value::clone(value));
                 }
                 continue;
@@ -383,7 +383,7 @@ impl Merge {
         // Compare at least one block, so that the merge advances.
         let dots = edit.store().block_dots();
         let count = budget.remaining().div_ceil(dots as usize).max(1);
-        budget.spend(count * dots as usize);
+        budget.spend(count.saturating_mul(dots as usize));
         let blocks: Vec<_> = edit.store().blocks(done).take(count).collect();
         for (author, block, live) in &blocks {
             // HELLO announced the author's dots up to `hello_count`. Up to `limit`, `leaves` names

@@ -20,10 +20,9 @@ pub(super) const REQUESTED_VALUES_MAX: usize = 2_048;
 /// The first pause between two requests.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Live entries whose values are lost, and the schedule of requests.
+/// The schedule of the requests for lost values.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MissingValues {
-    pub(super) dots: OrderedSet<Dot>,
     /// When to ask the next peer, and the number of requests since all peers were asked.
     pub(super) retry_at: Option<Timestamp>,
     attempts: u32,
@@ -44,7 +43,7 @@ impl Replica {
     /// Requests lost values again: from all peers if more were lost, else from a random one.
     pub(super) fn retry_lost(&mut self, now: Timestamp) {
         self.fetcher.lost.retry_at = None;
-        if self.lost_values().is_empty() {
+        if self.store.lost().is_empty() {
             return;
         }
         if mem::take(&mut self.fetcher.lost.has_new_losses) {
@@ -57,10 +56,8 @@ impl Replica {
     }
 
     /// Returns the lost values that one session requests, up to [`REQUESTED_VALUES_MAX`].
-    pub(super) fn lost_values(&mut self) -> OrderedSet<Dot> {
-        let (store, dots) = (&self.store, &mut self.fetcher.lost.dots);
-        dots.retain(|dot| store.is_evicted(dot));
-        dots.iter().take(REQUESTED_VALUES_MAX).copied().collect()
+    pub(super) fn lost_values(&self) -> OrderedSet<Dot> {
+        self.store.lost().iter().take(REQUESTED_VALUES_MAX).copied().collect()
     }
 
     fn request_lost(&mut self, except: Option<Peer>, now: Timestamp) {

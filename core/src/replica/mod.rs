@@ -50,6 +50,7 @@ mod random;
 mod reads;
 mod recent_hashes;
 mod reload;
+mod repair;
 mod replay;
 mod restore;
 mod retries;
@@ -57,6 +58,7 @@ mod sessions;
 mod source;
 mod sync_state;
 mod value_fetcher;
+mod value_state;
 mod write_batch;
 mod write_job;
 
@@ -87,8 +89,10 @@ pub use self::{
     io::*,
     opener::{Opened, Opener, OpeningError},
     reads::Item,
+    repair::Repair,
     replay::Replay,
     restore::{EditedDocument, Restore, Restored},
+    value_state::ValueState,
     write_batch::{
         CausalView, Compaction, DocumentEdit, Expected, FieldChange, FieldOperation, NewRow, Operation, Outcome,
         RowAction, Seen, Write, WriteBatch,
@@ -228,6 +232,9 @@ impl Replica {
             Input::ValuesPersisted { dots } => self.on_values_persisted(&dots),
             Input::AwaitValues { dots } => self.await_values(&dots, now),
             Input::Loaded { peer, values } => self.on_loaded(peer, values, now),
+            Input::LoadFailed { peer, dots } => {
+                self.supply_answer(peer, dots.into_iter().map(|dot| (dot, None)).collect())
+            }
             Input::SetPresence { id, value } => self.set_presence(id, value, now),
             Input::RestorePresences { presences, former } => self.restore_presences(presences, former, now),
             Input::Command { id, command } => self.on_command(id, None, command, now),
@@ -297,6 +304,11 @@ impl Replica {
                     self.mark_confirmed(&vector);
                     self.end_stale_backlog(now);
                 }
+                Input::Repair { values } => {
+                    self.store_values(values, now);
+                    self.end_complete_backlog();
+                }
+                Input::ValuesNotFound => self.give_up_values(now),
                 Input::CopiesLost => {
                     self.on_copies_lost();
                     self.mark_backlog_stale();
@@ -322,6 +334,7 @@ impl Replica {
                 | Input::ValuesPersisted { .. }
                 | Input::AwaitValues { .. }
                 | Input::Loaded { .. }
+                | Input::LoadFailed { .. }
                 | Input::SetPresence { .. }
                 | Input::RestorePresences { .. } => {}
             }

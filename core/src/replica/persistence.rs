@@ -95,16 +95,8 @@ impl Replica {
         let mut has_new_losses = false;
         for (dot, value) in &values {
             match value {
-                Some(value) => {
-                    self.store.supply(dot, Value::clone(value));
-                    self.fetcher.lost.dots.remove(dot);
-                }
-                // The value is lost only if the disk should have it. If the entry is not evicted,
-                // it is gone or has its value in memory. A deferred value was never on the disk.
-                None => {
-                    let is_lost = self.store.is_evicted(dot) && !self.store.is_deferred(dot);
-                    has_new_losses |= is_lost && self.fetcher.lost.dots.insert(*dot);
-                }
+                Some(value) => self.store.supply(dot, Value::clone(value)),
+                None => has_new_losses |= self.store.mark_lost(dot),
             }
         }
         self.store.evict(&mut Budget::unlimited());

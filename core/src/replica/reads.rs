@@ -123,11 +123,11 @@ impl Replica {
     }
 
     /// Whether a peer has applied the same events and holds the same entries, and neither side
-    /// misses values. `None` until the peer has sent its first digest.
+    /// expects further values. `None` until the peer has sent its first digest.
     pub fn in_sync(&self, peer: Peer) -> Option<bool> {
         let link = self.links.get(&peer)?;
         let theirs = link.agreement.digests()?;
-        let has_all_values = !link.is_incomplete && self.store.deferred_count() == 0;
+        let has_all_values = !link.is_incomplete && !self.is_incomplete();
         Some(has_all_values && theirs == (self.digest(), self.content_digest()))
     }
 

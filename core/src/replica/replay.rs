@@ -24,7 +24,7 @@ impl Replica {
     pub fn needs(&self, contents: &BundleContents) -> bool {
         let applied = Applied {
             vector: self.store.vector(),
-            lacks_value: &|dot| self.store.is_deferred(dot),
+            lacks_value: &|dot| self.store.is_missing(dot),
         };
         self.sessions.stages.kept().needs(contents, applied)
     }
@@ -55,10 +55,9 @@ impl Replica {
 
     /// Frees the staged events that are visible.
     pub(super) fn discard_applied_stage(&mut self) {
-        let lost = &self.fetcher.lost.dots;
         self.sessions.stages.discard_applied(Applied {
             vector: self.store.vector(),
-            lacks_value: &|dot: &Dot| self.store.is_deferred(dot) || lost.contains(dot),
+            lacks_value: &|dot: &Dot| self.store.is_missing(dot),
         });
     }
 
@@ -74,7 +73,7 @@ impl Replica {
     fn stage_bundle(&mut self, peer: Peer, bundle: Bundle, now: Timestamp) -> Result<(), SessionError> {
         let applied = Applied {
             vector: self.store.vector(),
-            lacks_value: &|dot| self.store.is_deferred(dot),
+            lacks_value: &|dot| self.store.is_missing(dot),
         };
         let kept = self.sessions.stages.kept_mut(now);
         let values = kept.add_bundle(bundle, applied, self.config.bundled_value_bytes_max);

@@ -10,8 +10,9 @@ use super::{
 };
 use crate::{
     causality::{Entry, Key, Value, VersionVector, counter},
+    limits::TXN_EVENTS_MAX,
     mutation::{Mutated, Mutation},
-    ordered,
+    ordered::{self, OrderedSet},
     rows::{self, DocumentVersion, Field, Fields, Part, Place, RowKey, Total, cbor},
     store::{Scan, Store},
     time::Hlc,
@@ -20,6 +21,10 @@ use crate::{
 /// A slice ends after so many compared entries, or bytes of them. That takes some milliseconds.
 const ENTRIES_PER_SLICE: usize = 2_000;
 const BYTES_PER_SLICE: usize = 4 * 1024 * 1024;
+
+/// The most entries of one row in a transaction. The other events are left to the rest of its slice,
+/// and to removals.
+const PUTS_PER_TXN: usize = TXN_EVENTS_MAX - 2 * ENTRIES_PER_SLICE;
 
 /// A restore in progress.
 #[derive(Debug)]
@@ -30,6 +35,10 @@ pub struct Restore {
     seen: Arc<VersionVector>,
     /// The first key that is not compared yet.
     next: Key,
+    /// The plain keys and rows whose missing values were taken from the backup before.
+    repaired: OrderedSet<Key>,
+    /// The next entries of a row that is too large for one transaction, the last part first.
+    parts: Vec<Operation>,
     restored: Restored,
 }
 
@@ -71,6 +80,8 @@ impl Restore {
             keeps_new,
             seen,
             next: Key::new(),
+            repaired: OrderedSet::new(),
+            parts: Vec::new(),
             restored: Restored::default(),
         }
     }
@@ -85,6 +96,12 @@ impl Restore {
         }
     }
 
+    /// Counts these plain keys and rows as written, even if they need no rewrite.
+    #[must_use]
+    pub fn with_repaired(self, repaired: OrderedSet<Key>) -> Self {
+        Self { repaired, ..self }
+    }
+
     /// Returns the backup.
     pub fn into_backup(self) -> Replica {
         self.backup
@@ -96,8 +113,11 @@ impl Restore {
     }
 
     /// Compares the next keys. Returns the batch that makes them equal, which may be empty, or
-    /// `None` after the last key. A batch never splits a row.
+    /// `None` after the last key. A batch splits a row only if that does not fit one transaction.
     pub fn next_batch(&mut self, replica: &Replica) -> Option<WriteBatch> {
+        if let Some(part) = self.parts.pop() {
+            return Some(WriteBatch::atomic([part]));
+        }
         let store = replica.store();
         let mut operations = Vec::new();
         let (mut count, mut bytes) = (0, 0);
@@ -133,12 +153,26 @@ impl Restore {
                 self.list_edited(row, &wanted, &later, !is_same);
             }
             if is_kept || is_same {
+                self.restored.written += u64::from(self.repaired.contains(&unit));
                 continue;
             }
             let is_seen = present.iter().all(|entry| self.seen.covers(&entry.dot));
             self.restored.written += u64::from(is_seen && exists(&wanted));
             self.restored.deleted += u64::from(is_seen && exists(&present) && !exists(&wanted));
-            operations.push(Operation::Rewrite(unit, wanted, Arc::clone(&self.seen)));
+            let parts = row
+                .map(|row| leading_parts(&row, &present, &wanted))
+                .unwrap_or_default();
+            let rewrite = Operation::Rewrite(unit.clone(), wanted, Arc::clone(&self.seen));
+            if parts.is_empty() {
+                operations.push(rewrite);
+                continue;
+            }
+            self.parts.push(rewrite);
+            for part in parts.into_iter().rev() {
+                self.parts
+                    .push(Operation::RewritePart(unit.clone(), part, Arc::clone(&self.seen)));
+            }
+            break;
         }
         (count > 0).then(|| WriteBatch::atomic(operations))
     }
@@ -183,6 +217,40 @@ impl Restore {
             false => with_kept(&row, &backup, kept, &Fields::new(&row, present, Mutated::default())),
         }
     }
+}
+
+/// Returns the entries of a row that have to be written ahead, so that the rest fits a transaction.
+///
+/// The head stays for the end, so that a deleted row appears as a whole. So do the whole values as
+/// far as they fit: once one is written, its field counts as set since the restore began.
+fn leading_parts(row: &RowKey, present: &[Entry], wanted: &[Entry]) -> Vec<Vec<Entry>> {
+    let mut parts: Vec<Vec<Entry>> = Vec::new();
+    if wanted.len() <= PUTS_PER_TXN {
+        return parts;
+    }
+    let mut keys: [Vec<&[Entry]>; 2] = Default::default();
+    let mut puts = 0;
+    for siblings in wanted.chunk_by(|one, other| one.key == other.key) {
+        let key = &siblings[0].key;
+        if key != row.head() && !reads_same(rows::siblings_in(present, key), siblings) {
+            keys[usize::from(matches!(row.place(key), Place::Field(_, Part::Whole)))].push(siblings);
+            puts += siblings.len();
+        }
+    }
+    for siblings in keys.concat() {
+        if puts <= PUTS_PER_TXN {
+            break;
+        }
+        puts -= siblings.len();
+        match parts.last_mut().filter(|part| part.len() < PUTS_PER_TXN) {
+            Some(part) => part.extend_from_slice(siblings),
+            None => parts.push(siblings.to_vec()),
+        }
+    }
+    parts
+        .iter_mut()
+        .for_each(|part| ordered::sort_by(part, rows::rank_order));
+    parts
 }
 
 /// Returns whether a field has a start, or would read differently with one.

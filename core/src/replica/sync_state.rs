@@ -70,7 +70,7 @@ impl Replica {
     /// Returns the content digest as it is sent to peers: with a flag while this replica is no
     /// complete copy of their data.
     pub(super) fn announced_content_digest(&self) -> u64 {
-        match self.store.deferred_count() == 0 && self.is_stored() {
+        match !self.is_incomplete() && self.is_stored() {
             true => self.content_digest(),
             false => self.content_digest() | INCOMPLETE,
         }

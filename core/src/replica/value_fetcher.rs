@@ -42,7 +42,7 @@ pub(super) const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The values that are being fetched, and the peers to fetch them from.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ValueFetcher {
-    /// Live entries whose values the disk has lost.
+    /// The requests for values that the disk has lost.
     pub(super) lost: MissingValues,
     /// Values that readers wait for.
     urgent: OrderedSet<Dot>,
@@ -62,14 +62,16 @@ pub(super) struct ValueFetcher {
     /// When to continue, and how many times in a row no peer had any values.
     pub(super) retry_at: Option<Timestamp>,
     failed_rounds: u32,
+    /// Whether the last session has failed, so that its peer may still have the values.
+    has_failed: bool,
     /// The total number of events of the sessions so far, to report the progress.
     total_events: u64,
 }
 
 impl Replica {
     /// Whether a reader waits for the value of this entry and a peer may have it.
-    pub fn is_awaited(&self, dot: &Dot) -> bool {
-        self.fetcher.urgent.contains(dot) && self.lacks_value(dot)
+    pub fn is_requested(&self, dot: &Dot) -> bool {
+        self.fetcher.urgent.contains(dot) && self.store.is_missing(dot)
     }
 
     /// Whether deferred values are being fetched, or requested from peers.
@@ -77,15 +79,16 @@ impl Replica {
         self.store.deferred_count() > 0 && self.has_sources() && self.fetcher.failed_rounds == 0
     }
 
-    /// Whether an entry is live, but its value is neither in memory nor on the disk, as far as is
-    /// known.
-    pub fn lacks_value(&self, dot: &Dot) -> bool {
-        self.store.is_deferred(dot) || self.fetcher.lost.dots.contains(dot) && self.store.is_evicted(dot)
+    /// Whether missing values may still arrive soon, so that this replica is no complete copy yet.
+    /// A lost value counts until all linked peers were asked for it. After that it must not keep
+    /// the members from being in sync.
+    pub(super) fn is_incomplete(&self) -> bool {
+        self.awaits_values() || self.is_fetching() || self.fetcher.has_failed && self.store.deferred_count() > 0
     }
 
     /// Requests the values that a reader waits for, before all others.
     pub(super) fn await_values(&mut self, dots: &[Dot], now: Timestamp) {
-        let missing = dots.iter().filter(|dot| self.lacks_value(dot)).copied();
+        let missing = dots.iter().filter(|dot| self.store.is_missing(dot)).copied();
         let missing: Vec<Dot> = missing.collect();
         if missing.is_empty() || !self.has_sources() {
             return;
@@ -105,7 +108,7 @@ impl Replica {
         let in_flight = self.values_in_flight();
         if !self.fetcher.urgent.is_empty() {
             let urgent = self.fetcher.urgent.difference(&in_flight);
-            let urgent = urgent.filter(|dot| self.lacks_value(dot));
+            let urgent = urgent.filter(|dot| self.store.is_missing(dot));
             return urgent.take(REQUESTED_VALUES_MAX).copied().collect();
         }
         if !in_flight.is_empty() || self.is_disk_behind(now) {
@@ -170,7 +173,7 @@ impl Replica {
     /// Continues to fetch values, if there are any to fetch and no session does it already.
     pub(super) fn fetch(&mut self, now: Timestamp) {
         self.fetcher.retry_at = None;
-        let is_urgent = self.fetcher.urgent.iter().any(|dot| self.lacks_value(dot));
+        let is_urgent = self.fetcher.urgent.iter().any(|dot| self.store.is_missing(dot));
         if !is_urgent {
             self.fetcher.urgent.clear();
         }
@@ -220,6 +223,7 @@ impl Replica {
             true => Duration::ZERO,
             false => {
                 self.fetcher.failed_rounds += 1;
+                self.report_if_complete(now);
                 backoff(RETRY_DELAY, self.fetcher.failed_rounds - 1)
             }
         };
@@ -259,7 +263,8 @@ impl Replica {
 
     /// Evaluates a session after its end: how many deferred values it requested, and how many it
     /// brought.
-    pub(super) fn on_fetch_done(&mut self, peer: Peer, (requested, fetched): (usize, usize)) {
+    pub(super) fn on_fetch_done(&mut self, peer: Peer, (requested, fetched): (usize, usize), now: Timestamp) {
+        self.fetcher.has_failed = false;
         if fetched < requested {
             self.fetcher.tried.insert(peer);
         }
@@ -268,7 +273,7 @@ impl Replica {
             self.reset_fetch_backoff();
         } else if requested > 0 && requested >= self.store.deferred_count() && self.is_complete_copy(peer) {
             // Its disk has lost them.
-            self.give_up_values();
+            self.give_up_values(now);
         }
     }
 
@@ -283,32 +288,22 @@ impl Replica {
     pub(super) fn on_fetch_failed(&mut self, peer: Peer) {
         self.fetcher.tried.insert(peer);
         self.fetcher.has_new_source = false;
+        self.fetcher.has_failed = true;
     }
 
     /// Stores the values that a session has fetched.
     pub(super) fn store_fetched(&mut self, peer: Peer, values: Vec<(Dot, Value)>, now: Timestamp) {
-        if values.is_empty() {
-            return;
-        }
-        let mut edit = self.store.edit();
-        for (dot, value) in values {
-            edit.restore_value(&dot, value);
-        }
-        let (batch, changes) = edit.finish(Origin::Remote);
-        if batch.is_empty() {
+        // Lost values come in the same session, but do not count as progress: a failing disk may
+        // lose them again at once.
+        let ValueFetcher { urgent, window, .. } = &self.fetcher;
+        let mut requested: Vec<Dot> = values.iter().map(|(dot, _)| *dot).collect();
+        requested.retain(|dot| (urgent.contains(dot) || window.contains(dot)) && self.store.is_missing(dot));
+        if !self.store_values(values, now) {
             return;
         }
         if let Some(link) = self.links.get_mut(&peer) {
-            // Lost values come in the same session, but do not count as progress: a failing disk
-            // may lose them again at once.
-            let ValueFetcher { urgent, window, .. } = &self.fetcher;
-            let is_requested = |dot: &Dot| urgent.contains(dot) || window.contains(dot);
-            link.values_fetched += batch.restored.iter().filter(|entry| is_requested(&entry.dot)).count();
+            link.values_fetched += requested.iter().filter(|dot| !self.store.is_missing(dot)).count();
         }
-        self.on_values_restored(&batch, now);
-        self.report_changes(changes);
-        self.persist(batch);
-        self.durability.mark_changed();
         self.on_step_received(Some(peer), now);
         let remaining = self.store.deferred_count() as u64;
         // A reopened replica has not counted the events. Use the number of keys.
@@ -321,6 +316,26 @@ impl Replica {
         self.report_progress(peer, 0, Some(Progress { done, expected }));
     }
 
+    /// Stores the values that live entries miss. Returns whether there were any.
+    pub(super) fn store_values(&mut self, values: Vec<(Dot, Value)>, now: Timestamp) -> bool {
+        if values.is_empty() {
+            return false;
+        }
+        let mut edit = self.store.edit();
+        for (dot, value) in values {
+            edit.restore_value(&dot, value);
+        }
+        let (batch, changes) = edit.finish(Origin::Remote);
+        if batch.is_empty() {
+            return false;
+        }
+        self.on_values_restored(&batch, now);
+        self.report_changes(changes);
+        self.persist(batch);
+        self.durability.mark_changed();
+        true
+    }
+
     /// Adds the events of a session to the total that the progress refers to.
     pub(super) fn add_expected_events(&mut self, events: u64) {
         self.fetcher.total_events += events;
@@ -329,11 +344,10 @@ impl Replica {
     /// Updates the sets of missing values after some have arrived.
     pub(super) fn on_values_restored(&mut self, batch: &Batch, now: Timestamp) {
         for entry in &batch.restored {
-            self.fetcher.lost.dots.remove(&entry.dot);
             self.fetcher.urgent.remove(&entry.dot);
         }
-        if !batch.restored.is_empty() && self.store.deferred_count() == 0 {
-            self.on_values_complete(now);
+        if !batch.restored.is_empty() {
+            self.report_if_complete(now);
         }
     }
 
@@ -346,15 +360,21 @@ impl Replica {
             self.outputs.push_back(Output::Emit(Event::SyncChanged { peer }));
             if !is_incomplete && self.store.deferred_count() > 0 {
                 self.fetcher.tried.remove(&peer);
-                self.reset_fetch_backoff();
+                // For a lost value, that would make this replica incomplete again. Two replicas
+                // that lack it would then restart each other's search without end.
+                if self.awaits_values() {
+                    self.reset_fetch_backoff();
+                }
                 self.fetch(now);
             }
         }
     }
 
-    /// Notifies callers and peers that no values are missing here, so that this replica counts as
-    /// in sync.
-    fn on_values_complete(&mut self, now: Timestamp) {
+    /// Notifies callers and peers if no values are to come, so that this replica counts as in sync.
+    pub(super) fn report_if_complete(&mut self, now: Timestamp) {
+        if self.is_incomplete() {
+            return;
+        }
         for (peer, link) in &self.links {
             if link.agreement.is_equal() {
                 self.outputs.push_back(Output::Emit(Event::SyncChanged { peer: *peer }));

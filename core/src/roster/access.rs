@@ -78,7 +78,11 @@ impl Roster {
                 .iter()
                 .any(|enrollment| enrollment.invitation == ticket.id())
         };
-        if is_known || has_enrollment(ticket) || ticket.is_public && self.role().is_some() {
+        // Only the last ticket is used. One that still waits for its answer must not give way to a
+        // lower role: the device may have written by it.
+        let is_waiting = self.unenrolled_join().is_some() && self.refusal.is_none();
+        let is_lower = is_waiting && self.record.tickets.last().is_some_and(|last| last.role > ticket.role);
+        if is_known || is_lower || has_enrollment(ticket) || ticket.is_public && self.role().is_some() {
             return;
         }
         self.record.tickets.retain(has_enrollment);

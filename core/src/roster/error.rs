@@ -22,6 +22,11 @@ pub enum MemberError {
     NoSuchInvitation,
     /// The role and the number of uses do not fit together, or the expiry has passed.
     InvalidTerms,
+    /// By the clock of this device, the invitation would have expired already.
+    ClockAhead {
+        /// By how much that clock is ahead of the relay's.
+        minutes: u64,
+    },
     /// The name is longer than [`MEMBER_NAME_BYTES_MAX`](crate::membership::MEMBER_NAME_BYTES_MAX).
     NameTooLong,
     /// The store has [`MEMBERS_MAX`](crate::membership::MEMBERS_MAX) members.
@@ -56,6 +61,12 @@ impl fmt::Display for MemberError {
             Self::NoSuchMember => "the store has no member with this id; take one from the list of members",
             Self::NotPresent => "this member has no role; accept it as a writer first if it waits, or else invite it again",
             Self::NoSuchInvitation => "the store has no invitation with this id; take one from the list of invitations",
+            Self::ClockAhead { minutes } => {
+                return write!(
+                    f,
+                    "the clock of this device is {minutes} minutes ahead of the relay's, so the invitation would have expired already; correct the clock and the time zone"
+                );
+            }
             Self::InvalidTerms => {
                 "an invitation is for up to 1,000 readers or writers, a public link is for readers, and both must expire \
                  in the future; check the options and this device's clock, and appoint admins after they have joined"

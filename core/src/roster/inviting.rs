@@ -39,8 +39,11 @@ impl Roster {
         self.check_admin()?;
         // The expiry must be in the future by the own clock and by the relay's. This device leaves
         // an invitation out of its key packs as soon as it has expired by either.
-        if !terms.is_valid() || terms.expires <= self.latest_seconds(now) {
+        if !terms.is_valid() || terms.expires <= self.seconds(now) {
             return Err(MemberError::InvalidTerms);
+        } else if terms.expires <= self.latest_seconds(now) {
+            let minutes = (self.latest_seconds(now) - self.seconds(now)).div_ceil(60);
+            return Err(MemberError::ClockAhead { minutes });
         } else if !terms.is_public() && self.log.members().len() >= MEMBERS_MAX {
             return Err(MemberError::TooManyMembers);
         }

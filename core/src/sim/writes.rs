@@ -171,6 +171,6 @@ fn describe(operation: &Operation) -> String {
         Operation::Row(row, RowAction::Delete(_)) => format!("delete row {}", row.id()),
         Operation::Expiring(ttl, operation) => format!("{} for {ttl:?}", describe(operation)),
         Operation::Undo(_) => "undo".into(),
-        Operation::Rewrite(key, ..) => format!("restore {key:?}"),
+        Operation::Rewrite(key, ..) | Operation::RewritePart(key, ..) => format!("restore {key:?}"),
     }
 }

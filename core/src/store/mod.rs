@@ -80,7 +80,7 @@ use crate::{
     causality::{Dots, Entry, EntryRef, Equivocation, Frontier, Key, Kind, StoredValue, VersionVector},
     id::{AuthorId, Dot},
     mutation::{Mutated, Mutation},
-    ordered::OrderedMap,
+    ordered::{OrderedMap, OrderedSet},
 };
 
 /// The state of an event on a replica. Merging two replicas takes the maximum of both.
@@ -149,8 +149,12 @@ pub struct Store {
     value_cache: ValueCache,
     /// How many live entries have a value that is not in memory.
     evicted_count: usize,
-    /// How many of those values have yet to arrive from a peer.
+    /// How many of those values have never arrived from a peer.
     deferred_count: usize,
+    /// The live entries whose values the disk has lost, and how many there have been.
+    lost: OrderedSet<Dot>,
+    loss_count: u64,
+    recovery_count: u64,
     step: StagedChanges,
     mutated: Mutated,
 }
@@ -197,6 +201,9 @@ impl Store {
             value_cache: ValueCache::new(values),
             evicted_count: 0,
             deferred_count: 0,
+            lost: OrderedSet::new(),
+            loss_count: 0,
+            recovery_count: 0,
             step: StagedChanges::default(),
             mutated,
         }
@@ -439,6 +446,9 @@ impl Store {
         self.live_bytes -= (self.keys.get(key).text.len() + entry.value.len()) as u64;
         self.evicted_count -= usize::from(entry.value.loaded().is_none());
         self.deferred_count -= usize::from(entry.is_deferred());
+        if !self.lost.is_empty() {
+            self.lost.remove(&self.authors.dot(entry.dot()));
+        }
         self.value_cache.remove(slot, &entry);
         self.live_dots[entry.author as usize].remove(entry.n);
         self.unindex_sibling(&entry);

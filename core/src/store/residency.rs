@@ -1,10 +1,16 @@
-//! Which values are in memory, on the disk, or still with a peer.
+//! Which values are in memory, on the disk, or missing.
+//!
+//! A value is *missing* if it is *deferred*, which means that it has never arrived, or if the disk
+//! has lost it. Callers outside this crate ask [`Replica::value_state`](crate::replica::Replica::value_state).
+
+use alloc::vec::Vec;
 
 use super::{HASHED_BYTES_PER_UNIT, Scan, Store, entry_slot::Slot};
 use crate::{
     budget::Budget,
     causality::{Entry, Key, StoredValue, Value, VersionVector},
     id::Dot,
+    ordered::OrderedSet,
 };
 
 impl Store {
@@ -24,10 +30,27 @@ impl Store {
         self.evicted_count == 0
     }
 
-    /// Returns whether an entry is live and its value is not in memory.
-    pub fn is_evicted(&self, dot: &Dot) -> bool {
-        self.slot(dot)
-            .is_some_and(|slot| self.is_visible(slot) && self.slots[slot].value.loaded().is_none())
+    /// Notes that the disk lacks the value of an entry. Returns whether that is news. It is not if
+    /// the entry is gone, has its value in memory, or never had it on the disk.
+    pub(crate) fn mark_lost(&mut self, dot: &Dot) -> bool {
+        let is_new = self.evicted_len(dot).is_some() && !self.is_deferred(dot) && self.lost.insert(*dot);
+        self.loss_count += u64::from(is_new);
+        is_new
+    }
+
+    /// Returns the live entries whose values the disk has lost, as far as reads have found that.
+    pub(crate) fn lost(&self) -> &OrderedSet<Dot> {
+        &self.lost
+    }
+
+    /// Returns how many losses of values were found since the opening. It never goes down.
+    pub fn loss_count(&self) -> u64 {
+        self.loss_count
+    }
+
+    /// Returns how many missing values have arrived since the opening. It never goes down.
+    pub fn recovery_count(&self) -> u64 {
+        self.recovery_count
     }
 
     /// Puts back a value that was read from the disk. Does nothing if the value has another hash
@@ -52,6 +75,7 @@ impl Store {
             return None;
         }
         self.evicted_count -= 1;
+        self.recovery_count += u64::from(self.lost.remove(dot) || entry.is_deferred());
         self.deferred_count -= usize::from(entry.is_deferred());
         entry.value = value.into();
         entry.persisted = persisted;
@@ -60,30 +84,39 @@ impl Store {
         Some(slot)
     }
 
-    /// Returns the number of live entries whose values have yet to arrive from a peer.
-    pub fn deferred_count(&self) -> usize {
+    /// Returns the number of live entries whose values are missing: awaited or lost.
+    pub fn missing_count(&self) -> usize {
+        self.deferred_count + self.lost.len()
+    }
+
+    pub(crate) fn deferred_count(&self) -> usize {
         self.deferred_count
     }
 
-    /// Returns whether an entry is live and its value has yet to arrive from a peer.
-    pub fn is_deferred(&self, dot: &Dot) -> bool {
+    pub(crate) fn is_missing(&self, dot: &Dot) -> bool {
+        self.is_deferred(dot) || self.lost.contains(dot)
+    }
+
+    pub(crate) fn is_deferred(&self, dot: &Dot) -> bool {
         let is_deferred = |slot| self.is_visible(slot) && self.slots[slot].is_deferred();
         self.deferred_count > 0 && self.slot(dot).is_some_and(is_deferred)
     }
 
-    /// Iterates over the live entries between two vectors whose values have yet to arrive.
-    pub fn deferred_between<'a>(
-        &'a self,
-        since: &'a VersionVector,
-        until: &'a VersionVector,
-    ) -> impl Iterator<Item = Dot> + 'a {
-        let authors = until.beyond(since).take_while(|_| self.deferred_count > 0);
-        let entries = authors.flat_map(|(author, n)| self.live(author, since.get(&author), n));
-        entries.filter(|entry| entry.deferred).map(|entry| entry.dot)
+    /// Returns the live entries between two vectors whose values are missing.
+    pub(crate) fn missing_between(&self, since: &VersionVector, until: &VersionVector) -> Vec<Dot> {
+        let mut missing = Vec::new();
+        for (author, n) in until.beyond(since).take_while(|_| self.missing_count() > 0) {
+            for entry in self.live(author, since.get(&author), n) {
+                if entry.deferred || self.lost.contains(&entry.dot) {
+                    missing.push(entry.dot);
+                }
+            }
+        }
+        missing
     }
 
     /// Returns the length in bytes of a live entry's value, if the value is not in memory.
-    pub fn evicted_len(&self, dot: &Dot) -> Option<usize> {
+    pub(crate) fn evicted_len(&self, dot: &Dot) -> Option<usize> {
         let slot = self.slot(dot).filter(|slot| self.is_visible(*slot))?;
         Some(&self.slots[slot].value)
             .filter(|value| value.loaded().is_none())
@@ -93,7 +126,7 @@ impl Store {
     /// Searches about `keys_max` keys after the key `after` for live entries whose values have yet
     /// to arrive from a peer. Passes their dots to `visit`, and stops after the key at which
     /// `visit` returns `false`. Returns the last key searched, or `None` if there are no keys left.
-    pub fn scan_deferred(
+    pub(crate) fn scan_deferred(
         &self,
         after: Option<&str>,
         keys_max: usize,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use gossipstore_core::{
     disk::Sizes,
     id::Peer,
-    replica::{Config, Event, Input},
+    replica::{Config, Event, Input, ValueState},
     wire::{Frame, INLINE_VALUE_BYTES_MAX},
 };
 
@@ -49,7 +49,7 @@ fn filled(seed: u8) -> Driver {
 }
 
 fn deferred(driver: &Driver) -> usize {
-    driver.replica.store().deferred_count()
+    driver.replica.store().missing_count()
 }
 
 fn assert_complete(driver: &Driver) {
@@ -242,14 +242,14 @@ fn a_value_that_a_reader_waits_for_is_fetched_first() {
     until_keys(&mut a, &mut b);
     let last = "key 299";
     let dot = b.replica.winner(last).expect("a live key").0;
-    assert!(b.replica.store().is_deferred(&dot));
+    assert_eq!(b.replica.value_state(&dot), Some(ValueState::Awaited));
     let before = deferred(&b);
     b.feed(Input::AwaitValues { dots: vec![dot] });
-    assert!(b.replica.is_awaited(&dot));
+    assert!(b.replica.is_requested(&dot));
     while b.get(last).is_none() {
         assert!(deliver(&mut b, &mut a) + deliver(&mut a, &mut b) > 0);
     }
-    assert!(!b.replica.is_awaited(&dot));
+    assert!(!b.replica.is_requested(&dot));
     assert!(
         before - deferred(&b) < 10,
         "{} other values came first",
@@ -267,11 +267,11 @@ fn stops_waiting_for_a_value_that_no_peer_has() {
     disconnect(&mut a, &mut b);
     let dot = b.replica.winner("key 299").expect("a live key").0;
     b.feed(Input::AwaitValues { dots: vec![dot] });
-    assert!(!b.replica.is_awaited(&dot), "no peer is linked");
+    assert!(!b.replica.is_requested(&dot), "no peer is linked");
     connect(&mut b, &mut c);
     b.feed(Input::AwaitValues { dots: vec![dot] });
     settle(&mut b, &mut c);
-    assert!(!b.replica.is_awaited(&dot), "no peer has the value");
+    assert!(!b.replica.is_requested(&dot), "no peer has the value");
     assert_eq!(b.get("key 299"), None);
     assert!(b.replica.get("key 299").is_some(), "a missing value is not a deletion");
     // After a failed attempt the replica pauses, and continues with the next peer that connects.

@@ -69,10 +69,8 @@ impl Files {
             let Some(pause) = pauses.next() else { break };
             self.store.sleep(Duration::from_millis(*pause)).await;
         }
-        Err(match self.store.is_closing() {
-            true => StoreError::Closed,
-            false => StoreError::FileUnavailable,
-        })
+        self.store.phase().check_open()?;
+        Err(StoreError::FileUnavailable)
     }
 
     async fn ask(&self, peer: Peer, file: &Reference, part: u32) -> Option<Vec<u8>> {

@@ -37,7 +37,8 @@ impl Files {
         let has_synced = peers.iter().any(|peer| peer.in_sync)
             || mailboxes.iter().any(|mailbox| mailbox.state == MailboxState::Saved);
         let has_other_writers = self.store.read_roster(|roster, _| may_have_other_writers(roster));
-        let removed = self.store.with_files(|files, store, now| {
+        let removed = self.store.with_files_and_replica(|files, replica, now| {
+            let store = replica.store();
             // The other devices of this member are known only by their events.
             let is_alone = !has_other_writers
                 && store
@@ -45,7 +46,7 @@ impl Files {
                     .iter()
                     .all(|(author, _)| store.own_authors().contains(&author));
             let is_referenced = |id: &FileId| store.refers_to(id);
-            let is_referenced = (store.deferred_count() == 0).then_some(&is_referenced as _);
+            let is_referenced = (!replica.awaits_values()).then_some(&is_referenced as _);
             let bytes_max = match files.limit {
                 FileLimit::Bytes(_) if files.full_count > 0 => 0,
                 FileLimit::Bytes(limit) => bytes_max.unwrap_or(limit),

@@ -7,7 +7,7 @@ use gossipstore_core::{
     causality::VersionVector,
     mutation::Mutation,
     pack::Export,
-    replica::{Replica, Restore, Restored, Value},
+    replica::{Replica, Restore, Restored, Value, ValueState},
     rows::{is_metadata, unexpired_files},
     store::Scan,
 };
@@ -89,9 +89,9 @@ impl Handle {
                 let value = values.get_by_ref(value_ref);
                 if value.is_none() {
                     let key = value_ref.key.clone();
-                    lost = Some(match replica.expects_value(&value_ref.dot) {
-                        true => StoreError::ValueNotArrived { key },
-                        false => StoreError::ValueLost { key },
+                    lost = Some(match replica.value_state(&value_ref.dot) {
+                        Some(ValueState::Awaited) => StoreError::ValueNotArrived { key },
+                        _ => StoreError::ValueLost { key },
                     });
                 }
                 value
@@ -105,7 +105,7 @@ impl Handle {
 
     /// Merges the contents of an exported file, as if a peer had sent them. Concurrent values are
     /// kept as siblings, and keys that were deleted here after the export stay deleted. The file
-    /// may come from another store. Resolves when the result is durable.
+    /// may come from another store. It also brings back lost values. Resolves when the result is durable.
     ///
     /// # Errors
     /// Fails without changing anything if the file was not made by [`Handle::export`], or if this
@@ -114,7 +114,11 @@ impl Handle {
         let replica = Arc::clone(&self.replica);
         async move {
             replica.check_rights()?;
-            import::merge(import::read(file).await?, &replica).await
+            let file = import::read(file).await?;
+            if !replica.read(|replica| replica.store().is_fully_loaded()) {
+                import::repair(&import::load(file.clone(), &replica).await?, &replica).await?;
+            }
+            import::merge(file, &replica).await
         }
     }
 
@@ -149,16 +153,17 @@ impl Handle {
             if !options.accepts_other_store && handle.read(is_foreign) {
                 return Err(ImportError::OtherStore);
             }
-            let begin =
-                |backup| handle.read(|replica| Restore::new(replica, backup, options.keeps_new).since(began.clone()));
-            let is_behind = handle.read(|replica| {
-                origin == replica.id()
-                    && (!replica.vector().dominates(backup.vector()) || replica.store().deferred_count() > 0)
-            });
+            // A rewrite compares hashes, so it would skip an entry that has lost its value.
+            let repaired = import::repair(&backup, &handle.replica).await?;
+            let begin = |backup| {
+                let restore = handle.read(|replica| Restore::new(replica, backup, options.keeps_new));
+                restore.since(began.clone()).with_repaired(repaired.clone())
+            };
+            let is_behind =
+                handle.read(|replica| origin == replica.id() && !replica.vector().dominates(backup.vector()));
             let mut yield_now = YieldNow::default();
             let mut restored = None;
-            // The backup has events or values that are still on their way. Copies of events would
-            // count twice, and a rewrite skips a value whose hash is here.
+            // The backup has events that are still on their way. Their copies would count twice.
             if is_behind && !handle.replica.mutated().is(Mutation::RestoreBeforeMerge) {
                 let mut dry_run = begin(backup);
                 while handle.read(|replica| dry_run.next_batch(replica)).is_some() {

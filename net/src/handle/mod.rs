@@ -4,26 +4,25 @@ mod backups;
 
 use std::{future::Future, sync::Arc};
 
-use futures::Stream;
 use gossipstore_core::{
     id::{Dot, MemberId, PresenceHost, PresenceId, StoreId},
     membership::Membership,
     presence::PresenceDiff,
-    replica::{Command, Input, Key, Outcome, Replica, RequestId, Value, ValueRef, Write, WriteBatch},
+    replica::{Command, Input, Key, Outcome, Replica, RequestId, Value, ValueRef, ValueState, Write, WriteBatch},
     rows::{Loaded, Page, Query},
     wire::PRESENCE_BYTES_MAX,
 };
 
 pub use self::backups::{Exported, RestoreOptions};
 use crate::{
-    error::StoreError,
+    error::{Ended, StoreError},
     files::Files,
     mailbox::{HttpClient, Mailboxes, Referrals},
     members::Members,
     options::Token,
     replica::{
         Executed, SharedReplica,
-        events::{Events, NodeEvent, WatchedPrefixes},
+        events::{Events, WatchedPrefixes},
         local_peers::LocalConnection,
         trace::TracedMessage,
     },
@@ -177,7 +176,7 @@ impl Handle {
             handle.read_values(move |replica, values| {
                 let mut not_arrived = None;
                 let mut load = |evicted: &ValueRef| match values.load(evicted) {
-                    Loaded::Lost if replica.expects_value(&evicted.dot) => {
+                    Loaded::Lost if replica.value_state(&evicted.dot) == Some(ValueState::Awaited) => {
                         not_arrived = Some(evicted.key.clone());
                         Loaded::Pending
                     }
@@ -249,14 +248,13 @@ impl Handle {
     }
 
     /// Ends the [`crate::Node`] at once because another process has taken over the storage. Writes
-    /// that are not durable yet fail with [`StoreError::Superseded`], later ones with
-    /// [`StoreError::Closed`].
+    /// that are not durable yet, and later ones, fail with [`Ended::Superseded`].
     pub fn supersede(&self) {
-        self.replica.supersede();
+        self.replica.abort(Ended::Superseded);
     }
 
     /// Returns how often the visible data has changed since the store was opened. A reader knows by
-    /// it whether a [`NodeEvent::Changed`] event is older than data that it has read.
+    /// it whether a [`NodeEvent::Changed`](crate::NodeEvent::Changed) event is older than data that it has read.
     pub fn revision(&self) -> u64 {
         self.replica.revision()
     }
@@ -265,7 +263,7 @@ impl Handle {
     /// storage has failed. `None` if that is so already.
     ///
     /// # Errors
-    /// Fails with [`StoreError::Superseded`] if the node ends first.
+    /// Fails if the store ends first.
     pub fn durable(&self) -> Option<impl Future<Output = Result<(), StoreError>> + use<>> {
         self.replica.durable()
     }
@@ -318,7 +316,7 @@ impl Handle {
         async move { read.resolve().await?.map(|value| value.ok_or(lost)).transpose() }
     }
 
-    /// Reads values of a [`NodeEvent::Changed`] event that are not in memory. Replaced values stay
+    /// Reads values of a [`NodeEvent::Changed`](crate::NodeEvent::Changed) event that are not in memory. Replaced values stay
     /// in the storage only for a short while; values that are gone are left out of the result.
     ///
     /// # Errors
@@ -331,9 +329,9 @@ impl Handle {
         }
     }
 
-    /// Returns a stream of the events from this call on, until the store is closed. Each call makes
-    /// an independent stream.
-    pub fn events(&self) -> impl Stream<Item = NodeEvent> + Send + Unpin + use<> {
+    /// Returns the events from this call on, and at last the reason why the store has ended. Each
+    /// call makes an independent subscriber.
+    pub fn events(&self) -> Events {
         self.replica.subscribe(None)
     }
 
@@ -383,7 +381,7 @@ impl Handle {
         self.replica.status()
     }
 
-    /// Begins or ends a trace of all messages. Each then causes [`NodeEvent::StatusChanged`].
+    /// Begins or ends a trace of all messages. Each then causes [`NodeEvent::StatusChanged`](crate::NodeEvent::StatusChanged).
     pub fn set_tracing(&self, is_on: bool) {
         self.replica.set_tracing(is_on);
     }
@@ -421,7 +419,7 @@ impl Handle {
     }
 
     /// Closes the store: unregisters from the relays, closes the connections and ends the
-    /// [`crate::Node`]. Later writes fail with [`StoreError::Closed`]; reads still return the last
+    /// [`crate::Node`]. Later writes fail with [`Ended::Closed`]; reads still return the last
     /// state. Resolves when the node has ended. Calling it again has no effect.
     pub fn close(&self) -> impl Future<Output = ()> + 'static {
         self.replica.close()
@@ -443,7 +441,7 @@ async fn load_missing(replica: &Arc<SharedReplica>, values: &mut Values) -> Resu
     }
     replica.fetch(not_stored.clone()).await;
     // Fetched values are in memory, or back in the storage.
-    replica.read(|replica| not_stored.retain(|dot| replica.lacks_value(dot)));
+    replica.read(|replica| not_stored.retain(|dot| replica.value_state(dot).is_some_and(ValueState::is_missing)));
     for dot in not_stored {
         values.read.insert(dot, None);
     }

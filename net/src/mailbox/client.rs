@@ -74,8 +74,9 @@ pub(super) struct Visits {
     pub(super) damaged_files: OrderedSet<FileId>,
     /// The packs that it was asked to verify.
     pub(super) suspects: Vec<PackId>,
-    /// The packs that were searched for deferred values.
+    /// The packs that were searched for missing values, and the store's count of losses then.
     pub(super) searched: Vec<PackId>,
+    pub(super) searched_at_loss: u64,
 }
 
 /// The packs that a device knows, and the part of that on its disk.

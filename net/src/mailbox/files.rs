@@ -116,13 +116,13 @@ impl FileSync {
                 listed.answer = None;
             }
         }
-        let (are_all_listed, asked, all) = store.with_files(|files, store, now| {
-            let are_all_listed = self.scan(files, store, packs);
+        let (are_all_listed, asked, all) = store.with_files_and_replica(|files, replica, now| {
+            let are_all_listed = self.scan(files, replica.store(), packs);
             let is_due = is_writer && !self.is_complete && self.outdated != Some(packs.digest());
             (
                 are_all_listed,
                 self.questions(files, is_writer, now),
-                is_due.then(|| packs.all_files(store)).flatten(),
+                is_due.then(|| packs.all_files(replica)).flatten(),
             )
         });
         // `all` is the complete list of files, which lets the relay delete the others. `asked` only

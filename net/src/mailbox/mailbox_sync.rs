@@ -5,7 +5,6 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use futures::StreamExt as _;
 use gossipstore_core::{
     id::Dot,
     membership::{LogDigest, Names, Role, Ticket},
@@ -132,7 +131,7 @@ impl MailboxSync {
         self.waker.clone_from(cx.waker());
         loop {
             // Events only wake this task, which then looks at the state itself.
-            while let Poll::Ready(Some(_)) = self.events.poll_next_unpin(cx) {}
+            while let Poll::Ready(Ok(_)) = self.events.poll_next(cx) {}
             self.events.take_unwatched();
             if self.store.is_closing() {
                 self.copies.clear();
@@ -354,6 +353,10 @@ impl MailboxSync {
             return;
         }
         let is_alone = !self.store.has_writers();
+        let recovery_count = self.store.read(|replica| replica.store().recovery_count());
+        for copy in &mut self.copies {
+            copy.follow_recoveries(recovery_count, now);
+        }
         self.store.read(|replica| {
             let has_written = std::mem::replace(&mut self.last_event, replica.last_event()) != self.last_event;
             for RelayCopy { stored, schedule, .. } in &mut self.copies {

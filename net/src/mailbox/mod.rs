@@ -40,7 +40,6 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use futures::StreamExt as _;
 use gossipstore_core::{membership::Role, ordered::OrderedSet, replica::Input, rows::unexpired_files};
 
 #[cfg(not(target_arch = "wasm32"))]
@@ -133,7 +132,7 @@ impl Mailboxes {
                 return status;
             }
             self.lock().request_flush();
-            if events.next().await.is_none() {
+            if events.next().await.is_err() {
                 return status;
             }
         }
@@ -174,7 +173,7 @@ impl Mailboxes {
         if files > 0 && !discards {
             return Err(EraseError::FilesMissing { files });
         }
-        if !discards && self.store.read(|replica| replica.store().deferred_count() > 0) {
+        if !discards && self.store.read(|replica| replica.store().missing_count() > 0) {
             return Err(EraseError::ValuesMissing);
         }
         self.lock().begin_erasure();

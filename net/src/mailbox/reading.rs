@@ -60,9 +60,12 @@ impl Client {
                 read => read?,
             }
         }
-        // Applied entries may still lack their values: the disk had no room for their bundles, or
-        // the member that deferred them is no longer linked. Search each pack once for them.
-        while let Some(pack) = self.next_with_values(&packs) {
+        // Applied entries may still lack their values: the disk had no room for their bundles or
+        // has lost them, or the member that deferred them is no longer linked. Search each pack
+        // once for them.
+        while !self.store.read(Replica::is_fetching)
+            && let Some(pack) = self.next_to_search(&packs)
+        {
             match reading.read(&packs, &pack, &mut meter).await {
                 Err(SyncError::Invalid(_) | SyncError::Refused(_)) => packs.mark_damaged(pack.id),
                 read => read?,
@@ -70,6 +73,18 @@ impl Client {
             self.visits().searched.push(pack.id);
         }
         packs.drop_bytes();
+        if self.next_to_search(&packs).is_none()
+            && self
+                .store
+                .read(|replica| replica.awaits_values() && packs.lack_missing_values(replica.store()))
+        {
+            self.store.try_feed(Input::ValuesNotFound)?;
+        }
+        if self.is_writer() {
+            let searched = self.visits().searched.clone();
+            self.store
+                .read(|replica| packs.mark_lacking(replica.store(), &searched));
+        }
         if packs.is_complete() && !self.is_writer() {
             let vector = Arc::new(packs.vector().clone());
             self.store.try_feed(Input::MailboxRead { vector })?;
@@ -102,14 +117,18 @@ impl Client {
         Ok(bytes)
     }
 
-    fn next_with_values(&self, packs: &Packs) -> Option<Pack> {
-        let searched = self.visits().searched.clone();
-        self.store.read(|replica| {
-            let mut unsearched = packs
-                .with_deferred_values(replica.store())
-                .filter(|pack| !searched.contains(&pack.id));
-            (!replica.is_fetching()).then(|| unsearched.next().cloned())?
-        })
+    /// Returns a pack that may have values which the store misses, and was not searched for them.
+    pub(super) fn next_to_search(&self, packs: &Packs) -> Option<Pack> {
+        let losses = self.store.read(|replica| replica.store().loss_count());
+        let searched = {
+            let visits = &mut *self.visits();
+            if std::mem::replace(&mut visits.searched_at_loss, losses) != losses {
+                visits.searched.clear();
+            }
+            visits.searched.clone()
+        };
+        self.store
+            .read(|replica| packs.next_to_search(replica.store(), &searched).cloned())
     }
 }
 
@@ -210,7 +229,7 @@ impl<'a> Reading<'a> {
         }
         OptionFuture::from(written).await;
         store.stored_stage_settled().await;
-        if self.lease.is_some() || store.read(|replica| replica.store().deferred_count() > 0) {
+        if self.lease.is_some() || store.read(|replica| replica.store().missing_count() > 0) {
             store.wait_for_disk().await;
         }
         Ok(())

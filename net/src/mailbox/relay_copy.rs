@@ -224,6 +224,19 @@ impl RelayCopy {
         }
     }
 
+    /// Reads the mailbox again if values have arrived that it may lack.
+    pub(super) fn follow_recoveries(&mut self, recovery_count: u64, now: Timestamp) {
+        if self.valid_at_recovery().is_some_and(|count| count != recovery_count) && self.work.step.is_none() {
+            self.schedule.request(Step::Read, now);
+        }
+    }
+
+    /// Only a writer marks the packs that lack values.
+    fn valid_at_recovery(&self) -> Option<u64> {
+        let packs = self.work.packs.as_ref().filter(|_| self.accepts_uploads());
+        packs.and_then(Packs::valid_at_recovery)
+    }
+
     /// Ends all work, because somebody has lost a right: a pack that is being read may be invalid
     /// now.
     pub(super) fn on_revocation(&mut self, now: Timestamp) {
@@ -329,6 +342,7 @@ impl RelayCopy {
             url: route.url.clone(),
             reach: self.reach.clone(),
             stored: self.stored.clone(),
+            valid_at_recovery: self.valid_at_recovery(),
             log: self.work.log,
             has_stranded_writes: self.work.packs.as_ref().is_some_and(has_stranded),
             error: self.work.error.clone(),

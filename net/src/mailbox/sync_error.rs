@@ -38,7 +38,7 @@ pub(super) enum SyncError {
     /// The answer cannot be the requested part of a pack.
     WrongLength,
     /// No linked member has some values that the next pack needs.
-    ValuesMissing,
+    ValuesAwaited,
     /// The replica did not accept a pack.
     Refused(SessionError),
     /// A proxy refuses even short requests as too long.
@@ -47,7 +47,7 @@ pub(super) enum SyncError {
     Postponed,
     /// The vector of the store is too long for a mailbox.
     TooManyAuthors,
-    /// The disk has lost a value, which a pack to be replaced may still have.
+    /// The recording of a pack has found a lost value. The mailbox is searched for it first.
     ValueLost,
     Storage(StorageError),
     Store(StoreError),
@@ -59,9 +59,10 @@ pub(super) enum SyncError {
 }
 
 impl SyncError {
-    /// Returns whether another member has changed the list of packs in the meantime.
+    /// Returns whether the plan of an upload is outdated, mostly because another member has changed
+    /// the list of packs in the meantime.
     pub(super) fn is_conflict(&self) -> bool {
-        matches!(self, Self::LogChanged) || self.is_id_taken() || self.has_status(STATUS_OUTDATED)
+        matches!(self, Self::LogChanged | Self::ValueLost) || self.is_id_taken() || self.has_status(STATUS_OUTDATED)
     }
 
     /// Returns whether the relay has this pack under another header: the status "Conflict".
@@ -113,7 +114,7 @@ impl fmt::Display for SyncError {
             Self::OperationNotStored => f.write_str("the relay has not stored the change of members"),
             Self::LogUnsettled | Self::LogChanged => f.write_str("the membership log keeps changing"),
             Self::WrongLength => f.write_str("the answer has the wrong length"),
-            Self::ValuesMissing => f.write_str("some values have yet to arrive from another member"),
+            Self::ValuesAwaited => f.write_str("some values have yet to arrive from another member"),
             Self::Refused(error) => write!(f, "the copy cannot be merged: {error}"),
             Self::TooLong => f.write_str("a proxy refuses uploads as too long; let it pass requests of 2 MiB"),
             Self::Postponed => f.write_str("a member or another mailbox is sending the same data"),

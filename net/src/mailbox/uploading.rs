@@ -5,7 +5,7 @@ use gossipstore_core::{
     files::CHUNK_BYTES,
     mailbox::{Action, Listed, Listing, PackId, Packs, Part, Sealed, Spooled, Upload},
     pack::{Recorded, Recorder},
-    replica::Replica,
+    replica::{Input, Replica, ValueState},
     roster::Roster,
     time::Timestamp,
     wire::{WireError, bytes::Reader},
@@ -62,7 +62,7 @@ impl Client {
         // If the relay has operations that this log lacks, a pack that seems void here may be by a
         // writer that this log does not know yet. The new pack must not replace any pack then.
         let is_covered = self.with_relay_log(|log, roster, _| log.is_covered(roster))?;
-        let mut has_all_values = is_covered && self.store.read(|replica| replica.store().deferred_count() == 0);
+        let has_all_values = self.has_values_of(&packs);
         let signer = self.signer();
         let (mut mode, mut is_full) = (
             Mode {
@@ -74,8 +74,8 @@ impl Client {
         loop {
             let id = PackId(self.random_bytes()?);
             let plan = |replica: &Replica| match mode.is_merge {
-                true => packs.plan_shrink(id, replica.store()),
-                false => packs.plan(id, replica.vector(), has_all_values, signer),
+                true => packs.plan_shrink(id, replica.store()).filter(|_| has_all_values),
+                false => packs.plan(id, replica.vector(), has_all_values && is_covered, signer),
             };
             let Some(upload) = self.store.read(plan) else {
                 return is_full.map_or(Ok(packs), Err);
@@ -85,8 +85,6 @@ impl Client {
                     uploaded.add_to(&mut packs);
                     return Ok(packs);
                 }
-                // An old pack may have the only copy of the lost value, so plan without replacing.
-                Err(SyncError::ValueLost) if has_all_values && !mode.is_merge => has_all_values = false,
                 Err(SyncError::Spool) if mode.may_spool => mode.may_spool = false,
                 // A full mailbox refuses even a pack of deletes. A snapshot leaves out the dead
                 // entries and replaces the old packs, so it may fit.
@@ -105,6 +103,11 @@ impl Client {
         let log = &self.visits().log;
         self.store
             .read_roster(|roster, _| packs.is_of(roster.log()) && !log.needs_exchange(roster))
+    }
+
+    /// Returns whether the packs have no value that the store misses. Only then may it replace them.
+    fn has_values_of(&self, packs: &Packs) -> bool {
+        !self.store.read(Replica::awaits_values) && self.next_to_search(packs).is_none()
     }
 
     /// Uploads a key pack, unless the mailbox has a current one.
@@ -145,6 +148,8 @@ impl Client {
     pub(super) async fn merge(&self, packs: &Packs, is_busy: bool) -> Result<Option<Uploaded>, SyncError> {
         if let Some(uploaded) = self.resume(packs, true).await? {
             return Ok(Some(uploaded));
+        } else if !self.has_values_of(packs) {
+            return Ok(None);
         }
         let mut mode = Mode {
             is_merge: true,
@@ -165,34 +170,48 @@ impl Client {
         }
     }
 
-    async fn upload(&self, packs: &Packs, upload: Upload, mode: Mode) -> Result<Uploaded, SyncError> {
-        let mut recorder = self.store.read(|replica| upload.record(replica));
-        let mut spool = FileWriter::new(self.files()).ok().filter(|_| mode.may_spool);
+    async fn upload(&self, packs: &Packs, mut upload: Upload, mode: Mode) -> Result<Uploaded, SyncError> {
+        let (mut recorder, losses) = self.store.read(|replica| {
+            upload.count_lost_values(replica.store());
+            (upload.record(replica), replica.store().loss_count())
+        });
+        // A pack without some values must not replace packs that were added after its plan, which
+        // may have them. So it does not wait on the disk for a later visit.
+        let may_spool = mode.may_spool && upload.lost_values == 0;
+        let mut spool = FileWriter::new(self.files()).ok().filter(|_| may_spool);
         let step_bytes = self.store.read(|replica| replica.config().step_bytes());
+        let has_new_losses = || self.store.read(|replica| replica.store().loss_count()) != losses;
         let mut yield_now = YieldNow::default();
         let mut length = 0;
         let recorded = loop {
-            let step = |replica: &Replica, roster: &Roster, now| match replica.store() {
+            let step = |replica: &Replica, roster: &Roster, now| match packs.missing_values(replica) {
                 // Nothing that was written after a removal is encrypted with an earlier key.
                 _ if !packs.has_current_key(roster.log(), roster.latest_seconds(now)) => Err(SyncError::LogChanged),
-                store if mode.is_merge && store.deferred_count() > 0 => Err(SyncError::Postponed),
-                store if packs.would_lack_values(store) && replica.is_fetching() => Err(SyncError::Postponed),
-                store if packs.would_lack_values(store) => Err(SyncError::ValuesMissing),
-                store => Ok(recorder.step(store, &mut Budget::of(EVENTS_PER_STEP))),
+                _ if mode.is_merge && replica.awaits_values() => Err(SyncError::Postponed),
+                Some(_) if replica.is_fetching() => Err(SyncError::Postponed),
+                Some(ValueState::Awaited) => Err(SyncError::ValuesAwaited),
+                _ => {
+                    upload.count_lost_values(replica.store());
+                    Ok(recorder.step(replica.store(), &mut Budget::of(EVENTS_PER_STEP)))
+                }
             };
             let recorded = self.store.read_with_roster(step)?;
             let missing = recorder.take_loads();
             if !missing.is_empty() {
                 let loaded = self.store.load(missing).await.map_err(SyncError::Storage)?.into_iter();
                 let values: Vec<_> = loaded.map(|(value_ref, value)| (value_ref.dot, value)).collect();
-                if (mode.is_merge || !upload.replaces.is_empty()) && values.iter().any(|(_, value)| value.is_none()) {
-                    return Err(SyncError::ValueLost);
-                }
+                let lost = values.iter().filter(|(_, value)| value.is_none()).cloned().collect();
+                self.store.try_feed(Input::Loaded {
+                    peer: None,
+                    values: lost,
+                })?;
                 recorder.supply(values);
             }
             if recorder.buffered_bytes() >= step_bytes {
                 let bytes = recorder.take();
                 match &mut spool {
+                    // The recording goes on only to find the other losses.
+                    _ if has_new_losses() => {}
                     Some(spool) => spool.write(&bytes).await.map_err(|_| SyncError::Spool)?,
                     None => self.put(upload.id, length, &bytes, None).await?,
                 }
@@ -203,6 +222,9 @@ impl Client {
                 None => yield_now.wait().await,
             }
         };
+        if has_new_losses() || may_spool && upload.lost_values > 0 {
+            return Err(SyncError::ValueLost);
+        }
         self.wait_until_ungated().await?;
         let bytes = recorder.take();
         let Some(mut spool) = spool.filter(|_| length > 0) else {
@@ -291,7 +313,11 @@ impl Client {
         bytes: &[u8],
     ) -> Result<Uploaded, SyncError> {
         // Packs may have been added during a merge.
-        let latest = self.visits().packs.clone().filter(|_| is_merge);
+        let latest = self
+            .visits()
+            .packs
+            .clone()
+            .filter(|_| is_merge && upload.lost_values == 0);
         let latest = latest.as_deref().unwrap_or(packs);
         if is_merge {
             latest.update_replaced(&mut upload, &recorded.vector);
@@ -387,10 +413,11 @@ fn record_last(
     let has_key = roster.is_writer() && packs.has_current_key(roster.log(), roster.latest_seconds(now));
     // Gated output has a write of another tab that is not durable, and must not be sent yet. That
     // tab is open, so a new leader will upload the missing events.
-    if !has_key || replica.is_output_gated() || packs.would_lack_values(replica.store()) {
+    if !has_key || replica.is_output_gated() || packs.missing_values(replica) == Some(ValueState::Awaited) {
         return None;
     }
-    let upload = packs.plan_last(id, replica.vector(), repeated_max)?;
+    let mut upload = packs.plan_last(id, replica.vector(), repeated_max)?;
+    upload.count_lost_values(replica.store());
     let mut recorder = upload.record(replica);
     let recorded = record_at_once(&mut recorder, replica)?;
     let sealed = upload.seal(recorded, roster.keys(), roster.log().store())?;

@@ -7,7 +7,7 @@ mod lock_out;
 mod options;
 mod reading;
 
-use std::{error::Error, fmt, sync::Arc};
+use std::{error::Error, fmt, sync::Arc, time::Duration};
 
 use gossipstore_core::{
     id::MemberId,
@@ -23,7 +23,11 @@ use crate::{
     error::{OpenError, StoreError, system_error},
     member_list::{MemberList, MemberRole},
     replica::SharedReplica,
+    status::{RelayStatus, Status},
 };
+
+/// How long an invitation with a time to live waits for the clock of a relay that is being dialled.
+const RELAY_CLOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The members of an open store. Cheap to clone.
 ///
@@ -44,9 +48,9 @@ pub struct InviteOptions {
     pub role: Option<MemberRole>,
     /// How many may join by it. The default is 10.
     pub uses: Option<u32>,
-    /// When it ends, in seconds since 1970. The default is in seven days, and never for a public
-    /// link.
-    pub expires: Option<u64>,
+    /// How long it works, by the clock of a relay. The default is seven days, and for ever for a
+    /// public link.
+    pub ttl: Option<Duration>,
     /// Whether anybody can read with it, without joining.
     pub is_public: bool,
 }
@@ -106,9 +110,17 @@ impl Members {
     /// uses are left. Other members than admins get the one that they came by.
     ///
     /// # Errors
-    /// Fails if this member is no admin, or if the options do not fit together.
+    /// Fails if this member is no admin, if the options do not fit together, or if the clock of this
+    /// device is ahead of its relay's by more than the time to live.
     pub async fn invite(&self, options: InviteOptions) -> Result<String, MembersError> {
         let nonce = self.random_bytes()?;
+        if options.ttl.is_some() {
+            let is_settled = |status: &Status| {
+                let may_answer = |relay: &RelayStatus| relay.error.is_none() && !status.disconnected;
+                self.store.has_relay_clock() || !status.relays.iter().any(may_answer)
+            };
+            self.store.wait_until(&is_settled, Some(RELAY_CLOCK_TIMEOUT)).await;
+        }
         self.change(|roster, now| {
             // Encode a trial invitation first. If the store's name or its relays do not fit, the
             // call then fails before the log has an open invitation.
@@ -307,7 +319,10 @@ impl InviteOptions {
         };
         let terms = Terms {
             uses: self.uses.unwrap_or(defaults.uses),
-            expires: self.expires.unwrap_or(defaults.expires),
+            // The clocks of relays decide when it ends. They count whole seconds, so it is rounded up.
+            expires: self.ttl.map_or(defaults.expires, |ttl| {
+                roster.seconds(now).saturating_add(ttl.as_secs()).saturating_add(1)
+            }),
             ..defaults
         };
         (terms.is_public() == self.is_public)

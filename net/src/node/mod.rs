@@ -144,12 +144,12 @@ impl Node {
         self.yield_now.request();
         while !self.replica.is_closing() {
             if let LoopEvent::Storage(event) = self.next_event(false).await {
-                self.on_storage(event);
+                self.replica.on_storage(event);
             }
             self.tick();
         }
         self.finish_commands().await;
-        if self.replica.phase() == Phase::Superseded {
+        if !self.replica.phase().is_running() {
             return;
         }
         self.leave().await;
@@ -175,8 +175,8 @@ impl Node {
             {
                 return Poll::Ready(LoopEvent::Storage(event));
             }
-            if let Poll::Ready((peer, loaded)) = self.loads.poll(cx) {
-                self.replica.on_loaded(peer, loaded);
+            if let Poll::Ready(loaded) = self.loads.poll(cx) {
+                self.replica.feed(loaded);
                 return Poll::Ready(LoopEvent::Other);
             }
             let takes_files = self.writer.as_ref().is_some_and(StorageWriter::takes_files);
@@ -239,7 +239,7 @@ impl Node {
                 self.yield_now.request();
             }
             match self.next_event(true).await {
-                LoopEvent::Storage(event) => self.on_storage(event),
+                LoopEvent::Storage(event) => self.replica.on_storage(event),
                 LoopEvent::Left => return,
                 LoopEvent::Other => {}
             }

@@ -8,10 +8,7 @@ use gossipstore_core::{
 };
 
 use super::Node;
-use crate::storage::{
-    StorageError,
-    writer::{StorageEvent, StorageWriter},
-};
+use crate::storage::writer::StorageWriter;
 
 impl Node {
     /// Passes new batches to the storage writer, which plans the next transaction. A long one is
@@ -28,15 +25,6 @@ impl Node {
         if !self.replica.persist(|batches, store| writer.plan(batches, store, now)) {
             self.yield_now.request();
         }
-    }
-
-    pub(super) fn on_storage(&mut self, event: StorageEvent) {
-        if let StorageEvent::Failed(StorageError::Gone { .. }) | StorageEvent::Files(Err(StorageError::Gone { .. })) =
-            event
-        {
-            self.writer = None;
-        }
-        self.replica.on_storage(event);
     }
 
     /// Waits until all writes are durable and no transaction is running, or until the storage
@@ -69,7 +57,7 @@ impl Node {
                 return;
             };
             let event = poll_fn(|cx| writer.poll(cx, || self.replica.now())).await;
-            self.on_storage(event);
+            self.replica.on_storage(event);
         }
     }
 }

@@ -3,7 +3,10 @@
 use futures::{FutureExt as _, channel::oneshot};
 use gossipstore_core::replica::{Command, Input, Outcome, RequestId, WriteBatch};
 
-use super::{Phase, SharedReplica, waiters::Caller};
+use super::{
+    Phase, SharedReplica,
+    waiters::{Caller, reply_channel},
+};
 use crate::error::StoreError;
 
 /// A write batch that is visible, and perhaps not durable yet.
@@ -50,11 +53,11 @@ impl SharedReplica {
         request: Option<RequestId>,
         executed: Option<oneshot::Sender<Executed>>,
     ) -> impl Future<Output = Result<(), StoreError>> + use<> {
-        let (reply, receiver) = oneshot::channel();
+        let (reply, answer) = reply_channel();
         let mut state = self.lock();
-        // If the store is not open, `reply` is dropped here and the caller gets
-        // `StoreError::Closed`.
-        if state.phase == Phase::Open {
+        if let Err(ended) = state.phase.check_open() {
+            let _ = reply.send(Err(ended.into()));
+        } else {
             // A time to live begins by the present clock.
             state.follow_wall_clock();
             let id = state.waiters.add_command(Caller { executed, reply });
@@ -68,7 +71,6 @@ impl SharedReplica {
                 self.node.wake();
             }
         }
-        drop(state);
-        async move { receiver.await.unwrap_or(Err(StoreError::Closed)) }
+        answer
     }
 }

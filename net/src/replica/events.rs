@@ -6,18 +6,19 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    pin::Pin,
+    future::poll_fn,
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     task::{Context, Poll, Waker},
 };
 
-use futures::Stream;
 use gossipstore_core::{
     causality::is_reserved,
     ordered::OrderedMap,
     replica::{Change, Equivocation, Key, StorageFailure},
     sync::SessionError,
 };
+
+use crate::error::Ended;
 
 /// An event of the store or of its network.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -64,11 +65,8 @@ pub enum NodeEvent {
         /// Why the session was aborted.
         error: SessionError,
     },
-    /// Nothing can be stored at present, or the stored data is lost; see
-    /// [`crate::StorageStatus::problem`].
+    /// Nothing can be stored at present; see [`crate::StorageStatus::problem`].
     StorageFailed(StorageFailure),
-    /// Another process has written to the storage, and so has fenced this one. The store has ended.
-    Fenced,
 }
 
 /// How many change events wait for a subscriber separately; further ones are merged into the last.
@@ -135,22 +133,47 @@ impl Subscribers {
     }
 
     /// Ends each subscriber's stream after the events that still wait.
-    pub(crate) fn end(&mut self) {
+    pub(crate) fn end(&mut self, reason: Ended) {
         for queue in self.queues.drain(..).filter_map(|weak| weak.upgrade()) {
             let mut queue = lock(&queue);
-            queue.has_ended = true;
+            queue.ended = Some(reason);
             queue.wake();
         }
     }
 }
 
-/// The event stream of one subscriber. It ends when the store is closed.
+/// The events of one subscriber.
 #[derive(Debug)]
 pub struct Events {
     queue: Arc<Mutex<Queue>>,
 }
 
 impl Events {
+    /// Waits for the next event.
+    ///
+    /// # Errors
+    /// Fails once the store has ended and all its events are taken.
+    #[allow(
+        clippy::should_implement_trait,
+        reason = "it is asynchronous, and its end is an error"
+    )]
+    pub fn next(&mut self) -> impl Future<Output = Result<NodeEvent, Ended>> + Unpin + Send {
+        poll_fn(|cx| self.poll_next(cx))
+    }
+
+    /// Polls for [`Self::next`].
+    pub fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Result<NodeEvent, Ended>> {
+        let mut queue = lock(&self.queue);
+        match (queue.pop(), queue.ended) {
+            (Some(event), _) => Poll::Ready(Ok(event)),
+            (None, Some(reason)) => Poll::Ready(Err(reason)),
+            (None, None) => {
+                queue.waker = Some(cx.waker().clone());
+                Poll::Pending
+            }
+        }
+    }
+
     /// Returns whether there were changes that are not watched. The first of them wakes the task
     /// that polls this stream; further ones do not, until [`Events::take_unwatched`] is called.
     pub fn has_unwatched(&self) -> bool {
@@ -167,22 +190,6 @@ impl Events {
     /// the last call.
     pub fn take_unwatched(&self) -> Option<u64> {
         lock(&self.queue).unwatched.take()
-    }
-}
-
-impl Stream for Events {
-    type Item = NodeEvent;
-
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<NodeEvent>> {
-        let mut queue = lock(&self.queue);
-        match queue.pop() {
-            Some(event) => Poll::Ready(Some(event)),
-            None if queue.has_ended => Poll::Ready(None),
-            None => {
-                queue.waker = Some(cx.waker().clone());
-                Poll::Pending
-            }
-        }
     }
 }
 
@@ -207,7 +214,7 @@ struct Queue {
     status_changed: bool,
     presence_changed: bool,
     members_changed: bool,
-    has_ended: bool,
+    ended: Option<Ended>,
     waker: Option<Waker>,
 }
 
@@ -235,10 +242,7 @@ impl Queue {
                 self.progress.insert(peer.clone(), (*done, *expected));
             }
             NodeEvent::SiblingsDropped { key, values } => *self.dropped.entry(key.clone()).or_default() += values,
-            NodeEvent::Forked(_)
-            | NodeEvent::SessionFailed { .. }
-            | NodeEvent::StorageFailed(_)
-            | NodeEvent::Fenced => {
+            NodeEvent::Forked(_) | NodeEvent::SessionFailed { .. } | NodeEvent::StorageFailed(_) => {
                 if self.failures.len() == QUEUED_FAILURES_MAX {
                     self.failures.pop_front();
                 }
@@ -325,7 +329,7 @@ impl Queue {
 
 #[cfg(test)]
 mod tests {
-    use futures::{FutureExt as _, StreamExt as _};
+    use futures::FutureExt as _;
     use gossipstore_core::{
         id::{AuthorId, Dot},
         replica::{Origin, Value, Winner},
@@ -355,7 +359,7 @@ mod tests {
     }
 
     fn take(events: &mut Events) -> Option<NodeEvent> {
-        events.next().now_or_never().flatten()
+        events.next().now_or_never()?.ok()
     }
 
     #[test]
@@ -465,8 +469,8 @@ mod tests {
         drop(subscribers.subscribe(None));
         subscribers.notify(&NodeEvent::StatusChanged);
         assert_eq!(subscribers.queues.len(), 1);
-        subscribers.end();
-        assert_eq!(events.next().now_or_never(), Some(Some(NodeEvent::StatusChanged)));
-        assert_eq!(events.next().now_or_never(), Some(None));
+        subscribers.end(Ended::Superseded);
+        assert_eq!(events.next().now_or_never(), Some(Ok(NodeEvent::StatusChanged)));
+        assert_eq!(events.next().now_or_never(), Some(Err(Ended::Superseded)));
     }
 }

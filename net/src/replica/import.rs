@@ -5,8 +5,10 @@ use std::iter;
 use gossipstore_core::{
     cache::Limits,
     id::Peer,
+    ordered::OrderedSet,
     pack::{Backup, BackupError, Import},
-    replica::{Command, Config, Event, Input, Output, Replica},
+    replica::{Command, Config, Event, Input, Key, Output, Repair, Replica},
+    rows::RowKey,
     sync::SessionError,
 };
 
@@ -56,6 +58,32 @@ pub(crate) async fn load(backup: Backup, store: &SharedReplica) -> Result<Replic
         yield_now.wait().await;
         replica.handle(Input::Tick, now);
     }
+}
+
+/// Takes the values from a backup that the store misses. It reads those that should be on the disk,
+/// because only a read finds a loss. Resolves to their plain keys and rows when they are durable.
+pub(crate) async fn repair(backup: &Replica, store: &SharedReplica) -> Result<OrderedSet<Key>, StoreError> {
+    let (mut repair, mut repaired) = (Repair::default(), OrderedSet::new());
+    let mut yield_now = YieldNow::default();
+    while let Some((refs, mut values)) = store.read(|replica| repair.next_values(replica, backup)) {
+        for (value_ref, stored) in store.load(refs).await? {
+            if stored.is_some() {
+                values.remove(&value_ref.dot);
+            } else {
+                repaired.insert(RowKey::of(&value_ref.key).map_or(value_ref.key, |row| row.head().clone()));
+            }
+        }
+        if !values.is_empty() {
+            let values = values.into_iter().collect();
+            store.try_feed(Input::Repair { values })?;
+            // The input waits for its turn behind a long merge.
+            store
+                .until_stored(|replica| !replica.has_work() && replica.is_durable())
+                .await?;
+        }
+        yield_now.wait().await;
+    }
+    Ok(repaired)
 }
 
 /// Merges a backup into the store's replica. Resolves when the result is durable.

@@ -1,7 +1,7 @@
 //! Loading values that are not in memory, from the storage or from peers.
 
 use gossipstore_core::{
-    id::{Dot, Peer},
+    id::Dot,
     replica::{Input, Replica, ValueRef},
 };
 
@@ -71,13 +71,5 @@ impl SharedReplica {
     pub(crate) fn fetch_all(&self) -> impl Future<Output = ()> + use<> {
         let state = &mut *self.lock();
         state.waiters.values(Awaited::All, &state.replica)
-    }
-
-    /// Handles the values that a load has read for a session. `None` stands for a value that the
-    /// storage does not have.
-    pub(crate) fn on_loaded(&self, peer: Peer, loaded: Vec<Loaded>) {
-        let values = loaded.into_iter().map(|(value_ref, value)| (value_ref.dot, value));
-        let (peer, values) = (Some(peer), values.collect());
-        self.feed(Input::Loaded { peer, values });
     }
 }

@@ -61,9 +61,7 @@ impl LocalPeer {
 impl State {
     /// Registers a replica of this process, and returns its peer number: `peer`, or a new one.
     fn add_local(&mut self, peer: Option<Peer>, local: LocalPeer) -> Result<Peer, StoreError> {
-        if self.phase != Phase::Open {
-            return Err(StoreError::Closed);
-        }
+        self.phase.check_open()?;
         Ok(self.links.add_local(peer, local))
     }
 
@@ -222,7 +220,7 @@ impl SharedReplica {
             self.node.wake();
         }
         // A store that is being closed still sends its last writes.
-        let Some(local) = state.links.local(peer).filter(|_| phase != Phase::Superseded) else {
+        let Some(local) = state.links.local(peer).filter(|_| !matches!(phase, Phase::Aborting(_))) else {
             return Poll::Ready(None);
         };
         let messages = std::mem::take(&mut local.envelopes);

@@ -55,6 +55,8 @@ pub(crate) struct MailboxReport {
     pub(crate) reach: Reach,
     /// The events in the mailbox. `None` until it has been read.
     pub(crate) stored: Option<Arc<VersionVector>>,
+    /// See [`Packs::valid_at_recovery`].
+    pub(crate) valid_at_recovery: Option<u64>,
     /// The last log that the mailbox has got, with a key for it.
     pub(crate) log: Option<LogDigest>,
     pub(crate) has_stranded_writes: bool,
@@ -184,7 +186,10 @@ impl SharedReplica {
 
     pub(crate) fn set_relay_status(&self, relays: Vec<RelayStatus>) {
         let mut state = self.lock();
-        if state.relays.status != relays && !state.network.settings.is_disconnected && state.phase != Phase::Closed {
+        if state.relays.status != relays
+            && !state.network.settings.is_disconnected
+            && !matches!(state.phase, Phase::Closed(_))
+        {
             state.relays.status = relays;
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
@@ -214,6 +219,7 @@ impl State {
         let is_complete =
             |stored: &VersionVector| !self.roster.is_writer() || self.replica.pending() == 0 && has_events(stored);
         let log = Some(self.roster.log().digest(Names::Included));
+        let recoveries = self.replica.store().recovery_count();
         let status = |mailbox: &MailboxReport| {
             let socket = self.relays.status.iter().find(|relay| relay.address == mailbox.relay);
             let of_socket = socket.and_then(|socket| socket.error.as_ref());
@@ -230,6 +236,9 @@ impl State {
                     _ if error.is_some() => MailboxState::Waiting,
                     None => MailboxState::Reading,
                     Some(_) if mailbox.reach == Reach::Connecting => MailboxState::Reading,
+                    Some(_) if mailbox.valid_at_recovery.is_some_and(|count| count != recoveries) => {
+                        MailboxState::Reading
+                    }
                     Some(stored) if is_complete(stored) && mailbox.log == log => MailboxState::Saved,
                     Some(_) => MailboxState::Saving,
                 },

@@ -50,7 +50,7 @@ pub(crate) use self::{
     status::{LinkedPeer, PathReport},
 };
 use crate::{
-    error::StoreError,
+    error::{Ended, StoreError},
     replica::events::{Events, NodeEvent, Subscribers, WatchedPrefixes},
     runtime::{clock::Clock, environment::Environment},
     status::{RelayStatus, Status},
@@ -63,9 +63,26 @@ pub(crate) enum Phase {
     Open,
     /// A caller has closed the store, and the node is leaving the network.
     Closing,
-    /// Another process has taken over the storage: nothing may be sent or stored.
-    Superseded,
-    Closed,
+    /// The storage belongs to another process, or is gone: nothing may be sent or stored.
+    Aborting(Ended),
+    /// The node has ended.
+    Closed(Ended),
+}
+
+impl Phase {
+    /// Fails unless the store takes calls.
+    pub(crate) fn check_open(self) -> Result<(), Ended> {
+        match self {
+            Self::Open => Ok(()),
+            Self::Closing => Err(Ended::Closed),
+            Self::Aborting(reason) | Self::Closed(reason) => Err(reason),
+        }
+    }
+
+    /// Returns whether the node may still send and store.
+    pub(crate) fn is_running(self) -> bool {
+        matches!(self, Self::Open | Self::Closing)
+    }
 }
 
 /// The replica behind its lock, shared by the handle, the node and the driver.
@@ -171,9 +188,7 @@ impl SharedReplica {
     pub(crate) fn try_feed(&self, input: Input) -> Result<(), StoreError> {
         {
             let mut state = self.lock();
-            if state.phase != Phase::Open {
-                return Err(StoreError::Closed);
-            }
+            state.phase.check_open()?;
             state.feed(input);
         }
         self.node.wake();
@@ -184,11 +199,11 @@ impl SharedReplica {
         loop {
             let input = {
                 let mut state = self.lock();
-                match check(&state) {
-                    Some(result) => return result,
-                    None if state.phase != Phase::Open => return Err(StoreError::Closed),
-                    None => state.waiters.input.wait(),
+                if let Some(result) = check(&state) {
+                    return result;
                 }
+                state.phase.check_open()?;
+                state.waiters.input.wait()
             };
             input.await;
         }
@@ -201,8 +216,8 @@ impl SharedReplica {
     pub(crate) fn subscribe(&self, watched: Option<WatchedPrefixes>) -> Events {
         let mut state = self.lock();
         let events = state.subscribers.subscribe(watched);
-        if state.phase == Phase::Closed {
-            state.subscribers.end();
+        if let Phase::Closed(reason) = state.phase {
+            state.subscribers.end(reason);
         }
         events
     }
@@ -217,25 +232,22 @@ impl SharedReplica {
             state.phase = Phase::Closing;
             state.links.wake_locals();
         }
-        let closed = (state.phase != Phase::Closed).then(|| state.waiters.closed.wait());
+        let closed = (!matches!(state.phase, Phase::Closed(_))).then(|| state.waiters.closed.wait());
         drop(state);
         self.wake_all();
         OptionFuture::from(closed).map(drop)
     }
 
-    /// Ends the node at once because another process has taken over the storage. Pending writes
-    /// fail.
-    pub(crate) fn supersede(&self) {
+    /// Ends the node at once, without sending or storing anything. Pending writes fail.
+    pub(crate) fn abort(&self, reason: Ended) {
         {
             let mut state = self.lock();
-            if state.phase == Phase::Closed {
+            if !state.phase.is_running() {
                 return;
             }
-            state.phase = Phase::Superseded;
+            state.phase = Phase::Aborting(reason);
             state.links.wake_locals();
-            state.outgoing.clear();
-            state.files.end();
-            state.waiters.supersede();
+            state.end_calls(reason);
         }
         self.wake_all();
     }
@@ -302,14 +314,14 @@ impl SharedReplica {
     /// Handles the end of the node: all pending futures resolve and all event streams end.
     pub(crate) fn on_node_ended(&self) {
         let mut state = self.lock();
-        state.phase = Phase::Closed;
+        let reason = state.phase.check_open().err().unwrap_or(Ended::Closed);
+        state.phase = Phase::Closed(reason);
         state.links.clear();
         state.relays = RelayView::default();
-        state.outgoing.clear();
-        state.files.end();
+        state.end_calls(reason);
         state.waiters = Waiters::default();
         state.subscribers.notify(&NodeEvent::StatusChanged);
-        state.subscribers.end();
+        state.subscribers.end(reason);
         drop(state);
         self.wake_driver();
     }
@@ -331,6 +343,13 @@ impl SharedReplica {
 }
 
 impl State {
+    /// Fails all calls that wait, and drops the messages that are not sent yet.
+    fn end_calls(&mut self, reason: Ended) {
+        self.outgoing.clear();
+        self.files.end(reason);
+        self.waiters.end(reason);
+    }
+
     /// Returns whether there is something to do for the node.
     fn has_work(&self) -> bool {
         // A long command may leave work even if no peer is linked.

@@ -255,8 +255,14 @@ impl SharedReplica {
         });
         state.follow_wall_clock();
         if state.report_relay_clock() {
+            state.subscribers.notify(&NodeEvent::StatusChanged);
             self.node.wake();
         }
+    }
+
+    /// Returns whether a relay has told its time since the opening.
+    pub(crate) fn has_relay_clock(&self) -> bool {
+        self.lock().network.relay_ahead_ms.is_some()
     }
 }
 

@@ -2,14 +2,13 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use futures::channel::oneshot;
 use gossipstore_core::{
     id::Peer,
     replica::{BatchId, CommandError, Input, Replica, StorageFailure, ValueRef},
     store::{Batch, Store},
 };
 
-use super::{Phase, SharedReplica, preview::TrackedPreview};
+use super::{Phase, SharedReplica, preview::TrackedPreview, waiters::reply_channel};
 use crate::{
     error::StoreError,
     replica::events::NodeEvent,
@@ -23,7 +22,6 @@ pub(super) struct DiskState {
     /// `None` if the data is in memory only.
     storage: Option<(StorageKind, Arc<dyn StorageReader>)>,
     batches: Vec<(BatchId, Batch)>,
-    last_batch: Option<BatchId>,
     pub(super) preview: Option<TrackedPreview>,
     loads: VecDeque<Load>,
     problem: Option<StorageFailure>,
@@ -49,7 +47,7 @@ impl DiskState {
         self.storage.as_ref().map(|(_, reader)| Arc::clone(reader))
     }
 
-    /// Returns why nothing can be stored at present, or why the data is in memory only.
+    /// Returns why nothing can be stored at present.
     pub(super) fn problem(&self) -> Option<&StorageFailure> {
         self.problem.as_ref()
     }
@@ -60,7 +58,6 @@ impl DiskState {
 
     /// Queues a batch. Without a storage, returns the answer for the replica at once.
     pub(super) fn persist(&mut self, id: BatchId, batch: Batch) -> Option<Input> {
-        self.last_batch = Some(id);
         if !self.has_storage() {
             return Some(Input::Persisted { id });
         }
@@ -93,11 +90,12 @@ impl SharedReplica {
         let mut state = self.lock();
         let is_pending = |batch: &BatchId| !state.replica.has_persisted(*batch) && state.disk.problem.is_none();
         let batch = state.replica.last_change().filter(is_pending)?;
-        let (waiter, settled) = oneshot::channel();
-        if state.phase != Phase::Closed {
-            state.waiters.add_durable(batch, waiter);
+        let (waiter, settled) = reply_channel();
+        match state.phase {
+            Phase::Open | Phase::Closing => state.waiters.add_durable(batch, waiter),
+            Phase::Aborting(reason) | Phase::Closed(reason) => drop(waiter.send(Err(reason.into()))),
         }
-        Some(async move { settled.await.map_err(|_| StoreError::Superseded) })
+        Some(settled)
     }
 
     /// Waits until the disk fulfils a condition. Fails if it is failing, or if the store is closed.
@@ -109,16 +107,19 @@ impl SharedReplica {
         .await
     }
 
-    /// Fails if there is a storage, and it is failing. A store that has lost its storage goes on in
-    /// memory.
+    /// Fails if the storage is failing.
     pub(crate) fn check_disk(&self, error: fn(StorageFailure) -> CommandError) -> Result<(), StoreError> {
-        let disk = &self.lock().disk;
-        let failure = disk.problem.clone().filter(|_| disk.has_storage());
+        let failure = self.lock().disk.problem.clone();
         failure.map_or(Ok(()), |failure| Err(error(failure).into()))
     }
 
     /// Handles an event of the storage writer.
     pub(crate) fn on_storage(&self, event: StorageEvent) {
+        if let StorageEvent::Failed(error) | StorageEvent::Files(Err(error)) = &event
+            && let Some(reason) = error.ended()
+        {
+            return self.abort(reason);
+        }
         match event {
             StorageEvent::Written { last, values: dots } => {
                 tracing::debug!("a storage transaction is durable");
@@ -141,11 +142,6 @@ impl SharedReplica {
                     self.feed(Input::Loaded { peer: None, values });
                 }
             }
-            StorageEvent::Files(Err(error @ StorageError::Gone { .. })) => self.on_storage_failed(&error),
-            StorageEvent::Files(Err(StorageError::Superseded)) | StorageEvent::Failed(StorageError::Superseded) => {
-                self.lock().subscribers.notify(&NodeEvent::Fenced);
-                self.supersede();
-            }
             StorageEvent::Files(result) => {
                 let mut state = self.lock();
                 state.on_files_written(result);
@@ -157,7 +153,7 @@ impl SharedReplica {
         }
     }
 
-    /// Handles a storage failure. If the storage is gone for good, the store continues in memory.
+    /// Handles a failed transaction, which is retried.
     fn on_storage_failed(&self, error: &StorageError) {
         tracing::warn!(%error, "a storage operation failed");
         let state = &mut *self.lock();
@@ -165,24 +161,14 @@ impl SharedReplica {
         if is_full && state.files.make_room(state.replica.store()) && state.phase == Phase::Open {
             return;
         }
-        let is_gone = matches!(error, StorageError::Gone { .. });
-        let retry_note = if is_gone { "" } else { "; the write will be retried" };
         let failure = StorageFailure {
-            reason: format!("{error}{retry_note}").into(),
+            reason: format!("{error}; the write will be retried").into(),
             is_full,
         };
         let is_first = state.disk.problem.replace(failure.clone()).is_none();
         state.feed(Input::PersistFailed {
             failure: failure.clone(),
         });
-        if is_gone {
-            state.disk.storage = None;
-            state.disk.batches.clear();
-            state.files.on_storage_gone();
-            if let Some(id) = state.disk.last_batch {
-                state.feed(Input::Persisted { id });
-            }
-        }
         if is_first {
             state.subscribers.notify(&NodeEvent::StorageFailed(failure));
         }

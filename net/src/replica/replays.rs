@@ -11,8 +11,8 @@ use gossipstore_core::{
     time::Timestamp,
 };
 
-use super::{Phase, SharedReplica};
-use crate::error::StoreError;
+use super::SharedReplica;
+use crate::error::{Ended, StoreError};
 
 /// How long other sources wait for one that has stalled.
 const LEASE_TIME: Duration = Duration::from_secs(8);
@@ -53,16 +53,16 @@ impl SharedReplica {
         let (caller, replayed) = oneshot::channel();
         {
             let mut state = self.lock();
-            if state.phase != Phase::Open {
-                return Err(StoreError::Closed);
-            }
+            state.phase.check_open()?;
             let peer = state.links.next_local_number();
             state.waiters.replays.pending.insert(peer, (caller, name));
             let replay = replay.into();
             state.feed(Input::Replay { peer, replay });
         }
         self.node.wake();
-        replayed.await.map_err(|_| StoreError::Closed)
+        let replayed = replayed.await;
+        // The end of the node drops the caller.
+        replayed.map_err(|_| self.phase().check_open().err().unwrap_or(Ended::Closed).into())
     }
 
     /// Waits until the replayed events are durable (backpressure). A device whose disk fails can

@@ -29,9 +29,7 @@ impl SharedReplica {
     /// Changes the roster, and processes its outputs. Fails if the store is not open.
     pub(crate) fn update_roster<T>(&self, change: impl FnOnce(&mut Roster, Timestamp) -> T) -> Result<T, StoreError> {
         let state = &mut *self.lock();
-        if state.phase != Phase::Open {
-            return Err(StoreError::Closed);
-        }
+        state.phase.check_open()?;
         let result = change(&mut state.roster, state.clock.now());
         state.drain_roster();
         self.node.wake();

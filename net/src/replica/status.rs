@@ -2,10 +2,7 @@
 
 use std::{future::pending, time::Duration};
 
-use futures::{
-    StreamExt as _,
-    future::{Either, select},
-};
+use futures::future::{Either, select};
 use gossipstore_core::{
     causality::VersionVector,
     id::Peer,
@@ -80,7 +77,7 @@ impl SharedReplica {
             None => Either::Right(pending()),
         };
         while !condition(&self.status())
-            && matches!(select(events.next(), &mut deadline).await, Either::Left((Some(_), _)))
+            && matches!(select(events.next(), &mut deadline).await, Either::Left((Ok(_), _)))
         {}
     }
 
@@ -201,7 +198,7 @@ impl State {
                 kind: self.disk.kind(),
                 persisted: false,
                 used_bytes: self.replica.store().totals().bytes,
-                missing: self.replica.store().deferred_count(),
+                missing: self.replica.store().missing_count(),
                 unsaved: self.replica.pending(),
                 quota_bytes: None,
                 problem: self.disk.problem().map(|failure| failure.reason.to_string()),
@@ -221,6 +218,6 @@ impl State {
                 ..self.network.refused
             },
         };
-        status.with_sync(self.disk.has_storage() && self.disk.problem().is_some())
+        status.with_sync(self.disk.problem().is_some())
     }
 }

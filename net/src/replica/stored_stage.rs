@@ -15,7 +15,7 @@ use gossipstore_core::{
     id::ContentHash,
     mutation::Mutation,
     ordered::OrderedMap,
-    replica::{Input, Replay, Replica},
+    replica::{Input, Replay, Replica, ValueState},
     wire::{
         BUNDLE_BYTES_MAX, Bundle, BundleContents,
         bytes::{Reader, Writer as _},
@@ -168,7 +168,7 @@ impl State {
             let is_needed = match state {
                 BundleState::Unread => true,
                 BundleState::Staged(contents) if contents.is_covered_by(self.replica.vector()) => {
-                    let is_needed = self.replica.store().deferred_count() > 0 && self.replica.needs(contents);
+                    let is_needed = self.replica.store().missing_count() > 0 && self.replica.needs(contents);
                     *state = BundleState::Applied(mem::take(contents));
                     is_needed
                 }
@@ -291,7 +291,7 @@ impl SharedReplica {
         self.lock().remove_bundles(|state, bundle| match bundle {
             BundleState::Applied(contents) => contents
                 .unfinished
-                .is_none_or(|(dot, _)| !state.replica.lacks_value(&dot)),
+                .is_none_or(|(dot, _)| !state.replica.value_state(&dot).is_some_and(ValueState::is_missing)),
             _ => false,
         });
         self.node.wake();

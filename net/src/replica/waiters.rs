@@ -5,18 +5,28 @@ use std::collections::{HashMap, VecDeque};
 use futures::{FutureExt as _, channel::oneshot};
 use gossipstore_core::{
     id::Dot,
-    replica::{BatchId, CommandId, Replica},
+    replica::{BatchId, CommandId, Replica, ValueState},
 };
 
 use super::{Executed, replays::Replays};
-use crate::error::StoreError;
+use crate::error::{Ended, StoreError};
+
+/// The answer to a call. Sending fails only if the caller has dropped its future.
+pub(super) type Reply = oneshot::Sender<Result<(), StoreError>>;
+
+/// Returns the way to answer a call, and the future of its caller.
+pub(super) fn reply_channel() -> (Reply, impl Future<Output = Result<(), StoreError>>) {
+    let (reply, answer) = oneshot::channel();
+    // The end of the store answers all calls. So a sender is only dropped with the whole store.
+    (reply, answer.map(|answer| answer.unwrap_or(Err(Ended::Closed.into()))))
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
     next_command: u64,
     commands: HashMap<CommandId, Caller>,
     /// Callers that wait until a batch is durable, oldest first.
-    durable: VecDeque<(BatchId, oneshot::Sender<()>)>,
+    durable: VecDeque<(BatchId, Reply)>,
     /// Readers that wait for values from peers or mailboxes.
     values: Vec<(Awaited, oneshot::Sender<()>)>,
     /// How many tasks are replaying packs or stored bundles.
@@ -32,12 +42,11 @@ pub(super) struct Waiters {
     pub(super) closed: Signal,
 }
 
-/// The caller of a command that is not answered yet. Sending fails only if it has dropped its
-/// future.
+/// The caller of a command that is not answered yet.
 #[derive(Debug)]
 pub(super) struct Caller {
     pub(super) executed: Option<oneshot::Sender<Executed>>,
-    pub(super) reply: oneshot::Sender<Result<(), StoreError>>,
+    pub(super) reply: Reply,
 }
 
 /// The values that a reader waits for.
@@ -91,7 +100,7 @@ impl Waiters {
     }
 
     /// The waiter gets a message when the batch is durable or the disk fails.
-    pub(super) fn add_durable(&mut self, batch: BatchId, waiter: oneshot::Sender<()>) {
+    pub(super) fn add_durable(&mut self, batch: BatchId, waiter: Reply) {
         self.durable.push_back((batch, waiter));
     }
 
@@ -122,27 +131,31 @@ impl Waiters {
             .is_some_and(|(batch, _)| is_disk_failing || replica.has_persisted(*batch))
             && let Some((_, waiter)) = self.durable.pop_front()
         {
-            let _ = waiter.send(());
+            let _ = waiter.send(Ok(()));
         }
         self.input.notify();
     }
 
-    /// Fails the commands and ends the reads, because another process has taken over.
-    pub(super) fn supersede(&mut self) {
+    /// Fails the commands and ends the reads, because the store has ended.
+    pub(super) fn end(&mut self, reason: Ended) {
         self.values.clear();
         self.executed.notify();
         for (_, caller) in self.commands.drain() {
-            let _ = caller.reply.send(Err(StoreError::Superseded));
+            let _ = caller.reply.send(Err(reason.into()));
+        }
+        while let Some((_, waiter)) = self.durable.pop_front() {
+            let _ = waiter.send(Err(reason.into()));
         }
     }
 
     fn wake_readers(&mut self, replica: &Replica) {
         let is_replaying = self.replaying_tasks > 0;
         self.values.retain(|(awaited, _)| match awaited {
-            Awaited::Some(dots) => dots
-                .iter()
-                .any(|dot| replica.is_awaited(dot) || is_replaying && replica.store().is_deferred(dot)),
-            Awaited::All => replica.is_fetching() || is_replaying && replica.store().deferred_count() > 0,
+            Awaited::Some(dots) => dots.iter().any(|dot| {
+                replica.is_requested(dot)
+                    || is_replaying && replica.value_state(dot).is_some_and(ValueState::is_missing)
+            }),
+            Awaited::All => replica.is_fetching() || is_replaying && replica.store().missing_count() > 0,
         });
     }
 }

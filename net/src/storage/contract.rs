@@ -2,10 +2,7 @@
 
 use std::sync::Arc;
 
-use gossipstore_core::{
-    disk::{FIRST_PART_KEY, Transaction},
-    ordered::OrderedMap,
-};
+use gossipstore_core::{disk::Transaction, ordered::OrderedMap};
 
 use super::{READ_BYTES, Record, Storage, StorageError};
 
@@ -36,6 +33,10 @@ pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
     ];
     write(&mut storage, &mut model, changes).await;
     assert_matches_model(&mut storage, &model, "records can be replaced, deleted and empty").await;
+
+    let between = storage.read(Some(b"a"), b"b").await.expect("records can be read");
+    let keys: Vec<_> = between.iter().map(|(key, _)| &key[..]).collect();
+    assert_eq!(keys, [b"a\0"], "a read leaves out both of its bounds");
 
     let reader = storage.reader();
     for upto in [
@@ -194,7 +195,10 @@ async fn write(
 async fn assert_matches_model(storage: &mut impl Storage, model: &OrderedMap<Vec<u8>, Vec<u8>>, rule: &str) -> usize {
     let (mut read, mut after, mut longest) = (Vec::<Record>::new(), None, 0);
     loop {
-        let records = storage.read(after.as_deref()).await.expect("records can be read");
+        let records = storage
+            .read(after.as_deref(), &[u8::MAX; 4])
+            .await
+            .expect("records can be read");
         let Some((last, _)) = records.last() else { break };
         after = Some(last.clone());
         let bytes = records
@@ -204,20 +208,6 @@ async fn assert_matches_model(storage: &mut impl Storage, model: &OrderedMap<Vec
             .map(|(key, record)| key.len() + record.len());
         longest = longest.max(bytes.sum());
         read.extend(records);
-    }
-    // `read` may leave out the records from `FIRST_PART_KEY` on. So fetch these with `last`,
-    // backwards. Each next bound is just below the key found: the last byte is decremented and
-    // 0xff bytes are appended, or the last byte is dropped if it is 0.
-    read.retain(|(key, _)| key[..] < FIRST_PART_KEY[..]);
-    let (count, mut upto) = (read.len(), vec![u8::MAX; 4]);
-    while let Some(record) = storage.reader().last(&upto).await.expect("records can be read")
-        && record.0[..] >= FIRST_PART_KEY[..]
-    {
-        upto.clone_from(&record.0);
-        if let Some(last @ 1..) = upto.pop() {
-            upto.extend([last - 1, u8::MAX, u8::MAX]);
-        }
-        read.insert(count, record);
     }
     let expected: Vec<Record> = model
         .iter()

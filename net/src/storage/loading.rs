@@ -4,13 +4,13 @@ use std::vec;
 
 use gossipstore_core::{
     budget::Budget,
-    disk::FIRST_PART_KEY,
+    disk::PAGES_END,
     files::Catalog,
     replica::{Opened, Opener, OpeningError},
 };
 
 use crate::{
-    error::{OpenError, unreadable},
+    error::OpenError,
     runtime::yield_now::YieldNow,
     storage::{Pending, Record, Storage, StorageError},
 };
@@ -18,18 +18,20 @@ use crate::{
 /// How many entries are loaded before yielding: some milliseconds of work, even in a slow browser.
 pub(crate) const ENTRIES_PER_TURN: usize = 500;
 
-/// Iterates over all records of a storage.
+/// Iterates over the records of a storage before a key.
 pub(crate) struct Records {
+    end: &'static [u8],
     buffered: vec::IntoIter<Record>,
     /// The read of the next records, which is already running. `None` after the last.
     prefetch: Option<Pending<Result<Vec<Record>, StorageError>>>,
 }
 
 impl Records {
-    pub(crate) fn new(storage: &mut dyn Storage) -> Self {
+    pub(crate) fn new(storage: &mut dyn Storage, end: &'static [u8]) -> Self {
         Self {
+            end,
             buffered: Vec::new().into_iter(),
-            prefetch: Some(storage.read(None)),
+            prefetch: Some(storage.read(None, end)),
         }
     }
 
@@ -37,11 +39,10 @@ impl Records {
         if self.buffered.len() == 0
             && let Some(prefetch) = self.prefetch.take()
         {
-            let mut records = prefetch.await.map_err(OpenError::Unreachable)?;
-            records.retain(|(key, _)| key[..] < FIRST_PART_KEY[..]);
+            let records = prefetch.await.map_err(OpenError::Unreachable)?;
             // Request the next records now, so that the storage reads them while these are
             // processed.
-            self.prefetch = records.last().map(|(last, _)| storage.read(Some(last)));
+            self.prefetch = records.last().map(|(last, _)| storage.read(Some(last), self.end));
             self.buffered = records.into_iter();
         }
         Ok(self.buffered.next())
@@ -57,7 +58,8 @@ pub(crate) struct Loading {
 impl Loading {
     /// Starts to load: reads until the journal, or the whole storage, has been read.
     pub(crate) async fn begin(storage: &mut dyn Storage, opening: Opener) -> Result<Self, OpenError> {
-        let records = Records::new(storage);
+        // Large values are not loaded here. They are read on demand.
+        let records = Records::new(storage, PAGES_END);
         let mut loading = Self { opening, records };
         while !loading.opening.is_past_commits() && loading.load_next(storage).await?.is_some() {}
         Ok(loading)
@@ -77,17 +79,14 @@ impl Loading {
         // Yield first: the caller may have read the first rows, and is about to show them.
         yield_now.wait().await;
         let mut loaded = 0;
-        // Large values are not loaded here. They are read on demand.
-        while !self.opening.is_complete()
-            && let Some(entries) = self.load_next(storage).await?
-        {
+        while let Some(entries) = self.load_next(storage).await? {
             loaded += entries;
             if loaded >= ENTRIES_PER_TURN {
                 loaded = 0;
                 yield_now.wait().await;
             }
         }
-        finish(self.opening).await.map_err(|error| unreadable(&error))
+        Ok(finish(self.opening).await?)
     }
 
     /// Loads the next record, if there is one. Returns the number of entries that it contained.
@@ -95,8 +94,7 @@ impl Loading {
         let Some((key, record)) = self.records.next(storage).await? else {
             return Ok(None);
         };
-        let entries = self.opening.push(&key, &record);
-        entries.map(Some).map_err(|error| unreadable(&error))
+        Ok(Some(self.opening.push(&key, &record)?))
     }
 }
 

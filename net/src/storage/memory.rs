@@ -23,12 +23,12 @@ impl Storage for MemoryStorage {
         StorageKind::Memory
     }
 
-    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+    fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
         let records = self.records.lock().expect("no code panics while holding this lock");
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut bytes = 0;
         let next = records
-            .range::<[u8]>((from, Bound::Unbounded))
+            .range::<[u8]>((from, Bound::Excluded(end)))
             .take_while(|(key, record)| {
                 let fits = bytes < READ_BYTES;
                 bytes += key.len() + record.len();

@@ -52,17 +52,16 @@ pub trait Storage: fmt::Debug + MaybeSend + 'static {
     /// Returns the kind of storage, for the status.
     fn kind(&self) -> StorageKind;
 
-    /// Returns about [`READ_BYTES`] of records in the order of their keys, starting after the given
-    /// key or with the first. Returns none when there are no more. The parts of files may be left
-    /// out: the records from [`FIRST_PART_KEY`](gossipstore_core::disk::FIRST_PART_KEY) on.
-    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>>;
+    /// Returns about [`READ_BYTES`] of records in the order of their keys: after the key `after` or
+    /// from the first, and before the key `end`. Returns none when there are no more.
+    fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>>;
 
     /// Applies a transaction atomically. If a record already exists under its guard key, nothing is
     /// applied and the result is [`StorageError::Superseded`]. Resolves when the transaction
     /// survives a crash of the process and of the machine.
     ///
-    /// The caller waits for the result before the next call. It may repeat a failed transaction.
-    /// After [`StorageError::Disconnected`] it first reads whether the transaction was applied.
+    /// The caller waits for the result before the next call. A transaction may have been applied in
+    /// spite of an error, so the caller reads its outcome before it repeats it.
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>>;
 
     /// Returns a reader for single records, which works in parallel with all other operations. A

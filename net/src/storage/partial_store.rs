@@ -9,7 +9,7 @@ use gossipstore_core::{
 };
 
 use crate::{
-    error::{OpenError, unreadable},
+    error::{OpenError, damaged},
     member_list::MemberList,
     status,
     status::{Access, FilesStatus, Refusals, RelayStatus, Status, StorageKind, StorageStatus, SyncState, TabRole},
@@ -47,13 +47,13 @@ impl PartialStore {
     pub async fn get(&self, key: &str) -> Result<Option<Value>, OpenError> {
         let page = self.last(&PointReader::page_key(key)).await?;
         let page = page.as_ref().map(|(record_key, record)| (&record_key[..], &record[..]));
-        match self.point_reader.read(key, page).map_err(|error| unreadable(&error))? {
+        match self.point_reader.read(key, page)? {
             PointRead::Value(value) => Ok(value),
-            PointRead::Expiring => Err(unreadable(&"a key that expires is read after loading")),
+            PointRead::Expiring => Err(damaged(&"a key that expires is read after loading")),
             PointRead::Evicted(value_ref) => {
                 let found = self.last(&value_ref.record_key()).await?;
                 let value = found.and_then(|(record_key, record)| value_ref.read((&record_key, &record)).ok()?);
-                value.map(Some).ok_or_else(|| unreadable(&"a value is missing"))
+                value.map(Some).ok_or_else(|| damaged(&"a value is missing"))
             }
         }
     }

@@ -15,7 +15,7 @@ use gossipstore_core::{
     id::{Dot, Peer},
     ordered,
     ordered::OrderedMap,
-    replica::{Key, StoredValue, Value, ValueRef},
+    replica::{Input, Key, StoredValue, Value, ValueRef},
     rows,
 };
 
@@ -40,16 +40,12 @@ pub(crate) async fn load(
     refs: Vec<ValueRef>,
 ) -> Result<Vec<Loaded>, StorageError> {
     let Some(reader) = reader else {
-        return Ok(all_missing(refs));
+        return Ok(refs.into_iter().map(|value_ref| (value_ref, None)).collect());
     };
     let read = lanes(refs)
         .into_iter()
         .map(|lane| load_in_order(Arc::clone(&reader), lane));
     stream::iter(read).buffer_unordered(READ_CONCURRENCY).try_concat().await
-}
-
-fn all_missing(refs: Vec<ValueRef>) -> Vec<Loaded> {
-    refs.into_iter().map(|value_ref| (value_ref, None)).collect()
 }
 
 /// Splits values into lanes, each of which is read in order. The values in pages share the first,
@@ -105,21 +101,30 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Reads the values. If the storage fails, they are reported as missing, because the peer can
-    /// ask another member or ask again.
-    async fn run(self) -> (Peer, Vec<Loaded>) {
-        let loaded = load(self.reader, self.refs.clone()).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "values could not be read");
-            all_missing(self.refs)
-        });
-        (self.peer, loaded)
+    /// Reads the values. Returns the answer for the replica.
+    async fn run(self) -> Input {
+        let peer = self.peer;
+        let dots = self.refs.iter().map(|value_ref| value_ref.dot).collect();
+        match load(self.reader, self.refs).await {
+            Ok(loaded) => Input::Loaded {
+                peer: Some(peer),
+                values: loaded
+                    .into_iter()
+                    .map(|(value_ref, value)| (value_ref.dot, value))
+                    .collect(),
+            },
+            Err(error) => {
+                tracing::warn!(%error, "values could not be read");
+                Input::LoadFailed { peer, dots }
+            }
+        }
     }
 }
 
 /// The loads in progress.
 #[derive(Default)]
 pub(crate) struct Loads {
-    in_flight: FuturesUnordered<Pending<(Peer, Vec<Loaded>)>>,
+    in_flight: FuturesUnordered<Pending<Input>>,
 }
 
 impl Loads {
@@ -130,7 +135,7 @@ impl Loads {
     }
 
     /// Returns the result of the next load that has finished.
-    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<(Peer, Vec<Loaded>)> {
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Input> {
         match self.in_flight.poll_next_unpin(cx) {
             Poll::Ready(Some(read)) => Poll::Ready(read),
             Poll::Ready(None) | Poll::Pending => Poll::Pending,

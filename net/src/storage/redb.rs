@@ -21,9 +21,14 @@ const RECORDS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("records
 #[derive(Clone)]
 pub struct RedbStorage {
     path: Arc<Path>,
-    /// After an I/O error, redb refuses all work until the file is opened again. `None` if that
-    /// reopening has failed.
-    database: Arc<RwLock<Option<Database>>>,
+    file: Arc<RwLock<File>>,
+}
+
+enum File {
+    Open(Database),
+    /// After an I/O error, redb refuses all work until the file is opened again. That has failed.
+    Broken,
+    Closed,
 }
 
 impl std::fmt::Debug for RedbStorage {
@@ -44,8 +49,16 @@ impl RedbStorage {
         })?;
         Ok(Self {
             path: path.into(),
-            database: Arc::new(Some(database).into()),
+            file: Arc::new(File::Open(database).into()),
         })
+    }
+
+    /// Closes the file for all clones and readers. Blocks until a running operation has ended.
+    ///
+    /// Call it before the process exits. The next opening of a file that was not closed checks all
+    /// of it, and fails if a single value is damaged.
+    pub fn close(&self) {
+        *self.file.write().unwrap_or_else(PoisonError::into_inner) = File::Closed;
     }
 
     /// Returns a snapshot of the records. `None` before the first write.
@@ -56,13 +69,13 @@ impl RedbStorage {
         }
     }
 
-    fn read_after(database: &Database, after: Option<&[u8]>) -> Result<Vec<Record>, redb::Error> {
+    fn read_after(database: &Database, after: Option<&[u8]>, end: &[u8]) -> Result<Vec<Record>, redb::Error> {
         let Some(table) = Self::table(database)? else {
             return Ok(Vec::new());
         };
         let (mut records, mut bytes) = (Vec::new(), 0);
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        for record in table.range::<&[u8]>((from, Bound::Unbounded))? {
+        for record in table.range::<&[u8]>((from, Bound::Excluded(end)))? {
             let (key, record) = record?;
             let (key, record) = (key.value().to_vec(), record.value().to_vec());
             bytes += key.len() + record.len();
@@ -108,11 +121,15 @@ impl RedbStorage {
     }
 
     fn with_database<T>(&self, work: impl FnOnce(&Database) -> Result<T, redb::Error>) -> Result<T, redb::Error> {
-        let shared = || self.database.read().unwrap_or_else(PoisonError::into_inner);
-        if shared().is_none() {
+        let shared = || self.file.read().unwrap_or_else(PoisonError::into_inner);
+        if matches!(*shared(), File::Broken) {
             self.reopen()?;
         }
-        let result = shared().as_ref().map_or(Err(redb::Error::PreviousIo), work);
+        let result = match &*shared() {
+            File::Open(database) => work(database),
+            File::Broken => Err(redb::Error::PreviousIo),
+            File::Closed => Err(redb::Error::DatabaseClosed),
+        };
         if matches!(result, Err(redb::Error::Io(_) | redb::Error::PreviousIo)) {
             // Close and open in one step. Closing releases the file's lock, so another process
             // could take the file if the opening waited. If it fails, the next call tries again.
@@ -122,9 +139,11 @@ impl RedbStorage {
     }
 
     fn reopen(&self) -> Result<(), redb::Error> {
-        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
-        *database = None;
-        *database = Some(Database::open(&self.path)?);
+        let mut file = self.file.write().unwrap_or_else(PoisonError::into_inner);
+        if !matches!(*file, File::Closed) {
+            *file = File::Broken;
+            *file = File::Open(Database::open(&self.path)?);
+        }
         Ok(())
     }
 
@@ -158,9 +177,10 @@ impl Storage for RedbStorage {
         StorageKind::File
     }
 
-    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+    fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
         let after = after.map(<[u8]>::to_vec);
-        self.run(move |database| Self::read_after(database, after.as_deref()))
+        let end = end.to_vec();
+        self.run(move |database| Self::read_after(database, after.as_deref(), &end))
     }
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {

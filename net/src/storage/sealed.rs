@@ -68,13 +68,16 @@ impl Storage for SealedStorage {
         self.inner.kind()
     }
 
-    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+    fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
         if after.is_none() {
             // Another process may have changed the pages since the last reading.
             *self.sealer.labels() = Labels::default();
         }
         let label = after.and_then(|key| self.sealer.labels().get(key).cloned());
-        let (read, sealer) = (self.inner.read(label.as_deref().or(after)), Arc::clone(&self.sealer));
+        let (read, sealer) = (
+            self.inner.read(label.as_deref().or(after), end),
+            Arc::clone(&self.sealer),
+        );
         Box::pin(async move {
             let open = |(stored_key, sealed): Record| {
                 let (key, record) = sealer.open(&stored_key, sealed);
@@ -229,7 +232,7 @@ mod tests {
     fn read_all(storage: &mut dyn Storage) -> Vec<Record> {
         let mut all: Vec<Record> = Vec::new();
         loop {
-            let next = block_on(storage.read(all.last().map(|(key, _)| &key[..]))).unwrap();
+            let next = block_on(storage.read(all.last().map(|(key, _)| &key[..]), &[u8::MAX])).unwrap();
             if next.is_empty() {
                 return all;
             }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use gossipstore_core::{
-    disk::{DiskReader, Sizes},
+    disk::{DiskReader, JOURNAL_END, STATE_END, Sizes},
     id::StoreId,
 };
 
 use crate::{
-    error::{OpenError, unreadable},
+    error::OpenError,
     storage::{Storage, StorageError, loading::Records},
 };
 
@@ -25,9 +25,9 @@ const TORN_READS_MAX: usize = 4;
 pub(crate) async fn take_over(storage: &mut dyn Storage, store: StoreId) -> Result<(), OpenError> {
     let mut torn_reads = 0;
     for _ in 0..FENCE_ATTEMPTS_MAX {
-        let commits = match read_commits(storage, store).await {
+        let commits = match read_until(storage, store, JOURNAL_END).await {
             Ok(commits) => commits,
-            Err(OpenError::Unreadable { .. }) if torn_reads < TORN_READS_MAX => {
+            Err(OpenError::Damaged { .. }) if torn_reads < TORN_READS_MAX => {
                 torn_reads += 1;
                 continue;
             }
@@ -38,7 +38,7 @@ pub(crate) async fn take_over(storage: &mut dyn Storage, store: StoreId) -> Resu
         let fence = Arc::new(commits.fencing_transaction());
         match storage.write(Arc::clone(&fence)).await {
             // The guard also passes if the other process has written that commit and truncated it.
-            Ok(()) if read_state(storage, store).await?.begins_after(&fence) => {}
+            Ok(()) if read_until(storage, store, STATE_END).await?.begins_after(&fence) => {}
             Ok(()) => return Ok(()),
             // Either the other process has written in the meantime, or the connection broke and
             // this fence may exist already. Read again and fence again; a second fence does no
@@ -47,26 +47,14 @@ pub(crate) async fn take_over(storage: &mut dyn Storage, store: StoreId) -> Resu
             Err(error) => return Err(OpenError::Unreachable(error)),
         }
     }
-    Err(unreadable(
-        &"another process keeps writing to it; close the store there",
-    ))
+    Err(OpenError::Unreachable(StorageError::Superseded))
 }
 
-async fn read_state(storage: &mut dyn Storage, store: StoreId) -> Result<DiskReader, OpenError> {
+async fn read_until(storage: &mut dyn Storage, store: StoreId, end: &'static [u8]) -> Result<DiskReader, OpenError> {
     let mut reading = DiskReader::new(store, Sizes::default());
-    if let Some((key, record)) = Records::new(storage).next(storage).await? {
-        reading.push(&key, &record).map_err(|error| unreadable(&error))?;
-    }
-    Ok(reading)
-}
-
-async fn read_commits(storage: &mut dyn Storage, store: StoreId) -> Result<DiskReader, OpenError> {
-    let mut reading = DiskReader::new(store, Sizes::default());
-    let mut records = Records::new(storage);
-    while !reading.is_past_commits()
-        && let Some((key, record)) = records.next(storage).await?
-    {
-        reading.push(&key, &record).map_err(|error| unreadable(&error))?;
+    let mut records = Records::new(storage, end);
+    while let Some((key, record)) = records.next(storage).await? {
+        reading.push(&key, &record)?;
     }
     Ok(reading)
 }
@@ -98,13 +86,13 @@ mod tests {
             StorageKind::Memory
         }
 
-        fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+        fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
             if after.is_none()
                 && let Some(next) = self.readings.next()
             {
                 self.current = next;
             }
-            let is_next = |(key, _): &&Record| after.is_none_or(|after| key[..] > *after);
+            let is_next = |(key, _): &&Record| after.is_none_or(|after| key[..] > *after) && key[..] < *end;
             let next = self.current.iter().find(is_next).cloned();
             std::future::ready(Ok(next.into_iter().collect())).boxed()
         }
@@ -156,7 +144,7 @@ mod tests {
         );
         // If the records stay inconsistent, they are damaged.
         let (result, written) = take_over_changing(vec![torn]);
-        assert!(matches!(result, Err(OpenError::Unreadable { .. })), "{result:?}");
+        assert!(matches!(result, Err(OpenError::Damaged { .. })), "{result:?}");
         assert_eq!(written, []);
     }
 }

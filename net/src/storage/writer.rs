@@ -73,6 +73,8 @@ struct CurrentTransaction {
     failures: u32,
     /// Whether it may have been applied in spite of an error.
     is_in_doubt: bool,
+    /// The error of its last write, while the outcome of that is being read.
+    error: Option<StorageError>,
 }
 
 enum Step {
@@ -283,7 +285,7 @@ impl StorageWriter {
     /// a failure.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, now: impl Fn() -> Timestamp) -> Poll<StorageEvent> {
         while let Poll::Ready(error) = self.lost.poll_unpin(cx) {
-            if matches!(error, StorageError::Gone { .. }) {
+            if error == StorageError::Gone {
                 self.lost = Box::pin(pending());
                 return Poll::Ready(StorageEvent::Failed(error));
             }
@@ -294,6 +296,8 @@ impl StorageWriter {
                 let current = self
                     .current
                     .insert(CurrentTransaction::new(None, Transaction::default()));
+                // The read of its outcome connects again.
+                current.is_in_doubt = true;
                 return Poll::Ready(current.fail(error, now()));
             }
         }
@@ -324,28 +328,35 @@ impl StorageWriter {
                 Step::Running(result) => ready!(result.poll_unpin(cx)),
                 Step::Failed(_) => return Poll::Pending,
             };
-            let error = match result {
-                Ok(Outcome::Committed) => {
+            current.step = Step::Planned;
+            let error = match (result, current.error.take()) {
+                (Ok(Outcome::Committed), _) => {
                     let last = current.last;
                     self.current = None;
                     let values = self.planner.on_committed();
                     return Poll::Ready(StorageEvent::Written { last, values });
                 }
-                Ok(Outcome::NotCommitted) => {
+                (Ok(Outcome::NotCommitted), of_write) => {
                     current.is_in_doubt = false;
-                    current.step = Step::Planned;
-                    continue;
+                    match of_write {
+                        // The new connection works, so the first loss is not reported.
+                        Some(StorageError::Disconnected { .. }) if current.failures == 0 => {
+                            current.failures = 1;
+                            continue;
+                        }
+                        Some(error) => error,
+                        None => continue,
+                    }
                 }
-                Ok(Outcome::Fenced) => StorageError::Superseded,
-                // A new connection usually works, so the first loss is not reported. The write may
-                // have been applied, so the next attempt first reads whether it was.
-                Err(StorageError::Disconnected { .. }) if current.failures == 0 => {
-                    current.failures = 1;
+                (Ok(Outcome::Fenced), _) => StorageError::Superseded,
+                // A write can be applied and still fail, as in its last `fsync`. Its retry would
+                // then meet its own guard, and take that for the fence of another process.
+                (Err(error), _) if !current.is_in_doubt && error.ended().is_none() => {
                     current.is_in_doubt = true;
-                    current.step = Step::Planned;
+                    current.error = Some(error);
                     continue;
                 }
-                Err(error) => error,
+                (Err(error), _) => error,
             };
             return Poll::Ready(current.fail(error, now()));
         }
@@ -360,6 +371,7 @@ impl CurrentTransaction {
             step: Step::Planned,
             failures: 0,
             is_in_doubt: false,
+            error: None,
         }
     }
 
@@ -377,10 +389,8 @@ impl CurrentTransaction {
     }
 
     fn fail(&mut self, error: StorageError, now: Timestamp) -> StorageEvent {
-        let is_permanent = matches!(error, StorageError::Gone { .. } | StorageError::Superseded);
-        self.step = Step::Failed((!is_permanent).then(|| now + retry_delay(self.failures)));
+        self.step = Step::Failed(error.ended().is_none().then(|| now + retry_delay(self.failures)));
         self.failures += 1;
-        self.is_in_doubt |= matches!(error, StorageError::Disconnected { .. });
         StorageEvent::Failed(error)
     }
 

@@ -245,7 +245,7 @@ impl World {
             if device != OWNER {
                 let terms = InviteOptions {
                     uses: Some(9),
-                    expires: (!self.invitations_expire).then_some(u64::MAX),
+                    ttl: (!self.invitations_expire).then_some(std::time::Duration::MAX),
                     ..InviteOptions::default()
                 };
                 let members = self.store(OWNER).members();

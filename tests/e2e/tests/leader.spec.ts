@@ -2,18 +2,19 @@
 import type { GossipStore } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
 import { startWriting, stopWriting, waitForWrites } from '../load.ts';
+import { ALONE } from '../storage.ts';
 import { get, role, set } from '../store.ts';
+import { hide } from '../visibility.ts';
 import { chromiumOnly, expect, RELAY_NOT_REACHED, test } from '../world.ts';
 
 declare global {
   interface Window {
-    /** Makes the page believe that it is hidden, or visible again. */
-    setHidden?: (hidden: boolean) => void;
     /**
      * The delay of each opened database in milliseconds, and how many databases of stores the page
      * has opened since it was set.
      */
     opening?: { delayMs: number; count: number };
+    messageCount: number;
   }
 }
 
@@ -50,7 +51,7 @@ test('reports a blocked database, and only one tab opens it when it is released'
     });
   const problem = (page: Page) => page.evaluate(() => window.gossipstore?.store.status.storage.problem ?? '');
   const [one, other] = tabs as [Page, Page];
-  for (const page of tabs) await expect.poll(() => problem(page)).toContain('debugger');
+  for (const page of tabs) await expect.poll(() => problem(page)).toContain('suspended');
   // Both tabs try in turn to lead. Each gives up its attempt when it is the other's turn.
   const first = await lockHolder(one);
   await expect.poll(() => lockHolder(one), { timeout: 40_000 }).not.toBe(first);
@@ -127,37 +128,20 @@ test('a new tab without its lock is not treated as gone and does not take the le
   expect(await role(ada.page)).toBe('leader');
 });
 
-/**
- * Lets the test set the visibility of the page. Headless browsers always report that pages are
- * visible.
- */
-function mockVisibility(): void {
-  let isHidden = false;
-  Object.defineProperty(document, 'hidden', { get: () => isHidden });
-  Object.defineProperty(document, 'visibilityState', { get: () => (isHidden ? 'hidden' : 'visible') });
-  window.setHidden = (hidden) => {
-    isHidden = hidden;
-    document.dispatchEvent(new Event('visibilitychange'));
-  };
-}
-
-test('a leader that is hidden for a while hands over to a visible tab, and no call fails', { tag: '@gate' }, async ({
-  join,
-}) => {
-  test.setTimeout(150_000);
-  const ada = await join('Ada', { initScript: mockVisibility });
+test('a hidden leader hands over to a visible tab at once, and no call fails', async ({ join }) => {
+  const ada = await join('Ada');
   const tabs = new Map([['first', ada.page]]);
   // The hidden tab is older. If tabs took the lead in the order in which they were opened, it would
   // be next.
   for (const name of ['hidden', 'visible']) tabs.set(name, await ada.newTab());
   const [first, hidden, visible] = [...tabs.values()] as [Page, Page, Page];
   expect(await role(first)).toBe('leader');
-  await hidden.evaluate(() => window.setHidden?.(true));
+  await hide(hidden);
   for (const [name, page] of tabs) await startWriting(page, name);
   await Promise.all([...tabs.values()].map(waitForWrites));
 
-  await first.evaluate(() => window.setHidden?.(true));
-  await expect.poll(() => role(visible), { timeout: 45_000 }).toBe('leader');
+  await hide(first);
+  await expect.poll(() => role(visible), { timeout: 8_000 }).toBe('leader');
   await Promise.all([...tabs.values()].map(waitForWrites));
   await expect.poll(() => Promise.all([first, hidden, visible].map(role))).toEqual(['follower', 'follower', 'leader']);
 
@@ -181,4 +165,38 @@ test('a leader that is hidden for a while hands over to a visible tab, and no ca
     );
     expect(found, name).toEqual({ values: [...acknowledged.values()], counts: [...counters.values()] });
   }
+});
+
+test('a hidden leader keeps the store while the visible tab cannot load the engine', async ({ join }) => {
+  const ada = await join('Ada');
+  await hide(ada.page);
+  const context = ada.page.context();
+  await context.route('**/*.wasm', (route) => route.abort());
+  const refused = context.waitForEvent('requestfailed', (request) => request.url().endsWith('.wasm'));
+  const visible = await ada.newTab();
+  await refused;
+  await visible.evaluate(() => window.gossipstore?.store.set('key', 'value'));
+  expect(await role(visible)).toBe('follower');
+});
+
+/** Counts the messages that the page sends to other tabs. */
+function countMessages(): void {
+  const { postMessage } = BroadcastChannel.prototype;
+  window.messageCount = 0;
+  BroadcastChannel.prototype.postMessage = function (message) {
+    window.messageCount += 1;
+    postMessage.call(this, message);
+  };
+}
+
+test('an idle follower pings once in ten seconds', async ({ join }) => {
+  const ada = await join('Ada', { ...ALONE, initScript: countMessages });
+  const follower = await ada.newTab();
+  await set(follower, 'key', 'value');
+  const sent = await follower.evaluate(async () => {
+    const before = window.messageCount;
+    await new Promise((resolve) => setTimeout(resolve, 3_000));
+    return window.messageCount - before;
+  });
+  expect(sent).toBeLessThanOrEqual(2);
 });

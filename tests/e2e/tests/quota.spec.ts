@@ -13,6 +13,7 @@ import {
   storageOf,
 } from '../storage.ts';
 import { get } from '../store.ts';
+import { hide } from '../visibility.ts';
 import { chromiumOnly, expect, type TestFixtures, test } from '../world.ts';
 
 /** The quota of the full disk: too small for everything that the tests write. */
@@ -84,6 +85,21 @@ async function withSmallDisk(join: TestFixtures['join']) {
 }
 
 test.beforeEach(({ browsers }) => chromiumOnly(browsers));
+
+test('a hidden leader with a full disk goes on serving the visible tab', async ({ join }) => {
+  const { ada, page } = await withSmallDisk(join);
+  const visible = await ada.newTab();
+  expect(await set(visible, 'before', 'kept')).toMatchObject({ code: 'stored' });
+  expect(await setLarge(page, 'large/', 20)).toMatchObject({ code: 'QuotaExceeded' });
+  // The tab offers to lead once it has the engine.
+  await visible.waitForFunction(() =>
+    performance.getEntriesByType('resource').some(({ name }) => name.endsWith('.wasm')),
+  );
+  await hide(page);
+  expect(await set(visible, 'before', 'changed')).toMatchObject({ code: 'QuotaExceeded' });
+  expect(await get(visible, 'before')).toBe('kept');
+  expect(await keys(visible, 'large/')).toHaveLength(20);
+});
 
 test('a write that does not fit on the disk fails as a whole', async ({ join }) => {
   const { ada, page } = await withSmallDisk(join);

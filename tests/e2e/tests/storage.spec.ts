@@ -134,7 +134,7 @@ test('refuses data of a newer format and does not change it', async ({ join }) =
   });
   expect({ code, message }).toEqual({
     code: 'StorageUnreadable',
-    message: expect.stringContaining('it has format 200'),
+    message: expect.stringMatching(/it has format 200.*update GossipStore/),
   });
   expect(after).toEqual(before);
 });

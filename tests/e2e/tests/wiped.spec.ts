@@ -1,7 +1,7 @@
 // Stored data that is deleted while the store is open, or while it is closed.
+import type { GossipStore } from '@gossipstore/core';
 import type { Page } from '@playwright/test';
 import { ALONE, recordErrors, recordedErrors, reload, set, storageOf } from '../storage.ts';
-import { get } from '../store.ts';
 import { chromiumOnly, expect, test } from '../world.ts';
 
 /** The database of the list `ALONE`. */
@@ -34,22 +34,28 @@ const WIPES: { what: string; wipe: (page: Page) => Promise<void>; needsProtocol:
 ];
 
 for (const { what, wipe, needsProtocol } of WIPES) {
-  test(`keeps working in memory if the stored data is deleted ${what}`, async ({ browsers, join }) => {
+  test(`ends the store in all tabs if the stored data is deleted ${what}`, async ({ browsers, join }) => {
     if (needsProtocol) chromiumOnly(browsers);
     const ada = await join('Ada', ALONE);
-    const { page } = ada;
-    await ada.add('milk');
-    expect(await set(page, 'key', 'value')).toMatchObject({ code: 'stored' });
-    await recordErrors(page);
-    await wipe(page);
+    const tabs = [ada.page, await ada.newTab()];
+    expect(await set(ada.page, 'key', 'value')).toMatchObject({ code: 'stored' });
+    for (const page of tabs) await recordErrors(page);
+    const waits = tabs.map((page) =>
+      page.evaluate(() => {
+        const store = window.gossipstore?.store as GossipStore;
+        const codes = [store.changes().next(), store.synced()].map((wait) => wait.catch(({ code }) => code));
+        return Promise.all(codes);
+      }),
+    );
+    await wipe(ada.page);
     // The store notices it without a write.
-    const problem = expect.stringContaining('the stored data was lost');
-    await expect.poll(() => storageOf(ada)).toMatchObject({ kind: 'memory', problem });
-    expect(await recordedErrors(page)).toEqual([{ code: 'NotDurable', message: problem }]);
-    expect(await get(page, 'key')).toBe('value');
-    expect(await set(page, 'key', 'later')).toMatchObject({ code: 'stored' });
-    expect(await get(page, 'key')).toBe('later');
-    await ada.edit('milk', 'oat milk');
+    for (const [n, page] of tabs.entries()) {
+      expect(await waits[n]).toEqual(['StorageLost', 'StorageLost']);
+      expect(await recordedErrors(page)).toMatchObject([{ code: 'StorageLost' }]);
+      expect(await set(page, 'key', 'later')).toMatchObject({ code: 'StorageLost' });
+    }
+    const names = await ada.page.evaluate(async () => (await indexedDB.databases()).map(({ name }) => name));
+    expect(names).not.toContain(DATABASE);
   });
 }
 

@@ -4,6 +4,8 @@
 //! a page in the background. The data still exists then. So the next read reopens the database, and
 //! continues if it is the same one: each database has an identity, the name of an object store that
 //! is chosen at random when it is created. A database that was deleted is not created again.
+//!
+//! A connection on which a request gets no answer counts as lost, too.
 
 use std::{
     cell::RefCell,
@@ -19,17 +21,24 @@ use futures::{
 };
 use gossipstore_net::storage::{Pending, StorageError};
 use wasm_bindgen::{JsCast as _, JsValue, closure::Closure};
+use wasm_bindgen_futures::JsFuture;
 use web_sys::{IdbDatabase, IdbObjectStore};
 
-use super::{RawTransaction, begin_transaction, departure::EarlyCommits, durability, opening, storage_error};
+use super::{
+    RawTransaction, begin_transaction,
+    departure::EarlyCommits,
+    durability,
+    platform::{OpenedDatabase, Watchdog},
+    storage_error,
+};
 
-const CLOSED: &str = "the browser has closed the database";
+const CLOSED: &str = "the browser has closed the database, or does not answer";
 
 /// A database that is reopened when its connection is lost. It is closed when its last user is
 /// dropped, because a value may still be read while its store is closed.
 pub(super) struct Database {
-    name: String,
-    identity: String,
+    /// The first connection, by which the later ones are made.
+    pub(super) opened: OpenedDatabase,
     state: RefCell<State>,
     /// Notifies the storage when a connection is lost.
     loss_sender: RefCell<Option<oneshot::Sender<()>>>,
@@ -44,7 +53,7 @@ enum State {
     Lost,
     /// All users wait for the same attempt to reopen it.
     Opening(Shared<LocalBoxFuture<'static, Result<Rc<Connection>, StorageError>>>),
-    Gone(String),
+    Gone,
 }
 
 /// An open connection.
@@ -53,13 +62,15 @@ pub(super) struct Connection {
     database: IdbDatabase,
     close_sender: RefCell<Option<oneshot::Sender<()>>>,
     lost: Shared<oneshot::Receiver<()>>,
-    /// Handles that the browser has closed the connection, or that another tab wants to delete the
-    /// database and waits for it to be closed.
+    watchdog: Watchdog,
+    /// Handles that the browser has closed the connection or does not answer, or that another tab
+    /// wants to delete the database and waits for it to be closed.
     _on_close: Closure<dyn FnMut()>,
 }
 
 impl Connection {
-    fn new(database: IdbDatabase, owner: Weak<Database>) -> Rc<Self> {
+    fn new(opened: &OpenedDatabase, owner: Weak<Database>) -> Rc<Self> {
+        let database = opened.database();
         Rc::new_cyclic(|this: &Weak<Self>| {
             let this = Weak::clone(this);
             let on_close = Closure::<dyn FnMut()>::new(move || {
@@ -74,21 +85,33 @@ impl Connection {
                 database,
                 close_sender: RefCell::new(Some(close_sender)),
                 lost: lost.shared(),
+                watchdog: opened.new_watchdog(on_close.as_ref().unchecked_ref()),
                 _on_close: on_close,
             }
         })
     }
 
     /// Waits for the result of a request. Fails if the connection is lost meanwhile, because some
-    /// browsers never answer then.
+    /// browsers never answer then. `bytes` is the size of a write.
     pub(super) async fn wait_for<T>(
         &self,
         request: Result<impl Future<Output = Result<T, StorageError>>, StorageError>,
+        bytes: usize,
     ) -> Result<T, StorageError> {
+        let _watch = Watch(&self.watchdog, self.watchdog.begin(bytes));
         match select(pin!(request?), self.lost.clone()).await {
             Either::Left((result, _)) => result,
             Either::Right(_) => Err(StorageError::Failed { reason: CLOSED.into() }),
         }
+    }
+}
+
+/// A request that the watchdog watches until this is dropped.
+struct Watch<'a>(&'a Watchdog, f64);
+
+impl Drop for Watch<'_> {
+    fn drop(&mut self) {
+        self.0.end(self.1);
     }
 }
 
@@ -101,11 +124,10 @@ impl Drop for Connection {
 }
 
 impl Database {
-    pub(super) fn new(name: String, store: &str, database: IdbDatabase) -> Rc<Self> {
+    pub(super) fn new(opened: &OpenedDatabase, store: &str) -> Rc<Self> {
         Rc::new_cyclic(|this| Self {
-            name,
-            identity: opening::identity(&database),
-            state: RefCell::new(State::Open(Connection::new(database, Weak::clone(this)))),
+            opened: opened.clone(),
+            state: RefCell::new(State::Open(Connection::new(opened, Weak::clone(this)))),
             loss_sender: RefCell::default(),
             stores: store.into(),
             strict_durability: durability("strict"),
@@ -127,7 +149,7 @@ impl Database {
         match &*self.state.borrow() {
             State::Open(connection) => Ok(Rc::clone(connection)),
             State::Lost | State::Opening(_) => Err(StorageError::Disconnected { reason: CLOSED.into() }),
-            State::Gone(reason) => Err(StorageError::Gone { reason: reason.clone() }),
+            State::Gone => Err(StorageError::Gone),
         }
     }
 
@@ -135,11 +157,12 @@ impl Database {
     async fn connect(self: &Rc<Self>) -> Result<Rc<Connection>, StorageError> {
         let opening = match &mut *self.state.borrow_mut() {
             State::Open(connection) => return Ok(Rc::clone(connection)),
-            State::Gone(reason) => return Err(StorageError::Gone { reason: reason.clone() }),
+            State::Gone => return Err(StorageError::Gone),
             State::Opening(opening) => opening.clone(),
             lost @ State::Lost => {
-                let (name, identity) = (self.name.clone(), self.identity.clone());
-                let opening = reopen(name, identity, Rc::downgrade(self));
+                let opened = JsFuture::from(self.opened.reopen());
+                let owner = Rc::downgrade(self);
+                let opening = opened.map(|opened| to_connection(opened, owner));
                 let opening = opening.boxed_local().shared();
                 *lost = State::Opening(opening.clone());
                 opening
@@ -150,7 +173,7 @@ impl Database {
         if let State::Opening(_) = state {
             *state = match &opened {
                 Ok(connection) => State::Open(Rc::clone(connection)),
-                Err(StorageError::Gone { reason }) => State::Gone(reason.clone()),
+                Err(StorageError::Gone) => State::Gone,
                 Err(_) => State::Lost,
             };
         }
@@ -207,14 +230,14 @@ impl Database {
         let database = Rc::clone(self);
         Box::pin(async move {
             if let Ok((request, connection)) = request {
-                match connection.wait_for(request).await {
+                match connection.wait_for(request, 0).await {
                     Err(error @ StorageError::Failed { .. }) => _ = database.on_request_failed(&connection, error),
                     result => return result,
                 }
             }
             let connection = database.connect().await?;
             let request = make_request(&database, &connection);
-            let result = connection.wait_for(request).await;
+            let result = connection.wait_for(request, 0).await;
             result.map_err(|error| database.on_request_failed(&connection, error))
         })
     }
@@ -241,31 +264,17 @@ impl Database {
     }
 }
 
-async fn reopen(name: String, identity: String, owner: Weak<Database>) -> Result<Rc<Connection>, StorageError> {
-    let gone = || StorageError::Gone {
-        reason: "the database was deleted by the browser or the user".into(),
-    };
-    match opening::open_existing(&name).await {
-        Ok(Some(database)) => {
-            let is_same = opening::identity(&database) == identity;
-            // The connection is closed when it is dropped.
-            let connection = Connection::new(database, owner);
-            if is_same { Ok(connection) } else { Err(gone()) }
-        }
-        Ok(None) => Err(gone()),
-        Err(full @ StorageError::Full { .. }) => Err(full),
-        Err(error) => Err(StorageError::Disconnected {
-            reason: format!(
-                "the browser cannot reopen the database ({error}); reload the page: all stored data is still there"
-            ),
-        }),
+fn to_connection(opened: Result<JsValue, JsValue>, owner: Weak<Database>) -> Result<Rc<Connection>, StorageError> {
+    match opened.map_err(|error| storage_error(&error)) {
+        Ok(opened) if opened.is_undefined() => Err(StorageError::Gone),
+        Ok(opened) => Ok(Connection::new(opened.unchecked_ref(), owner)),
+        Err(StorageError::Failed { reason }) => Err(StorageError::Disconnected { reason }),
+        Err(error) => Err(error),
     }
 }
 
 impl fmt::Debug for Database {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Database")
-            .field("name", &self.name)
-            .finish_non_exhaustive()
+        f.debug_struct("Database").finish_non_exhaustive()
     }
 }

@@ -1,5 +1,8 @@
 //! A storage in the browser's IndexedDB: one database for each store, with the records under binary
-//! keys in one object store. `log_rotation` keeps Chromium from losing the databases.
+//! keys in one object store. The facade opens it (`ts/platform/databases.ts`).
+//!
+//! The connection may belong to another frame, whose objects are no instances of this page's classes.
+//! So no checked cast is applied to them.
 //!
 //! Fencing uses the guard of a transaction, a record that is added and not put: adding fails if the
 //! record exists, and the whole transaction with it. A transaction is told to commit as soon as all
@@ -12,9 +15,8 @@
 
 mod database;
 mod departure;
-mod log_rotation;
-mod opening;
 mod pending_write;
+mod platform;
 
 use std::{
     cell::{Cell, RefCell},
@@ -24,28 +26,30 @@ use std::{
 };
 
 use futures::{TryFutureExt as _, channel::oneshot};
-use gossipstore_core::disk::{FIRST_PART_KEY, Transaction};
+use gossipstore_core::disk::Transaction;
 use gossipstore_net::{
     StorageKind,
     storage::{Pending, READ_BYTES, Record, Storage, StorageError, StorageReader},
 };
-use js_sys::{Array, Function, Promise, Reflect, Uint8Array};
+use js_sys::{Array, Reflect, Uint8Array};
 use wasm_bindgen::{JsCast, JsValue, closure::Closure, prelude::wasm_bindgen};
 use wasm_bindgen_futures::JsFuture;
 use web_sys::{
-    DomException, IdbCursorDirection, IdbCursorWithValue, IdbDatabase, IdbFactory, IdbKeyRange, IdbObjectStore,
-    IdbOpenDbRequest, IdbRequest, IdbTransaction,
+    DomException, IdbCursorDirection, IdbCursorWithValue, IdbDatabase, IdbKeyRange, IdbObjectStore, IdbRequest,
+    IdbTransaction,
 };
 
-pub use self::opening::Creation;
+pub use self::platform::OpenedDatabase;
 use self::{
     database::Database,
     departure::{Departure, EarlyCommits},
-    log_rotation::LogRotation,
-    opening::Opened,
     pending_write::PendingWrite,
+    platform::LogRotation,
 };
-use crate::{error::message_of, listener::first_of};
+use crate::{
+    error::{message_of, text_of},
+    listener::first_of,
+};
 
 /// The object store of the records.
 const RECORDS: &str = "records";
@@ -104,43 +108,17 @@ pub struct IndexedDb {
     /// How many records the next call reads.
     count: Rc<Cell<usize>>,
     completion: CompletionListener,
-    log_rotation: Option<LogRotation>,
+    log_rotation: LogRotation,
     departure: Option<Departure>,
-    creation: Option<Creation>,
 }
 
 impl IndexedDb {
-    /// Returns the name of a store's database.
-    pub fn name_of(store: &str) -> String {
-        format!("gossipstore/{store}")
-    }
-
-    /// Opens the database of a store, or creates it.
-    ///
-    /// # Errors
-    /// If there is no IndexedDB, or the browser does not allow it.
-    pub async fn open(store: &str) -> Result<Self, StorageError> {
-        let name = Self::name_of(store);
-        let Opened { database, creation } = opening::open(&name, RECORDS).await?;
-        Ok(Self::new(name, database, creation))
-    }
-
-    /// Opens the database of a store, if it exists.
-    ///
-    /// # Errors
-    /// As for [`Self::open`].
-    pub async fn open_existing(store: &str) -> Result<Option<Self>, StorageError> {
-        let name = Self::name_of(store);
-        let database = opening::open_existing(&name).await?;
-        Ok(database.map(|database| Self::new(name, database, None)))
-    }
-
-    fn new(name: String, database: IdbDatabase, creation: Option<Creation>) -> Self {
-        let database = Database::new(name, RECORDS, database);
+    /// Takes over an open database, and closes it at the end.
+    pub fn new(opened: &OpenedDatabase) -> Self {
+        let database = Database::new(opened, RECORDS);
         Self {
-            log_rotation: LogRotation::begin(),
+            log_rotation: opened.new_log_rotation(),
             departure: (database.early_commits == EarlyCommits::Reads).then(Departure::watch),
-            creation,
             database,
             read_mode: "readonly".into(),
             write_mode: "readwrite".into(),
@@ -148,27 +126,17 @@ impl IndexedDb {
             completion: CompletionListener::new(),
         }
     }
+}
 
-    /// Returns the details of a database that this opening has created.
-    pub fn creation(&self) -> Option<&Creation> {
-        self.creation.as_ref()
-    }
-
-    /// Deletes the database of a store. Tabs that have it open are notified.
-    ///
-    /// # Errors
-    /// If the browser refuses it.
-    pub async fn delete(store: &str) -> Result<(), StorageError> {
-        let request = factory()?.delete_database(&Self::name_of(store));
-        let request: IdbOpenDbRequest = request.map_err(|error| storage_error(&error))?;
-        request_result(request.into()).await.map(|_| ())
+impl Drop for IndexedDb {
+    fn drop(&mut self) {
+        self.log_rotation.end();
     }
 }
 
-/// Returns the range of the records after a key.
-fn range_after(after: Option<&[u8]>) -> Result<IdbKeyRange, JsValue> {
-    // One call could otherwise read hundreds of parts of files.
-    let end = bytes_to_js(&FIRST_PART_KEY);
+/// Returns the range of the records between two keys.
+fn range_between(after: Option<&[u8]>, end: &[u8]) -> Result<IdbKeyRange, JsValue> {
+    let end = bytes_to_js(end);
     match after {
         Some(key) => IdbKeyRange::bound_with_lower_open_and_upper_open(&bytes_to_js(key), &end, true, true),
         None => IdbKeyRange::upper_bound_with_open(&end, true),
@@ -223,10 +191,11 @@ impl Storage for IndexedDb {
         StorageKind::IndexedDb
     }
 
-    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
-        let (after, count) = (after.map(<[u8]>::to_vec), Rc::clone(&self.count));
+    fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
+        let (after, end) = (after.map(<[u8]>::to_vec), end.to_vec());
+        let count = Rc::clone(&self.count);
         let read = self.database.read(&self.read_mode, move |records| {
-            request_range(records, &range_after(after.as_deref())?, count.get())
+            request_range(records, &range_between(after.as_deref(), &end)?, count.get())
         });
         let count = Rc::clone(&self.count);
         Box::pin(async move {
@@ -243,14 +212,13 @@ impl Storage for IndexedDb {
     }
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
-        if let Some(log_rotation) = &self.log_rotation {
-            log_rotation.on_write();
-        }
+        self.log_rotation.on_write();
         let connection = match self.database.connected() {
             Ok(connection) => connection,
             Err(error) => return Box::pin(ready(Err(error))),
         };
         let begin = || self.database.begin(&connection, &self.write_mode);
+        let bytes = transaction.bytes();
         let write = PendingWrite::begin(begin, transaction, self.database.early_commits == EarlyCommits::All);
         if let (Ok(write), Some(departure)) = (&write, &self.departure) {
             departure.on_write(write.raw());
@@ -258,8 +226,10 @@ impl Storage for IndexedDb {
         let completed = write.map(|writing| self.completion.watch(writing));
         let database = Rc::clone(&self.database);
         Box::pin(async move {
-            let written = connection.wait_for(completed).await;
-            written.map_err(|error| database.on_request_failed(&connection, error))
+            match connection.wait_for(completed, bytes).await {
+                Err(StorageError::Full { .. }) => Err(full_error(&database.opened).await),
+                written => written.map_err(|error| database.on_request_failed(&connection, error)),
+            }
         })
     }
 
@@ -308,17 +278,11 @@ impl StorageReader for Reader {
 
 /// Returns the record of a cursor, which is null if there is none.
 fn record_at(cursor: JsValue) -> Result<Option<Record>, StorageError> {
-    let cursor = cursor.dyn_into::<IdbCursorWithValue>().ok();
+    let cursor = cursor
+        .is_object()
+        .then(|| cursor.unchecked_into::<IdbCursorWithValue>());
     let record = cursor.map(|cursor| Ok((bytes_of(&cursor.key()?), bytes_of(&cursor.value()?))));
     record.transpose().map_err(|error: JsValue| storage_error(&error))
-}
-
-fn factory() -> Result<IdbFactory, StorageError> {
-    let global = Reflect::get(&js_sys::global(), &"indexedDB".into());
-    let factory = global.ok().and_then(|factory| factory.dyn_into::<IdbFactory>().ok());
-    factory.ok_or_else(|| StorageError::Failed {
-        reason: "there is no IndexedDB here".into(),
-    })
 }
 
 fn bytes_of(value: &JsValue) -> Vec<u8> {
@@ -337,7 +301,7 @@ fn request_result(request: IdbRequest) -> impl Future<Output = Result<JsValue, S
         let _listeners = listeners;
         match completed.await {
             Ok("success") => request.result().map_err(|error| storage_error(&error)),
-            _ => Err(request_error(request.error().ok().flatten()).await),
+            _ => Err(request_error(request.error().ok().flatten())),
         }
     }
 }
@@ -405,13 +369,14 @@ impl CompletionListener {
         let reason = Rc::clone(&self.reason);
         async move {
             if let Ok(true) = receiver.await {
+                writing.on_complete();
                 return Ok(());
             }
             Err(match writing.failure() {
                 Some(failure) => failure,
                 None => {
                     let reason = reason.take().or_else(|| writing.raw().error());
-                    request_error(reason).await
+                    request_error(reason)
                 }
             })
         }
@@ -421,7 +386,7 @@ impl CompletionListener {
 /// Returns the error of the request that an event belongs to.
 fn error_of(event: &JsValue) -> Option<DomException> {
     let request = Reflect::get(event, &"target".into()).ok()?;
-    request.dyn_ref::<IdbRequest>()?.error().ok()?
+    request.unchecked_ref::<IdbRequest>().error().ok()?
 }
 
 impl Drop for CompletionListener {
@@ -436,42 +401,29 @@ impl Drop for CompletionListener {
 
 /// Converts an exception of the browser.
 fn storage_error(error: &JsValue) -> StorageError {
-    let reason = match error.dyn_ref::<DomException>() {
-        Some(error) if error.name() == QUOTA_ERROR_NAME => {
-            let (used, quota) = (None, None);
-            return StorageError::Full { used, quota };
-        }
-        Some(error) => format!("{}: {}", error.name(), error.message()),
-        None => message_of(error),
-    };
+    let name = text_of(error, "name").unwrap_or_default();
+    if name == QUOTA_ERROR_NAME {
+        let (used, quota) = (None, None);
+        return StorageError::Full { used, quota };
+    }
+    let reason = format!("{name}: {}", message_of(error));
     StorageError::Failed { reason }
 }
 
+/// Returns the error of a full storage, with the numbers that the browser reports.
+async fn full_error(opened: &OpenedDatabase) -> StorageError {
+    let estimate = JsFuture::from(opened.estimate_usage()).await.unwrap_or_default();
+    let number = |at| Some(Reflect::get_u32(&estimate, at).ok()?.as_f64()? as u64);
+    let (used, quota) = (number(0), number(1));
+    StorageError::Full { used, quota }
+}
+
 /// Converts the error of a failed request or an aborted transaction.
-async fn request_error(error: Option<DomException>) -> StorageError {
+fn request_error(error: Option<DomException>) -> StorageError {
     match error {
-        Some(error) if error.name() == QUOTA_ERROR_NAME => {
-            let (used, quota) = estimate().await.unzip();
-            StorageError::Full { used, quota }
-        }
         Some(error) => storage_error(&error),
         None => StorageError::Failed {
             reason: "the browser aborted it without giving a reason".into(),
         },
     }
-}
-
-/// Returns the bytes that this origin uses and its quota, if the browser reports them.
-pub(crate) async fn estimate() -> Option<(u64, u64)> {
-    let property = |object: &JsValue, name: &str| {
-        let value = Reflect::get(object, &name.into()).ok()?;
-        (!value.is_undefined()).then_some(value)
-    };
-    let navigator = property(&js_sys::global(), "navigator")?;
-    let storage = property(&navigator, "storage")?;
-    let estimate: Function = property(&storage, "estimate")?.dyn_into().ok()?;
-    let promise: Promise = estimate.call0(&storage).ok()?.dyn_into().ok()?;
-    let result = JsFuture::from(promise).await.ok()?;
-    let number = |name| Some(property(&result, name)?.as_f64()? as u64);
-    Some((number("usage")?, number("quota")?))
 }

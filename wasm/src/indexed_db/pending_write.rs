@@ -27,7 +27,7 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 /// A request of a few bytes takes as long as copying this many bytes.
 const REQUEST_COST_BYTES: usize = 1024;
 
-/// A transaction that has begun. It is aborted if this is dropped before all requests are made.
+/// A transaction that has begun. It is aborted if this is dropped before its commit.
 #[derive(Debug)]
 pub(super) struct PendingWrite {
     transaction: Arc<Transaction>,
@@ -46,7 +46,8 @@ pub(super) struct PendingWrite {
 struct Progress {
     /// The last request of the current chunk, and its key, if more chunks follow.
     last: Option<(IdbRequest, Vec<u8>)>,
-    is_fully_requested: bool,
+    /// Whether the browser has reported the commit.
+    is_complete: bool,
     /// The request that adds the guard. It fails if a record exists under the guard's key.
     guard_request: Option<IdbRequest>,
     /// The request that looks for the guard instead, while its result is due.
@@ -93,6 +94,10 @@ impl PendingWrite {
 
     pub(super) fn raw(&self) -> &RawTransaction {
         &self.raw
+    }
+
+    pub(super) fn on_complete(&self) {
+        self.progress.borrow_mut().is_complete = true;
     }
 
     /// Returns why the transaction was aborted, as far as that is known here.
@@ -168,7 +173,6 @@ impl PendingWrite {
         if let Some((key, Some(record))) = &chunk.guard {
             progress.guard_request = Some(self.records.add_with_key(record, key)?);
         }
-        progress.is_fully_requested = true;
         let is_single_chunk = self.next.get().is_none();
         let is_guard_effective =
             aborts_on_error_after_commit() || is_single_chunk && only_last_request_can_fail(&self.transaction);
@@ -199,9 +203,10 @@ impl Drop for PendingWrite {
         self.raw.set_oncomplete(None);
         self.raw.set_onabort(None);
         self.raw.set_onerror(None);
-        if !progress.is_fully_requested {
-            // Otherwise the browser would commit the requests that were made, without the rest.
-            // Fails only if the transaction has already ended.
+        if !progress.is_complete {
+            // Otherwise the browser would commit the requests that were made, without the rest, or
+            // a transaction that hangs would block the next connection. Fails only if the
+            // transaction has already ended, or is being committed.
             let _ = self.raw.abort();
         }
     }

@@ -1,5 +1,7 @@
 //! Methods for members and invitations. Their promises resolve when the change is durable.
 
+use std::time::Duration;
+
 use gossipstore_core::id::MemberId;
 use gossipstore_net::{
     ChangeOptions, Invitation, InviteOptions, LeaveOptions, MemberError, MemberRole, MembersError, RemoveOptions,
@@ -55,14 +57,14 @@ impl WasmStore {
         let (members, change) = (self.handle()?.members(), serde_wasm_bindgen::from_value(change)?);
         Ok(promise(async move {
             match change {
-                MemberChange::Invite(role, uses, expires, is_public, name) => {
-                    let expires = expires.map(|at| at as u64);
+                MemberChange::Invite(role, uses, seconds, is_public, name) => {
+                    let ttl = seconds.map(|seconds| Duration::from_secs(seconds as u64));
                     return Ok(members
                         .named(&name)
                         .invite(InviteOptions {
                             role,
                             uses,
-                            expires,
+                            ttl,
                             is_public,
                         })
                         .await?

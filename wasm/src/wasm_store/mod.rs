@@ -17,7 +17,6 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use futures::StreamExt as _;
 use gossipstore_core::replica::Replica;
 #[cfg(target_arch = "wasm32")]
 use gossipstore_net::{Endpoints, Opening};
@@ -321,8 +320,7 @@ impl WasmStore {
         }
     }
 
-    /// Closes the store and disconnects from the network. Later writes fail with `Closed`, and the
-    /// listener gets no more events.
+    /// Closes the store and disconnects from the network. Later writes fail with `Closed`.
     pub fn close(&self) -> Result<Promise, Failure> {
         let closed = self.handle()?.close();
         Ok(promise(async move {
@@ -335,17 +333,23 @@ impl WasmStore {
 /// Starts the task that passes events to `listener`. Called before the node starts, so that no
 /// event is missed.
 fn forward_events(handle: &Handle, watched: &WatchedPrefixes, listener: EventListener) {
-    let mut events = handle.events_under(watched);
+    let events = handle.events_under(watched);
     let (handle, watched) = (handle.clone(), watched.clone());
     spawn_local(async move {
         let mut yield_now = YieldNow::default();
-        while let Some(event) = poll_fn(|cx| match events.poll_next_unpin(cx) {
-            Poll::Pending if events.has_unwatched() => poll_unwatched(&events, &mut yield_now, cx).map(Some),
-            event => event,
-        })
-        .await
-        {
-            let event = event::from_node(event, &events, &watched, &handle).await;
+        let mut has_ended = false;
+        while !has_ended {
+            let next = poll_fn(|cx| match events.poll_next(cx) {
+                Poll::Pending if events.has_unwatched() => poll_unwatched(&events, &mut yield_now, cx).map(Ok),
+                next => next,
+            });
+            let event = match next.await {
+                Ok(event) => event::from_node(event, &events, &watched, &handle).await,
+                Err(ended) => {
+                    has_ended = true;
+                    EngineEvent::Ended { failure: ended.into() }
+                }
+            };
             // The listener reports its own exceptions. Later events must still reach it.
             if let Err(error) = listener.notify(&event) {
                 let failure = Failure::internal(message_of(&error));

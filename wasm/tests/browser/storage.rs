@@ -6,19 +6,40 @@ use std::sync::Arc;
 use futures::future::join;
 use gossipstore_core::disk::Transaction;
 use gossipstore_net::storage::{Storage, StorageError, contract};
-use gossipstore_wasm::{indexed_db::IndexedDb, wasm_store::WasmStore};
+use gossipstore_wasm::{
+    indexed_db::{IndexedDb, OpenedDatabase},
+    wasm_store::WasmStore,
+};
 use js_sys::{Array, Function, JSON, Promise, Reflect};
-use wasm_bindgen::{JsCast, JsValue};
+use wasm_bindgen::{JsCast, JsValue, prelude::wasm_bindgen};
 use wasm_bindgen_futures::JsFuture;
 use wasm_bindgen_test::*;
 use web_sys::AbortController;
 
-/// Keys before those of the parts of files, which a read leaves out.
 const GUARD: &[u8] = b"\0";
 const KEY: &[u8] = b"\0key";
 
+#[wasm_bindgen(raw_module = "../modules/platform/databases.js")]
+extern "C" {
+    #[wasm_bindgen(js_name = openDatabase)]
+    async fn open_database(name: String, creates: &str) -> JsValue;
+
+    #[wasm_bindgen(catch, js_name = deleteDatabase)]
+    async fn delete_database(name: String) -> Result<(), JsValue>;
+}
+
+async fn connect(store: &str) -> OpenedDatabase {
+    open_database(format!("gossipstore/{store}"), "records")
+        .await
+        .unchecked_into()
+}
+
 async fn open(store: &str) -> IndexedDb {
-    IndexedDb::open(store).await.expect("the database opens")
+    IndexedDb::new(&connect(store).await)
+}
+
+async fn delete(store: &str) -> Result<(), JsValue> {
+    delete_database(format!("gossipstore/{store}")).await
 }
 
 fn single_put(key: &[u8], record: &[u8]) -> Arc<Transaction> {
@@ -31,7 +52,7 @@ fn single_put(key: &[u8], record: &[u8]) -> Arc<Transaction> {
 #[wasm_bindgen_test]
 async fn fulfils_the_storage_contract() {
     contract::check(async || open("contract").await).await;
-    IndexedDb::delete("contract").await.expect("the database is deleted");
+    delete("contract").await.expect("the database is deleted");
 }
 
 /// Returns a function that closes the connections to all databases opened after this call. A
@@ -69,20 +90,23 @@ async fn fulfils_the_contract_when_the_browser_closes_the_connection() {
 async fn detects_that_a_database_was_deleted_and_created_again() {
     let mut store = open("recreated").await;
     store.write(single_put(KEY, b"record")).await.expect("it is written");
-    let recreated = join(IndexedDb::delete("recreated"), open("recreated"));
+    let recreated = join(delete("recreated"), open("recreated"));
     let (deleted, mut reopened) = recreated.await;
     deleted.expect("it is deleted");
-    assert_eq!(reopened.read(None).await, Ok(Vec::new()));
+    assert_eq!(reopened.read(None, &[u8::MAX]).await, Ok(Vec::new()));
     reopened
         .write(single_put(KEY, b"another"))
         .await
         .expect("it is written");
-    assert!(matches!(store.read(None).await, Err(StorageError::Gone { .. })));
+    assert!(matches!(store.read(None, &[u8::MAX]).await, Err(StorageError::Gone)));
     assert!(matches!(
         store.write(single_put(KEY, b"again")).await,
-        Err(StorageError::Gone { .. })
+        Err(StorageError::Gone)
     ));
-    assert_eq!(reopened.read(None).await, Ok(vec![(KEY.to_vec(), b"another".to_vec())]));
+    assert_eq!(
+        reopened.read(None, &[u8::MAX]).await,
+        Ok(vec![(KEY.to_vec(), b"another".to_vec())])
+    );
 }
 
 #[wasm_bindgen_test]
@@ -92,22 +116,22 @@ async fn separates_the_data_of_different_stores() {
         .write(single_put(KEY, b"record"))
         .await
         .expect("it is written");
-    assert_eq!(other.read(None).await, Ok(Vec::new()));
-    assert_eq!(one_store.read(None).await.expect("it is read").len(), 1);
+    assert_eq!(other.read(None, &[u8::MAX]).await, Ok(Vec::new()));
+    assert_eq!(one_store.read(None, &[u8::MAX]).await.expect("it is read").len(), 1);
 }
 
 #[wasm_bindgen_test]
 async fn reports_a_deleted_database_and_does_not_create_it_again() {
     let mut store = open("wiped").await;
     store.write(single_put(KEY, b"record")).await.expect("it is written");
-    IndexedDb::delete("wiped")
+    delete("wiped")
         .await
         .expect("deleting does not wait for the open connection");
-    assert!(matches!(store.read(None).await, Err(StorageError::Gone { .. })));
+    assert!(matches!(store.read(None, &[u8::MAX]).await, Err(StorageError::Gone)));
     let written = store.write(single_put(KEY, b"again")).await;
-    assert!(matches!(written, Err(StorageError::Gone { .. })), "{written:?}");
+    assert!(matches!(written, Err(StorageError::Gone)), "{written:?}");
     let mut reopened = open("wiped").await;
-    assert_eq!(reopened.read(None).await, Ok(Vec::new()));
+    assert_eq!(reopened.read(None, &[u8::MAX]).await, Ok(Vec::new()));
 }
 
 #[wasm_bindgen_test]
@@ -124,7 +148,7 @@ async fn only_one_of_two_writes_with_the_same_guard_succeeds() {
     };
     let (left, right) = join(first.write(guarded(b"first")), second.write(guarded(b"second"))).await;
     assert_eq!((left, right), (Ok(()), Err(StorageError::Superseded)));
-    let records = second.read(None).await.expect("it is read");
+    let records = second.read(None, &[u8::MAX]).await.expect("it is read");
     assert_eq!(
         records,
         [
@@ -145,9 +169,9 @@ async fn a_guard_stops_a_transaction_that_only_deletes() {
         store.write(single_put(key, b"record")).await.expect("it is written");
     }
     assert_eq!(store.write(deletion(GUARD)).await, Err(StorageError::Superseded));
-    assert_eq!(store.read(None).await.expect("it is read").len(), 2);
+    assert_eq!(store.read(None, &[u8::MAX]).await.expect("it is read").len(), 2);
     assert_eq!(store.write(deletion(b"\0free")).await, Ok(()));
-    assert_eq!(store.read(None).await.expect("it is read").len(), 1);
+    assert_eq!(store.read(None, &[u8::MAX]).await.expect("it is read").len(), 1);
 }
 
 #[wasm_bindgen_test]
@@ -157,7 +181,7 @@ async fn a_cancelled_long_transaction_writes_nothing() {
     let changes = long.collect();
     drop(store.write(Arc::new(Transaction { changes, guard: None })));
     store.write(single_put(KEY, b"record")).await.expect("it is written");
-    let records = store.read(None).await.expect("it is read");
+    let records = store.read(None, &[u8::MAX]).await.expect("it is read");
     assert_eq!(records, [(KEY.to_vec(), b"record".to_vec())]);
 }
 
@@ -199,14 +223,16 @@ async fn block_database(store: &str) -> (Function, Promise) {
 #[wasm_bindgen_test]
 async fn a_cancelled_opening_writes_nothing() {
     let (release, requested) = block_database("cancelled opening").await;
-    let open = |superseding: &AbortController| {
+    let open = async |superseding: &AbortController| {
         let options = JSON::parse(r#"{ "name": "cancelled opening", "relays": [] }"#).expect("JSON");
         WasmStore::open_stored(
             options,
+            connect("cancelled opening").await,
             true,
             superseding.signal(),
             Function::new_no_args("").unchecked_into(),
         )
+        .await
     };
     let code = |opened: Result<WasmStore, _>| {
         let failure = opened.map(drop).expect_err("the opening is cancelled");
@@ -226,5 +252,8 @@ async fn a_cancelled_opening_writes_nothing() {
         "cancelled before it starts"
     );
     release.call0(&JsValue::NULL).expect("the database is released");
-    assert_eq!(self::open("cancelled opening").await.read(None).await, Ok(Vec::new()));
+    assert_eq!(
+        self::open("cancelled opening").await.read(None, &[u8::MAX]).await,
+        Ok(Vec::new())
+    );
 }

@@ -4,6 +4,7 @@
  */
 
 import { Listeners } from '../platform/listeners.js';
+import { onPageRestored } from '../platform/page-cache.js';
 import { isServer } from '../platform/server.js';
 
 const LISTENERS = Symbol.for('@gossipstore/core account listeners');
@@ -14,7 +15,10 @@ export function onAccountChange(listener: () => void): () => void {
   const channel = openChannel();
   channel?.addEventListener('message', listener);
   const unsubscribe = listeners().add(listener);
+  // A page in the back/forward cache misses the messages.
+  const stopWatchingCache = onPageRestored(listener);
   return () => {
+    stopWatchingCache();
     channel?.close();
     unsubscribe();
   };

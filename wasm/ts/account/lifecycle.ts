@@ -78,7 +78,7 @@ export class Lifecycle {
     this.device = device;
     this.options = options;
     tabs.listen(
-      (order) => void this.#obey(order),
+      (order, isLate) => void this.#obey(order, isLate),
       () => this.#session?.replicas.key,
     );
     // Another tab may have unlocked. After a failure, `unlock` reports the reason.
@@ -196,7 +196,10 @@ export class Lifecycle {
         throw error;
       }
       await this.#stop('paused');
-      await this.device.erase().finally(() => this.#end('signed-out'));
+      tabs.onSignedOut();
+      // After a failure the device may still be signed in. `Account.current` finds that out.
+      await this.device.erase().catch((error) => this.#end('closed').then(() => Promise.reject(error)));
+      await this.#end('signed-out');
     });
   }
 
@@ -251,11 +254,12 @@ export class Lifecycle {
     if (device.isEncrypted && !known) return this.#stop('locked');
     const session = await Session.start(new Replicas(device, this.options, known));
     const { kind, problem } = session.store.status.storage;
-    if (kind !== 'memory') return this.#start(session);
-    // The browser has refused the storage, as WebKit does while a page unloads. The empty list in
-    // memory would pass for an interrupted sign-in, and `load` would delete the stored one.
-    await session.end(FAILURES.closed);
-    throw new GossipStoreError('StorageUnreadable', `the account is unchanged, but cannot be read now: ${problem}`);
+    // The browser lists the account, but refuses to open it. The empty list in memory would pass
+    // for an interrupted sign-in, and `load` would delete the stored one.
+    const refusal = `the account is unchanged, but cannot be read now: ${problem}`;
+    const started =
+      kind === 'memory' ? Promise.reject(new GossipStoreError('StorageUnavailable', refusal)) : this.#start(session);
+    await started.catch((error) => session.end(FAILURES.closed).then(() => Promise.reject(error)));
   }
 
   async #start(session: Session): Promise<void> {
@@ -263,6 +267,9 @@ export class Lifecycle {
     this.#state = { name: 'open', session };
     this.#ended = new AbortController();
     session.onChanged = () => this.#report();
+    // Without its list, as after the site's data was cleared, the device is not signed in.
+    const { signal } = session.store;
+    signal.addEventListener('abort', () => signal.reason.code === 'StorageLost' && this.#obey('pause', true));
     this.#report();
   }
 
@@ -273,14 +280,18 @@ export class Lifecycle {
     this.#stopResuming = resumeLockOut(this.open, proof.root, this.#stopResuming());
   }
 
-  async #obey(order: Order): Promise<void> {
+  /** @param isLate whether the order was missed, so that others may have followed it */
+  async #obey(order: Order, isLate: boolean): Promise<void> {
     if (this.status === 'closed') return;
-    const key = this.#session?.replicas.key;
-    await this.#stop(order === 'lock' ? 'locked' : 'paused');
-    // The tab that signs out has the turn until it is done. Then `#resume` either finds the account
+    const key = isLate ? undefined : this.#session?.replicas.key;
+    const name = order === 'lock' && this.device.isEncrypted ? 'locked' : 'paused';
+    await this.#stop(name);
+    if (name === 'locked' && !isLate) return;
+    // A tab that signs out has the turn until it is done. Then `#resume` either finds the account
     // deleted, or opens it again with the same key. If opening fails, `unlock` reports the reason.
-    if (order === 'pause')
-      await this.#inTurn(async () => this.#state.name === 'paused' && this.#resume(key)).catch(() => {});
+    await this.#inTurn(async () => this.#state.name === name && this.#resume(key)).catch(() => {
+      if (this.#state.name === 'paused') void this.#stop('locked');
+    });
   }
 
   async #stop(name: Inactive): Promise<void> {
@@ -297,6 +308,7 @@ export class Lifecycle {
   async #end(name: 'signed-out' | 'closed'): Promise<void> {
     this.tabs.stopListening();
     this.#unsubscribe();
+    this.stores.end(core.toError(FAILURES[name]));
     await this.#stop(name);
   }
 

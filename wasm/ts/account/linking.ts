@@ -16,6 +16,7 @@ import { readField, withField, withoutField } from '../membership/url-fields.js'
 import { accessErrors } from '../operations/access.js';
 import type { CheckedOptions } from '../options.js';
 import type { GossipStore } from '../replicated-store.js';
+import type { Status } from '../requests/status.js';
 import { core, randomBytes, randomHex, withStore } from './calls.js';
 import type { SignInOptions } from './options.js';
 import { ROOT_BYTES, toWords } from './phrase.js';
@@ -125,7 +126,7 @@ export async function receiveAccount<T>(
         const stop = view.subscribe(() => channel.dispatchEvent(new Event('status')));
         return until(() => {
           if (view.current !== undefined) return view.current;
-          if (accessErrors(channel.status).length > 0) throw linkEnded('another device has used the link');
+          if (accessErrors(channel.status).length > 0) throw linkEnded(whyRefused(channel.status));
           const isLinked = channel.status.peers.some(({ role }) => role === 'admin');
           if (wasLinked && !isLinked && view.loaded) throw linkEnded('the other device has closed the link');
           wasLinked ||= isLinked;
@@ -178,6 +179,11 @@ function waiter(channel: GossipStore, signals: (AbortSignal | undefined)[]) {
       unsubscribe();
     }
   };
+}
+
+function whyRefused({ invitationRefused }: Status): string {
+  if (invitationRefused === 'usedUp') return 'another device has used the link';
+  return invitationRefused === 'expired' ? 'the link has expired' : 'the other device has closed the link';
 }
 
 function linkEnded(problem: string): GossipStoreError {

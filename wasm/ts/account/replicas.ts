@@ -37,7 +37,7 @@ export class Replicas {
 
   /** The open stores, each with its part. */
   get stores(): [store: GossipStore, part: string][] {
-    for (const store of this.#open.keys()) if (store.internals.host.hasEnded) this.#open.delete(store);
+    for (const store of this.#open.keys()) if (store.internals.host.endedBy) this.#open.delete(store);
     return [...this.#open];
   }
 
@@ -106,7 +106,7 @@ export class Replicas {
     const open = async (more?: Partial<CheckedOptions>) => {
       const store = await core.open({ ...options, name: this.device.nameOf(part), storageKey: this.key, ...more });
       this.#open.set(store, part);
-      store.addEventListener('status', () => store.internals.host.hasEnded && this.#open.delete(store));
+      store.internals.host.subscribe(({ event }) => event === 'ended' && this.#open.delete(store));
       return store;
     };
     const store = await open({ account: undefined });

@@ -64,7 +64,7 @@ export class Session {
     store.internals.host.subscribe((event) => {
       const isNews = ['changed', 'members', 'reopened'].includes(event.event);
       // A failure leaves the last list standing, and the next call of the account reports it.
-      if (isNews && !store.internals.host.hasEnded) this.refresh().catch(() => {});
+      if (isNews && !store.internals.host.endedBy) this.refresh().catch(() => {});
       if (event.event === 'status' && event.status.mailboxes.some(({ state }) => state === 'saved'))
         this.visits.start();
     });

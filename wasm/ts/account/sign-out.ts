@@ -1,9 +1,8 @@
 /** Proves that the mailboxes have everything, before a device deletes its stores. */
 import { GossipStoreError } from '../errors.js';
-import { isShutOut } from '../operations/access.js';
 import type { GossipStore } from '../replicated-store.js';
 import type { Status } from '../requests/status.js';
-import { whyUnsaved } from '../storage/saving.js';
+import { isInMailbox, whyUnsaved } from '../storage/saving.js';
 import { core, forEach, type ProgressOptions, withStore } from './calls.js';
 import { LIST } from './device.js';
 import type { Session } from './session.js';
@@ -75,15 +74,4 @@ export async function uploadAll(session: Session, options: ProgressOptions): Pro
 function unsaved(reasons: string[]): GossipStoreError {
   const remedy = 'mend that and try again, or pass `{ discard: true }` to `signOut`';
   return new GossipStoreError('UnsavedWrites', `no mailbox has all of ${reasons.join(', ')}; ${remedy}`);
-}
-
-/** The word of another device does not count: it may sign out at the same time. */
-function isInMailbox({ pending, access, mailboxes, relays, storage }: Status): boolean {
-  // An account for tests keeps nothing anyway.
-  if (relays.length === 0 && storage.kind === 'memory') return true;
-  // Until a mailbox is read, `pending` also counts the word of a device.
-  if (pending > 0 || access === 'signed-out') return false;
-  if (!mailboxes.every(({ state }) => state === 'saved' || state === 'waiting')) return false;
-  // Writes of others may be only here, too, after a relay has lost them.
-  return access === 'reader' || isShutOut(access) || mailboxes.some(({ state }) => state === 'saved');
 }

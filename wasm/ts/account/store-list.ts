@@ -1,4 +1,5 @@
 /** The stores of an account under the names that one device gives them. */
+import { unlessAborted } from '../abort.js';
 import type { AccountEntry } from '../gossipstore.js';
 import { Listeners } from '../platform/listeners.js';
 import type { View } from '../views/view.js';
@@ -125,6 +126,7 @@ export class StoreList implements View<readonly AccountStore[]> {
   readonly initial: readonly AccountStore[] = Object.freeze([]);
   readonly #listeners = new Listeners();
   #current = this.initial;
+  readonly #ended = new AbortController();
 
   get current(): readonly AccountStore[] {
     return this.#current;
@@ -135,7 +137,7 @@ export class StoreList implements View<readonly AccountStore[]> {
   }
 
   get ready(): Promise<readonly AccountStore[]> {
-    return new Promise((resolve) => {
+    const loaded = new Promise<readonly AccountStore[]>((resolve) => {
       if (this.loaded) return resolve(this.#current);
       const stop = this.#listeners.add(() => {
         if (!this.loaded) return;
@@ -143,6 +145,7 @@ export class StoreList implements View<readonly AccountStore[]> {
         resolve(this.#current);
       });
     });
+    return unlessAborted(loaded, this.#ended.signal);
   }
 
   readonly subscribe = (listener: (current: readonly AccountStore[]) => void): (() => void) => {
@@ -152,6 +155,11 @@ export class StoreList implements View<readonly AccountStore[]> {
   /** Keeps Vue from wrapping this in a proxy, which could not reach private fields. */
   get [Symbol.toStringTag](): string {
     return 'StoreList';
+  }
+
+  /** Rejects `ready`, because the account has ended. */
+  end(reason: unknown): void {
+    this.#ended.abort(reason);
   }
 
   /** @param entries `undefined` while the account is locked or closed */

@@ -3,7 +3,11 @@
  * storage, and only its own calls take turns.
  */
 
+import { GossipStoreError } from '../errors.js';
+import { isForbidden } from '../platform/databases.js';
+import { onPageRestored } from '../platform/page-cache.js';
 import { isServer } from '../platform/server.js';
+import { randomHex } from './calls.js';
 import { openChannel } from './changes.js';
 import type { AccountLocation } from './device.js';
 
@@ -12,10 +16,17 @@ const TURN_LOCK = 'gossipstore:account/turn';
 /** The lock that all tabs with an open account share. */
 const SESSION_LOCK = 'gossipstore:account/session';
 const CHANNEL = 'gossipstore:account/tabs';
+/**
+ * The key of the *epoch* in `localStorage`: a random text that `lock` replaces, and `signOut`
+ * removes. By it, a page that returns from the back/forward cache learns of an order that it has
+ * missed, before its application can use a store.
+ */
+const EPOCH = 'gossipstore:account/epoch';
 
 /** How long to wait for another tab, in milliseconds. A frozen one follows when it resumes. */
 const KEY_TIMEOUT_MS = 1_000;
 const STOP_TIMEOUT_MS = 5_000;
+const TURN_TIMEOUT_MS = 30_000;
 
 /**
  * A command to the other tabs. `lock`: close all stores and drop the key. `pause`: the sender is
@@ -31,6 +42,9 @@ export class Tabs {
   #channel: BroadcastChannel | undefined;
   #turn: Promise<unknown> = Promise.resolve();
   #release: (() => void) | undefined;
+  /** The epoch in which this tab has opened the account. */
+  #epoch: string | undefined;
+  #stopWatchingCache = () => {};
   #onKey: (key: Uint8Array) => void = () => {};
 
   constructor(location: AccountLocation) {
@@ -38,43 +52,56 @@ export class Tabs {
     this.#locks = location.storage === 'indexeddb' && !isServer() ? globalThis.navigator?.locks : undefined;
   }
 
-  /** Runs some work while no other call of any tab changes the account. */
+  /**
+   * Runs some work while no other call of any tab changes the account. Rejects with
+   * `StorageUnavailable` if another tab keeps the turn for `TURN_TIMEOUT_MS`.
+   */
   inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#turn.then(() => this.#withLock(TURN_LOCK, {}, work));
+    const request = () => this.#withLock(TURN_LOCK, { signal: AbortSignal.timeout(TURN_TIMEOUT_MS) }, work);
+    const result = this.#turn.then(request);
     this.#turn = result.catch(() => {});
     return result;
   }
 
   /** Obeys the other tabs, and gives them the key, until `stopListening`. */
-  listen(onOrder: (order: Order) => void, key: () => Uint8Array | undefined): void {
+  listen(onOrder: (order: Order, isLate: boolean) => void, key: () => Uint8Array | undefined): void {
+    this.#stopWatchingCache = onPageRestored(() => {
+      if (!this.#release || !this.#locks) return;
+      const epoch = this.#readEpoch();
+      // The browser may have taken the lock that makes other tabs wait for this one.
+      if (epoch !== undefined && epoch === this.#epoch) void this.#holdSession().catch(() => onOrder('pause', true));
+      else onOrder(epoch === undefined ? 'pause' : 'lock', true);
+    });
     this.#channel = this.#locks && openChannel(this.#scoped(CHANNEL));
     this.#channel?.addEventListener('message', ({ data }: MessageEvent<Message>) => {
       const own = key();
       if (data.type === 'key') this.#onKey(data.key);
-      else if (data.type !== 'ask') onOrder(data.type);
+      else if (data.type !== 'ask') onOrder(data.type, false);
       else if (own) this.#send({ type: 'key', key: own });
     });
   }
 
   stopListening(): void {
+    this.#stopWatchingCache();
     this.#channel?.close();
     this.#channel = undefined;
   }
 
   /** Shows the others that this tab has stores of the account open, until `leave`. */
   enter(): Promise<void> {
-    const left = new Promise<void>((resolve) => (this.#release = resolve));
-    return new Promise(
-      (entered) =>
-        void this.#withLock(SESSION_LOCK, { mode: 'shared' }, () => {
-          entered();
-          return left;
-        }),
-    );
+    if (this.#readEpoch() === undefined) this.#writeEpoch(randomHex());
+    this.#epoch = this.#readEpoch();
+    return this.#holdSession();
   }
 
   leave(): void {
     this.#release?.();
+    this.#release = undefined;
+  }
+
+  /** Tells the pages in the back/forward cache that the device has signed out. */
+  onSignedOut(): void {
+    this.#writeEpoch(undefined);
   }
 
   /**
@@ -82,8 +109,11 @@ export class Tabs {
    * at most. It waits by requesting `SESSION_LOCK` exclusively, so call `leave` first.
    */
   async order(order: Order): Promise<void> {
+    if (order === 'lock') this.#writeEpoch(randomHex());
     this.#send({ type: order });
-    await this.#withLock(SESSION_LOCK, { signal: AbortSignal.timeout(STOP_TIMEOUT_MS) }, async () => {});
+    const stopped = this.#withLock(SESSION_LOCK, { signal: AbortSignal.timeout(STOP_TIMEOUT_MS) }, async () => {});
+    // A suspended tab obeys when it runs again.
+    await stopped.catch(() => {});
   }
 
   /** Returns the key for the disk, if another tab is unlocked. */
@@ -97,6 +127,40 @@ export class Tabs {
     }).finally(() => (this.#onKey = () => {})) as Promise<Uint8Array | undefined>;
   }
 
+  #holdSession(): Promise<void> {
+    this.leave();
+    const left = new Promise<void>((resolve) => (this.#release = resolve));
+    return new Promise((entered, reject) => {
+      const hold = () => {
+        entered();
+        return left;
+      };
+      this.#withLock(SESSION_LOCK, { mode: 'shared', signal: AbortSignal.timeout(TURN_TIMEOUT_MS) }, hold).catch(
+        reject,
+      );
+    });
+  }
+
+  /** Returns `undefined` also if it cannot be read. A returning page then assumes an order. */
+  #readEpoch(): string | undefined {
+    try {
+      return (this.#locks && globalThis.localStorage?.getItem(this.#scoped(EPOCH))) ?? undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  #writeEpoch(epoch: string | undefined): void {
+    if (!this.#locks) return;
+    try {
+      // Removed first, so that a full storage does not keep the former one.
+      globalThis.localStorage?.removeItem(this.#scoped(EPOCH));
+      if (epoch) globalThis.localStorage?.setItem(this.#scoped(EPOCH), epoch);
+    } catch {
+      // No page can read an epoch then.
+    }
+  }
+
   #scoped(name: string): string {
     return this.location.scope + name;
   }
@@ -105,10 +169,16 @@ export class Tabs {
     this.#channel?.postMessage(message);
   }
 
-  /** Also runs the work if the browser refuses the lock, or its signal aborts. */
+  /** Also runs the work if the browser forbids locks. It then forbids storage, too. */
   async #withLock<T>(name: string, options: LockOptions, work: () => Promise<T>): Promise<T> {
     let result: Promise<T> | undefined;
-    await this.#locks?.request(this.#scoped(name), options, () => (result = work())).catch(() => {});
+    await this.#locks
+      ?.request(this.#scoped(name), options, () => (result = work()))
+      .catch((cause) => {
+        if (result || isForbidden(cause)) return;
+        const problem = `another tab is changing the account, or is suspended (${cause}); show or close it, and try again`;
+        throw new GossipStoreError('StorageUnavailable', problem, { cause });
+      });
     return result ?? work();
   }
 }

@@ -64,7 +64,7 @@ export async function addDevice(account: Account): Promise<Account> {
   if (account.session.relays.length > 0) throw new TypeError('addDevice: the account has relays; use `Account.signIn`');
   const all = replicasOf.get(account) ?? [];
   const link = async (store: GossipStore) => {
-    const others = all.filter(({ id, internals }) => id === store.id && !internals.host.hasEnded);
+    const others = all.filter(({ id, internals }) => id === store.id && !internals.host.endedBy);
     all.push(store);
     for (const other of others) await connect(other, store);
   };
@@ -98,7 +98,7 @@ export async function connect(one: GossipStore<AnySchema>, other: GossipStore<An
 }
 
 function hostOf({ name, internals: { host, shared } }: GossipStore<AnySchema>): LocalHost {
-  if (shared.local && !host.hasEnded) return shared.local;
-  const problem = host.hasEnded ? 'is closed' : 'is led by another tab';
+  if (shared.local && !host.endedBy) return shared.local;
+  const problem = host.endedBy ? 'is closed' : 'is led by another tab';
   throw new Error(`connect: the store \`${name}\` ${problem}; open it with \`storage: 'memory'\``);
 }

@@ -22,10 +22,10 @@ import { type Level, LevelRecords, readWriteCount } from './level-records.js';
 /** A map from byte keys to byte records, in the order of the keys. */
 export interface RecordStore {
   /**
-   * Returns records after a key, or from the first one: at least one if there are any, and about as
-   * many bytes as asked for.
+   * Returns records after a key or from the first one, and before `end`: at least one if there are
+   * any, and about as many bytes as asked for.
    */
-  read(after: Uint8Array | undefined, bytes: number): Promise<[key: Uint8Array, record: Uint8Array][]>;
+  read(after: Uint8Array | undefined, end: Uint8Array, bytes: number): Promise<[key: Uint8Array, record: Uint8Array][]>;
   /** Returns the last record whose key is at most `upto`. */
   last(upto: Uint8Array): Promise<[key: Uint8Array, record: Uint8Array] | undefined>;
   /**
@@ -152,6 +152,10 @@ function unreadable(path: string, error: unknown): Failure {
   }
   const isDamaged = /^Corruption|does not exist|MANIFEST.*No such file/.test(message);
   const problem = isDamaged ? `its files are damaged (${message}); save the readable part with \`rescue\`` : message;
+  const isTemporary = code === 'LEVEL_LOCKED' || (code === 'LEVEL_IO_ERROR' && !isDamaged);
   const reason = code === 'LEVEL_LOCKED' ? LOCKED : problem;
-  return { code: 'StorageUnreadable', message: `${path} cannot be opened: ${reason}` };
+  return {
+    code: isTemporary ? 'StorageUnavailable' : 'StorageUnreadable',
+    message: `${path} cannot be opened: ${reason}`,
+  };
 }

@@ -8,6 +8,7 @@
  * LevelDB also drops a damaged log without an error. So the number of writes is kept both in the
  * database and in a file beside it.
  */
+import { areEqualBytes } from '../codec/equal.js';
 import { checkRoomForLog, DISK_FULL, saveWriteCount } from './folder.js';
 
 /** The part of `classic-level` that is used here. */
@@ -20,7 +21,7 @@ export interface Level {
   iterator(range: Range): { next(): Promise<Entry | undefined>; close(): Promise<void> };
 }
 
-type Range = { gt?: Uint8Array; lte?: Uint8Array; reverse?: boolean };
+type Range = { gt?: Uint8Array; lt?: Uint8Array; lte?: Uint8Array; reverse?: boolean };
 type Entry = [key: Uint8Array, record: Uint8Array];
 
 /** The key of the number of writes. It sorts before all keys of the engine. */
@@ -42,6 +43,11 @@ export class LevelRecords {
   #writeCount: number;
   #savingCount = Promise.resolve();
   #hasFailed = false;
+  /**
+   * The record that a failed write had for its guard's key. If only its `fsync` has failed, reads do
+   * not show the write until the reopening. Its retry must not take it for that of another process.
+   */
+  #doubtful: Uint8Array | undefined;
   /** Reads wait for a reopening, and that waits for the earlier reads. */
   #reopening: Promise<unknown> = Promise.resolve();
   readonly #reads = new Set<Promise<unknown>>();
@@ -53,8 +59,8 @@ export class LevelRecords {
     this.#onClosed = onClosed;
   }
 
-  read(after: Uint8Array | undefined, bytes: number): Promise<Entry[]> {
-    return this.#scan({ gt: after ?? WRITE_COUNT_KEY }, bytes);
+  read(after: Uint8Array | undefined, end: Uint8Array, bytes: number): Promise<Entry[]> {
+    return this.#scan({ gt: after ?? WRITE_COUNT_KEY, lt: end }, bytes);
   }
 
   async last(upto: Uint8Array): Promise<Entry | undefined> {
@@ -68,7 +74,8 @@ export class LevelRecords {
   ): Promise<boolean> {
     try {
       if (this.#hasFailed) await this.#reopen();
-      if (guard && (await this.#level.get(guard)) !== undefined) return false;
+      const found = guard && (await this.#level.get(guard));
+      if (found && !areEqualBytes(found, this.#doubtful)) return false;
       const toOperation = (key: Uint8Array, i: number) =>
         values[i] ? { type: 'put', key, value: values[i] } : { type: 'del', key };
       const count = ++this.#writeCount;
@@ -80,6 +87,7 @@ export class LevelRecords {
       return true;
     } catch (error) {
       this.#hasFailed = true;
+      this.#doubtful = values[keys.findIndex((key) => areEqualBytes(key, guard))] ?? this.#doubtful;
       const cause = ((error as Error).cause ?? error) as Error;
       throw DISK_FULL.test(cause.message) ? Object.assign(cause, { code: 'ENOSPC' }) : cause;
     }

@@ -28,7 +28,7 @@ import { StoreState } from '../requests/store-state.js';
 import { DurabilityGate } from './durability-gate.js';
 import { type Bindings, loadWasm } from './load.js';
 import { LoadQueue } from './load-queue.js';
-import { hasRecoveryCopy, openEngine, untilReleased } from './open-engine.js';
+import { connect, hasRecoveryCopy, openEngine, untilReleased } from './open-engine.js';
 import { PendingReplies } from './pending-replies.js';
 import { Preview } from './preview.js';
 import { mustBeDurable, type ReadRequest, read } from './read.js';
@@ -70,7 +70,7 @@ export class LocalHost implements StoreHost {
   readonly #gate = new DurabilityGate();
   /** `undefined` in memory. */
   #preview: Preview | undefined;
-  #hasFinalStatus = false;
+  #hasReportedEnd = false;
   #unsubscribeDefects: () => void = () => {};
   /** Aborts an opening that is in progress, because another tab has taken the store over. */
   readonly #openAbort = new AbortController();
@@ -99,8 +99,8 @@ export class LocalHost implements StoreHost {
     return this.#running?.store;
   }
 
-  get hasEnded(): boolean {
-    return this.#phase.is === 'ended';
+  get endedBy(): Failure | undefined {
+    return this.#phase.is === 'ended' ? this.#phase.failure : undefined;
   }
 
   /** Returns the reply to `open`, with the current size, status and presences. */
@@ -113,7 +113,7 @@ export class LocalHost implements StoreHost {
   /** Resolves when the store is loaded. Rejects with the application's error if it has ended. */
   async loaded(): Promise<void> {
     if (this.#phase.is === 'loading') await this.#phase.queue.drained();
-    if (this.hasEnded) throw toError(this.#failure);
+    if (this.endedBy) throw toError(this.#failure);
   }
 
   /** See `RelayAccess.setAdmission`. */
@@ -169,7 +169,12 @@ export class LocalHost implements StoreHost {
 
   /** The error of calls while no store is open. */
   get #failure(): Failure {
-    return this.#phase.is === 'ended' ? this.#phase.failure : NOT_OPEN;
+    return this.endedBy ?? NOT_OPEN;
+  }
+
+  /** Whether the store has ended without storing its last changes, which must not be shown then. */
+  get #isAborted(): boolean {
+    return this.endedBy?.code === 'Superseded' || this.endedBy?.code === 'StorageLost';
   }
 
   #call(request: Request): Promise<unknown> {
@@ -270,7 +275,7 @@ export class LocalHost implements StoreHost {
       case 'eraseMailbox':
         return store.eraseMailboxes(request.discard);
       case 'close':
-        return this.#close(running);
+        return this.#close(running, request.reason ?? CLOSED);
       default:
         return this.#read(store, request);
     }
@@ -279,9 +284,13 @@ export class LocalHost implements StoreHost {
   async #open(request: RequestOf<'open'>): Promise<Calls['open']['reply']> {
     preconnect(request);
     const bindings = await this.#load();
-    const store = await openEngine(bindings, request, this.#openAbort.signal, (event) => this.#onEvent(event));
+    const { signal } = this.#openAbort;
+    // A tab that has ended while the engine was loading must not create the database.
+    if (signal.aborted) throw SUPERSEDED;
+    const database = request.storage === 'indexeddb' ? await connect(request) : undefined;
+    const store = await openEngine(bindings, request, database, signal, (event) => this.#onEvent(event));
     if (request.storage !== 'memory') this.#preview = await unlessDefect(Preview.open(store, this.#reportUnlessEnded));
-    if (this.#openAbort.signal.aborted) {
+    if (signal.aborted) {
       freeSuperseded(store);
       throw SUPERSEDED;
     }
@@ -289,7 +298,7 @@ export class LocalHost implements StoreHost {
     const status = new StatusReporter(store, request, (event) => this.#emit(event), this.#reportUnlessEnded);
     const { id, me, size } = store;
     const opened = { store: id, me, size, limits: bindings.limits(), status: status.read(), members: store.members() };
-    this.state = new StoreState({ ...opened, revision: 0, presences: [] });
+    this.state = new StoreState({ ...opened, database: database?.identity, revision: 0, presences: [] });
     const relays = new RelayAccess(store, request, this.state);
     const files = new UnfinishedFiles();
     this.#start({ store, request, status, relays, files, keepAlives: new Set(), presenceVersion: 0 });
@@ -310,7 +319,7 @@ export class LocalHost implements StoreHost {
     if (!loaded) return;
     const release = this.keepAlive();
     const onLoaded = () => {
-      if (this.hasEnded) return;
+      if (this.endedBy) return;
       release();
       this.#phase = { is: 'open', running };
       // The size on the disk includes keys that have expired since, and no event reports those.
@@ -355,7 +364,7 @@ export class LocalHost implements StoreHost {
   /** Returns the result of a read when the state that it shows is durable. */
   #whenDurable<T>(result: T | Promise<T>): T | Promise<T> {
     if (result instanceof Promise) return result.then((value) => this.#whenDurable(value));
-    if (this.#failure === SUPERSEDED) throw SUPERSEDED;
+    if (this.#isAborted) throw this.#failure;
     return this.#gate.pass(() => result);
   }
 
@@ -374,7 +383,7 @@ export class LocalHost implements StoreHost {
       // The store may have been loaded and written to in the meantime, so read again after loading.
       // If the stored data is damaged, loading fails, and so does this.
       if (this.#phase.is === 'loading') await this.#phase.queue.drained();
-      if (this.hasEnded) throw this.#failure;
+      if (this.endedBy) throw this.#failure;
       return this.#whenDurable(store.getMany(keys));
     }
   }
@@ -405,10 +414,10 @@ export class LocalHost implements StoreHost {
     return this.engine?.revision ?? Number.MAX_SAFE_INTEGER;
   }
 
-  async #close({ store, request, status, relays }: Running): Promise<string | undefined> {
+  async #close({ store, request, status, relays }: Running, reason: Failure): Promise<string | undefined> {
     const released = untilReleased(request);
     this.#preview?.close();
-    this.#detach(CLOSED);
+    this.#detach(reason);
     try {
       if (relays.uploader) await relays.uploader.flush();
       if (this.state) this.state.status = status.read();
@@ -417,7 +426,7 @@ export class LocalHost implements StoreHost {
     }
     this.#gate.store = undefined;
     await this.#gate.drained;
-    this.#emitFinalStatus('the store is closed');
+    this.#emitEnd(reason, 'the store is closed');
     this.#unsubscribeDefects();
     const lastEvent = store.lastEvent();
     store.free();
@@ -428,8 +437,9 @@ export class LocalHost implements StoreHost {
   #onEvent(event: EngineEvent): void {
     if (event.event === 'statusChanged') this.#running?.status.onChanged();
     else if (event.event === 'presenceChanged') this.#emitPresence();
+    else if (event.event === 'ended') this.#onEngineEnded(event.failure);
     else if (event.event !== 'changed') this.#emit(event);
-    else if (this.#failure !== SUPERSEDED) {
+    else if (!this.#isAborted) {
       this.#preview?.update();
       const shown = this.#gate.pass(() => {
         // The size may have been reported since, with the reply to a write.
@@ -441,10 +451,20 @@ export class LocalHost implements StoreHost {
     }
   }
 
+  /** Handles an end that this host has not caused: the storage is gone, or another tab has it. */
+  #onEngineEnded(failure: Failure): void {
+    const store = this.engine;
+    if (!store) return;
+    this.#fail(failure);
+    this.#unsubscribeDefects();
+    store.free();
+  }
+
   /** Reports an error that belongs to no pending call. The end of the store is reported anyway. */
   readonly #reportUnlessEnded = (error: unknown): void => {
     const failure = toFailure(error);
-    if (this.engine && failure.code !== 'Superseded') this.#emit({ event: 'error', failure });
+    if (this.engine && failure.code !== 'Superseded' && failure.code !== 'StorageLost')
+      this.#emit({ event: 'error', failure });
   };
 
   /** Reports the members and the status now, so that they are current when a call is answered. */
@@ -480,13 +500,14 @@ export class LocalHost implements StoreHost {
   }
 
   /**
-   * Reports the final status once. It is derived from the last one, because the engine can no
-   * longer be asked.
+   * Reports the end once. The final status is derived from the last one, because the engine can no
+   * longer be asked. `problem` becomes the error of its relays.
    */
-  #emitFinalStatus(reason: string): void {
-    const last = this.#hasFinalStatus ? undefined : this.state?.status;
-    this.#hasFinalStatus = true;
-    if (last) this.#emit({ event: 'status', status: offlineStatus(last, reason) });
+  #emitEnd(failure: Failure, problem: string): void {
+    if (this.#hasReportedEnd) return;
+    this.#hasReportedEnd = true;
+    if (this.state) this.#emit({ event: 'status', status: offlineStatus(this.state.status, problem) });
+    this.#emit({ event: 'ended', failure });
   }
 
   #emit(event: HostEvent): void {
@@ -502,9 +523,8 @@ export class LocalHost implements StoreHost {
     this.#gate.store = undefined;
     this.#replies.rejectAll(failure);
     const isDefect = failure.code === 'Internal';
-    this.#emitFinalStatus(isDefect ? 'the engine stopped because of a defect; reload the page' : failure.message);
     this.#emit({ event: 'presence', present: [], changed: [] });
-    this.#emit({ event: 'error', failure });
+    this.#emitEnd(failure, isDefect ? 'the engine stopped because of a defect; reload the page' : failure.message);
   }
 }
 

@@ -2,17 +2,37 @@
 
 import { openDirectory, untilClosed } from '../directory/directory.js';
 import type { EngineEvent, WasmStore } from '../gossipstore.js';
+import { databaseName, type OpenedDatabase, openDatabase, RECORDS, reopenDatabase } from '../platform/databases.js';
 import { stallFactor } from '../platform/stall-factor.js';
 import { unlessDefect } from '../requests/defects.js';
-import type { RequestOf } from '../requests/host.js';
+import { STORAGE_LOST, toStorageFailure } from '../requests/failure.js';
+import type { Calls, RequestOf } from '../requests/host.js';
 import { ACCOUNT_PREFIX } from '../values/account-names.js';
 import type { Bindings } from './load.js';
 import { loadRecoveryCopy } from './recovery-copy.js';
+
+/**
+ * Opens the database of a store in IndexedDB. A tab that has had the store open never creates it
+ * again: another tab may have deleted it while this one could not hear of that.
+ */
+export async function connect({ name, database }: RequestOf<'open'>): Promise<OpenedDatabase> {
+  const opening =
+    database === undefined ? openDatabase(databaseName(name), RECORDS) : reopenDatabase(databaseName(name), database);
+  const opened = await opening.catch((error) => Promise.reject(toStorageFailure(error)));
+  if (!opened) throw STORAGE_LOST;
+  return opened;
+}
+
+/** Opens the database of a store, if there is one. */
+export function findDatabase(name: string): Promise<OpenedDatabase | undefined> {
+  return openDatabase(databaseName(name)).catch((error) => Promise.reject(toStorageFailure(error)));
+}
 
 /** @param superseded aborts when another tab has taken the store over */
 export async function openEngine(
   { WasmStore }: Bindings,
   request: RequestOf<'open'>,
+  database: OpenedDatabase | undefined,
   superseded: AbortSignal,
   onEvent: (event: EngineEvent) => void,
 ): Promise<WasmStore> {
@@ -21,8 +41,8 @@ export async function openEngine(
   const needsToken = request.isInspection || request.token !== undefined;
   const options = { ...request, recoveryCopy, needsToken, stallFactor: stallFactor() };
   if (simulation) return WasmStore.openSimulated(options, simulation.seed, simulation.environment.now(), onEvent);
-  if (storage === 'memory') return WasmStore.open(options, onEvent);
-  if (storage === 'indexeddb') return unlessDefect(WasmStore.openStored(options, takesOver, superseded, onEvent));
+  if (database) return unlessDefect(WasmStore.openStored(options, database, takesOver, superseded, onEvent));
+  if (typeof storage === 'string') return WasmStore.open(options, onEvent);
   return unlessDefect(WasmStore.openRecords(options, await openDirectory(storage.folder, name), onEvent));
 }
 
@@ -30,7 +50,7 @@ export async function openEngine(
  * Also true if the store should be stored and cannot be: the copy makes it the same store. Those of
  * an account have none, because Chromium keeps removed values of `localStorage` in its files.
  */
-export function hasRecoveryCopy({ name, storage, problem }: RequestOf<'open'>): boolean {
+export function hasRecoveryCopy({ name, storage, problem }: Calls['open']['request']): boolean {
   return (storage === 'indexeddb' || problem !== undefined) && !name.startsWith(ACCOUNT_PREFIX);
 }
 

@@ -22,6 +22,15 @@ export function loadRecoveryCopy(name: string): string | undefined {
   }
 }
 
+/** Returns whether there is no copy, in a page that could have one. */
+export function isRecoveryCopyGone(name: string): boolean {
+  try {
+    return globalThis.localStorage?.getItem(PREFIX + name) === null;
+  } catch {
+    return false;
+  }
+}
+
 /** Saves the recovery copy of a store. */
 export function saveRecoveryCopy(name: string, copy: string): void {
   if (loadRecoveryCopy(name) === copy) return;

@@ -76,8 +76,9 @@ export class Files implements FileSource {
   }
 
   /** Rejects the reads in progress, which might wait long for a source. */
-  end(): void {
-    this.#closed = new GossipStoreError('Closed', 'the store of this file is closed; open it and read the value again');
+  end(reason: GossipStoreError): void {
+    const message = 'the store of this file is closed; open it and read the value again';
+    this.#closed = reason.code === 'Closed' ? new GossipStoreError('Closed', message) : reason;
     for (const reject of this.#reads) reject(this.#closed);
   }
 

@@ -70,7 +70,6 @@ const USES_MAX = 1_000;
 export function checkInvite(
   options: InviteOptions | undefined,
   { name, status: { relays } }: { name: string; status: Status },
-  now: number,
 ): MemberChange {
   const { role, uses, ttl, public: isPublic, withoutRelays } = checkOptions('link', options, INVITE_OPTIONS);
   if (uses !== undefined && !(Number.isInteger(uses) && uses >= 1 && uses <= USES_MAX)) {
@@ -80,10 +79,8 @@ export function checkInvite(
   if (checkedRole === 'admin') {
     throw invalidOptions('link', 'no invitation makes an admin; invite a writer, and call `members.setRole`');
   }
-  // The clocks of relays decide when it ends.
-  const aheadMs = relays.find(({ clockAheadMs }) => clockAheadMs)?.clockAheadMs ?? 0;
   const change: MemberChange = {
-    invite: [checkedRole, uses, checkExpiry(ttl, now + aheadMs), checkFlag('link', 'public', isPublic), name],
+    invite: [checkedRole, uses, checkSeconds(ttl), checkFlag('link', 'public', isPublic), name],
   };
   if (checkFlag('link', 'withoutRelays', withoutRelays) || relays.length > 0) return change;
   const remedy = 'open it with `relays`, or pass `withoutRelays: true` if `join` is given them';
@@ -98,10 +95,9 @@ export function checkRole(method: string, role: unknown): MemberRole {
   throw invalidOptions(method, "the role must be 'reader', 'writer' or 'admin'");
 }
 
-/** Returns the time in seconds since 1970, rounded up. */
-function checkExpiry(ttl: number | undefined, now: number): number | undefined {
-  if (ttl === undefined) return undefined;
-  return Math.ceil((now + (checkTtl('link', ttl) ?? Number.POSITIVE_INFINITY)) / 1_000);
+/** Returns a time to live in seconds, rounded up. */
+function checkSeconds(ttl: number | undefined): number | undefined {
+  return ttl === undefined ? undefined : Math.ceil((checkTtl('link', ttl) ?? Number.POSITIVE_INFINITY) / 1_000);
 }
 
 /** Returns the invitation in a text, which may be a whole link, and the preview that follows it. */

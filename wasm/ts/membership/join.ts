@@ -44,7 +44,9 @@ export async function join<S>(
   const isNameFixed = isNameExact && requested !== undefined;
   // A link can give any name to a store that is here. A second replica would trust its relays.
   // The list of those is read while the engine loads.
-  const others = isNameFixed || given.account || given.storage === 'memory' ? [] : storedNames(given.storage);
+  const others = isNameFixed || given.account || given.storage === 'memory' ? [] : namesIn('join', given.storage);
+  // It is awaited below, unless the invitation is refused first.
+  Promise.resolve(others).catch(() => {});
   const decoded = await decode(text);
   const checked = checkOpen(requested ?? decoded.name, rest);
   const base = requested ?? [...decoded.name].slice(0, NAME_CHARS_MAX).join('');
@@ -60,7 +62,7 @@ export async function join<S>(
   for (const name of new Set([checked.name, ...(await others), ...freeNames])) {
     const resident = await residentOf(name, checked.storage).catch((error) => {
       // Another process may have an unrelated store open.
-      if (name === checked.name || freeNames.includes(name)) throw error;
+      if (name === checked.name || freeNames.includes(name) || typeof checked.storage === 'string') throw error;
       return undefined;
     });
     const isMember = resident?.store === decoded.store;
@@ -80,11 +82,6 @@ export async function join<S>(
 export async function hasStore(name: string, storage: StorageOption): Promise<boolean> {
   if (name.startsWith(ACCOUNT_PREFIX)) return false;
   return recoveryOf(name, storage) !== undefined || exists(name, await placeOf(name, storage));
-}
-
-async function storedNames(storage: StorageOption): Promise<string[]> {
-  // Without a storage, the store opens in memory.
-  return namesIn('join', storage).catch(() => []);
 }
 
 async function residentOf(name: string, storage: StorageOption): Promise<Resident | undefined> {

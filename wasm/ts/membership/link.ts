@@ -120,6 +120,10 @@ export function withoutStore(url: string): string {
 function toUrl(method: string, address: string | URL | undefined): URL {
   const text = address === undefined ? undefined : checkText(method, 'link', String(address));
   const base = globalThis.location?.href ?? (text?.startsWith('#') ? 'about:blank' : undefined);
-  if (text !== undefined && URL.canParse(text, base)) return new URL(text, base);
+  try {
+    if (text !== undefined) return new URL(text, base);
+  } catch {
+    // The error below names the remedy.
+  }
   throw invalidOptions(method, `\`${text}\` is not a URL; pass that of the page, such as \`location\``);
 }

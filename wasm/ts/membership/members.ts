@@ -1,6 +1,7 @@
 /** The members of a store, and the calls of its admins. */
 import { checkFlag, checkOptions, checkText, invalidOptions } from '../check.js';
 import type { InvitationInfo, MemberChange, MemberInfo, MemberList, MemberRole, WaitingInfo } from '../gossipstore.js';
+import type { PendingWrites } from '../operations/pending-writes.js';
 import { checkLabel } from '../options.js';
 import { Listeners } from '../platform/listeners.js';
 import type { View } from '../views/view.js';
@@ -57,6 +58,7 @@ export class Members implements View<readonly Member[]> {
   readonly loaded = true;
   readonly #change: (change: MemberChange) => Promise<unknown>;
   readonly #metadata: Metadata;
+  readonly #pending: PendingWrites;
   readonly #listeners = new Listeners();
   /** The view of the former members' names. Most stores have none, so it is made when needed. */
   #formerNames: View<readonly LabelRow[]> | undefined;
@@ -70,9 +72,14 @@ export class Members implements View<readonly Member[]> {
   #json = '';
 
   /** @internal */
-  constructor(list: MemberList, change: (change: MemberChange) => Promise<unknown>, metadata: Metadata) {
+  constructor(
+    list: MemberList,
+    change: (change: MemberChange) => Promise<unknown>,
+    { metadata, pending }: { metadata: Metadata; pending: PendingWrites },
+  ) {
     this.#change = change;
     this.#metadata = metadata;
+    this.#pending = pending;
     this.#list = list;
     this.update(list);
   }
@@ -250,7 +257,8 @@ export class Members implements View<readonly Member[]> {
   }
 
   async #remove(change: MemberChange): Promise<void> {
-    await this.keepingNames(() => this.#change(change));
+    // `close` waits for the names, too.
+    await this.#pending.add(this.keepingNames(() => this.#change(change)));
   }
 
   #followFormerNames(): void {

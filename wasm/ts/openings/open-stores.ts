@@ -86,7 +86,7 @@ export function whileDeleting(name: string, remove: () => Promise<void>): Promis
 /** Returns whether this page has a store open, or is opening it. */
 export function isOpen(name: string, place: Place): boolean {
   const store = openStores<OpenStore>().get(keyOf(place, name));
-  return store !== undefined && !store.closing && !store.host.hasEnded;
+  return store !== undefined && !store.closing && !store.host.endedBy;
 }
 
 async function share(request: OpenRequest): Promise<AcquiredStore> {
@@ -95,7 +95,7 @@ async function share(request: OpenRequest): Promise<AcquiredStore> {
   let store = stores.get(key);
   // A store that is only inspected is offline, so an application must not get that opening.
   for (; store?.closing || (store?.isInspection && !request.isInspection); store = stores.get(key)) await store.ended;
-  if (!store || store.host.hasEnded) {
+  if (!store || store.host.endedBy) {
     const created = new OpenStore(request, () => {
       if (stores.get(key) === created) stores.delete(key);
     });
@@ -215,8 +215,8 @@ class OpenStore {
 
   async #open(request: OpenRequest): Promise<{ state: StoreState; presence: Presences }> {
     await this.host.call(request).catch((failure: Failure) => {
-      if (failure.code !== 'StorageRefused') throw failure;
-      // The browser stores nothing for this page. The store works in memory and says why.
+      if (failure.code !== 'StorageRefused' || request.isInspection) throw failure;
+      // The browser forbids this page to store anything. The store works in memory and says why.
       this.host = new LocalHost();
       return this.host.call({ ...request, storage: 'memory', problem: failure.message });
     });
@@ -226,7 +226,7 @@ class OpenStore {
     const problems = new ProblemLog(name, request.storage !== 'indexeddb' || !isServer());
     problems.update(state.status);
     this.host.subscribe((event) => {
-      if (event.event === 'status') problems.update(this.host.hasEnded || this.closing ? undefined : event.status);
+      if (event.event === 'status') problems.update(this.host.endedBy || this.closing ? undefined : event.status);
     });
     const { simulation } = request;
     const id = simulation ? toPresenceId(simulation.seed) : presenceId(state.opened.store);
@@ -238,6 +238,6 @@ class OpenStore {
     const { presence } = await this.#opened;
     // Other tabs see at once that this one leaves, instead of after a timeout.
     void flush(this).call({ call: 'present', id: presence.id, value: undefined });
-    return flush(this).call({ call: 'close' });
+    return this.host.endedBy ? undefined : flush(this).call({ call: 'close' });
   }
 }

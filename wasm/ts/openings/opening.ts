@@ -1,3 +1,4 @@
+import type { Failure } from '../errors.js';
 import { type Destination, Scheduler } from '../operations/scheduler.js';
 import type { HostEvent, Reply, Request, StoreHost } from '../requests/host.js';
 import { offlineStatus } from '../requests/offline-status.js';
@@ -21,8 +22,8 @@ export class Opening implements StoreHost {
     this.scheduler = new Scheduler(store, (unanswered) => this.#close(unanswered));
   }
 
-  get hasEnded(): boolean {
-    return this.scheduler.isClosed || this.#store.host.hasEnded;
+  get endedBy(): Failure | undefined {
+    return this.scheduler.isClosed ? this.scheduler.closedFailure : this.#store.host.endedBy;
   }
 
   call<R extends Request>(request: R): Promise<Reply<R>> {
@@ -51,6 +52,7 @@ export class Opening implements StoreHost {
     for (const [listener, unsubscribe] of this.#listeners) {
       unsubscribe();
       if (status) listener({ event: 'status', status: offlineStatus(status, 'the store is closed') });
+      listener({ event: 'ended', failure: this.scheduler.closedFailure });
     }
     this.#listeners.clear();
     return undefined;

@@ -21,6 +21,8 @@ export function accessErrors(status: Status): GossipStoreError[] {
   // The first contact may show that the member is back, by an invitation on another device.
   const isChecking = network === 'connecting' || mailboxes.some(({ state }) => state === 'reading');
   if (['removed', 'waiting', 'left'].includes(access) && isChecking) return [];
+  // Until a relay has told its time, the invitation has expired only by the clock of this device.
+  if (invitationRefused === 'expired' && isChecking) return [];
   const errors: GossipStoreError[] = [];
   if (access === 'removed') {
     const remedy = 'this device keeps the data that it has, and a new invitation lets it in again';

@@ -2,6 +2,7 @@
 
 import { checkOptions, checkSignal, checkText } from '../check.js';
 import { fromBytes } from '../codec/payload.js';
+import type { GossipStoreError } from '../errors.js';
 import { ChangeBuffer } from '../requests/change-buffer.js';
 import type { ChangedEvent, HostEvent } from '../requests/host.js';
 import type { FileSource } from '../values/stored-file.js';
@@ -201,11 +202,11 @@ export class ChangeStreams {
     }
   }
 
-  end(): void {
-    for (const stream of [...this.#streams.keys()]) stream.end();
-  }
-
-  fail(reason: unknown): void {
-    for (const stream of [...this.#streams.keys()]) stream.fail(reason);
+  /** Ends all streams. Their loops finish after `close`, and throw any other reason. */
+  end(reason: GossipStoreError): void {
+    for (const stream of [...this.#streams.keys()]) {
+      if (reason.code === 'Closed') stream.end();
+      else stream.fail(reason);
+    }
   }
 }

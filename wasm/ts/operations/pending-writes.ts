@@ -1,16 +1,20 @@
 /** The calls of one opening that write after they have returned. */
+import { unlessAborted } from '../abort.js';
 import type { StatusTracker } from '../requests/status-tracker.js';
 
 export class PendingWrites {
   readonly #status: StatusTracker;
+  readonly #ended: AbortSignal;
   /** Operations that end by themselves. `close` waits for them. */
   readonly #operations = new Set<Promise<unknown>>();
   /** The application's transactions. Their callbacks may take for ever. */
   readonly #transactions = new Set<Promise<unknown>>();
   readonly #deferred: (() => void)[] = [];
 
-  constructor(status: StatusTracker) {
+  /** @param ended aborts when the store ends */
+  constructor(status: StatusTracker, ended: AbortSignal) {
     this.#status = status;
+    this.#ended = ended;
   }
 
   /** Counts an operation until it settles: for the status, and for calls that wait for it. */
@@ -20,7 +24,9 @@ export class PendingWrites {
   }
 
   addTransaction<T>(transaction: Promise<T>): Promise<T> {
-    return keepUntilSettled(this.#transactions, transaction);
+    // After the end it cannot commit any more, so nothing waits for it.
+    keepUntilSettled(this.#transactions, unlessAborted(transaction, this.#ended)).catch(() => {});
+    return transaction;
   }
 
   /** Calls `write` at the end of this turn, or in `flush`. It must not reject. */

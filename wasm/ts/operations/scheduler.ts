@@ -11,6 +11,7 @@
  *    uses) overlaps with that of a held one. Other requests pass.
  */
 
+import { unlessAborted } from '../abort.js';
 import type { Failure } from '../errors.js';
 import { Barrier } from '../platform/barrier.js';
 import { CLOSED, rethrow } from '../requests/failure.js';
@@ -52,10 +53,11 @@ export class Scheduler {
   /** The requests that are being prepared, and those that wait for them. */
   readonly #held = new Set<{ readonly scope: Scope; readonly sent: Promise<void> }>();
   readonly #unanswered = new Set<Promise<unknown>>();
-  #isClosed = false;
+  /** Aborts at `close`. That ends the slow requests, also while other openings go on. */
+  readonly #closed = new AbortController();
   /** How many calls were made. It tells whether one came between two others. */
   count = 0;
-  /** The error of calls after `close`. An account gives its own reason. */
+  /** The error of calls after `close`. It is the reason for which the store has ended first. */
   closedFailure: Failure = CLOSED;
 
   constructor(destination: Destination, close: Close) {
@@ -64,7 +66,7 @@ export class Scheduler {
   }
 
   get isClosed(): boolean {
-    return this.#isClosed;
+    return this.#closed.signal.aborted;
   }
 
   /** Whether earlier calls wait, or are computing their writes. */
@@ -165,13 +167,14 @@ export class Scheduler {
 
   #forward<R extends Request>(request: R): Promise<Reply<R>>;
   #forward(request: Request): Promise<unknown> {
-    if (this.#isClosed) return isNotice(request) ? Promise.resolve() : Promise.reject(this.closedFailure);
+    if (this.isClosed) return isNotice(request) ? Promise.resolve() : Promise.reject(this.closedFailure);
     if (request.call === 'close') {
-      this.#isClosed = true;
+      this.#closed.abort(this.closedFailure);
       return this.#close(this.#unanswered);
     }
     const reply = request.call === 'write' ? this.#forwardWrite(request) : flush(this.#destination).call(request);
-    if (this.#unanswered.has(reply) || isSlow(request)) return reply;
+    if (isSlow(request)) return unlessAborted(reply, this.#closed.signal);
+    if (this.#unanswered.has(reply)) return reply;
     this.#unanswered.add(reply);
     const onSettled = () => this.#unanswered.delete(reply);
     reply.then(onSettled, onSettled);

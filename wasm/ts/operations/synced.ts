@@ -44,7 +44,7 @@ export async function untilStatus(
     const changed = new Promise<void>((resolve) => {
       wake = resolve;
     });
-    const unsubscribe = host.subscribe(({ event }) => (event === 'status' || event === 'error') && wake());
+    const unsubscribe = host.subscribe(({ event }) => (event === 'status' || event === 'ended') && wake());
     signal?.addEventListener('abort', wake);
     try {
       const status = await host.call({ call: 'status' });

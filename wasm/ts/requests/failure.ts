@@ -5,6 +5,7 @@
 
 import type { Failure } from '../errors.js';
 import { type ErrorCode, GossipStoreError } from '../errors.js';
+import { isForbidden, nameOf } from '../platform/databases.js';
 import { engineChoice } from '../platform/engine-choice.js';
 import { reportTrap } from './defects.js';
 
@@ -16,9 +17,34 @@ export const FORGOTTEN: Failure = {
   message:
     'the store was deleted from this device; open it again to create a new one, or join its members with an invitation',
 };
+/** The failure in tabs whose database was deleted by something else than `forget`. */
+export const STORAGE_LOST: Failure = {
+  code: 'StorageLost',
+  message:
+    'the stored data was deleted while the store was open; open it again, and it fetches the data of other members',
+};
 export const SUPERSEDED: Failure = { code: 'Superseded', message: 'another tab has taken the store over' };
 
 const DEBUG_HINT = "For details, add the line `import '@gossipstore/core/debug';` to your app and look at the console.";
+
+/** Converts an error of IndexedDB or of Web Locks. */
+export function toStorageFailure(error: unknown): Failure {
+  const detail = `${nameOf(error)}: ${(error as Error | undefined)?.message}`;
+  if (isForbidden(error)) {
+    const message = `the browser refuses to store anything for this page; allow cookies and site data for it (${detail})`;
+    return { code: 'StorageRefused', message, cause: error };
+  }
+  if (nameOf(error) === 'QuotaExceededError') {
+    return { code: 'QuotaExceeded', message: 'the storage is full; free disk space', cause: error };
+  }
+  return { ...storageUnavailable(detail), cause: error };
+}
+
+/** Makes the failure of a call that has not reached the stored data. */
+export function storageUnavailable(reason: string): Failure {
+  const remedy = 'it is all still there, so try again; if another tab of this site is suspended, show or close it';
+  return { code: 'StorageUnavailable', message: `the stored data cannot be reached at present (${reason}); ${remedy}` };
+}
 
 /** Converts an error that the engine threw to a plain `Failure`. */
 export function toFailure(error: unknown): Failure {
@@ -34,7 +60,8 @@ export function toFailure(error: unknown): Failure {
 /** Converts a `Failure` to the error that the application gets. */
 export function toError({ code, message, cause, isVisible }: Failure): GossipStoreError {
   const options = { ...(cause !== undefined && { cause }), isVisible };
-  if (code !== 'Internal' && code !== 'StorageRefused') return new GossipStoreError(code, message, options);
+  if (code === 'StorageRefused') return new GossipStoreError('StorageUnavailable', message, options);
+  if (code !== 'Internal') return new GossipStoreError(code, message, options);
   return new GossipStoreError('Internal', engineChoice().debug ? message : `${message}. ${DEBUG_HINT}`, options);
 }
 

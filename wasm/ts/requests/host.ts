@@ -42,7 +42,7 @@ import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWrite, type Scop
  * with different versions cannot share a store, so the newer one takes it over.
  * `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
  */
-export const TABS_VERSION = 28;
+export const TABS_VERSION = 29;
 
 import type { Place } from '../directory/place.js';
 
@@ -111,6 +111,8 @@ export interface Calls {
        * longer write afterwards.
        */
       takesOver?: boolean;
+      /** The identity of the database that this tab has had open. No other is opened or created. */
+      database?: string | undefined;
       /** Why the store is in memory although that was not asked for. */
       problem?: string | undefined;
       /** Set for a store on a simulated network. */
@@ -120,6 +122,8 @@ export interface Calls {
     reply: {
       store: string;
       me: string;
+      /** The identity of the database, for a store in IndexedDB. */
+      database?: string | undefined;
       limits: Limits;
       status: Status;
       size: number;
@@ -219,9 +223,10 @@ export interface Calls {
   watch: { request: { prefixes: readonly string[] }; reply: undefined };
   /**
    * The last request. All pending calls are answered first. The reply is the store's last event,
-   * from which one next opening can continue; see `resumeFrom`.
+   * from which one next opening can continue; see `resumeFrom`. The host ends with `reason`, by
+   * default `Closed`.
    */
-  close: { request: object; reply: string | undefined };
+  close: { request: { reason?: Failure }; reply: string | undefined };
 }
 
 interface CallRule<R> {
@@ -335,11 +340,13 @@ export type HostEvent =
   | PresenceEvent
   | Extract<EngineEvent, { event: 'progress' | 'members' }>
   /** An error that belongs to no pending call. */
-  | { readonly event: 'error'; readonly failure: Failure };
+  | { readonly event: 'error'; readonly failure: Failure }
+  /** The last event, after the final status. All pending and later calls fail with this reason. */
+  | { readonly event: 'ended'; readonly failure: Failure };
 
 export interface StoreHost {
-  /** Whether the host was open and has ended: it was closed, or its engine has stopped. */
-  readonly hasEnded: boolean;
+  /** Why the host has ended. `undefined` before it is opened, and while it is open. */
+  readonly endedBy: Failure | undefined;
   /** Requests are executed in the order in which they are made. Rejects with a `Failure`. */
   call<R extends Request>(request: R): Promise<Reply<R>>;
   /**

@@ -8,15 +8,14 @@ import { GossipStoreError } from '../errors.js';
 import { inspect, isOpen, unregister, whileDeleting } from '../openings/open-stores.js';
 import { hasCopy, untilStatus } from '../operations/synced.js';
 import type { StorageOption } from '../options.js';
-import { toError, toFailure } from '../requests/failure.js';
+import { databaseName, deleteDatabase, isForbidden, nameOf } from '../platform/databases.js';
+import { FORGOTTEN, toError, toFailure } from '../requests/failure.js';
 import type { StoreHost } from '../requests/host.js';
 import type { Status } from '../requests/status.js';
 import type { Announcement } from '../tabs/messages.js';
 import { storeName } from '../tabs/names.js';
 import { exists } from './list.js';
-
-/** How long to wait for other tabs to close the database, in milliseconds. */
-const BLOCKED_TIMEOUT_MS = 5_000;
+import { isBusy } from './saving.js';
 
 /** How long to wait for writes that are on their way to a member or a mailbox, in milliseconds. */
 const SAVING_TIMEOUT_MS = 5_000;
@@ -58,18 +57,16 @@ async function refuseUnsaved(store: string, place: Place): Promise<void> {
 
 /**
  * Returns whether all writes have a copy on another device or in a mailbox. If they are being sent,
- * waits a little for that.
+ * or a mailbox is being read that may have lost them, waits a little for that.
  * @param wasOpen whether this page had the store open before `forget` was called
  */
 async function untilSettled(host: StoreHost, wasOpen: boolean): Promise<boolean> {
   // A file that is still being added has no copy, and the status does not count it yet.
   if (await host.call({ call: 'addingFiles' })) return false;
   const signal = AbortSignal.timeout(SAVING_TIMEOUT_MS);
-  // Stop waiting when the time is up, nothing is pending, or nothing is being sent. Also stop if
-  // the store was not open here and this tab is its leader. Then no other tab runs it, and it is
+  // If the store was not open here and this tab is its leader, no other tab runs it. It is then
   // open only for this check, which stays offline.
-  const isSettled = ({ sync, pending, tab }: Status) =>
-    signal.aborted || pending === 0 || (sync !== 'saving' && sync !== 'checking') || (!wasOpen && tab === 'leader');
+  const isSettled = (status: Status) => signal.aborted || !isBusy(status) || (!wasOpen && status.tab === 'leader');
   return hasCopy(await untilStatus(host, isSettled, signal));
 }
 
@@ -79,7 +76,7 @@ async function untilSettled(host: StoreHost, wasOpen: boolean): Promise<boolean>
  */
 async function removeFromProcess(store: string, place: Exclude<Place, 'indexeddb'>): Promise<void> {
   const host = unregister(store, place);
-  if (host && !host.hasEnded) await host.call({ call: 'close' });
+  if (host && !host.endedBy) await host.call({ call: 'close', reason: FORGOTTEN });
   if (place !== 'memory') await removeDirectory(place.folder, store);
 }
 
@@ -90,7 +87,7 @@ async function removeFromBrowser(store: string): Promise<void> {
   notifyTabs(name);
   const remove = () => {
     deleteRecoveryCopy(store);
-    return deleteDatabase(name);
+    return removeDatabase(store);
   };
   try {
     // The lock is stolen because a tab that the browser has frozen would never release it.
@@ -113,27 +110,16 @@ function notifyTabs(name: string): void {
   }
 }
 
-function deleteDatabase(name: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const fail = (message: string, cause?: unknown) =>
-      reject(new GossipStoreError('NotDurable', `the store was not deleted from this device: ${message}`, { cause }));
-    let request: IDBOpenDBRequest;
-    try {
-      request = indexedDB.deleteDatabase(name);
-    } catch {
-      // If the browser does not allow IndexedDB, nothing is stored.
-      resolve();
-      return;
-    }
-    let timeout: ReturnType<typeof setTimeout> | undefined;
-    request.onblocked = () => {
-      const remedy = 'close it, and the browser deletes the store';
-      timeout = setTimeout(() => fail(`a tab that does not respond has it open; ${remedy}`), BLOCKED_TIMEOUT_MS);
-    };
-    request.onsuccess = () => {
-      clearTimeout(timeout);
-      resolve();
-    };
-    request.onerror = () => fail(`${request.error?.message}; try again`, request.error);
-  });
+async function removeDatabase(store: string): Promise<void> {
+  try {
+    if (globalThis.indexedDB) await deleteDatabase(databaseName(store));
+  } catch (cause) {
+    // If the browser does not allow IndexedDB, nothing is stored.
+    if (isForbidden(cause)) return;
+    const problem =
+      nameOf(cause) === 'TimeoutError'
+        ? 'a tab that does not respond has it open; show or close that tab, and the browser deletes the store'
+        : `${(cause as Error | undefined)?.message}; try again`;
+    throw new GossipStoreError('NotDurable', `the store was not deleted from this device: ${problem}`, { cause });
+  }
 }

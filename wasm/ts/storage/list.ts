@@ -3,12 +3,14 @@ import { checkOptions, invalidOptions } from '../check.js';
 import { isStore, storesIn } from '../directory/folder.js';
 import { type Place, placeOf } from '../directory/place.js';
 import { loadWasm } from '../engine/load.js';
+import { findDatabase } from '../engine/open-engine.js';
 import type { GossipStoreError } from '../errors.js';
 import type { Summary } from '../gossipstore.js';
 import { inspect, isOpen } from '../openings/open-stores.js';
 import { checkOpen, type EngineOptions, type OpenOptions, type StorageOption } from '../options.js';
+import { databaseName, databaseNames, isForbidden } from '../platform/databases.js';
 import { unlessDefect } from '../requests/defects.js';
-import { toError, toFailure } from '../requests/failure.js';
+import { toError, toFailure, toStorageFailure } from '../requests/failure.js';
 import { storeName } from '../tabs/names.js';
 import { ACCOUNT_PREFIX } from '../values/account-names.js';
 
@@ -66,8 +68,10 @@ export async function describe(name: string, storage: StorageOption): Promise<Li
 
 async function summarize(name: string, place: Place): Promise<Summary | undefined> {
   if (place === 'indexeddb' && !(await isInUse(name))) {
+    const engine = await loadWasm();
+    const database = await findDatabase(name);
     try {
-      return await unlessDefect((await loadWasm()).summarize(name));
+      return database && (await unlessDefect(engine.summarize(name, database)));
     } catch {
       // A tab may have opened the store and written meanwhile. If it is damaged, opening says so.
     }
@@ -88,14 +92,14 @@ async function isInUse(name: string): Promise<boolean> {
 }
 
 async function namesInBrowser(): Promise<string[]> {
-  let databases: IDBDatabaseInfo[];
+  let names: string[];
   try {
-    databases = await indexedDB.databases();
-  } catch {
-    // The browser stores nothing for this page.
-    return [];
+    names = globalThis.indexedDB ? await databaseNames() : [];
+  } catch (error) {
+    // Only a browser that forbids storage is known to have no stores.
+    if (isForbidden(error)) return [];
+    throw toError(toStorageFailure(error));
   }
-  const prefix = storeName('');
-  const names = databases.map(({ name = '' }) => name).filter((name) => name.startsWith(prefix));
-  return names.map((name) => name.slice(prefix.length));
+  const prefix = databaseName('');
+  return names.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length));
 }

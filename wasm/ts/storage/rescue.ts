@@ -3,6 +3,7 @@ import { checkOptions, checkText, invalidOptions } from '../check.js';
 import { type RecordStore, salvageDirectory } from '../directory/directory.js';
 import { placeOf } from '../directory/place.js';
 import { loadWasm } from '../engine/load.js';
+import { findDatabase } from '../engine/open-engine.js';
 import { checkOpen, type OpenOptions } from '../options.js';
 import { unlessDefect } from '../requests/defects.js';
 import { toError, toFailure } from '../requests/failure.js';
@@ -29,7 +30,8 @@ export async function rescue(name: string, options: RescueOptions | undefined): 
     if (!kept) return undefined;
     const engine = await loadWasm();
     const read = async (records?: RecordStore, hasLatest = true) => {
-      const rescued = await unlessDefect(engine.rescue(kept.name, records, kept.storageKey));
+      const database = records ? undefined : await findDatabase(kept.name);
+      const rescued = await unlessDefect(engine.rescue(kept.name, records, database, kept.storageKey));
       if (!rescued) return undefined;
       const leftOut = hasLatest ? rescued.leftOut : [...rescued.leftOut, 'the latest writes'];
       return { ...rescued, leftOut, file: new Blob([rescued.file], { type: 'application/octet-stream' }) };

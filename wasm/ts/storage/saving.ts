@@ -1,7 +1,7 @@
 /** Waiting for the uploads of a store. */
 
 import { unlessAborted } from '../abort.js';
-import { accessErrors } from '../operations/access.js';
+import { accessErrors, isShutOut } from '../operations/access.js';
 import { hasCopy, untilStatus } from '../operations/synced.js';
 import type { StoreHost } from '../requests/host.js';
 import type { Status } from '../requests/status.js';
@@ -46,7 +46,22 @@ export async function whyUnsaved(
   }
 }
 
-function isBusy(status: Status): boolean {
+/**
+ * Returns whether a mailbox that was read since the opening has all that this device has. The word
+ * of another device does not count: it may delete its copy at the same time.
+ */
+export function isInMailbox({ pending, access, mailboxes, relays, storage }: Status): boolean {
+  // A store for tests keeps nothing anyway.
+  if (relays.length === 0 && storage.kind === 'memory') return true;
+  // Until a mailbox is read, `pending` also counts the word of a device.
+  if (pending > 0 || access === 'signed-out') return false;
+  if (!mailboxes.every(({ state }) => state === 'saved' || state === 'waiting')) return false;
+  // Writes of others may be only here, too, after a relay has lost them.
+  return access === 'reader' || isShutOut(access) || mailboxes.some(({ state }) => state === 'saved');
+}
+
+/** Returns whether writes are on their way, or a mailbox is about to tell what it has. */
+export function isBusy(status: Status): boolean {
   const { sync, network, mailboxes } = status;
   if (!hasCopy(status)) return sync === 'saving' || sync === 'checking';
   return network === 'connecting' || mailboxes.some(({ state }) => state === 'reading' || state === 'saving');

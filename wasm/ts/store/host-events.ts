@@ -1,7 +1,7 @@
 import type { Failure } from '../errors.js';
 import type { Members } from '../membership/members.js';
 import { accessErrors, memberErrors } from '../operations/access.js';
-import { CLOSED, FORGOTTEN, toError } from '../requests/failure.js';
+import { toError } from '../requests/failure.js';
 import { toStatus } from '../requests/status.js';
 import { eventsOf, StoreErrorEvent, type StoreEventTarget } from './events.js';
 import type { Internals } from './internals.js';
@@ -27,9 +27,16 @@ export function dispatchHostEvents(target: StoreEventTarget, internals: Internal
   };
 
   const end = (failure: Failure) => {
-    documents.end(toError(failure));
-    // Unless `close` has begun it, a store ends without an error only when it is forgotten.
-    internals.ended.abort(toError(failure === CLOSED ? FORGOTTEN : failure));
+    const { ended, scheduler, files } = internals;
+    const error = toError(failure);
+    views.end(error);
+    documents.end(error);
+    // `close` has given the reason already.
+    if (ended.signal.aborted) return;
+    scheduler.closedFailure = failure;
+    files.end(error);
+    ended.abort(error);
+    target.dispatchEvent(new StoreErrorEvent(error));
   };
 
   host.subscribe((event) => {
@@ -50,20 +57,8 @@ export function dispatchHostEvents(target: StoreEventTarget, internals: Internal
       arrival.onStatus(event.status);
       reportAccess();
     }
-    // Another opening of this page may have deleted the store.
-    if (host.hasEnded) {
-      views.end();
-      // Deferred, because the error that says why follows the last status.
-      if (event.event === 'error') end(event.failure);
-      else queueMicrotask(() => end(CLOSED));
-    }
-    for (const domEvent of eventsOf(event)) {
-      // The engine has stopped, or the store was deleted: no more changes will come.
-      const isFatal =
-        domEvent instanceof StoreErrorEvent && ['Internal', 'Forgotten', 'Outdated'].includes(domEvent.error.code);
-      if (isFatal) streams.fail(domEvent.error);
-      target.dispatchEvent(domEvent);
-    }
+    if (event.event === 'ended') end(event.failure);
+    for (const domEvent of eventsOf(event)) target.dispatchEvent(domEvent);
   });
 
   // Deferred, so that the caller of `open` can add a listener first.

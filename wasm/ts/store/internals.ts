@@ -53,7 +53,9 @@ export function assemble(
   const reportError = (error: unknown) => void target.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
   const files = new Files(host, place === 'memory' ? state : JSON.stringify([me, place, name]), simulation);
   const status = new StatusTracker(toStatus(state.status), (status) => target.dispatchEvent(new StatusEvent(status)));
-  const pending = new PendingWrites(status);
+  /** Aborts when this opening ends, with the reason. All that waits follows it. */
+  const ended = new AbortController();
+  const pending = new PendingWrites(status, ended.signal);
   const watched = new WatchedPrefixes((prefixes) => host.watch(prefixes));
   const arrival: Arrival = new Arrival(
     state.status,
@@ -116,8 +118,10 @@ export function assemble(
     call: (request) => scheduler.call(request),
     subscribe: (listener) => host.subscribe(listener),
   };
-  const ended = new AbortController();
-  ended.signal.addEventListener('abort', () => arrival.end(ended.signal.reason));
+  ended.signal.addEventListener('abort', () => {
+    arrival.end(ended.signal.reason);
+    streams.end(ended.signal.reason);
+  });
   const opening = { name, schema, presence, host, shared, state, place, simulation };
   return {
     ...base,

@@ -6,7 +6,7 @@ import { isShutOut } from '../operations/access.js';
 import { hasCopy } from '../operations/synced.js';
 import type { StoreOpener } from '../options.js';
 import type { Status } from '../requests/status.js';
-import { whyUnsaved } from '../storage/saving.js';
+import { isBusy, isInMailbox, whyUnsaved } from '../storage/saving.js';
 import type { Internals } from './internals.js';
 
 /** The options of `store.leave`. */
@@ -50,13 +50,17 @@ export async function leave(store: Store, options: LeaveOptions | undefined): Pr
   // mailbox. That needs an account, because otherwise this device has its only key.
   const isAlone = account && arrived && store.members.current.length === 1 && access === 'admin';
   if (store.members.current.some(({ id }) => id === store.me) && !isAlone) {
-    await until(hasCopy, 'only this device has some writes');
+    await until(hasCurrentCopy, 'only this device has some writes');
     await store.members.leave({ discard });
   }
-  // Members and relays reject the writes of a removed member, so those can never be sent.
-  if (access !== 'removed') await until(hasCopy, 'only this device has some writes, or the news of the leaving');
+  await until(hasCurrentCopy, 'only this device has some writes, or the news of the leaving');
   await account?.markLeft(store.name);
-  await store.forget({ discard: discard || access === 'removed' });
+  await store.forget({ discard });
+}
+
+/** A mailbox may have lost what it has once confirmed, so it counts only after it was read. */
+function hasCurrentCopy(status: Status): boolean {
+  return status.mailboxes.length > 0 ? isInMailbox(status) : hasCopy(status) && !isBusy(status);
 }
 
 /** Returns whether `members` tells if this device is a member. Before that, it may be empty. */

@@ -114,7 +114,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
 
   /**
    * Aborts when this opening ends. The code of its `reason` says why: `Closed`, `Forgotten`,
-   * `Locked`, `SignedOut`, `Outdated` or `Internal`.
+   * `Locked`, `SignedOut`, `Outdated`, `StorageLost`, `StorageUnreadable` or `Internal`. All
+   * calls that wait, and all later ones, reject with that code.
    */
   readonly signal: AbortSignal;
 
@@ -126,7 +127,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     this.me = me;
     this.signal = this.internals.ended.signal;
     this.presence = this.internals.presence;
-    this.members = new Members(members, (change) => this.#changeMembers(change), this.internals.metadata);
+    this.members = new Members(members, (change) => this.#changeMembers(change), this.internals);
     dispatchHostEvents(this, this.internals, this.members);
   }
 
@@ -196,7 +197,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * is closed first, and is found only with its option `storage`.
    *
    * Rejects with `UnsavedWrites` while some writes exist only on this device, unless `discard` is
-   * set. It waits up to five seconds for writes that are on their way.
+   * set. It waits up to five seconds for writes that are on their way. A store that no tab has open
+   * stays offline, so the last confirmation counts, even if its mailbox was lost since.
    */
   static async forget(name: string, options?: ForgetOptions): Promise<void> {
     const { discard, ...rest } = checkOptions('forget', options, ['storage', 'discard', 'wasm']);
@@ -311,12 +313,13 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * Without options it is for writers, and the same one is returned for some days. Other members
    * than admins get the one that they came by, while that is open, and `NotAllowed` otherwise.
    * Rejects with `InvalidOptions` for a store without relays, because its members could not find
-   * each other.
+   * each other. With a `ttl`, it waits up to five seconds for the clock of a relay, and rejects with
+   * `WrongClock` if that of this device is ahead by more than the `ttl`.
    */
   async link(options?: LinkOptions): Promise<string> {
     const { page, invite, hasPreview } = checkLink(options);
-    const { environment, metadata } = this.internals;
-    const change = checkInvite(invite, this, environment.now());
+    const { metadata } = this.internals;
+    const change = checkInvite(invite, this);
     const [title, invitation] = await Promise.all([metadata.readTitle(), this.#changeMembers(change)]);
     // The names of members are for members, and a public link is for anybody.
     const inviter = invite.public ? undefined : this.members.get(this.me)?.name;
@@ -422,8 +425,9 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * Makes the store read like a backup, for all members, by writing the difference. Concurrent
    * writes stay, and values that have expired since are left out. Later calls wait for it.
    *
-   * A damaged backup changes nothing. The writes may be several transactions, which never split a
-   * row; after a failure, calling it again completes it. It cannot be undone, so export first.
+   * It also brings back values that this device has lost. A damaged backup changes nothing. The
+   * writes may be several transactions, which split only a row that is too large for one; after a
+   * failure, calling it again completes it. It cannot be undone, so export first.
    * Progress counts the bytes of files, and `signal` ends it only until they are added.
    */
   async restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
@@ -465,7 +469,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   ): AsyncIterableIterator<Change<ValueUnder<S, Prefix>>, undefined, undefined>;
   changes<T>(options?: ChangesOptions): AsyncIterableIterator<Change<T>, undefined, undefined> {
     const { prefix, signal } = checkChanges(options);
-    if (this.#closing) throw toError(this.internals.scheduler.closedFailure);
+    this.signal.throwIfAborted();
     return this.internals.streams.open<T>(prefix, signal, this.internals.files);
   }
 
@@ -541,8 +545,9 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * of this device. Those that another device of the member has not sent yet stay there.
    *
    * It needs the network. It rejects with `UnsavedWrites` if nobody takes the last writes or the
-   * news; calling it again completes it. The owner gets `NotAllowed`, and has to hand the store
-   * over first, unless it has an account and is the only member.
+   * news; calling it again completes it. A removed member with unsent writes needs `discard`. The
+   * owner gets `NotAllowed`, and has to hand the store over first, unless it has an account and is
+   * the only member.
    */
   leave(options?: LeaveOptions): Promise<void> {
     return leave(this, options);
@@ -571,8 +576,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    */
   close(): Promise<void> {
     this.internals.pending.flush();
-    this.#closing ??= this.#close();
     const reason = toError(this.internals.scheduler.closedFailure);
+    this.#closing ??= this.#close(reason);
     // Until its stack is read, V8 lets an error hold the callers, such as a component that is gone.
     void reason.stack;
     this.internals.ended.abort(reason);
@@ -597,22 +602,21 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     return this.internals.pending.add(this.internals.scheduler.call({ call: 'changeMembers', change }));
   }
 
-  async #close(): Promise<void> {
-    const { streams, pending, views, scheduler, files, documents } = this.internals;
-    streams.end();
+  async #close(reason: GossipStoreError): Promise<void> {
+    const { pending, views, scheduler, files, documents } = this.internals;
     const settled = pending.operationsSettled();
     if (settled) await settled;
     const saved = documents.save();
     if (saved) await Promise.allSettled([saved]);
-    views.end();
-    documents.end(toError(scheduler.closedFailure));
+    views.end(reason);
+    documents.end(reason);
     try {
       await scheduler.write(() => scheduler.callNow({ call: 'close' }));
     } catch (error) {
       // An engine that has stopped has nothing left to close.
-      if (!(error instanceof GossipStoreError && ['Closed', 'Internal'].includes(error.code))) throw error;
+      if (!(error instanceof GossipStoreError && ['Closed', 'Internal', reason.code].includes(error.code))) throw error;
     } finally {
-      files.end();
+      files.end(reason);
     }
     await saved;
   }

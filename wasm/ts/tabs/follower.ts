@@ -1,13 +1,15 @@
 import { loadWasm } from '../engine/load.js';
+import { canWrite, databaseName } from '../platform/databases.js';
 import { stallFactor } from '../platform/stall-factor.js';
+import { STORAGE_LOST } from '../requests/failure.js';
 import { type Calls, TABS_VERSION } from '../requests/host.js';
 import type { Announcement, FollowerMessage, ToFollower, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
 import { ReliableChannel } from './reliable-channel.js';
 import { mergeSettings } from './settings.js';
-import { isVisible, randomNumber, type Tab } from './tab.js';
+import { randomNumber, type Tab } from './tab.js';
 
-/** How often a follower pings the leader, and how often a tab without a leader looks for one. */
+/** How often a tab pings while it waits for the leader, or looks for one. */
 export const PING_INTERVAL_MS = 200;
 
 /** A follower acknowledges the leader's messages at least after this many. */
@@ -18,7 +20,7 @@ const MESSAGES_PER_ACK = 64;
  * are counted as well, because a follower that was itself suspended has not received anything
  * either.
  */
-export const LEADER_TIMEOUT_MS = 1_000;
+const LEADER_TIMEOUT_MS = 1_000;
 const MISSED_PINGS_MAX = 4;
 
 /**
@@ -32,6 +34,9 @@ const OPEN_TIMEOUT_MS = 15_000;
  * page's own loading.
  */
 const PRELOAD_DELAY_MS = 1_000;
+
+/** The least time between two attempts to replace a leader that cannot store. */
+const PROBE_INTERVAL_MS = 5_000;
 
 interface FollowedLeader {
   readonly id: TabId;
@@ -52,9 +57,9 @@ export class Follower {
   readonly #tab: Tab;
   /** `undefined` until a leader has announced itself. */
   #leader: FollowedLeader | undefined;
-  /** When the last message of a leader arrived, and how many pings were sent since. */
-  #lastSeenAt = performance.now();
+  /** How many pings were sent since the last message of a leader, and when the first of them. */
   #missedPings = 0;
+  #silentSince = 0;
   #isStealing = false;
   #hasEnded = false;
   #preloadTimer: ReturnType<typeof setTimeout> | undefined;
@@ -73,6 +78,11 @@ export class Follower {
     return this.#leader?.channel !== undefined;
   }
 
+  /** Whether the tab waits for the leader: to join it, or for the answer to a call or a ping. */
+  get isWaiting(): boolean {
+    return !this.isReady || this.#missedPings > 0 || this.#tab.outbox.hasCalls;
+  }
+
   /** Asks for the leader, and queues for the lead. */
   findLeader(): void {
     const { leadership, tabChannel } = this.#tab;
@@ -89,14 +99,14 @@ export class Follower {
     if (!leader) tabChannel.announce({ type: 'seeking' });
     else if (leader.channel) this.#sendPing(leader, leader.channel);
     else this.#join(leader);
-    this.#missedPings += 1;
+    if (this.#missedPings++ === 0) this.#silentSince = performance.now();
     if (this.#isUnresponsive() && !this.#isStealing) void this.#stealLock(leader);
   }
 
   /** Handles a message to all tabs: follows the leader that announces itself. */
   onAnnouncement(message: Announcement): void {
     if (message.type !== 'leading') return;
-    const { leader: id, term, version, ready, settings } = message;
+    const { leader: id, term, version, ready, cannotStore, settings } = message;
     const tab = this.#tab;
     if (version !== TABS_VERSION) {
       // The leader runs an older version of the package (`SharedHost` handles newer ones). Ask it
@@ -114,6 +124,7 @@ export class Follower {
       this.#markLeaderSeen();
     }
     if (ready && !leader.channel) this.#join(leader);
+    if (cannotStore) void this.#replaceFailing(leader);
   }
 
   /** Handles a message of the leader. */
@@ -200,7 +211,7 @@ export class Follower {
     const { id: tab, leadership, tabChannel, settings, watched } = this.#tab;
     // The next ping tries again when it is known.
     if (!leadership.isRegistered) return;
-    tabChannel.send(id, { type: 'join', tab, term, joinId, watched, visible: isVisible(), settings });
+    tabChannel.send(id, { type: 'join', tab, term, joinId, watched, wantsLead: this.#tab.wantsLead, settings });
   }
 
   #onJoined(leader: FollowedLeader, opened: Calls['open']['reply']): void {
@@ -211,12 +222,16 @@ export class Follower {
       this.#tab.events.onFailed({ code: 'NameTaken', message });
       return;
     }
+    if (this.#tab.state && this.#tab.state.opened.database !== opened.database) {
+      this.#tab.events.onFailed(STORAGE_LOST);
+      return;
+    }
     const { id, term } = leader;
     const channel = new ReliableChannel<FollowerMessage>((message) => tabChannel.send(id, { ...message, tab, term }));
     leader.channel = channel;
     // A later takeover may have to work offline. Errors are ignored here: a new leader loads the
     // engine again and reports them.
-    this.#preloadTimer ??= setTimeout(() => loadWasm().catch(() => {}), PRELOAD_DELAY_MS);
+    this.#preloadTimer ??= setTimeout(() => this.#preload().catch(() => {}), PRELOAD_DELAY_MS);
     this.#tab.events.onOpened(opened);
     // The prefixes may have changed since this tab sent `join`.
     this.syncWatched();
@@ -224,9 +239,17 @@ export class Follower {
     outbox.route((call) => channel.send({ type: 'call', ...call }));
   }
 
+  /** Loads the engine, and tells the leader that this tab can take over now. */
+  async #preload(): Promise<void> {
+    await loadWasm();
+    this.#tab.hasEngine = true;
+    const leader = this.#leader;
+    if (leader?.channel && !this.#hasEnded) this.#sendPing(leader, leader.channel);
+  }
+
   #sendPing({ id, term }: FollowedLeader, channel: ReliableChannel<FollowerMessage>): void {
-    const { id: tab, tabChannel } = this.#tab;
-    tabChannel.send(id, { type: 'ping', tab, term, visible: isVisible(), ...channel.ackState() });
+    const { id: tab, tabChannel, wantsLead } = this.#tab;
+    tabChannel.send(id, { type: 'ping', tab, term, wantsLead, ...channel.ackState() });
   }
 
   /** The tab goes on, and tries again when the leader still does not answer. */
@@ -237,13 +260,30 @@ export class Follower {
   };
 
   #markLeaderSeen(): void {
-    this.#lastSeenAt = performance.now();
     this.#missedPings = 0;
   }
 
   #isUnresponsive(): boolean {
-    const silentMs = performance.now() - this.#lastSeenAt;
+    const silentMs = performance.now() - this.#silentSince;
     return this.#missedPings >= MISSED_PINGS_MAX && silentMs >= LEADER_TIMEOUT_MS * stallFactor();
+  }
+
+  /**
+   * Takes over from a leader that cannot store, if this tab can. Otherwise that leader stays,
+   * because it still answers reads.
+   */
+  async #replaceFailing(leader: FollowedLeader): Promise<void> {
+    const tab = this.#tab;
+    if (performance.now() - tab.probedAt < PROBE_INTERVAL_MS) return;
+    tab.probedAt = performance.now();
+    if (!(await canWrite(databaseName(tab.request.name)))) return;
+    // The leader may have recovered meanwhile, and then keeps the writes that it has retried.
+    const isFailing = () => !this.#hasEnded && this.#leader === leader && this.#isLeaderFailing;
+    await tab.leadership.stealLock(leader.id, isFailing).catch(this.#reportLockError);
+  }
+
+  get #isLeaderFailing(): boolean {
+    return this.#tab.state?.status.storage.problem !== undefined;
   }
 
   async #stealLock(leader: FollowedLeader | undefined): Promise<void> {
@@ -260,6 +300,8 @@ export class Follower {
       this.#leader = undefined;
       this.#tab.outbox.requeue();
     }
+    // The browser may have dropped this tab's place in the queue.
+    this.#tab.leadership.requestLock();
     this.#markLeaderSeen();
     this.#tab.tabChannel.announce({ type: 'seeking' });
   }

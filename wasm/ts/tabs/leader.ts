@@ -1,23 +1,20 @@
 import { LocalHost } from '../engine/local-host.js';
-import type { Failure } from '../errors.js';
-import { TABS_VERSION } from '../requests/host.js';
-import { LEADER_TIMEOUT_MS, PING_INTERVAL_MS } from './follower.js';
+import { type Failure, isStorageFailure } from '../errors.js';
+import { type HostEvent, TABS_VERSION } from '../requests/host.js';
 import type { Announcement, ToFollower, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
 import type { OutgoingCall } from './outbox.js';
 import { areEqual, mergeSettings, type Settings } from './settings.js';
 import { isVisible, randomNumber, type Tab } from './tab.js';
-import { TabServer } from './tab-server.js';
-
-/** How long a hidden leader keeps the store while another tab is visible. */
-const HANDOVER_DELAY_MS = 10_000;
+import { isEndOfTerm, TabServer } from './tab-server.js';
 
 /** How long a new leader waits for followers before it assumes that it is the only tab. */
 const FOLLOWER_JOIN_TIMEOUT_MS = 3_000;
 
 /**
  * A tab that leads, for one opening of the store: it runs the replica, executes the tab's own calls
- * and serves the followers. If it is hidden for a while, it hands the store over to a visible tab.
+ * and serves the followers. While it is hidden, it hands the store over to any visible tab: a
+ * phone may suspend it at any moment, even within a transaction that blocks the others.
  */
 export class Leader {
   readonly #tab: Tab;
@@ -28,12 +25,14 @@ export class Leader {
   /** `undefined` until the store is open. */
   #server: TabServer | undefined;
   #hasEnded = false;
-  #handoverTimer: ReturnType<typeof setTimeout> | undefined;
+  #hasFailed = false;
+  /** Whether writes fail for another reason than a full disk, which all tabs share. */
+  #cannotStore = false;
 
   constructor(tab: Tab) {
     this.#tab = tab;
     this.#settings = tab.settings;
-    globalThis.document?.addEventListener('visibilitychange', this.#scheduleHandover);
+    globalThis.document?.addEventListener('visibilitychange', this.#handOverIfHidden);
     globalThis.document?.addEventListener('freeze', this.#onFreeze);
   }
 
@@ -57,35 +56,29 @@ export class Leader {
     // second opening would continue from the same event, and so use the same dots again.
     const { resumeFrom } = tab;
     tab.resumeFrom = undefined;
-    // A late write of a former leader can fence this opening. This tab still holds the lock then,
-    // so `onLost` is not called, and only this error tells it to stop leading.
-    this.host.subscribe((event) => {
-      if (event.event === 'error' && event.failure.code === 'Superseded') this.#onSuperseded();
-    });
+    this.host.subscribe((event) => this.#onHostEvent(event));
     const disconnected = tab.state?.status.disconnected;
+    const database = tab.state?.opened.database;
     try {
       const options = { ...tab.request, ...this.#settings, ...tab.admission };
-      await this.host.call({ ...options, call: 'open', takesOver, resumeFrom, disconnected });
+      await this.host.call({ ...options, call: 'open', takesOver, resumeFrom, disconnected, database });
     } catch (error) {
       await this.#fail(error as Failure);
       return;
     }
     if (this.#hasEnded) return;
+    tab.hasEngine = true;
+    tab.hasFailedToLead = false;
     if (tab.state) this.host.restorePresences(tab.state);
-    this.host.subscribe((event) => {
-      if (event.event === 'error' && isFatal(event.failure)) void this.#fail(event.failure);
-      else if (!this.#hasEnded) tab.events.onEvent(event);
-    });
     const { leadership, tabChannel, watched } = tab;
     const server = new TabServer(this.host, tabChannel, leadership, this.#term, watched, (followers) => {
       tab.outbox.hasOtherTabs = followers > 0;
-      this.#scheduleHandover();
+      this.#handOverIfHidden();
     });
     this.#server = server;
     this.publishPresence();
     tab.events.onOpened(this.host.opened());
     this.#announce();
-    this.#scheduleHandover();
     tab.outbox.route((call) => this.#execute(call));
     setTimeout(() => {
       if (!this.#hasEnded) tab.outbox.hasOtherTabs = server.followerCount > 0;
@@ -114,6 +107,9 @@ export class Leader {
     if (!this.#server) this.#announce();
     else if (message.type === 'join') void this.#admit(this.#server, message);
     else this.#server.receive(message);
+    if (message.type !== 'ping') return;
+    if (this.#cannotStore) this.#announce();
+    this.#handOverIfHidden();
   }
 
   /** Reopens the store if the tab has newer options than those with which it is open. */
@@ -139,8 +135,7 @@ export class Leader {
     this.#tab.outbox.route(undefined);
     this.#server?.close();
     return this.host.call({ call: 'close' }).catch((failure: Failure) => {
-      const hadEnded = failure.code === 'Closed' || failure.code === 'Superseded' || this.#hasEnded;
-      if (!hadEnded) this.#tab.events.onEvent({ event: 'error', failure });
+      if (!isEndOfTerm(failure) && !this.#hasEnded) this.#tab.events.onEvent({ event: 'error', failure });
       return undefined;
     });
   }
@@ -148,11 +143,23 @@ export class Leader {
   /** Stops leading. If the store is still open, this tab writes nothing more. */
   end(): void {
     this.#hasEnded = true;
-    clearTimeout(this.#handoverTimer);
-    globalThis.document?.removeEventListener('visibilitychange', this.#scheduleHandover);
+    if (this.#cannotStore) this.#tab.hasFailedToLead = true;
+    globalThis.document?.removeEventListener('visibilitychange', this.#handOverIfHidden);
     globalThis.document?.removeEventListener('freeze', this.#onFreeze);
     this.#server?.end();
     this.host.supersede();
+  }
+
+  #onHostEvent(event: HostEvent): void {
+    const { endedBy } = this.host;
+    // Before the final status, which is not that of the tab if another one goes on.
+    if (endedBy && endedBy.code !== 'Closed') void this.#fail(endedBy);
+    else if (this.#server && !this.#hasEnded && event.event !== 'ended') this.#tab.events.onEvent(event);
+    if (event.event === 'status' && !event.status.storage.problem) this.#cannotStore = false;
+    if (event.event === 'error' && event.failure.code === 'NotDurable' && !this.#hasEnded) {
+      this.#cannotStore = true;
+      this.#announce();
+    }
   }
 
   /** Announces this tab to all others. */
@@ -160,7 +167,8 @@ export class Leader {
     if (this.#server?.isClosing) return;
     const { id: leader, tabChannel, settings } = this.#tab;
     const ready = this.#server !== undefined;
-    tabChannel.announce({ type: 'leading', version: TABS_VERSION, leader, term: this.#term, ready, settings });
+    const state = { term: this.#term, ready, cannotStore: this.#cannotStore, settings };
+    tabChannel.announce({ type: 'leading', version: TABS_VERSION, leader, ...state });
   }
 
   /**
@@ -181,37 +189,31 @@ export class Leader {
       // is dropped, because its revision means nothing to the next leader, which counts anew.
       (reply) => this.#hasEnded || outbox.resolve(id, reply),
       (failure: Failure) => {
-        if (this.#hasEnded) return;
-        if (failure.code === 'Superseded') this.#onSuperseded();
-        // `Closed`: the store was closed for a handover or to be reopened. The call stays in the
-        // outbox for the next leader.
-        else if (failure.code !== 'Closed') outbox.reject(id, failure);
+        // At the end of a term, the call stays in the outbox. The next leader gets it, or the end
+        // of the tab rejects it.
+        if (!this.#hasEnded && !isEndOfTerm(failure)) outbox.reject(id, failure);
       },
     );
-  }
-
-  #onSuperseded(): void {
-    if (!this.#hasEnded) this.#tab.events.onSuperseded();
   }
 
   /** Handles a failure with which the engine has stopped, or has not opened the store. */
   async #fail(failure: Failure): Promise<void> {
     const tab = this.#tab;
+    if (this.#hasEnded || this.#hasFailed) return;
+    this.#hasFailed = true;
+    this.#server?.end();
+    // Pending calls wait for the next leader, or fail with this tab.
+    tab.outbox.requeue(failure.code === 'Superseded' ? undefined : failure);
+    // The data may only seem damaged, because another tab took the store over and wrote while this
+    // one was reading. And a late write of a former leader can fence this one, which keeps its lock.
+    const isStolen = failure.code === 'StorageUnreadable' && (await tab.leadership.isStolen().catch(() => false));
     if (this.#hasEnded) return;
-    if (failure.code === 'StorageUnreadable') {
-      // The data may only seem damaged, because another tab took the store over and wrote while
-      // this one was reading. Pending calls then continue there.
-      this.#server?.end();
-      tab.outbox.requeue(failure);
-      if (await tab.leadership.isStolen()) {
-        this.#onSuperseded();
-        return;
-      }
-      if (this.#hasEnded) return;
-    }
-    // `StorageRefused` means "use a store in memory instead". That is wrong if this tab has had the
-    // store open (`tab.state`): the stored data would be hidden, and new writes lost with the tab.
-    tab.events.onFailed(failure.code === 'StorageRefused' && tab.state ? reopenFailure(failure) : failure);
+    // A tab that has had the store open tries again, after the others had their turn.
+    const isTemporary = isStorageFailure(failure) || failure.code === 'StorageRefused';
+    tab.hasFailedToLead = isTemporary;
+    if (isStolen || failure.code === 'Superseded') tab.events.onSuperseded();
+    else if (isTemporary && tab.state) tab.events.onGaveUp();
+    else tab.events.onFailed(failure);
   }
 
   async #reopen(server: TabServer): Promise<void> {
@@ -228,22 +230,15 @@ export class Leader {
     const resumeFrom = await this.close();
     if (this.#hasEnded) return;
     server.handOver(to, resumeFrom);
-    this.#tab.events.onHandedOver();
+    this.#tab.events.onGaveUp();
   }
 
-  /**
-   * Starts or stops the timer after which a hidden leader hands the store over to a visible
-   * follower.
-   */
-  readonly #scheduleHandover = (): void => {
-    clearTimeout(this.#handoverTimer);
-    if (isVisible()) return;
-    this.#handoverTimer = setTimeout(() => {
-      const server = this.#server;
-      const to = server?.visibleFollower(performance.now() - 2 * PING_INTERVAL_MS - LEADER_TIMEOUT_MS);
-      if (server && to !== undefined) void this.#handOver(server, to);
-      else this.#scheduleHandover();
-    }, HANDOVER_DELAY_MS);
+  readonly #handOverIfHidden = (): void => {
+    const server = this.#server;
+    const to = server?.successor;
+    // With a failing storage, it would lose the writes that it retries.
+    const canStore = this.host.state?.status.storage.problem === undefined;
+    if (server && to !== undefined && !isVisible() && canStore) void this.#handOver(server, to);
   };
 
   /**
@@ -251,20 +246,6 @@ export class Leader {
    * wait for a timeout.
    */
   readonly #onFreeze = (): void => {
-    if (this.#server && this.#server.followerCount > 0) this.#onSuperseded();
+    if (this.#server && this.#server.followerCount > 0) this.#tab.events.onSuperseded();
   };
-}
-
-/**
- * Returns whether the engine has stopped with this failure: because of a defect, or because the
- * stored data is damaged.
- */
-function isFatal({ code }: Failure): boolean {
-  return code === 'Internal' || code === 'StorageUnreadable';
-}
-
-/** Makes the failure for a tab that cannot open the database although another tab had it open. */
-function reopenFailure({ message }: Failure): Failure {
-  const remedy = 'reload the page: all stored data is still there';
-  return { code: 'NotDurable', message: `the browser cannot open the database (${message}); ${remedy}` };
 }

@@ -12,6 +12,9 @@ import { failoverLockName, storeName, tabName } from './names.js';
  */
 const RETRY_DELAY_MS = 100;
 
+/** How long to wait for a tab that is about to steal the lock. It may have been suspended there. */
+const FAILOVER_TIMEOUT_MS = 2_000;
+
 export interface LeadershipEvents {
   /**
    * This tab holds its own lock, so others can see that it is open. Before that, a tab that watches
@@ -129,7 +132,7 @@ export class Leadership {
   async #stealIf(shouldSteal: (holder: string, holderOf: HolderOf) => boolean): Promise<void> {
     // Several followers may notice an unresponsive leader together. The failover lock lets them in
     // one at a time. The second sees that the leader's lock has a new holder, and leaves it.
-    await navigator.locks.request(failoverLockName(this.#store), async () => {
+    const steal = async () => {
       const holderOf = await queryHolders();
       const holder = holderOf(this.#leaderLock);
       // Nobody holds the lock: the browser gives it to the next tab in the queue.
@@ -137,6 +140,11 @@ export class Leadership {
       this.#pendingRequest?.abort();
       this.#pendingRequest = undefined;
       await new Promise<void>((resolve) => this.#request({ steal: true }, true, resolve));
+    };
+    const name = failoverLockName(this.#store);
+    await navigator.locks.request(name, { signal: AbortSignal.timeout(FAILOVER_TIMEOUT_MS) }, steal).catch((error) => {
+      if (error?.name !== 'TimeoutError' && error?.name !== 'AbortError') throw error;
+      return navigator.locks.request(name, { steal: true }, steal);
     });
   }
 
@@ -191,6 +199,7 @@ export class Leadership {
     navigator.locks.request(this.#leaderLock, options, hold).catch(() => {
       // Either the request was aborted before the lock was granted, or the lock was stolen. Only
       // the second case has set `release`.
+      if (release === undefined && this.#pendingRequest?.signal === options.signal) this.#pendingRequest = undefined;
       if (release === undefined || this.#releaseLead !== release) return;
       this.#releaseLead = undefined;
       this.#events.onLost();

@@ -18,6 +18,8 @@ export type Announcement =
       readonly leader: TabId;
       readonly term: number;
       readonly ready: boolean;
+      /** Whether its storage is failing, so that a tab which can store should take over. */
+      readonly cannotStore: boolean;
       readonly settings: Settings;
     }
   /** The sender looks for the leader. */
@@ -48,11 +50,11 @@ export type ToLeader = { readonly tab: TabId; readonly term: number } & (
       readonly type: 'join';
       readonly joinId: number;
       readonly watched: readonly string[];
-      readonly visible: boolean;
+      readonly wantsLead: boolean;
       readonly settings: Settings;
     }
   | (FollowerMessage & Numbered)
-  | ({ readonly type: 'ping'; readonly visible: boolean } & AckState)
+  | ({ readonly type: 'ping'; readonly wantsLead: boolean } & AckState)
   | { readonly type: 'leave' }
 );
 

@@ -45,6 +45,13 @@ const ABANDONED: Failure = {
     'this tab was unresponsive or left, and lost its lock before the write was stored; peers may have received it: read the key, and write again if necessary',
 };
 
+/** The failure of a write that a former leader may have stored. */
+const UNANSWERED: Failure = {
+  code: 'Superseded',
+  message:
+    'the tab that had this write has gone, and no tab can reach the database to look for it; read the key later, and write again if necessary',
+};
+
 export class Outbox {
   readonly #caller: TabId;
   /** Calls that are not sent yet, in order. */
@@ -67,6 +74,10 @@ export class Outbox {
 
   constructor(caller: TabId) {
     this.#caller = caller;
+  }
+
+  get hasCalls(): boolean {
+    return this.#sent.size + this.#queue.length > 0;
   }
 
   /** Whether no call is waiting that `close` has to wait for. */
@@ -134,6 +145,12 @@ export class Outbox {
   reject(id: number, failure: Failure): void {
     this.#take(id)?.reject(failure);
     this.#flush();
+  }
+
+  /** Rejects all calls, while the store goes on. `failure` says that a call has changed nothing. */
+  giveUp(failure: Failure): void {
+    for (const { request, reject } of this.#queue) if (isWrite(request) && request.requestId) reject(UNANSWERED);
+    this.rejectAll(failure);
   }
 
   rejectAll(failure: Failure): void {

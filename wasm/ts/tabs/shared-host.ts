@@ -6,15 +6,18 @@
  * Failover: when the leader closes or crashes, the browser gives its lock to the next tab in the
  * queue at once. A frozen leader keeps its lock and stops responding; a follower that gets no
  * answer steals the lock, which also fences the old leader: it can no longer write to the database.
- * Handover: a leader that has been hidden for a while closes the store and gives it to a visible
- * tab.
+ * A follower also takes over from a leader that cannot store. Handover: a hidden leader closes the
+ * store and gives it to a visible tab.
  */
 
 import type { LocalHost } from '../engine/local-host.js';
-import { deleteRecoveryCopy } from '../engine/recovery-copy.js';
+import { hasRecoveryCopy } from '../engine/open-engine.js';
+import { deleteRecoveryCopy, isRecoveryCopyGone } from '../engine/recovery-copy.js';
 import type { Failure } from '../errors.js';
 import type { Status } from '../gossipstore.js';
-import { CLOSED, FORGOTTEN, NOT_OPEN } from '../requests/failure.js';
+import { engineChoice } from '../platform/engine-choice.js';
+import { onPageRestored } from '../platform/page-cache.js';
+import { CLOSED, FORGOTTEN, NOT_OPEN, storageUnavailable, toStorageFailure } from '../requests/failure.js';
 import {
   type Calls,
   type HostEvent,
@@ -30,18 +33,20 @@ import { Follower, PING_INTERVAL_MS } from './follower.js';
 import { Leader } from './leader.js';
 import type { Announcement } from './messages.js';
 import { areEqual, mergeSettings, toSettings } from './settings.js';
-import { describeRefusal, missingFeature } from './support.js';
+import { missingFeature } from './support.js';
 import { Tab } from './tab.js';
+
+/** How often a follower pings the leader while it waits for nothing. */
+const IDLE_PING_INTERVAL_MS = 10_000;
 
 /**
  * After how many pings without an open store the status reports a problem: 5 seconds in which this
- * tab was running.
+ * tab was running. After 30 seconds, its calls fail instead of waiting.
  */
 const UNAVAILABLE_PINGS = 25;
+const GIVE_UP_PINGS = 150;
 
-/** The problem that the status reports then. */
-const NO_LEADER =
-  'no tab of this browser can reach the stored data; if one is paused in a debugger, resume or close it';
+const NO_LEADER = storageUnavailable('no tab of this browser gets an answer from its database');
 
 /** How long the receiver of a handover has to take the store. */
 const HANDOVER_TIMEOUT_MS = 1_000;
@@ -69,12 +74,15 @@ export class SharedHost implements StoreHost {
   #failure = NOT_OPEN;
   /** The pending reply to `open`. */
   #pendingOpen: { resolve: (opened: OpenReply) => void; reject: (failure: Failure) => void } | undefined;
-  #pingTimer: ReturnType<typeof setInterval> | undefined;
+  #pingTimer: ReturnType<typeof setTimeout> | undefined;
+  /** Whether that timer has the short interval. */
+  #isAlert = false;
+  #stopListening = () => {};
   /** The number of pings since the store was last available. */
   #unavailablePings = 0;
 
-  get hasEnded(): boolean {
-    return !this.#role && this.#tab?.state !== undefined;
+  get endedBy(): Failure | undefined {
+    return !this.#role && this.#tab?.state ? this.#failure : undefined;
   }
 
   /** See `EngineHost`. */
@@ -108,6 +116,7 @@ export class SharedHost implements StoreHost {
         tab.settings = mergeSettings(before, toSettings(request));
         tab.setAdmission(request);
         if (role instanceof Leader || !areEqual(before, tab.settings)) role.applySettings();
+        this.#alert(tab);
         return Promise.resolve();
       }
       case 'watch':
@@ -119,6 +128,7 @@ export class SharedHost implements StoreHost {
         role.publishPresence();
         return Promise.resolve();
       default:
+        if (role instanceof Follower) this.#alert(tab);
         return tab.outbox.call(request);
     }
   }
@@ -130,29 +140,28 @@ export class SharedHost implements StoreHost {
     try {
       const missing = missingFeature();
       if (missing === undefined) this.#connect(request);
-      else this.#refuse(missing);
+      else this.#end({ code: 'StorageRefused', message: missing });
     } catch (error) {
-      this.#refuse(describeRefusal(error));
+      this.#end(toStorageFailure(error));
     }
     return opened;
-  }
-
-  #refuse(message: string): void {
-    this.#end({ code: 'StorageRefused', message });
   }
 
   /** Connects this tab to the others. Throws if the browser does not allow it. */
   #connect(request: OpenRequest): void {
     const tab: Tab = new Tab(request, {
-      onRegistered: () => this.#ping(tab),
-      onRefused: ({ name, message }) => this.#refuse(`the browser does not allow Web Locks: ${name}: ${message}`),
+      onRegistered: () => this.#tick(tab, true),
+      onRefused: (error) => this.#end(toStorageFailure(error)),
       onGained: (takesOver) => this.#lead(tab, takesOver),
       onLost: () => {
         if (this.#role instanceof Leader) this.#onSuperseded(tab);
         tab.leadership.requestLock();
       },
       onAnnouncement: (message) => this.#onAnnouncement(tab, message),
-      onMessage: (message) => this.#role?.receive(message),
+      onMessage: (message) => {
+        this.#role?.receive(message);
+        if (this.#role?.isReady === false) this.#alert(tab);
+      },
       onOpened: (opened) => this.#onOpened(tab, opened),
       onEvent: (event) => {
         if (event.event === 'executed') tab.outbox.onExecuted(event.requestId, event.undoRecord);
@@ -160,12 +169,31 @@ export class SharedHost implements StoreHost {
       },
       onClosed: () => this.#lead(tab, false),
       onSuperseded: () => this.#onSuperseded(tab),
-      onHandedOver: () => this.#onHandedOver(tab),
-      onFailed: (failure) => this.#end(failure),
+      onGaveUp: () => this.#onGaveUp(tab),
+      onFailed: (failure) => this.#end(this.#isForgotten(tab, failure) ? FORGOTTEN : failure),
     });
     this.#tab = tab;
-
+    // A hidden leader hands over as soon as it hears of a visible tab.
+    const onVisibilityChange = () => {
+      tab.hasFailedToLead = false;
+      this.#tick(tab, true);
+    };
+    globalThis.document?.addEventListener('visibilitychange', onVisibilityChange);
+    // Anything may have happened to the store meanwhile, so the tab joins or opens it anew.
+    const stopWatchingCache = onPageRestored(() => this.#onSuperseded(tab));
+    this.#stopListening = () => {
+      globalThis.document?.removeEventListener('visibilitychange', onVisibilityChange);
+      stopWatchingCache();
+    };
     this.#follow(tab).findLeader();
+  }
+
+  /**
+   * Returns whether a lost database is the work of a `forget` that this tab has not heard of, or of
+   * a person who has cleared the site's data. Both delete the recovery copy, too.
+   */
+  #isForgotten({ request }: Tab, { code }: Failure): boolean {
+    return code === 'StorageLost' && hasRecoveryCopy(request) && isRecoveryCopyGone(request.name);
   }
 
   #onAnnouncement(tab: Tab, message: Announcement): void {
@@ -179,27 +207,53 @@ export class SharedHost implements StoreHost {
       else if (this.#failure !== OUTDATED) void this.#yield();
     } else {
       this.#role?.onAnnouncement(message);
+      if (this.#role?.isReady === false) this.#alert(tab);
     }
   }
 
-  /** Pings the leader. Reports a problem if the store was not available for `UNAVAILABLE_PINGS`. */
-  #ping({ state }: Tab): void {
-    this.#unavailablePings = this.#role?.isReady ? 0 : this.#unavailablePings + 1;
-    if (this.#unavailablePings === UNAVAILABLE_PINGS && state) {
-      const { storage } = state.status;
-      this.#emit({
-        event: 'status',
-        status: { ...state.status, storage: { ...storage, problem: NO_LEADER } },
-      });
+  /**
+   * Pings the leader if the tab waits for it, or if a ping `isDue`, and sets the timer for the next
+   * time. A leader with an open store has nobody to ask, and needs no timer.
+   */
+  #tick(tab: Tab, isDue: boolean): void {
+    this.#stopPings();
+    const role = this.#role;
+    if (!role || (role instanceof Leader && role.isReady)) return;
+    if (role instanceof Follower && !role.isWaiting && !isDue) {
+      // At the same moments for all stores, so that the page wakes only once for them.
+      const delay = IDLE_PING_INTERVAL_MS - (performance.now() % IDLE_PING_INTERVAL_MS);
+      this.#pingTimer = setTimeout(() => this.#tick(tab, true), delay);
+      return;
     }
-    if (this.#role instanceof Follower) this.#role.ping();
-    // A leader with an open store has nobody to ask, and a page may lead many idle stores.
-    else if (this.#role?.isReady) this.#stopPings();
+    this.#alert(tab);
+    if (role instanceof Follower) role.ping();
+    // The download of the engine is no fault of the storage, however long it takes.
+    if (!role.isReady && (tab.state || engineChoice().hasStarted)) this.#onUnavailable(tab);
+  }
+
+  /** Makes the next tick come soon, because the tab waits for the leader. */
+  #alert(tab: Tab): void {
+    if (this.#isAlert) return;
+    this.#stopPings();
+    this.#isAlert = true;
+    this.#pingTimer = setTimeout(() => this.#tick(tab, false), PING_INTERVAL_MS);
   }
 
   #stopPings(): void {
-    clearInterval(this.#pingTimer);
-    this.#pingTimer = undefined;
+    clearTimeout(this.#pingTimer);
+    this.#isAlert = false;
+  }
+
+  /** Counts a ping without an open store. The tab goes on trying after its calls have failed. */
+  #onUnavailable({ state, outbox }: Tab): void {
+    this.#unavailablePings += 1;
+    if (this.#unavailablePings === UNAVAILABLE_PINGS && state) {
+      const storage = { ...state.status.storage, problem: NO_LEADER.message };
+      this.#emit({ event: 'status', status: { ...state.status, storage } });
+    }
+    if (this.#unavailablePings < GIVE_UP_PINGS || !engineChoice().hasStarted) return;
+    if (state) outbox.giveUp(NO_LEADER);
+    else this.#end(NO_LEADER);
   }
 
   // ── Changes between follower and leader ──
@@ -221,7 +275,7 @@ export class SharedHost implements StoreHost {
     this.#role?.end();
     tab.outbox.requeue();
     this.#role = role;
-    this.#pingTimer ??= setInterval(() => this.#ping(tab), PING_INTERVAL_MS);
+    this.#alert(tab);
   }
 
   /** Stops leading, because another tab has taken the store over. */
@@ -233,11 +287,11 @@ export class SharedHost implements StoreHost {
     follower.findLeader();
   }
 
-  /** Stops leading, because this tab has handed the store over to another one. */
-  #onHandedOver(tab: Tab): void {
+  /** Stops leading, because this tab has handed the store over, or cannot open it. */
+  #onGaveUp(tab: Tab): void {
     this.#follow(tab);
-    // Normally the receiver has stolen the lock by now. If not, release it, so that the next tab in
-    // the queue gets it.
+    // Normally the receiver has stolen the lock by then. If not, release it, so that the next tab in
+    // the queue gets it. That may be this one.
     setTimeout(() => {
       if (!(this.#role instanceof Follower)) return;
       tab.leadership.releaseLock();
@@ -275,11 +329,12 @@ export class SharedHost implements StoreHost {
     this.#role = undefined;
     this.#failure = failure;
     this.#stopPings();
+    this.#stopListening();
     if (role instanceof Follower) role.leave();
     role?.end();
     const status = tab?.state?.status;
     // A leader that has closed the store has already reported its final status.
-    if (status && ((role instanceof Follower && role.hasLeader) || failure === FORGOTTEN || failure === OUTDATED)) {
+    if (status && (role instanceof Follower || failure !== CLOSED)) {
       this.#emit({
         event: 'status',
         status: { ...offlineStatus(status, failure.message), outdated: failure === OUTDATED },
@@ -290,7 +345,7 @@ export class SharedHost implements StoreHost {
     const pendingOpen = this.#pendingOpen;
     this.#pendingOpen = undefined;
     if (pendingOpen) pendingOpen.reject(failure);
-    else if (failure.code !== 'Closed') this.#emit({ event: 'error', failure });
+    else this.#emit({ event: 'ended', failure });
   }
 
   // ── Reports to the facade ──

@@ -17,9 +17,3 @@ export function missingFeature(): string | undefined {
   if (!navigator?.locks || !BroadcastChannel) return 'this browser has no Web Locks or no BroadcastChannel';
   return undefined;
 }
-
-/** Returns why nothing can be stored, for an error that the browser threw. */
-export function describeRefusal(error: unknown): string {
-  const detail = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
-  return `the browser refuses to store anything for this page; allow cookies and site data for it (${detail})`;
-}

@@ -23,9 +23,7 @@ interface JoinedTab {
   readonly joinId: number;
   readonly channel: ReliableChannel<LeaderMessage>;
   watched: readonly string[];
-  visible: boolean;
-  /** When the last message from it arrived, by `performance.now()`. */
-  lastSeenAt: number;
+  wantsLead: boolean;
   /** `undefined` while it publishes no presence. */
   presenceId: string | undefined;
   /** Coalesced events, while it has too many unacknowledged messages. */
@@ -77,9 +75,8 @@ export class TabServer {
     return this.#followers.size;
   }
 
-  /** Returns a visible follower that was seen since `seenSince`, by `performance.now()`. */
-  visibleFollower(seenSince: number): TabId | undefined {
-    for (const [tab, { visible, lastSeenAt }] of this.#followers) if (visible && lastSeenAt >= seenSince) return tab;
+  get successor(): TabId | undefined {
+    for (const [tab, { wantsLead }] of this.#followers) if (wantsLead) return tab;
     return undefined;
   }
 
@@ -95,7 +92,6 @@ export class TabServer {
       if (message.type === 'ping') this.#rejectUnknown(tab);
       return;
     }
-    follower.lastSeenAt = performance.now();
     if ('number' in message && !follower.channel.receive(message)) return;
     switch (message.type) {
       case 'call':
@@ -109,7 +105,7 @@ export class TabServer {
         this.#publishPresence(follower, message.id, message.value);
         break;
       case 'ping':
-        follower.visible = message.visible;
+        follower.wantsLead = message.wantsLead;
         follower.channel.acknowledge(message);
         this.#flushBacklog(follower);
         // Closing may never finish if the browser stops this tab. Without a pong, the followers
@@ -150,7 +146,7 @@ export class TabServer {
     this.#followers.clear();
   }
 
-  #onJoin({ tab, joinId, watched, visible }: Extract<ToLeader, { type: 'join' }>): void {
+  #onJoin({ tab, joinId, watched, wantsLead }: Extract<ToLeader, { type: 'join' }>): void {
     if (this.#isClosing) return;
     const term = this.#term;
     const before = this.#followers.get(tab);
@@ -160,8 +156,7 @@ export class TabServer {
         joinId,
         channel: new ReliableChannel((message) => this.#tabChannel.send(tab, { ...message, term })),
         watched,
-        visible,
-        lastSeenAt: performance.now(),
+        wantsLead,
         // Kept when the tab joins again: if it closes before it announces its presence again,
         // that presence still has to be withdrawn.
         presenceId: before?.presenceId,
@@ -210,7 +205,7 @@ export class TabServer {
       (reply) => respond({ type: 'reply', id, reply }),
       (failure: Failure) => {
         // Not answered, because the follower sends the call again to the next leader.
-        if (failure.code === 'Superseded' || failure.code === 'Closed') return;
+        if (isEndOfTerm(failure)) return;
         respond({ type: 'failure', id, failure: withoutCause(failure) });
       },
     );
@@ -228,6 +223,8 @@ export class TabServer {
   }
 
   #broadcast(event: HostEvent): void {
+    // The store goes on for the followers, with the next leader.
+    if (event.event === 'ended') return;
     // This event goes only to the tab that made the write. It bypasses the backlog, because it has
     // to arrive before the reply.
     if (event.event === 'executed') {
@@ -253,6 +250,11 @@ export class TabServer {
     follower.backlog = undefined;
     for (const event of backlog.events()) this.#sendEvent(follower, event);
   }
+}
+
+/** Returns whether a call has failed only because this leader no longer has the store open. */
+export function isEndOfTerm({ code }: Failure): boolean {
+  return code === 'Closed' || code === 'Superseded' || code === 'StorageLost';
 }
 
 /**

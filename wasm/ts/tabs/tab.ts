@@ -22,8 +22,8 @@ export interface TabEvents extends LeadershipEvents {
   onClosed(): void;
   /** Another tab has taken the store over from the leader. */
   onSuperseded(): void;
-  /** The leader has closed the store and handed it over to another tab. */
-  onHandedOver(): void;
+  /** The leader has handed the store over to another tab, or cannot open it at present. */
+  onGaveUp(): void;
   /** This tab can no longer use the store. */
   onFailed(failure: Failure): void;
 }
@@ -53,6 +53,11 @@ export class Tab {
   state: StoreState | undefined;
   /** The last event of the previous leader, if it has closed the store for this tab to open it. */
   resumeFrom: string | undefined;
+  /** When this tab has last looked whether it can replace a leader that cannot store. */
+  probedAt = Number.NEGATIVE_INFINITY;
+  hasEngine = false;
+  /** Whether this tab could not open the store, or not store, when it last led. Showing it resets this. */
+  hasFailedToLead = false;
 
   /** Throws if the browser does not allow the tab to communicate with others. */
   constructor(request: OpenRequest, events: TabEvents) {
@@ -62,6 +67,11 @@ export class Tab {
     this.setAdmission(request);
     this.tabChannel = new TabChannel(request.name, this.id, events.onAnnouncement, events.onMessage);
     this.leadership = new Leadership(request.name, this.id, events);
+  }
+
+  /** Whether a hidden leader should hand the store over to this tab. */
+  get wantsLead(): boolean {
+    return isVisible() && this.hasEngine && !this.hasFailedToLead;
   }
 
   setAdmission({ token, relays, referrals }: Admission): void {

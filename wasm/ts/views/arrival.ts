@@ -37,7 +37,7 @@ export class Arrival {
   /** Handles the end of the store. */
   end(error: GossipStoreError): void {
     this.#hasEnded = true;
-    if (['Locked', 'SignedOut', 'Forgotten'].includes(error.code)) this.withdrawn = error;
+    if (['Locked', 'SignedOut', 'Forgotten', 'StorageLost'].includes(error.code)) this.withdrawn = error;
     this.#set(this.state === 'awaited' ? error : this.state);
   }
 

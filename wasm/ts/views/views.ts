@@ -3,7 +3,7 @@
  * writes over it, and all are updated before any subscriber is called.
  */
 
-import { GossipStoreError, isStorePartial } from '../errors.js';
+import { type GossipStoreError, isStorePartial } from '../errors.js';
 import type { WatchedPrefixes } from '../operations/watched-prefixes.js';
 import type { HostEvent } from '../requests/host.js';
 import type { Arrival } from './arrival.js';
@@ -141,10 +141,9 @@ export class Views implements TableHost {
   }
 
   /** Handles the end of the store: no more events will come. */
-  end(): void {
+  end(reason: GossipStoreError): void {
     this.#hasEnded = true;
-    const closed = new GossipStoreError('Closed', 'the store was closed before the view was loaded; open it again');
-    for (const table of this.#tables) table.end(closed);
+    for (const table of this.#tables) table.end(reason);
     for (const { proceed } of this.#settling.splice(0)) proceed();
   }
 

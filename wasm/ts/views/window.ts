@@ -202,7 +202,11 @@ export class Window<C> {
 
   #promiseLoaded(): Promise<void> {
     const loaded = new Promise<void>((resolve, reject) => {
-      this.resolveLoaded = resolve;
+      this.resolveLoaded = () => {
+        resolve();
+        // An earlier load may have rejected the promise.
+        this.loaded = Promise.resolve();
+      };
       this.rejectLoaded = reject;
     });
     // Nobody has to wait for it. The store reports the error as well.

@@ -3,7 +3,7 @@
  * the engine returns for a write, and takes back to reverse it.
  */
 
-import type { Failure } from '../errors.js';
+import { type Failure, isStorageFailure } from '../errors.js';
 import type { WriteReply } from '../requests/host.js';
 
 /**
@@ -17,9 +17,6 @@ const BYTES_MAX = 32 * 1024 * 1024;
 
 /** A step is undone in one transaction, so it takes no more writes than that may have. */
 const WRITES_MAX = 65_536;
-
-/** A step that is refused with one of these codes can be reversed later. */
-const TRANSIENT_CODES = ['QuotaExceeded', 'NotDurable', 'NotAllowed'];
 
 export interface Step {
   readonly number: number;
@@ -115,8 +112,10 @@ export class History {
       if (reply.undoRecord || reply.isIrreversible) step.isUndone = direction === 'undo';
       this.#push(direction === 'undo' ? 'redo' : 'undo', step, reply);
     } catch (error) {
-      if ((error as Failure).isVisible) this.#abandon(step);
-      else if (TRANSIENT_CODES.includes((error as Failure).code)) this.#stacks[direction].push(step);
+      const failure = error as Failure;
+      if (failure.isVisible) this.#abandon(step);
+      // Such a step can be reversed later.
+      else if (isStorageFailure(failure) || failure.code === 'NotAllowed') this.#stacks[direction].push(step);
       throw error;
     }
   }

@@ -2,8 +2,10 @@
  * Binds a `Y.Doc` to a stored document. Only edits are written: if the store loses something that
  * the `Y.Doc` has, the binding ends and does not store it again.
  */
+
 import { Doc } from 'yjs';
 import type { DocumentSource, DocumentSubscriber } from '../documents/document-format.js';
+import { isStorageFailure } from '../errors.js';
 import { GossipStoreError, type Status } from '../replicated-store.js';
 import { Coverage } from './coverage.js';
 import { EditQueue } from './edit-queue.js';
@@ -62,7 +64,7 @@ export class Binding implements DocumentSubscriber {
       this.#isBehind = false;
     } catch (error) {
       // Any other exception is that of an observer.
-      if (error instanceof GossipStoreError && error.code !== 'ValueLost') this.end(error);
+      if (error instanceof GossipStoreError && error.code !== 'ValueLost' && !isStorageFailure(error)) this.end(error);
       else if (!this.#isBehind) this.#source.reportError(error);
       this.#isBehind = true;
     }

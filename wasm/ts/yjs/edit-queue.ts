@@ -1,7 +1,7 @@
 /** Stores the edits of an open document: those of one turn together, and failed ones again. */
 import { mergeUpdates } from 'yjs';
 import type { DocumentSource } from '../documents/document-format.js';
-import type { ErrorCode, GossipStoreError } from '../errors.js';
+import { type ErrorCode, type GossipStoreError, isStorageFailure } from '../errors.js';
 import type { Access } from '../gossipstore.js';
 import type { Status } from '../requests/status.js';
 import type { UpdateLog } from './update-log.js';
@@ -10,8 +10,18 @@ import type { UpdateLog } from './update-log.js';
 const RETRY_DELAY_MS = 2_000;
 
 /** The failures that may end by themselves, and those after which no write can succeed. */
-const TRANSIENT: readonly ErrorCode[] = ['QuotaExceeded', 'NotDurable', 'Superseded'];
-const FINAL: readonly ErrorCode[] = ['NoSuchRow', 'Closed', 'Forgotten', 'Internal', 'Outdated', 'Locked', 'SignedOut'];
+const isTransient = (error: GossipStoreError) => isStorageFailure(error) || error.code === 'Superseded';
+const FINAL: readonly ErrorCode[] = [
+  'NoSuchRow',
+  'Closed',
+  'Forgotten',
+  'Internal',
+  'Outdated',
+  'Locked',
+  'SignedOut',
+  'StorageLost',
+  'StorageUnreadable',
+];
 
 export interface EditQueueEvents {
   /** A write is durable, and no read has returned it yet. */
@@ -56,7 +66,7 @@ export class EditQueue {
   /** Resolves when all edits are durable. After a transient failure it rejects, but tries on. */
   close(): Promise<void> {
     return this.#save().finally(() => {
-      if (this.#failure && !TRANSIENT.includes(this.#failure.error.code)) this.#failure.release();
+      if (this.#failure && !isTransient(this.#failure.error)) this.#failure.release();
     });
   }
 
@@ -103,7 +113,7 @@ export class EditQueue {
     if (this.#failure) this.#failure.error = error;
     else this.#failure = { error, release: this.#source.addUnsaved(() => this.#save()) };
     clearTimeout(this.#retryTimer);
-    if (TRANSIENT.includes(error.code)) this.#retryTimer = setTimeout(() => this.#flush(), RETRY_DELAY_MS);
+    if (isTransient(error)) this.#retryTimer = setTimeout(() => this.#flush(), RETRY_DELAY_MS);
     if (!FINAL.includes(error.code)) return;
     this.#unsaved.length = 0;
     this.#failure.release();

@@ -70,6 +70,8 @@ export async function openBoard(
   store.addEventListener('error', ({ error }) => {
     // The board has moved into the account, or this device signs out; perhaps in another tab.
     if (error.code === 'Forgotten' && hasAccount()) reopen(location.href);
+    // The stored data is gone. A new visit fetches it from the mailbox and the others.
+    else if (error.code === 'StorageLost' && store.signal.aborted) reopen(location.href);
     else if (error.code === 'SignedOut') reopen('./');
     else onError(error);
   });

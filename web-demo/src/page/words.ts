@@ -23,6 +23,8 @@ const ERRORS: Partial<Record<ErrorCode | 'InvalidRelay', string>> = {
   QuotaExceeded: 'This device has no space left, so it cannot save. Please free some, and check your last change.',
   NotDurable: 'The browser could not save the change on this device yet.',
   StorageLost: 'The browser has deleted this board from this device. It comes back from the mailbox and the others.',
+  StorageUnavailable:
+    'The browser does not reach the copy on this device. Close other tabs of this page, and try again.',
   StorageUnreadable: 'The copy on this device is damaged. Delete the data of this site, and open an invitation again.',
   Outdated: 'Another tab runs a newer version of this page. Please reload this one.',
   Forgotten: 'This board was removed from this device in another tab.',
@@ -127,7 +129,7 @@ export function describeProblem(status: Status, isOnline: boolean, me = ''): Pro
   }
   if (access === 'refused') return { kind: 'fault', title: 'This link lets nobody in any more.', text: ASK_AGAIN };
   if (storage.problem && storage.kind !== 'memory') {
-    const text = 'Free some space on it, and close other tabs of this page. Keep this one open until then.';
+    const text = 'This page keeps trying, so leave it open. If the device is full, free some space.';
     return { kind: 'fault', title: 'This device cannot save at the moment.', text };
   }
   if (status.partial) {

@@ -154,6 +154,7 @@ impl Packs {
                         hash: header.bytes.hash,
                     },
                     text_length: summary.text_length,
+                    lost_values: summary.lost_values,
                     health: Health::Sound,
                     signer: header.signer,
                     hash,

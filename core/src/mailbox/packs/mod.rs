@@ -29,6 +29,7 @@ use crate::{
     membership::{Identity, Log, LogDigest, PackHash},
     mutation::{Mutated, Mutation},
     pack::{PackCipher, PackReader, PackRoot},
+    replica::{Replica, ValueState},
     store::Store,
     wire::WireError,
 };
@@ -59,6 +60,8 @@ pub struct Packs {
     has_newer: bool,
     /// Whether a present writer has the key of an unread pack.
     awaits_key: bool,
+    /// The [`Store::recovery_count`] of the last [`Self::mark_lacking`].
+    marked_at: u64,
     mutated: Mutated,
     /// The other writers that are *under notice*: an admin has announced their removal to the
     /// relay. Their packs may become void with the removal, unless a valid pack builds on them.
@@ -83,6 +86,8 @@ pub struct Pack {
     root: PackRoot,
     /// Its length before compression, in bytes.
     text_length: u64,
+    /// How many of its entries it has without their values.
+    lost_values: u64,
     parent: Option<PackId>,
     signer: Identity,
     health: Health,
@@ -96,6 +101,8 @@ pub struct Pack {
 enum Health {
     /// No member has found a fault.
     Sound,
+    /// It lacks values that this member may have. So it is no copy of this member's data.
+    LacksValues,
     /// The summary of another pack says that it is damaged. It may have been repaired since.
     Reported,
     /// It cannot be read here, and no summary says so yet.
@@ -146,8 +153,10 @@ impl Packs {
     }
 
     /// Returns all files that the mailbox has to keep, if the store can tell: if it holds exactly
-    /// the events of the mailbox, with their values.
-    pub fn all_files(&self, store: &Store) -> Option<Vec<FileId>> {
+    /// the events of the mailbox, and awaits no value. A lost value is no reference to a file,
+    /// because these always stay with their keys.
+    pub fn all_files(&self, replica: &Replica) -> Option<Vec<FileId>> {
+        let store = replica.store();
         let is_level = *store.vector() == self.vector || store.mutated().is(Mutation::GarbageNamedWhileBehind);
         // The relay deletes the files that are not in the result. A pack of a writer under notice
         // may become void or stay valid, and no needed file may be missing in either case:
@@ -158,18 +167,54 @@ impl Packs {
         let is_read =
             |pack: &Pack| !self.others_under_notice.contains(&pack.signer) || store.vector().dominates(&pack.vector);
         let is_final = self.self_under_notice.is_none() && self.packs.iter().all(is_read);
-        (is_level && is_final && self.is_fully_known() && store.deferred_count() == 0).then(|| {
+        (is_level && is_final && self.is_fully_known() && !replica.awaits_values()).then(|| {
             let mut ids: Vec<_> = store.files().map(|entry| entry.id).collect();
             ids.dedup();
             ids
         })
     }
 
-    /// Iterates over the readable packs that have values which the store lacks.
-    pub fn with_deferred_values<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = &'a Pack> {
-        let is_applied = |pack: &&Pack| !pack.is_damaged() && store.vector().dominates(&pack.vector);
-        let has_values = |pack: &&Pack| store.deferred_between(&pack.since, &pack.vector).next().is_some();
-        self.packs.iter().filter(is_applied).filter(has_values)
+    /// Returns the first readable pack that may have values which the store misses, and is not
+    /// among the `searched` ones.
+    pub fn next_to_search(&self, store: &Store, searched: &[PackId]) -> Option<&Pack> {
+        self.packs
+            .iter()
+            .find(|pack| pack.is_applied(store) && !searched.contains(&pack.id) && pack.missing_in(store) > 0)
+    }
+
+    /// Marks the packs that lack values which the store may have. Their events then count as
+    /// missing, and the next upload replaces them.
+    ///
+    /// Once a pack is `searched`, the store has all its values. So the store has more than the pack
+    /// if it misses fewer. Before that it cannot tell.
+    pub fn mark_lacking(&mut self, store: &Store, searched: &[PackId]) {
+        for pack in self.packs.iter_mut().filter(|pack| pack.lost_values > 0) {
+            let is_lacking =
+                pack.is_applied(store) && (pack.missing_in(store) < pack.lost_values || !searched.contains(&pack.id));
+            if matches!(pack.health, Health::Sound | Health::LacksValues) {
+                pack.health = if is_lacking { Health::LacksValues } else { Health::Sound };
+            }
+        }
+        self.marked_at = store.recovery_count();
+        self.update_vector();
+    }
+
+    /// Returns the [`Store::recovery_count`] for which [`Self::vector`] holds. With a further value,
+    /// the store may have more than a pack. `None` if no pack that counts lacks a value.
+    pub fn valid_at_recovery(&self) -> Option<u64> {
+        let may_lack = |pack: &Pack| pack.lost_values > 0 && pack.health == Health::Sound;
+        self.packs.iter().any(may_lack).then_some(self.marked_at)
+    }
+
+    /// Returns whether the packs say that they lack as many values as the store misses, all of
+    /// which belong to their events.
+    pub fn lack_missing_values(&self, store: &Store) -> bool {
+        let lost = self
+            .packs
+            .iter()
+            .fold(0, |sum, pack| pack.lost_values.saturating_add(sum));
+        (1..=lost).contains(&(store.missing_count() as u64))
+            && store.missing_between(&self.vector, store.vector()).is_empty()
     }
 
     /// Returns why a replica with this vector may lack events that were uploaded.
@@ -189,10 +234,14 @@ impl Packs {
         }
     }
 
-    /// Returns whether a new pack would add entries whose values have yet to arrive in the store.
-    /// The mailbox would then seem to hold them, and nobody would upload the values.
-    pub fn would_lack_values(&self, store: &Store) -> bool {
-        store.deferred_between(&self.vector, store.vector()).next().is_some()
+    /// Returns the state of the missing values that a new pack would add. `None` if there are none.
+    pub fn missing_values(&self, replica: &Replica) -> Option<ValueState> {
+        let missing = replica.store().missing_between(&self.vector, replica.vector());
+        let is_awaited = |dot| replica.value_state(dot) == Some(ValueState::Awaited);
+        (!missing.is_empty()).then(|| match missing.iter().any(is_awaited) {
+            true => ValueState::Awaited,
+            false => ValueState::Lost,
+        })
     }
 
     /// Notes that a pack cannot be read. Its events count as missing, and so do those of the packs
@@ -200,7 +249,7 @@ impl Packs {
     pub fn mark_damaged(&mut self, id: PackId) {
         for pack in self.packs.iter_mut().filter(|pack| pack.id == id) {
             pack.health = match pack.health {
-                Health::Sound | Health::Damaged => Health::Damaged,
+                Health::Sound | Health::LacksValues | Health::Damaged => Health::Damaged,
                 Health::Reported | Health::DamagedAndReported => Health::DamagedAndReported,
             };
         }
@@ -304,6 +353,7 @@ impl Packs {
             bytes: None,
             root: sealed.root,
             text_length: sealed.text_length,
+            lost_values: upload.lost_values,
             health: Health::Sound,
             signer: sealed.signer,
             hash: header::hash(upload.id, upload.parent, &sealed.header),
@@ -368,6 +418,15 @@ impl Packs {
 }
 
 impl Pack {
+    fn is_applied(&self, store: &Store) -> bool {
+        !self.is_damaged() && store.vector().dominates(&self.vector)
+    }
+
+    /// Returns how many values of its entries a store misses.
+    fn missing_in(&self, store: &Store) -> u64 {
+        store.missing_between(&self.since, &self.vector).len() as u64
+    }
+
     fn is_damaged(&self) -> bool {
         matches!(self.health, Health::Damaged | Health::DamagedAndReported)
     }

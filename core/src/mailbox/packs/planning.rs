@@ -46,7 +46,7 @@ const CATCH_UP_EVENTS_MAX: u64 = 65_536;
 impl Packs {
     /// Plans the pack of the events that the mailbox lacks, with a random id. Returns `None` if it
     /// holds all events of `vector` and needs no repair. `has_all_values` tells whether the replica
-    /// has all values: if not, the new pack replaces none, because they may have missing values.
+    /// has all values of the packs. If not, the new pack replaces none.
     pub fn plan(&self, id: PackId, vector: &VersionVector, has_all_values: bool, signer: Identity) -> Option<Upload> {
         let pinned = self.pinned(vector);
         let is_replaceable = |pack: &Pack| has_all_values && !pinned.contains(&pack.id);
@@ -85,9 +85,10 @@ impl Packs {
 
     /// Plans a pack that takes the place of others, if that is worth its bytes. Call
     /// [`Self::update_replaced`] before it is listed. `is_busy` tells that packs were just added.
+    /// The store must have all values of the packs.
     pub fn plan_merge(&self, id: PackId, store: &Store, is_busy: bool) -> Option<Upload> {
         let pinned = self.pinned(store.vector());
-        if store.deferred_count() > 0 || !self.packs.iter().all(|pack| self.is_sound(pack)) {
+        if !self.packs.iter().all(|pack| self.is_sound(pack)) {
             return None;
         }
         let is_dead = self.bytes() > 2 * store.snapshot_bytes() + WASTE_BYTES_MIN && self.packs.len() > 1;
@@ -106,10 +107,10 @@ impl Packs {
     }
 
     /// Plans a snapshot for a mailbox that is full, if that would make room. Call
-    /// [`Self::update_replaced`] before it is listed.
+    /// [`Self::update_replaced`] before it is listed. The store must have all values of the packs.
     pub fn plan_shrink(&self, id: PackId, store: &Store) -> Option<Upload> {
         let is_smaller = store.snapshot_bytes() < self.bytes();
-        let can_replace = store.deferred_count() == 0 && self.pinned(store.vector()).is_empty();
+        let can_replace = self.pinned(store.vector()).is_empty();
         (is_smaller && can_replace).then(|| self.upload_after(None, id, Vec::new()))?
     }
 
@@ -212,7 +213,8 @@ impl Packs {
 
     /// Returns `None` if no key is current.
     pub(super) fn upload_after(&self, parent: Option<&Pack>, id: PackId, replaces: Vec<PackId>) -> Option<Upload> {
-        let stays = |pack: &&Pack| pack.health != Health::Sound && !replaces.contains(&pack.id);
+        let stays =
+            |pack: &&Pack| !matches!(pack.health, Health::Sound | Health::LacksValues) && !replaces.contains(&pack.id);
         Some(Upload {
             id,
             key: self.current.as_ref()?.0.clone(),
@@ -221,6 +223,7 @@ impl Packs {
             since: parent.map(|pack| Arc::clone(&pack.vector)).unwrap_or_default(),
             reports: self.packs.iter().filter(stays).map(|pack| pack.id).collect(),
             recent: Vec::new(),
+            lost_values: 0,
             replaces,
         })
     }

@@ -13,6 +13,7 @@ use crate::{
     membership::{Identity, Keys, PackHash},
     pack::{PackCipher, PackRoot, Recorded, Recorder},
     replica::Replica,
+    store::Store,
 };
 
 /// A new pack.
@@ -24,6 +25,8 @@ pub struct Upload {
     pub parent: Option<PackId>,
     /// The packs that it replaces.
     pub replaces: Vec<PackId>,
+    /// How many of its entries lack their values; see [`Self::count_lost_values`].
+    pub lost_values: u64,
     pub(super) since: Arc<VersionVector>,
     /// The damaged packs that stay.
     pub(super) reports: Vec<PackId>,
@@ -58,6 +61,13 @@ impl Upload {
         )
     }
 
+    /// Counts the entries that the pack is going to have without their values. Call it before each
+    /// step of the recording.
+    pub fn count_lost_values(&mut self, store: &Store) {
+        let missing = store.missing_between(&self.since, store.vector());
+        self.lost_values = self.lost_values.max(missing.len() as u64);
+    }
+
     /// Signs the recorded pack. `None` if the header would be too long for a mailbox.
     pub fn seal(&self, recorded: Recorded, keys: &Keys, store: Identity) -> Option<Sealed> {
         let Recorded {
@@ -71,6 +81,7 @@ impl Upload {
         let summary = Summary {
             index_length: root.index_length,
             text_length,
+            lost_values: self.lost_values,
             reports: self.reports.clone(),
             recent: self.recent.clone(),
             counts: vector.beyond(&self.since).collect(),

@@ -226,7 +226,7 @@ impl Replica {
             link.agreement.set(digest, delta.content_digest & !INCOMPLETE, now);
             self.compare_with_writer(Some(&delta.vector), now);
         }
-        self.on_fetch_done(peer, fetched);
+        self.on_fetch_done(peer, fetched, now);
         self.inspect_delta(&mut delta);
         self.merge = Some(match is_sync_point {
             true => Merge::of_sync_point(peer, delta, now),

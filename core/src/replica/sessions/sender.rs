@@ -143,7 +143,7 @@ impl Replica {
         if link.is_source() || self.config.mutated.is(Mutation::ReaderRenewsAuthor) {
             self.check_vector_collision(&vector);
         }
-        if !self.is_stored() || self.store.deferred_count() > 0 {
+        if !self.is_stored() || self.is_incomplete() {
             // Make sure that the peer has our flag `INCOMPLETE` before the answer. Otherwise it
             // would conclude from EQUAL that its events are durable here. And if the answer lacks
             // requested values, it would treat them as lost, although they may still arrive here.

@@ -93,6 +93,8 @@ pub enum Operation {
     /// Makes a plain key, or the row with this head, read like these entries of a backup. Keys with
     /// entries that the vector does not cover stay as they are.
     Rewrite(Key, Vec<Entry>, Arc<VersionVector>),
+    /// Like [`Self::Rewrite`], only for the keys of these entries.
+    RewritePart(Key, Vec<Entry>, Arc<VersionVector>),
 }
 
 /// The result of a [`WriteBatch`].

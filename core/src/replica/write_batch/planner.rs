@@ -137,7 +137,10 @@ impl Drafts {
                 let expires = Some((self.ttl_start + *ttl).min(EXPIRY_MAX));
                 self.apply(operation, Writer { expires, ..writer })
             }
-            Operation::Rewrite(key, entries, seen) => rewrite::apply(self.get(key, store), key, entries, seen, &writer),
+            Operation::Rewrite(key, entries, seen) | Operation::RewritePart(key, entries, seen) => {
+                let is_part = matches!(operation, Operation::RewritePart(..));
+                rewrite::apply(self.get(key, store), key, entries, is_part, seen, &writer)
+            }
             Operation::Key(write) => {
                 write.validate()?;
                 key_write::apply(self.get(write.key(), store), write, &writer)

@@ -14,11 +14,13 @@ use crate::{
     rows::{Part, Place, RowKey, siblings_in},
 };
 
-/// `wanted` are the backup's entries, in the order of [`crate::rows::entries_of`].
+/// `wanted` are the backup's entries, in the order of [`crate::rows::entries_of`]. With `is_part`,
+/// other keys stay as they are.
 pub(super) fn apply(
     draft: &mut Draft,
     unit: &Key,
     wanted: &[Entry],
+    is_part: bool,
     seen: &VersionVector,
     writer: &Writer<'_>,
 ) -> Result<(), CommandError> {
@@ -30,7 +32,8 @@ pub(super) fn apply(
     {
         return Err(CommandError::Malformed);
     }
-    let mut keys: Vec<&Key> = draft.entries.iter().chain(wanted).map(|entry| &entry.key).collect();
+    let others = if is_part { &[] } else { &draft.entries[..] };
+    let mut keys: Vec<&Key> = others.iter().chain(wanted).map(|entry| &entry.key).collect();
     ordered::sort(&mut keys);
     keys.dedup();
     keys.retain(|key| !row.as_ref().is_some_and(|row| is_later_update(row, key, wanted)));

@@ -10,7 +10,7 @@ use super::{try_open, visible};
 use crate::support::stored::{SMALL, StoredReplica, delete, put, store};
 
 #[test]
-fn reports_damage_of_every_kind_of_record() {
+fn a_damaged_record_costs_no_more_than_it_holds() {
     let mut stored = StoredReplica::new(SMALL);
     stored.transact((0..100).map(|n| put(format!("{n:03}"), vec![n; 30])));
     stored.transact([put("large", vec![7; 10_000]), delete("099")]);
@@ -27,11 +27,12 @@ fn reports_damage_of_every_kind_of_record() {
         for at in (0..record.len()).step_by(17) {
             let mut records = stored.records.clone();
             records.get_mut(key).expect("the record exists")[at] ^= 0x20;
-            let error = try_open(&records, SMALL).map(|_| ()).expect_err("damage is reported");
-            assert!(
-                matches!(error, OpeningError::Disk(DiskError::Damaged { .. })),
-                "{error}"
-            );
+            match (key[0], try_open(&records, SMALL)) {
+                (0 | 1 | 3, Err(OpeningError::Disk(DiskError::Damaged { .. }))) => {}
+                // The ring and a large value hold no entries.
+                (2 | 4, Ok(Some(opened))) => assert_eq!(visible(&opened.replica), visible(&stored.driver.replica)),
+                (kind, other) => panic!("kind {kind}: {other:?}"),
+            }
         }
         let mut records = stored.records.clone();
         records.remove(key);
@@ -51,6 +52,12 @@ fn reports_damage_of_every_kind_of_record() {
         let moved = records.remove(key).expect("the record exists");
         records.insert([key.as_slice(), b"0"].concat(), moved);
         assert!(try_open(&records, SMALL).is_err());
+    }
+    // The clock, a bucket of the catalog, the sync points and the backlog.
+    for key in [&[0, 2][..], &[0, 3, 1], &[0, 5], &[0, 6]] {
+        let mut records = stored.records.clone();
+        records.insert(key.into(), b"damaged record".into());
+        assert!(matches!(try_open(&records, SMALL), Ok(Some(_))), "{key:?}");
     }
     let other = DiskReader::new(StoreId::from_name("other"), SMALL).push(&[0], &stored.records[&[0_u8][..]]);
     assert_eq!(other, Err(DiskError::Store(store())));

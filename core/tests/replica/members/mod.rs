@@ -203,7 +203,10 @@ fn a_link_that_has_expired_by_the_own_clock_is_refused() {
         expires: owner.seconds(now) + 60 * 60,
         ..owner.default_terms(Role::Writer, now)
     };
-    assert_eq!(owner.invite(terms, [1; 16], now), Err(MemberError::InvalidTerms));
+    assert_eq!(
+        owner.invite(terms, [1; 16], now),
+        Err(MemberError::ClockAhead { minutes: 120 })
+    );
 }
 
 #[test]
@@ -284,6 +287,19 @@ fn a_new_invitation_works_for_a_member_that_has_not_heard_of_its_removal() {
     owner.merge(ben.application(), NOW).unwrap();
     ben.merge(owner.log().operations(), NOW).unwrap();
     assert_eq!(ben.access(), Access::Granted(Role::Writer));
+}
+
+#[test]
+fn a_newcomer_keeps_a_waiting_link_with_a_higher_role() {
+    for uses in [0, 1] {
+        let mut owner = owner();
+        let ticket = invite(&mut owner, Role::Writer, 1);
+        let mut ben = newcomer(&owner, &ticket, 1);
+        ben.use_ticket(&invite(&mut owner, Role::Reader, uses), NOW);
+        owner.merge(ben.application(), NOW).unwrap();
+        ben.merge(owner.log().operations(), NOW).unwrap();
+        assert_eq!(ben.access(), Access::Granted(Role::Writer), "uses: {uses}");
+    }
 }
 
 #[test]

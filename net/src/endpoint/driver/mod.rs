@@ -143,7 +143,7 @@ impl Driver {
         }
         let (settings, phase) = (self.replica.settings(), self.replica.phase());
         let is_same_user = settings.token.as_ref().map(|token| &*token.subject) == subject;
-        if !settings.is_online() || !is_same_user || matches!(phase, Phase::Superseded | Phase::Closed) {
+        if !settings.is_online() || !is_same_user || !phase.is_running() {
             self.ends_at = Some(now);
         } else if phase == Phase::Closing && self.ends_at.is_none() {
             let has_members = self.peers.iter().len() > 0;

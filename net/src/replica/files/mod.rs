@@ -5,24 +5,25 @@ mod exchange;
 
 use std::{fmt, sync::Arc};
 
-use futures::{FutureExt as _, channel::oneshot};
+use futures::channel::oneshot;
 use gossipstore_core::{
     disk::{FileRecords, Transaction},
     files::{Catalog, FileId, Reference, Update},
     id::Peer,
     ordered::OrderedMap,
-    replica::{CommandError, Input, StorageFailure},
+    replica::{CommandError, Input, Replica, StorageFailure},
     store::{Batch, Store},
     time::Timestamp,
     wire::FileFrame,
 };
 
 use self::{copies::Copies, exchange::Exchange};
+use super::waiters::reply_channel;
 use super::{
     Phase, SharedReplica, State, events::NodeEvent, mailboxes::Mailbox, stored_stage::StoredStage, waiters::Signal,
 };
 use crate::{
-    error::StoreError,
+    error::{Ended, StoreError},
     options::FileLimit,
     status::PeerPath,
     storage::{Pending, StorageError},
@@ -107,7 +108,12 @@ impl FileState {
     }
 
     /// Ends all waits and transfers. Only the catalog stays, for the last status.
-    pub(super) fn end(&mut self) {
+    pub(super) fn end(&mut self, reason: Ended) {
+        for callers in [&mut self.queued.1, &mut self.writing.1] {
+            for caller in callers.drain(..) {
+                let _ = caller.reply.send(Err(reason.into()));
+            }
+        }
         *self = Self {
             catalog: std::mem::take(&mut self.catalog),
             ..Self::default()
@@ -122,19 +128,18 @@ impl FileState {
         let pinned = self.catalog.unsent().filter(|(id, _)| store.refers_to(id)).count();
         self.full_count <= FULL_RETRIES_MAX && self.limit != FileLimit::All && self.catalog.len() > pinned
     }
-
-    /// Forgets the parts, because the storage that had them is gone.
-    pub(super) fn on_storage_gone(&mut self) {
-        self.catalog = Catalog::default();
-        (self.queued, self.writing, self.purge) = Default::default();
-    }
 }
 
 impl SharedReplica {
     /// Calls `change` with the state of files, the store and the time.
     pub(crate) fn with_files<T>(&self, change: impl FnOnce(&mut FileState, &Store, Timestamp) -> T) -> T {
+        self.with_files_and_replica(|files, replica, now| change(files, replica.store(), now))
+    }
+
+    /// As [`Self::with_files`], with the whole replica.
+    pub(crate) fn with_files_and_replica<T>(&self, change: impl FnOnce(&mut FileState, &Replica, Timestamp) -> T) -> T {
         let state = &mut *self.lock();
-        change(&mut state.files, state.replica.store(), state.clock.now())
+        change(&mut state.files, &state.replica, state.clock.now())
     }
 
     /// Resolves at the next change of references, parts, members or mailboxes.
@@ -280,10 +285,11 @@ impl SharedReplica {
 impl State {
     /// See [`SharedReplica::update_files`].
     pub(super) fn update_files(&mut self, updates: Vec<(Update, Vec<u8>)>) -> Pending<Result<(), StoreError>> {
-        let (reply, written) = oneshot::channel();
+        let (reply, written) = reply_channel();
         let only_removes = updates.iter().all(|(update, _)| matches!(update, Update::Remove(_)));
-        // Otherwise `reply` is dropped here.
-        if self.phase == Phase::Open {
+        if let Err(ended) = self.phase.check_open() {
+            let _ = reply.send(Err(ended.into()));
+        } else {
             let (records, callers) = &mut self.files.queued;
             updates
                 .into_iter()
@@ -296,7 +302,7 @@ impl State {
                 self.on_files_written(Ok(()));
             }
         }
-        Box::pin(written.map(|written| written.unwrap_or(Err(StoreError::Closed))))
+        Box::pin(written)
     }
 
     /// Handles the part of an input that concerns files.
@@ -387,12 +393,9 @@ impl State {
         let was_purge = self.files.purge.take().is_some();
         let is_full = matches!(result, Err(StorageError::Full { .. }));
         let now = self.clock.now();
-        let result = result.map_err(|error| match error {
-            StorageError::Superseded => StoreError::Superseded,
-            error => StoreError::Command(CommandError::StorageFails(StorageFailure {
-                is_full,
-                reason: error.to_string().into(),
-            })),
+        let result = result.map_err(|error| {
+            let reason = error.to_string().into();
+            StoreError::Command(CommandError::StorageFails(StorageFailure { is_full, reason }))
         });
         let files = &mut self.files;
         for update in &updates {

@@ -22,7 +22,7 @@ impl Storage for Scripted {
         StorageKind::Memory
     }
 
-    fn read(&mut self, _: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+    fn read(&mut self, _: Option<&[u8]>, _: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
         std::future::ready(Ok(Vec::new())).boxed()
     }
 
@@ -146,7 +146,7 @@ fn retries_a_failed_transaction_before_any_other() {
 
 #[test]
 fn writes_nothing_after_a_permanent_failure() {
-    let error = StorageError::Gone { reason: "wiped".into() };
+    let error = StorageError::Gone;
     let mut fixture = Fixture::new([Err(error.clone())]);
     fixture.write("a", NOW);
     assert_eq!(fixture.poll(), Poll::Ready(StorageEvent::Failed(error)));

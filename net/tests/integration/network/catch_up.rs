@@ -1,8 +1,7 @@
 //! Members that were away catch up in one session, and interrupted sessions leave no partial data.
 
-use futures::{Stream, StreamExt as _};
 use gossipstore_core::cache::Limits;
-use gossipstore_net::{NodeEvent, Options, Secret};
+use gossipstore_net::{Events, NodeEvent, Options, Secret};
 
 use super::support::{Member, RunningRelay, TIMEOUT, next_changes, put};
 
@@ -123,7 +122,7 @@ async fn fill(member: &Member) {
     }
 }
 
-async fn until_progress(mut events: impl Stream<Item = NodeEvent> + Unpin) {
+async fn until_progress(mut events: Events) {
     while !matches!(
         events.next().await.expect("the node is running"),
         NodeEvent::Progress { .. }

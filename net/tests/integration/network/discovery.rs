@@ -1,6 +1,6 @@
 //! Members that find each other through a relay converge to the same data.
 
-use gossipstore_net::{Network, Options, PeerPath, RelayState, StoreError, open};
+use gossipstore_net::{Ended, Network, Options, PeerPath, RelayState, StoreError, open};
 
 use super::support::{Member, RunningRelay, put};
 
@@ -105,9 +105,9 @@ async fn a_closed_member_disconnects_at_once_and_refuses_writes() {
 
     assert_eq!(
         handle.transact(vec![put("late", "never", None)]).await,
-        Err(StoreError::Closed)
+        Err(StoreError::Ended(Ended::Closed))
     );
-    assert_eq!(handle.clear().await, Err(StoreError::Closed));
+    assert_eq!(handle.clear().await, Err(StoreError::Ended(Ended::Closed)));
     assert!(handle.read(|replica| replica.get("late").is_none()));
     handle.close().await;
 }

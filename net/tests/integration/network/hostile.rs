@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use futures::{AsyncWriteExt as _, StreamExt as _};
+use futures::AsyncWriteExt as _;
 use gossipstore_core::{
     id::{AuthorId, Digest, Dot, PresenceHost},
     membership::{Membership, Secret},

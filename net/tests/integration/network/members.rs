@@ -251,16 +251,14 @@ async fn an_invitation_that_has_ended_lets_nobody_in() {
             .unwrap();
     };
     owner.visit(revoke).await;
-    let (used, expires) = (
-        owner.invite(once(MemberRole::Writer)).await,
-        std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() + 3,
-    );
+    let used = owner.invite(once(MemberRole::Writer)).await;
     let expired = owner
         .invite(InviteOptions {
-            expires: Some(expires),
+            ttl: Some(Duration::from_secs(2)),
             ..InviteOptions::default()
         })
         .await;
+    let expires = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() + 3;
     Person::invited(&used, "First").join().await;
     tokio::time::sleep(Duration::from_secs(expires).saturating_sub(std::time::UNIX_EPOCH.elapsed().unwrap())).await;
 

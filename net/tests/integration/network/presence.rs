@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use gossipstore_core::{id::PresenceId, replica::Value, wire::PRESENCE_BYTES_MAX};
-use gossipstore_net::StoreError;
+use gossipstore_net::{Ended, StoreError};
 
 use super::support::{Member, RunningRelay};
 
@@ -61,5 +61,8 @@ async fn refuses_a_presence_that_is_too_large_and_one_after_closing() {
     assert!(refused.to_string().contains("4096"), "{refused}");
     let handle = ann.handle.clone();
     ann.close().await;
-    assert_eq!(handle.set_presence(PresenceId(1), None), Err(StoreError::Closed));
+    assert_eq!(
+        handle.set_presence(PresenceId(1), None),
+        Err(StoreError::Ended(Ended::Closed))
+    );
 }

@@ -13,7 +13,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use futures::{Stream, StreamExt as _, channel::oneshot};
+use futures::channel::oneshot;
 use gossipstore_core::{
     causality::Context,
     id::Digest,
@@ -22,8 +22,8 @@ use gossipstore_core::{
     time::Timestamp,
 };
 use gossipstore_net::{
-    Endpoints, Environment, Handle, Node, NodeEvent, Options, RelayState, Secret, SimulatedSystem, Status, open,
-    open_stored, storage::RedbStorage,
+    Endpoints, Environment, Events, Handle, Node, NodeEvent, Options, RelayState, Secret, SimulatedSystem, Status,
+    open, open_stored, storage::RedbStorage,
 };
 use gossipstore_relay::{Identity, Limits, MailboxOptions, Relay};
 use tempfile::TempDir;
@@ -269,18 +269,15 @@ impl Member {
 
     /// Opens a member and returns all its events from the start. Subscribing later could miss the
     /// first synchronisation.
-    pub(crate) fn subscribed(
-        store: &str,
-        relay: &RunningRelay,
-    ) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
+    pub(crate) fn subscribed(store: &str, relay: &RunningRelay) -> (Self, Events) {
         Self::subscribed_at(store, vec![relay.address.clone()])
     }
 
-    fn subscribed_at(store: &str, relays: Vec<String>) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
+    fn subscribed_at(store: &str, relays: Vec<String>) -> (Self, Events) {
         Self::subscribed_with(options_of(store, relays))
     }
 
-    pub(crate) fn subscribed_with(options: Options) -> (Self, impl Stream<Item = NodeEvent> + Unpin + use<>) {
+    pub(crate) fn subscribed_with(options: Options) -> (Self, Events) {
         log();
         let (node, handle) = open(options).unwrap();
         let events = handle.events();
@@ -426,7 +423,7 @@ pub(crate) fn put(key: &str, value: &str, context: Option<Context>) -> Write {
 }
 
 /// Returns the next batch of changes.
-pub(crate) async fn next_changes(events: &mut (impl Stream<Item = NodeEvent> + Unpin)) -> Vec<Change> {
+pub(crate) async fn next_changes(events: &mut Events) -> Vec<Change> {
     let changes = async {
         loop {
             if let NodeEvent::Changed { changes, .. } = events.next().await.expect("the node is running") {

@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use futures::{StreamExt as _, channel::oneshot};
+use futures::channel::oneshot;
 use gossipstore_core::{disk::Transaction, replica::CommandError};
 use gossipstore_net::{
     NodeEvent, OpenError, Options, StorageKind, StoreError,
@@ -85,9 +85,9 @@ impl Storage for Remote {
         StorageKind::File
     }
 
-    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
+    fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
         match self.connect() {
-            Ok(()) => self.inner.read(after),
+            Ok(()) => self.inner.read(after, end),
             Err(error) => Box::pin(ready(Err(error))),
         }
     }
@@ -188,7 +188,7 @@ async fn acknowledged_writes_survive_a_connection_lost_at_any_moment() {
             assert_eq!(store.problem(), None);
         }
         store.kill().await;
-        while let Some(event) = events.next().await {
+        while let Ok(event) = events.next().await {
             assert!(!matches!(event, NodeEvent::StorageFailed(_)), "{point:?}: {event:?}");
         }
         assert_eq!(

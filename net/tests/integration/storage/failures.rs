@@ -8,10 +8,10 @@ use std::{
     },
 };
 
-use futures::{StreamExt as _, channel::oneshot};
+use futures::channel::oneshot;
 use gossipstore_core::{disk::Transaction, replica::CommandError};
 use gossipstore_net::{
-    NodeEvent, OpenError, StorageKind, StoreError,
+    Ended, NodeEvent, OpenError, StorageKind, StoreError,
     storage::{MemoryStorage, Pending, Record, Storage, StorageError, StorageReader},
 };
 
@@ -26,6 +26,8 @@ struct Failing {
     inner: MemoryStorage,
     remaining: Arc<AtomicUsize>,
     error: StorageError,
+    /// Whether a write is applied before it fails, as with an error of the last `fsync`.
+    fails_late: bool,
 }
 
 impl Failing {
@@ -35,6 +37,7 @@ impl Failing {
             inner,
             remaining,
             error,
+            fails_late: false,
         }
     }
 }
@@ -44,8 +47,8 @@ impl Storage for Failing {
         self.inner.kind()
     }
 
-    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
-        self.inner.read(after)
+    fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
+        self.inner.read(after, end)
     }
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
@@ -55,6 +58,10 @@ impl Storage for Failing {
             .fetch_update(Ordering::SeqCst, Ordering::SeqCst, decrement)
         {
             Ok(_) => self.inner.write(transaction),
+            Err(_) if self.fails_late => {
+                let (written, error) = (self.inner.write(transaction), self.error.clone());
+                Box::pin(async move { written.await.and(Err(error)) })
+            }
             Err(_) => Box::pin(ready(Err(self.error.clone()))),
         }
     }
@@ -171,6 +178,21 @@ async fn saves_pending_writes_when_a_full_storage_has_space_again() {
     );
 }
 
+#[tokio::test]
+async fn goes_on_after_a_write_that_was_applied_in_spite_of_its_error() {
+    let (used, quota, reason) = (None, None, "fdatasync has failed".into());
+    for error in [StorageError::Failed { reason }, StorageError::Full { used, quota }] {
+        let failing = Failing {
+            fails_late: true,
+            ..Failing::after(MEMBERSHIP_WRITES, MemoryStorage::default(), error)
+        };
+        let store = TestStore::new(failing).await.expect("it opens");
+        for key in ["a", "b"] {
+            assert_eq!(store.set(key, b"1").await, Ok(()));
+        }
+    }
+}
+
 /// A storage that reports the loss of its data on request.
 #[derive(Debug)]
 struct Wiped {
@@ -183,8 +205,8 @@ impl Storage for Wiped {
         StorageKind::File
     }
 
-    fn read(&mut self, after: Option<&[u8]>) -> Pending<Result<Vec<Record>, StorageError>> {
-        self.inner.read(after)
+    fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
+        self.inner.read(after, end)
     }
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
@@ -199,13 +221,13 @@ impl Storage for Wiped {
         let loss_receiver = self.loss_receiver.take().expect("this is called once");
         Box::pin(async move {
             loss_receiver.await.expect("the sender is not dropped");
-            StorageError::Gone { reason: "wiped".into() }
+            StorageError::Gone
         })
     }
 }
 
 #[tokio::test]
-async fn notices_the_loss_of_the_storage_while_idle() {
+async fn ends_when_the_storage_is_lost_while_idle() {
     let (loss_sender, loss_receiver) = oneshot::channel();
     let inner = MemoryStorage::default();
     let store = TestStore::new(Wiped {
@@ -217,34 +239,18 @@ async fn notices_the_loss_of_the_storage_while_idle() {
     store.set("a", b"1").await.expect("it is stored");
     let mut events = store.handle.events();
     loss_sender.send(()).expect("the store waits for this");
-    loop {
-        if let NodeEvent::StorageFailed(failure) = events.next().await.expect("the store is open") {
-            break assert!(failure.reason.ends_with("wiped"), "{}", failure.reason);
-        }
-    }
-    assert_eq!(store.handle.status().storage.kind, StorageKind::Memory);
-    assert_eq!(store.set("b", b"2").await, Ok(()));
-    store.close().await;
+    while events.next().await.is_ok() {}
+    assert_eq!(events.next().await, Err(Ended::StorageLost));
+    assert_eq!(store.set("b", b"2").await, Err(Ended::StorageLost.into()));
 }
 
 #[tokio::test]
-async fn continues_in_memory_after_losing_the_storage() {
-    let gone = StorageError::Gone { reason: "wiped".into() };
-    let failing = Failing::after(MEMBERSHIP_WRITES + 1, MemoryStorage::default(), gone);
+async fn acknowledges_no_write_after_losing_the_storage() {
+    let failing = Failing::after(MEMBERSHIP_WRITES + 1, MemoryStorage::default(), StorageError::Gone);
     let store = TestStore::new(failing).await.expect("it opens");
     assert_eq!(store.set("a", b"1").await, Ok(()));
-    let written = store.set("b", b"2").await;
-    assert!(
-        matches!(written, Err(StoreError::Command(CommandError::NotDurable(_)))),
-        "{written:?}"
-    );
-    let storage = store.handle.status().storage;
-    assert_eq!(storage.kind, StorageKind::Memory);
-    assert!(storage.problem.is_some_and(|problem| problem.contains("wiped")));
-    assert_eq!(store.set("c", b"3").await, Ok(()));
-    assert_eq!(
-        (store.get("a").await, store.get("b").await),
-        (Some(b"1".to_vec()), Some(b"2".to_vec()))
-    );
-    store.close().await;
+    for key in ["b", "c"] {
+        assert_eq!(store.set(key, b"2").await, Err(Ended::StorageLost.into()));
+    }
+    store.node.await.expect("the node does not panic");
 }

@@ -1,11 +1,14 @@
 //! Opening a store on a storage that holds data, and closing it.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
 
-use gossipstore_core::disk::Transaction;
+use gossipstore_core::disk::{BODIES_END, PAGES_END, Transaction};
 use gossipstore_net::{
-    Invitation, OpenError, Options, StorageKind,
-    storage::{MemoryStorage, RedbStorage, Storage as _, contract},
+    Invitation, InviteOptions, OpenError, Options, RevokeOptions, StorageKind, StoreError,
+    storage::{MemoryStorage, Pending, Record, RedbStorage, Storage, StorageError, StorageReader, contract},
 };
 
 use super::support::{TestStore, put};
@@ -118,7 +121,7 @@ async fn reports_damaged_data_without_changing_it() {
     let store = TestStore::new(storage.clone()).await.expect("it opens");
     store.set("key", b"value").await.expect("it is written");
     store.close().await;
-    let records = storage.read(None).await.expect("it is read");
+    let records = storage.read(None, &[u8::MAX]).await.expect("it is read");
     let (key, mut record) = records.last().expect("there is a record").clone();
     record[0] ^= 1;
     let changes = [(key, Some(record))].into();
@@ -126,14 +129,106 @@ async fn reports_damaged_data_without_changing_it() {
         .write(Arc::new(Transaction { changes, guard: None }))
         .await
         .expect("it is written");
-    let damaged = storage.read(None).await.expect("it is read");
+    let damaged = storage.read(None, &[u8::MAX]).await.expect("it is read");
     let error = TestStore::new(storage.clone())
         .await
         .map(|_| ())
         .expect_err("the damage is reported");
     assert!(
-        matches!(&error, OpenError::Unreadable { reason } if reason.contains("damaged")),
+        matches!(&error, OpenError::Damaged { reason } if reason.contains("damaged")),
         "{error}"
     );
-    assert_eq!(storage.read(None).await, Ok(damaged));
+    assert_eq!(storage.read(None, &[u8::MAX]).await, Ok(damaged));
+}
+
+/// A storage that counts the bytes of its reads, and lets something happen before its first write.
+struct Observed {
+    inner: MemoryStorage,
+    bytes_read: Arc<AtomicUsize>,
+    before_write: Option<Pending<()>>,
+}
+
+impl std::fmt::Debug for Observed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.inner.fmt(f)
+    }
+}
+
+impl Storage for Observed {
+    fn kind(&self) -> StorageKind {
+        StorageKind::File
+    }
+
+    fn read(&mut self, after: Option<&[u8]>, end: &[u8]) -> Pending<Result<Vec<Record>, StorageError>> {
+        let (read, bytes_read) = (self.inner.read(after, end), Arc::clone(&self.bytes_read));
+        Box::pin(async move {
+            let records = read.await?;
+            bytes_read.fetch_add(records.iter().map(|(_, record)| record.len()).sum(), Ordering::SeqCst);
+            Ok(records)
+        })
+    }
+
+    fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
+        let (mut inner, before) = (self.inner.clone(), self.before_write.take());
+        Box::pin(async move {
+            futures::future::OptionFuture::from(before).await;
+            inner.write(transaction).await
+        })
+    }
+
+    fn reader(&self) -> Box<dyn StorageReader> {
+        self.inner.reader()
+    }
+}
+
+#[tokio::test]
+async fn an_opening_reads_no_large_value_and_a_damaged_one_costs_only_itself() {
+    let mut storage = MemoryStorage::default();
+    let store = TestStore::new(storage.clone()).await.expect("it opens");
+    for key in ["first", "second"] {
+        store.set(key, &[7; 100_000]).await.expect("it is written");
+    }
+    store.close().await;
+    let bodies = storage.read(Some(PAGES_END), BODIES_END).await.expect("it is read");
+    let (key, mut record) = bodies[0].clone();
+    record[9] ^= 1;
+    let changes = [(key, Some(record))].into();
+    let damaged = storage.write(Arc::new(Transaction { changes, guard: None }));
+    damaged.await.expect("it is written");
+
+    let bytes_read = Arc::default();
+    let observed = Observed {
+        inner: storage,
+        bytes_read: Arc::clone(&bytes_read),
+        before_write: None,
+    };
+    let store = TestStore::with(Options::new("kept").takes_over(true), observed)
+        .await
+        .expect("it opens");
+    assert!(bytes_read.load(Ordering::SeqCst) < 10_000, "{bytes_read:?}");
+    assert!(matches!(
+        store.handle.get("first").await,
+        Err(StoreError::ValueLost { .. })
+    ));
+    assert_eq!(store.get("second").await, Some(vec![7; 100_000]));
+}
+
+#[tokio::test]
+async fn a_takeover_keeps_a_change_of_members_from_just_before_its_fence() {
+    let storage = MemoryStorage::default();
+    let former = TestStore::new(storage.clone()).await.expect("it opens");
+    let members = former.handle.members();
+    members.invite(InviteOptions::default()).await.expect("it invites");
+    let id = members.list().invitations[0].id.clone();
+    let observed = Observed {
+        inner: storage,
+        bytes_read: Arc::default(),
+        before_write: Some(Box::pin(async move {
+            members.revoke(&id, RevokeOptions::default()).await.expect("it revokes");
+        })),
+    };
+    let next = TestStore::with(Options::new("kept").takes_over(true), observed)
+        .await
+        .expect("it opens");
+    assert_eq!(next.handle.members().list().invitations, []);
 }

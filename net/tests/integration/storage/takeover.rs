@@ -4,7 +4,7 @@ use gossipstore_core::{
     replica::{Command, Key, RequestId, Write},
     store::ClientId,
 };
-use gossipstore_net::{Options, StoreError, storage::MemoryStorage};
+use gossipstore_net::{Ended, Options, StoreError, storage::MemoryStorage};
 
 use super::support::{TestStore, put};
 
@@ -22,10 +22,16 @@ async fn executes_a_repeated_request_once_after_a_takeover() {
     first.handle.supersede();
     assert_eq!(
         (second.await, third.await),
-        (Err(StoreError::Superseded), Err(StoreError::Superseded))
+        (
+            Err(StoreError::Ended(Ended::Superseded)),
+            Err(StoreError::Ended(Ended::Superseded))
+        )
     );
     first.node.await.expect("the node does not panic");
-    assert_eq!(first.handle.call(name(4), add()).await, Err(StoreError::Closed));
+    assert_eq!(
+        first.handle.call(name(4), add()).await,
+        Err(StoreError::Ended(Ended::Superseded))
+    );
 
     let next = TestStore::new(storage).await.expect("the stored data can be read");
     for n in 1..=4 {
@@ -42,11 +48,11 @@ async fn a_takeover_by_another_process_ends_the_store() {
     first.set("a", b"1").await.expect("it is stored");
     let taking_over = || Options::new("kept").takes_over(true);
     let second = TestStore::with(taking_over(), storage.clone()).await.expect("it opens");
-    assert_eq!(first.set("a", b"2").await, Err(StoreError::Superseded));
+    assert_eq!(first.set("a", b"2").await, Err(StoreError::Ended(Ended::Superseded)));
     first.node.await.expect("the node does not panic");
     assert_eq!(
         first.handle.transact(vec![put("b", b"2")]).await,
-        Err(StoreError::Closed)
+        Err(StoreError::Ended(Ended::Superseded))
     );
     second.set("c", b"2").await.expect("it is stored");
     // Of two simultaneous takeovers, one succeeds.

@@ -339,7 +339,7 @@ pub(super) fn records_of(disk: &Disk) -> Vec<Record> {
     let mut disk = disk.clone();
     let mut records: Vec<Record> = Vec::new();
     loop {
-        let next = block_on(disk.read(records.last().map(|(key, _)| &key[..]))).unwrap();
+        let next = block_on(disk.read(records.last().map(|(key, _)| &key[..]), &[u8::MAX])).unwrap();
         if next.is_empty() {
             return records;
         }

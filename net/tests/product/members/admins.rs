@@ -25,10 +25,12 @@ impl World {
             (Role::Writer, 2),
             (Role::Writer, 3),
         ]);
+        let ttl = 2 + self.random.below(40) as u64;
+        let earliest = self.seconds() + ttl;
         let options = InviteOptions {
             role: Some(role.into()),
             uses: Some(uses),
-            expires: Some(self.seconds() + 3 + self.random.below(40) as u64),
+            ttl: Some(std::time::Duration::from_secs(ttl)),
             is_public: uses == 0,
         };
         let members = self.devices[at].store().members();
@@ -39,7 +41,8 @@ impl World {
         let invitation = Invitation::decode(&text).unwrap();
         let terms = self.oracle.terms[&invitation.ticket.id()];
         check(
-            (terms.role, terms.uses, Some(terms.expires)) == (role, uses, options.expires),
+            (terms.role, terms.uses) == (role, uses)
+                && (earliest + 1..=self.seconds() + ttl + 1).contains(&terms.expires),
             "an invitation has other terms",
         )?;
         self.invitations.push(invitation.clone());

@@ -361,7 +361,7 @@ impl World {
     /// Returns whether a device has the first transactions with their values.
     fn has(&self, device: usize, count: usize) -> bool {
         self.network.app(device).store.read(|replica| {
-            self.model.visible(replica).range(..count).count() == count && replica.store().deferred_count() == 0
+            self.model.visible(replica).range(..count).count() == count && replica.store().missing_count() == 0
         })
     }
 

@@ -81,7 +81,7 @@ fn transfer((value_bytes, transactions): (usize, usize), line: Line) -> (u64, us
     }
     let started_at = network.now;
     let phone = network.app(PHONE).store.clone();
-    while phone.read(|replica| replica.len() < keys || replica.store().deferred_count() > 0) {
+    while phone.read(|replica| replica.len() < keys || replica.store().missing_count() > 0) {
         assert!(network.step(started_at + MINUTE), "the transfer does not end");
     }
     (network.now - started_at, network.devices[PHONE].line.requests)

@@ -8,7 +8,6 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use futures::StreamExt as _;
 use gossipstore_core::{
     mailbox::{Action, ListQuery},
     replica::Write,
@@ -111,7 +110,9 @@ async fn until(store: &Handle, condition: impl Fn(&Status) -> bool) -> Status {
     let mut events = store.events();
     while !condition(&store.status()) {
         let event = tokio::time::timeout(Duration::from_secs(60), events.next()).await;
-        event.unwrap_or_else(|_| panic!("timed out: {:#?}", store.status()));
+        event
+            .unwrap_or_else(|_| panic!("timed out: {:#?}", store.status()))
+            .unwrap();
     }
     store.status()
 }

@@ -2,7 +2,6 @@
 
 use std::{io::BufRead as _, time::Duration};
 
-use futures::StreamExt as _;
 use gossipstore_core::{id::PresenceId, replica::Write};
 use gossipstore_net::{
     Handle, MailboxState, Options, Secret, Status,
@@ -90,7 +89,7 @@ async fn until(store: &Handle, condition: impl Fn(&Status) -> bool) {
     let mut events = store.events();
     let waited = tokio::time::timeout(Duration::from_secs(60), async {
         while !condition(&store.status()) {
-            events.next().await;
+            events.next().await.unwrap();
         }
     });
     waited.await.unwrap_or_else(|_| panic!("{:#?}", store.status()));

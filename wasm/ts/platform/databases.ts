@@ -1,0 +1,215 @@
+/**
+ * Opens, lists and deletes the databases of IndexedDB.
+ *
+ * Each of them retries, has a time limit, and rejects with the browser's error. An error never
+ * means that there is no database.
+ */
+import { LogRotation } from './log-rotation.js';
+import { resultOf } from './request-result.js';
+import { Watchdog } from './watchdog.js';
+
+/** The object store of a store's records. */
+export const RECORDS = 'records';
+
+/** The database that all stores share. No store's database can have this name. */
+const SHARED_DATABASE = 'gossipstore';
+
+/** The version of a database's structure. The format of its records has a version of its own. */
+const VERSION = 1;
+
+/**
+ * The prefix of an empty object store whose name identifies the database. A database that is
+ * deleted and created again under the same name gets another one.
+ */
+const IDENTITY_PREFIX = 'identity/';
+
+/**
+ * The pauses before a retry, in milliseconds. A browser that was killed may hold its files until
+ * its last writes are done, and the next process cannot open them before that.
+ */
+const RETRY_DELAYS_MS = [100, 300, 1_000, 2_000];
+
+/** A connection. The engine (`wasm/src/indexed_db`) calls its methods. */
+export class OpenedDatabase {
+  readonly database: IDBDatabase;
+  /** Tells the database from a later one with the same name. */
+  readonly identity: string;
+  /**
+   * Chromium's message if it has deleted the previous database because it could not read it. It
+   * does that with all databases of the origin.
+   */
+  readonly damage: string | undefined;
+
+  constructor(database: IDBDatabase, damage: string | undefined) {
+    this.database = database;
+    this.identity = Array.from(database.objectStoreNames).find((name) => name.startsWith(IDENTITY_PREFIX)) ?? '';
+    this.damage = damage;
+  }
+
+  /** Makes a new connection. Returns `undefined` if the database was deleted. */
+  reopen(): Promise<OpenedDatabase | undefined> {
+    return reopenDatabase(this.database.name, this.identity);
+  }
+
+  /** Returns the bytes that this origin uses and its quota, or nothing if the browser does not tell. */
+  async estimateUsage(): Promise<number[]> {
+    const estimate = await unlessSilent(navigator.storage?.estimate?.()).catch(() => undefined);
+    return estimate?.quota ? [estimate.usage ?? 0, estimate.quota] : [];
+  }
+
+  newWatchdog(onSilence: () => void): Watchdog {
+    return new Watchdog(onSilence);
+  }
+
+  newLogRotation(): LogRotation {
+    return new LogRotation(async (objectStore) => (await openDatabase(SHARED_DATABASE, objectStore))?.database);
+  }
+}
+
+/** The empty frame whose `indexedDB` is used, after that of the page has failed. */
+let frame: HTMLIFrameElement | undefined;
+
+/**
+ * The last frames that have worked. They stay in the page, because other stores may still use their
+ * connections. The removal of a frame ends those without an event.
+ */
+const workingFrames = new Set<HTMLIFrameElement>();
+const FRAMES_MAX = 4;
+
+/** Returns the name of a store's database. */
+export function databaseName(store: string): string {
+  return `${SHARED_DATABASE}/${store}`;
+}
+
+/** Returns whether an error says that the browser lets this page store nothing. */
+export function isForbidden(error: unknown): boolean {
+  return nameOf(error) === 'SecurityError';
+}
+
+/**
+ * Opens a database. If there is none, it creates one with the object store `creates`, or without
+ * that argument returns `undefined`.
+ */
+export function openDatabase(name: string, creates?: string): Promise<OpenedDatabase | undefined> {
+  return withRetries((factory) => open(factory, name, creates), 2);
+}
+
+/** Opens the database with this identity. Returns `undefined` if that was deleted. */
+export async function reopenDatabase(name: string, identity: string): Promise<OpenedDatabase | undefined> {
+  const opened = await openDatabase(name);
+  if (opened?.identity === identity) return opened;
+  opened?.database.close();
+  return undefined;
+}
+
+/** Returns whether this page can write to a database now. It changes nothing. */
+export async function canWrite(name: string): Promise<boolean> {
+  const opened = await openDatabase(name).catch(() => undefined);
+  if (!opened) return false;
+  const written = new Promise<boolean>((resolve) => {
+    const transaction = opened.database.transaction(opened.identity, 'readwrite');
+    const objects = transaction.objectStore(opened.identity);
+    objects.put(0, 0);
+    objects.delete(0);
+    transaction.oncomplete = () => resolve(true);
+    transaction.onabort = () => resolve(false);
+  });
+  return unlessSilent(written)
+    .catch(() => false)
+    .finally(() => opened.database.close());
+}
+
+/** Returns the names of all databases. */
+export function databaseNames(): Promise<string[]> {
+  return withRetries(async (factory) => {
+    const databases = await unlessSilent(factory.databases());
+    // Without its connection, WebKit lists no databases instead of failing. An opening does fail.
+    if (databases.length === 0) (await open(factory, SHARED_DATABASE))?.database.close();
+    // A database whose creation was aborted may be listed with the version 0.
+    return databases.flatMap(({ name, version }) => (name && version ? [name] : []));
+  }, 2);
+}
+
+/** Deletes a database. After a `TimeoutError`, the browser still does that when it can. */
+export async function deleteDatabase(name: string): Promise<void> {
+  await withRetries((factory) => unlessSilent(resultOf(factory.deleteDatabase(name))), 1);
+}
+
+/** Returns the name of an error. That of another frame is no instance of this page's classes. */
+export function nameOf(error: unknown): string | undefined {
+  return (error as Error | undefined)?.name;
+}
+
+async function open(factory: IDBFactory, name: string, creates?: string): Promise<OpenedDatabase | undefined> {
+  const request = factory.open(name, VERSION);
+  let isMissing = false;
+  let isAbandoned = false;
+  let damage: string | undefined;
+  request.onupgradeneeded = (event: IDBVersionChangeEvent & { dataLoss?: string; dataLossMessage?: string }) => {
+    isMissing = creates === undefined || isAbandoned;
+    if (creates === undefined || isMissing) return request.transaction?.abort();
+    if ((event.dataLoss ?? 'none') !== 'none') damage = event.dataLossMessage ?? '';
+    request.result.createObjectStore(creates);
+    request.result.createObjectStore(IDENTITY_PREFIX + Math.random().toString(36).slice(2));
+  };
+  const opened = resultOf(request);
+  try {
+    return new OpenedDatabase(await unlessSilent(opened), damage);
+  } catch (error) {
+    if (isMissing) return undefined;
+    // A request cannot be withdrawn. If it is answered late, it must not keep the database open.
+    isAbandoned = true;
+    opened.then(
+      (database) => database.close(),
+      () => {},
+    );
+    throw error;
+  }
+}
+
+/** @param timeoutsMax how often the browser may be silent */
+async function withRetries<T>(use: (factory: IDBFactory) => Promise<T>, timeoutsMax: number): Promise<T> {
+  for (let attempt = 0, timeouts = 0; ; attempt += 1) {
+    const used = frame;
+    try {
+      const result = await use(used?.contentWindow?.indexedDB ?? indexedDB);
+      if (used) workingFrames.add(used);
+      return result;
+    } catch (error) {
+      if (isForbidden(error) || nameOf(error) === 'QuotaExceededError') throw error;
+      // Several stores fail together, and only the first of them replaces the frame.
+      if (attempt === 0 && used === frame) replaceFrame();
+      const delay = RETRY_DELAYS_MS[attempt];
+      if (delay === undefined || (nameOf(error) === 'TimeoutError' && ++timeouts >= timeoutsMax)) throw error;
+      await new Promise((resolve) => setTimeout(resolve, delay));
+    }
+  }
+}
+
+/**
+ * When WebKit has lost the process that manages its databases, the `indexedDB` of a page stays dead
+ * (until WebKit's change 309386 of March 2026). That of a new frame connects anew.
+ */
+function replaceFrame(): void {
+  if (frame && !workingFrames.has(frame)) frame.remove();
+  for (const oldest of [...workingFrames].slice(0, -FRAMES_MAX)) {
+    workingFrames.delete(oldest);
+    oldest.remove();
+  }
+  frame = globalThis.document?.createElement('iframe');
+  if (!frame) return;
+  frame.style.display = 'none';
+  // Not in the body, which frameworks replace.
+  document.documentElement.append(frame);
+}
+
+/** Rejects with a `TimeoutError` if the browser does not answer. */
+function unlessSilent<T>(answer: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const watchdog = new Watchdog(() => reject(new DOMException('the browser does not answer', 'TimeoutError')));
+    const id = watchdog.begin(0);
+    Promise.resolve(answer)
+      .then(resolve, reject)
+      .finally(() => watchdog.end(id));
+  });
+}
