@@ -31,8 +31,12 @@ export class Deployment {
     });
   }
 
+  async stopRelay() {
+    await this.#relay?.stop();
+  }
+
   async stop() {
-    await Promise.all([this.#relay?.stop(), this.#site?.close()]);
+    await Promise.all([this.stopRelay(), this.#site?.close()]);
   }
 
   /** Builds the app again with a text of its sources replaced. The old files are deleted. */

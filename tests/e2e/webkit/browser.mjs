@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { freePort } from '../../../scripts/relay.mjs';
@@ -115,40 +116,94 @@ export class WebKit {
   }
 }
 
-/** A browser that shows one page without WebDriver, so that its processes can be killed. */
+/** A browser without WebDriver, so that its processes can be killed. It has the methods of `WebKit`. */
 export class StandaloneWebKit {
   #process;
+  #answers;
+  #tab = 0;
+  #tabCount = 1;
 
-  /**
-   * @param {string} url
-   * @param {string[]} options the options of `browser.py`
-   */
-  constructor(url, ...options) {
-    this.#process = launch(BROWSER, [...options, `--url=${url}`]);
+  /** @param {string[]} options the options of `browser.py` */
+  constructor(...options) {
+    this.#process = launch(BROWSER, [...options, '--standalone'], ['pipe', 'pipe', 'ignore']);
+    this.#answers = createInterface(this.#process.stdout)[Symbol.asyncIterator]();
+  }
+
+  async #send(command) {
+    this.#process.stdin.write(`${JSON.stringify({ tab: this.#tab, ...command })}\n`);
+    const { value, error } = JSON.parse((await this.#answers.next()).value ?? '{ "error": "the browser has ended" }');
+    if (error !== undefined) throw new Error(error);
+    return value;
+  }
+
+  goto(url) {
+    return this.#send({ url });
+  }
+
+  tab() {
+    return this.#tab;
+  }
+
+  switchTo(tab) {
+    this.#tab = tab;
+  }
+
+  newTab() {
+    this.#tab = this.#tabCount++;
+    return this.#tab;
+  }
+
+  run(action, ...args) {
+    const script = `return (async () => (${action})(...${JSON.stringify(args)}))()
+      .then((value) => ({ value }), (error) => ({ error: String(error) })).then(JSON.stringify);`;
+    return this.#send({ script });
+  }
+
+  type(selector, text) {
+    const type = (selector, text) => {
+      const field = document.querySelector(selector);
+      field.focus();
+      getSelection().modify('move', 'forward', 'documentboundary');
+      document.execCommand('insertText', false, text);
+    };
+    return this.run(type, selector, text);
+  }
+
+  click(selector) {
+    return this.run((selector) => document.querySelector(selector).click(), selector);
   }
 
   /** Kills the process that manages IndexedDB, as iOS does from time to time. */
   killNetworkProcess() {
-    const found = readdirSync('/proc').filter((name) => /^\d+$/.test(name) && this.#isNetworkProcess(name));
+    const found = this.#processes('WebKitNetworkProcess');
     if (found.length !== 1) throw new Error(`${found.length} network processes instead of one`);
-    process.kill(Number(found[0]), 'SIGKILL');
+    process.kill(found[0], 'SIGKILL');
   }
 
-  #isNetworkProcess(pid) {
-    try {
-      // The fields after the process name are state, parent and group. The name may contain any
-      // character.
-      const [, , group] = readFileSync(`/proc/${pid}/stat`, 'utf8')
-        .replace(/^.*\) /s, '')
-        .split(' ');
-      return (
-        Number(group) === this.#process.pid &&
-        readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('WebKitNetworkProcess')
-      );
-    } catch {
-      // The process has ended in the meantime.
-      return false;
-    }
+  /** Stops the process of the first tab, as a phone does in the background. Returns how to resume. */
+  suspendFirstTab() {
+    const [first] = this.#processes('WebKitWebProcess');
+    process.kill(first, 'SIGSTOP');
+    return () => process.kill(first, 'SIGCONT');
+  }
+
+  /** Returns the ids of this browser's processes with a name, the oldest first. */
+  #processes(name) {
+    const found = readdirSync('/proc').flatMap((pid) => {
+      try {
+        // The name of a process may contain any character. The fields after it begin with the third.
+        const fields = readFileSync(`/proc/${pid}/stat`, 'utf8')
+          .replace(/^.*\) /s, '')
+          .split(' ');
+        const [group, startedAt] = [fields[2], fields[19]].map(Number);
+        const isMatch = group === this.#process.pid && readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes(name);
+        return isMatch ? [{ pid: Number(pid), startedAt }] : [];
+      } catch {
+        // It is no process, or has ended in the meantime.
+        return [];
+      }
+    });
+    return found.sort((one, other) => one.startedAt - other.startedAt).map(({ pid }) => pid);
   }
 
   close() {
@@ -157,8 +212,8 @@ export class StandaloneWebKit {
 }
 
 /** Starts a program as the leader of a process group, which all of WebKit's processes belong to. */
-function launch(command, args) {
-  return spawn(command, args, { stdio: 'ignore', detached: true });
+function launch(command, args, stdio = 'ignore') {
+  return spawn(command, args, { stdio, detached: true });
 }
 
 /** Kills a process and its group. */

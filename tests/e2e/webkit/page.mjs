@@ -4,9 +4,10 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PACKAGE_DIST } from '../../../scripts/paths.mjs';
+import { PACKAGE_DIST, relayBinary } from '../../../scripts/paths.mjs';
+import { freePort, startRelay } from '../../../scripts/relay.mjs';
 import { serve } from '../../../scripts/serve.mjs';
-import { WebKit } from './browser.mjs';
+import { StandaloneWebKit, WebKit } from './browser.mjs';
 
 const PAGE = `<!doctype html><title>store</title><script type="module">
   import { GossipStore } from '/package/index.js';
@@ -19,19 +20,12 @@ const PAGE = `<!doctype html><title>store</title><script type="module">
   };
 </script>`;
 
-/** Increments a counter without a pause, and reports each result to the address in the query. */
-const COUNTING_PAGE = `<!doctype html><title>counting</title><script type="module">
-  import { GossipStore } from '/package/index.js';
-  const store = await GossipStore.open('webkit', { relays: [] });
-  const reports = new URLSearchParams(location.search).get('reports');
-  const before = (await store.get('count')) ?? 0;
-  for (let acknowledged = 0, failed = 0; ; ) {
-    await store.increment('count').then(() => acknowledged++, () => failed++);
-    const report = { before, acknowledged, failed, problem: store.status.storage.problem };
-    // A request fails if the test ends the process that makes it.
-    await fetch(reports, { method: 'POST', mode: 'no-cors', body: JSON.stringify(report) }).catch(() => {});
-    if (failed > 0) await new Promise((resolve) => setTimeout(resolve, 20));
-  }
+/** Opens nothing by itself. */
+const PACKAGE_PAGE = `<!doctype html><title>package</title><script>
+  window.loaded = Promise.all([import('/package/index.js'), import('/package/adapters/account.js')])
+    .then((modules) => Object.assign(window, ...modules));
+  window.relays = new URLSearchParams(location.search).getAll('relay');
+  window.outcomeOf = (promise) => promise.then(() => 'done', (error) => error.code ?? String(error));
 </script>`;
 
 /** Opens a store. After a message, it begins a transaction of that mode, and freezes. */
@@ -57,7 +51,7 @@ const WORKER = `import { GossipStore } from '/package/index.js';
 export async function servePage(test) {
   const folder = mkdtempSync(join(tmpdir(), 'gossipstore-webkit-'));
   writeFileSync(join(folder, 'index.html'), PAGE);
-  writeFileSync(join(folder, 'counting.html'), COUNTING_PAGE);
+  writeFileSync(join(folder, 'package.html'), PACKAGE_PAGE);
   writeFileSync(join(folder, 'worker.js'), WORKER);
   writeFileSync(join(folder, 'elsewhere.html'), '<!doctype html><title>elsewhere</title>');
   symlinkSync(PACKAGE_DIST, join(folder, 'package'));
@@ -77,6 +71,28 @@ export async function startBrowser(test) {
   return { browser, origin };
 }
 
+/** Starts a browser without WebDriver, until the test ends. */
+export function startStandalone(test, profile = newProfile()) {
+  const browser = new StandaloneWebKit(profile);
+  test.after(() => browser.close());
+  return browser;
+}
+
+/** Starts a relay, until the test ends. Returns its address. */
+export async function serveRelay(test) {
+  const port = await freePort();
+  const binary = process.env.GOSSIPSTORE_RELAY ?? relayBinary('dev');
+  const relay = await startRelay({ binary, port, identity: join(newFolder(), 'relay.key') });
+  test.after(() => relay.stop());
+  return `ws://127.0.0.1:${port}`;
+}
+
+/** Shows a new page that has the package's exports and `relays` as globals. */
+export async function loadPackage(browser, origin, relay) {
+  await browser.goto(`${origin}/package.html?${new URLSearchParams({ page: Math.random(), ...(relay && { relay }) })}`);
+  await browser.run(() => window.loaded.then(() => {}));
+}
+
 /** Starts a server on this machine, until the test ends. Returns its address. */
 async function listen(test, handler) {
   const server = createServer(handler).listen(0, '127.0.0.1');
@@ -86,35 +102,6 @@ async function listen(test, handler) {
     server.close();
   });
   return `http://127.0.0.1:${server.address().port}/`;
-}
-
-/** Receives reports from pages in browsers without WebDriver. */
-export class Reports {
-  #waiters = [];
-
-  static async start(test) {
-    const reports = new Reports();
-    reports.url = await listen(test, async (request, response) => {
-      let text = '';
-      for await (const chunk of request) text += chunk;
-      response.end();
-      reports.#dispatch(JSON.parse(text));
-    });
-    return reports;
-  }
-
-  #dispatch(report) {
-    this.#waiters = this.#waiters.filter(({ matches, resolve }) => {
-      if (!matches(report)) return true;
-      resolve(report);
-      return false;
-    });
-  }
-
-  /** Returns the next report that matches. The test's time limit also ends this wait. */
-  next(matches) {
-    return new Promise((resolve) => this.#waiters.push({ matches, resolve }));
-  }
 }
 
 /**

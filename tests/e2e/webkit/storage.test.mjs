@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
-import { StandaloneWebKit, WebKit } from './browser.mjs';
-import { newProfile, Reports, servePage } from './page.mjs';
+import { WebKit } from './browser.mjs';
+import { newProfile, servePage } from './page.mjs';
 
 const TIMEOUT = { timeout: 60_000 };
 
@@ -40,32 +40,6 @@ test('entries and files survive a restart of the browser', TIMEOUT, async (t) =>
     return [store.size, (await store.get('entry/19999')).n, Number(map.get(1n)), await store.get('count')];
   });
   assert.deepEqual(found, [20_002, 19_999, 5, 3]);
-});
-
-test('acknowledged writes survive a crash of the process that manages IndexedDB', TIMEOUT, async (t) => {
-  const origin = await servePage(t);
-  const reports = await Reports.start(t);
-  const profile = newProfile();
-  const count = async (action) => {
-    const browser = new StandaloneWebKit(`${origin}/counting.html?reports=${encodeURIComponent(reports.url)}`, profile);
-    t.after(() => browser.close());
-    try {
-      return await action(browser);
-    } finally {
-      await browser.close();
-    }
-  };
-  const last = await count(async (browser) => {
-    await reports.next(({ acknowledged }) => acknowledged > 20);
-    browser.killNetworkProcess();
-    // The page continues to write. Either its database opens again, or every write fails and the
-    // status says why.
-    const after = await reports.next(({ failed, problem }) => failed > 0 && problem !== undefined);
-    return reports.next(({ acknowledged, failed }) => acknowledged + failed >= after.acknowledged + after.failed + 50);
-  });
-  assert.match(last.problem, /reload/i);
-  const { before } = await count(() => reports.next(() => true));
-  assert.ok(before >= last.acknowledged, `${last.acknowledged} increments were acknowledged, ${before} are there`);
 });
 
 test('a write to a full disk fails with QuotaExceeded', TIMEOUT, async (t) => {
