@@ -44,6 +44,7 @@ const CHECKS = [
   ],
   ['the order of modules', process.execPath, [join('scripts', 'modules.mjs')]],
   ['npm package', npmBin('publint'), ['run', PACKAGE_DIST, '--strict', '--pack', 'npm']],
+  ['the oldest browsers', process.execPath, [join('scripts', 'browsers.mjs')]],
   ['the public API is as reported', process.execPath, [join('wasm', 'scripts', 'api-report.mjs')], 'npm run api'],
   ['npm package of the inspector', npmBin('publint'), ['run', 'packages/inspector', '--strict', '--pack', 'npm']],
   ['files that pages name', process.execPath, [join('scripts', 'pages.mjs')]],

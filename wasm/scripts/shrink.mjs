@@ -5,10 +5,9 @@ import { npmBin } from '../../scripts/paths.mjs';
 import { orderBySimilarity } from './similarity.mjs';
 import { crateSizes, functionsOf, withFunctionNames } from './wasm-file.mjs';
 
-/** The features of wasm that Rust and wasm-bindgen use. All browsers have had them since 2023. */
+/** The features of wasm that Rust and wasm-bindgen use. The oldest browsers of the README have them. */
 const FEATURES = [
   'bulk-memory',
-  'extended-const',
   'multivalue',
   'mutable-globals',
   'nontrapping-float-to-int',
