@@ -28,6 +28,7 @@ const NAMES = [
   'files',
   'direct',
   'stores',
+  'idle',
   'members',
   'accounts',
   'networks',

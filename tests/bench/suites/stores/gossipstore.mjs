@@ -20,3 +20,7 @@ export async function open(count, round, relay) {
 
 export const linked = () =>
   until(() => stores.every(({ size, status }) => size === 2 && status.peers[0]?.path === 'direct'));
+
+export async function openOffline(count) {
+  stores = await Promise.all(Array.from({ length: count }, (_, n) => GossipStore.open(`${n}`, { relays: [] })));
+}
