@@ -18,7 +18,7 @@ use gossipstore_core::{
 };
 
 pub use self::writer::FileWriter;
-use crate::{error::StoreError, replica::SharedReplica};
+use crate::{error::StoreError, replica::SharedReplica, storage::PendingFor};
 
 /// How many verified indexes stay in memory. The index of a 1 GB file takes 64 KB.
 const INDEXES_MAX: usize = 8;
@@ -48,27 +48,34 @@ impl Files {
     /// # Errors
     /// Fails if the bytes have the wrong length, if a known hash shows that they are wrong, or if
     /// the storage refuses them.
-    pub async fn add_chunk(&self, file: Reference, chunk: u32, bytes: Vec<u8>) -> Result<ContentHash, StoreError> {
-        if chunk >= file.chunks() || file.part_len(chunk) != Some(bytes.len()) {
-            return Err(StoreError::FileDamaged);
-        }
-        let is_known = file.hash != Reference::UNFINISHED;
-        if is_known
-            && let Some(index) = self.index_for(&file, chunk).await?
-            && !file.verifies(chunk, &bytes, &index)
-        {
-            return Err(StoreError::FileDamaged);
-        }
-        // A chunk that was stored without the index is unverified, and may be from a damaged
-        // backup. So other bytes replace it. But a reference that repeats the key of another file
-        // must not change that file.
-        let replaces = is_known && self.store.with_files(|files, _, _| files.catalog.accepts(&file));
-        let hash = ContentHash::of(&bytes);
-        // If this is the only chunk, the catalog takes its hash as that of the file. Otherwise the
-        // catalog ignores the hash, and takes that of the index later.
-        self.add_part(Reference { hash, ..file }, chunk, bytes, replaces)
-            .await?;
-        Ok(hash)
+    pub fn add_chunk(
+        &self,
+        file: Reference,
+        chunk: u32,
+        bytes: Vec<u8>,
+    ) -> PendingFor<'_, Result<ContentHash, StoreError>> {
+        Box::pin(async move {
+            if chunk >= file.chunks() || file.part_len(chunk) != Some(bytes.len()) {
+                return Err(StoreError::FileDamaged);
+            }
+            let is_known = file.hash != Reference::UNFINISHED;
+            if is_known
+                && let Some(index) = self.index_for(&file, chunk).await?
+                && !file.verifies(chunk, &bytes, &index)
+            {
+                return Err(StoreError::FileDamaged);
+            }
+            // A chunk that was stored without the index is unverified, and may be from a damaged
+            // backup. So other bytes replace it. But a reference that repeats the key of another file
+            // must not change that file.
+            let replaces = is_known && self.store.with_files(|files, _, _| files.catalog.accepts(&file));
+            let hash = ContentHash::of(&bytes);
+            // If this is the only chunk, the catalog takes its hash as that of the file. Otherwise the
+            // catalog ignores the hash, and takes that of the index later.
+            self.add_part(Reference { hash, ..file }, chunk, bytes, replaces)
+                .await?;
+            Ok(hash)
+        })
     }
 
     /// Completes a file, given the hashes of all its chunks. Returns its reference, whose bytes are
@@ -78,32 +85,34 @@ impl Files {
     /// # Errors
     /// Fails if a chunk is missing, if the storage refuses the index, or if the bytes do not have
     /// the expected hash.
-    pub async fn finish(&self, given: Reference, hashes: Vec<u8>) -> Result<Reference, StoreError> {
-        let hash = match given.index() {
-            None => ContentHash(hashes[..].try_into().map_err(|_| StoreError::FileDamaged)?),
-            Some(index) if given.part_len(index) == Some(hashes.len()) => ContentHash::of(&hashes),
-            Some(_) => return Err(StoreError::FileDamaged),
-        };
-        let file = Reference { hash, ..given };
-        if given.hash != Reference::UNFINISHED && given != file {
-            // The chunks are not those of the expected file. Delete them, so that they do not count
-            // as stored. But if the catalog has another hash or size under this id, the record
-            // belongs to a file that was here before, and stays.
-            if self.store.with_files(|files, _, _| files.catalog.accepts(&file)) {
-                self.store
-                    .update_files(vec![(Update::Remove(file.id()), Vec::new())])
-                    .await?;
+    pub fn finish(&self, given: Reference, hashes: Vec<u8>) -> PendingFor<'_, Result<Reference, StoreError>> {
+        Box::pin(async move {
+            let hash = match given.index() {
+                None => ContentHash(hashes[..].try_into().map_err(|_| StoreError::FileDamaged)?),
+                Some(index) if given.part_len(index) == Some(hashes.len()) => ContentHash::of(&hashes),
+                Some(_) => return Err(StoreError::FileDamaged),
+            };
+            let file = Reference { hash, ..given };
+            if given.hash != Reference::UNFINISHED && given != file {
+                // The chunks are not those of the expected file. Delete them, so that they do not count
+                // as stored. But if the catalog has another hash or size under this id, the record
+                // belongs to a file that was here before, and stays.
+                if self.store.with_files(|files, _, _| files.catalog.accepts(&file)) {
+                    self.store
+                        .update_files(vec![(Update::Remove(file.id()), Vec::new())])
+                        .await?;
+                }
+                return Err(StoreError::FileDamaged);
             }
-            return Err(StoreError::FileDamaged);
-        }
-        if let Some(index) = file.index() {
-            self.add_part(file, index, hashes, false).await?;
-        }
-        // No entry refers to the file until the caller writes the reference. Mark the file as used,
-        // so that it is not deleted as garbage before then.
-        self.store
-            .with_files(|files, _, now| files.catalog.touch(&file.id(), now));
-        self.has_all(&file).then_some(file).ok_or(StoreError::FileDamaged)
+            if let Some(index) = file.index() {
+                self.add_part(file, index, hashes, false).await?;
+            }
+            // No entry refers to the file until the caller writes the reference. Mark the file as used,
+            // so that it is not deleted as garbage before then.
+            self.store
+                .with_files(|files, _, now| files.catalog.touch(&file.id(), now));
+            self.has_all(&file).then_some(file).ok_or(StoreError::FileDamaged)
+        })
     }
 
     /// Deletes the chunks of a file that could not be added, unless it is whole or has a reference.

@@ -28,6 +28,7 @@ use crate::{
     },
     runtime::yield_now::YieldNow,
     status::Status,
+    storage::PendingFor,
     storage::{
         MaybeSend, StorageError,
         reads::{Read, Values},
@@ -427,23 +428,28 @@ impl Handle {
 }
 
 /// Loads the values that a read has missed: from the storage, or else from linked members.
-async fn load_missing(replica: &Arc<SharedReplica>, values: &mut Values) -> Result<(), StorageError> {
-    let mut not_stored = Vec::new();
-    for (value_ref, value) in replica.load(std::mem::take(&mut values.missing)).await? {
-        if value.is_some() {
-            values.read.insert(value_ref.dot, value);
-        } else {
-            not_stored.push(value_ref.dot);
+fn load_missing<'a>(
+    replica: &'a Arc<SharedReplica>,
+    values: &'a mut Values,
+) -> PendingFor<'a, Result<(), StorageError>> {
+    Box::pin(async move {
+        let mut not_stored = Vec::new();
+        for (value_ref, value) in replica.load(std::mem::take(&mut values.missing)).await? {
+            if value.is_some() {
+                values.read.insert(value_ref.dot, value);
+            } else {
+                not_stored.push(value_ref.dot);
+            }
         }
-    }
-    if not_stored.is_empty() {
-        return Ok(());
-    }
-    replica.fetch(not_stored.clone()).await;
-    // Fetched values are in memory, or back in the storage.
-    replica.read(|replica| not_stored.retain(|dot| replica.value_state(dot).is_some_and(ValueState::is_missing)));
-    for dot in not_stored {
-        values.read.insert(dot, None);
-    }
-    Ok(())
+        if not_stored.is_empty() {
+            return Ok(());
+        }
+        replica.fetch(not_stored.clone()).await;
+        // Fetched values are in memory, or back in the storage.
+        replica.read(|replica| not_stored.retain(|dot| replica.value_state(dot).is_some_and(ValueState::is_missing)));
+        for dot in not_stored {
+            values.read.insert(dot, None);
+        }
+        Ok(())
+    })
 }

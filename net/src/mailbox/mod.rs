@@ -53,6 +53,7 @@ use self::{mailbox_sync::MailboxSync, sync_error::SyncError};
 use crate::{
     replica::{SharedReplica, events::WatchedPrefixes, mailboxes::Mailbox as _},
     status::{MailboxState, MailboxStatus, Status},
+    storage::PendingFor,
 };
 
 /// The copies of one store at its relays. Cheap to clone.
@@ -151,44 +152,46 @@ impl Mailboxes {
     /// Fails if this member is no admin, or if a relay cannot be reached. The other copies are
     /// deleted; call it again later. Unless `discards`, it deletes nothing while this device
     /// lacks a file or a value.
-    pub async fn erase(&self, discards: bool) -> Result<(), EraseError> {
-        if self.store.read_roster(|roster, _| roster.role()) != Some(Role::Admin) {
-            return Err(EraseError::NotAnAdmin);
-        }
-        let mailboxes = self.lock().mailboxes();
-        // Another device may have left a file since the last poll.
-        for mailbox in mailboxes.iter().filter(|_| !discards) {
-            match mailbox.connect().await {
-                Ok(client) => drop(client.read_missing(client.last_packs()).await?),
-                Err(error) if mailbox.exists() => return Err(EraseError::Unreachable(error)),
-                Err(_) => {}
+    pub fn erase(&self, discards: bool) -> PendingFor<'_, Result<(), EraseError>> {
+        Box::pin(async move {
+            if self.store.read_roster(|roster, _| roster.role()) != Some(Role::Admin) {
+                return Err(EraseError::NotAnAdmin);
             }
-        }
-        // An upload in progress would bring a copy back.
-        self.flush().await;
-        let files = self.store.with_files(|files, store, _| {
-            let missing = unexpired_files(store).filter(|entry| !files.catalog.has_all(&entry.file));
-            OrderedSet::from_iter(missing.map(|entry| entry.id)).len()
-        });
-        if files > 0 && !discards {
-            return Err(EraseError::FilesMissing { files });
-        }
-        if !discards && self.store.read(|replica| replica.store().missing_count() > 0) {
-            return Err(EraseError::ValuesMissing);
-        }
-        self.lock().begin_erasure();
-        let _erasing = Erasing(self);
-        let mut outcome = Ok(());
-        for mailbox in &mailboxes {
-            let erased = match mailbox.connect().await {
-                Ok(client) => client.erase().await,
-                Err(error) => Err(error.into()),
-            };
-            if mailbox.exists() {
-                outcome = outcome.and(erased);
+            let mailboxes = self.lock().mailboxes();
+            // Another device may have left a file since the last poll.
+            for mailbox in mailboxes.iter().filter(|_| !discards) {
+                match mailbox.connect().await {
+                    Ok(client) => drop(client.read_missing(client.last_packs()).await?),
+                    Err(error) if mailbox.exists() => return Err(EraseError::Unreachable(error)),
+                    Err(_) => {}
+                }
             }
-        }
-        Ok(outcome?)
+            // An upload in progress would bring a copy back.
+            self.flush().await;
+            let files = self.store.with_files(|files, store, _| {
+                let missing = unexpired_files(store).filter(|entry| !files.catalog.has_all(&entry.file));
+                OrderedSet::from_iter(missing.map(|entry| entry.id)).len()
+            });
+            if files > 0 && !discards {
+                return Err(EraseError::FilesMissing { files });
+            }
+            if !discards && self.store.read(|replica| replica.store().missing_count() > 0) {
+                return Err(EraseError::ValuesMissing);
+            }
+            self.lock().begin_erasure();
+            let _erasing = Erasing(self);
+            let mut outcome = Ok(());
+            for mailbox in &mailboxes {
+                let erased = match mailbox.connect().await {
+                    Ok(client) => client.erase().await,
+                    Err(error) => Err(error.into()),
+                };
+                if mailbox.exists() {
+                    outcome = outcome.and(erased);
+                }
+            }
+            Ok(outcome?)
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, MailboxSync> {

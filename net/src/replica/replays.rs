@@ -13,6 +13,7 @@ use gossipstore_core::{
 
 use super::SharedReplica;
 use crate::error::{Ended, StoreError};
+use crate::storage::PendingFor;
 
 /// How long other sources wait for one that has stalled.
 const LEASE_TIME: Duration = Duration::from_secs(8);
@@ -49,20 +50,22 @@ impl Replays {
 
 impl SharedReplica {
     /// Resolves when the replica has taken or refused the events.
-    pub(crate) async fn replay(&self, replay: Replay, name: Option<String>) -> Result<Replayed, StoreError> {
-        let (caller, replayed) = oneshot::channel();
-        {
-            let mut state = self.lock();
-            state.phase.check_open()?;
-            let peer = state.links.next_local_number();
-            state.waiters.replays.pending.insert(peer, (caller, name));
-            let replay = replay.into();
-            state.feed(Input::Replay { peer, replay });
-        }
-        self.node.wake();
-        let replayed = replayed.await;
-        // The end of the node drops the caller.
-        replayed.map_err(|_| self.phase().check_open().err().unwrap_or(Ended::Closed).into())
+    pub(crate) fn replay(&self, replay: Replay, name: Option<String>) -> PendingFor<'_, Result<Replayed, StoreError>> {
+        Box::pin(async move {
+            let (caller, replayed) = oneshot::channel();
+            {
+                let mut state = self.lock();
+                state.phase.check_open()?;
+                let peer = state.links.next_local_number();
+                state.waiters.replays.pending.insert(peer, (caller, name));
+                let replay = replay.into();
+                state.feed(Input::Replay { peer, replay });
+            }
+            self.node.wake();
+            let replayed = replayed.await;
+            // The end of the node drops the caller.
+            replayed.map_err(|_| self.phase().check_open().err().unwrap_or(Ended::Closed).into())
+        })
     }
 
     /// Waits until the replayed events are durable (backpressure). A device whose disk fails can

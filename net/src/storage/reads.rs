@@ -35,17 +35,19 @@ const HALF_PAGE_VALUES: usize = 128;
 const PAGES_AHEAD_MAX: usize = 32;
 
 /// Reads values from the storage, in any order.
-pub(crate) async fn load(
+pub(crate) fn load(
     reader: Option<Arc<dyn StorageReader>>,
     refs: Vec<ValueRef>,
-) -> Result<Vec<Loaded>, StorageError> {
-    let Some(reader) = reader else {
-        return Ok(refs.into_iter().map(|value_ref| (value_ref, None)).collect());
-    };
-    let read = lanes(refs)
-        .into_iter()
-        .map(|lane| load_in_order(Arc::clone(&reader), lane));
-    stream::iter(read).buffer_unordered(READ_CONCURRENCY).try_concat().await
+) -> Pending<Result<Vec<Loaded>, StorageError>> {
+    Box::pin(async move {
+        let Some(reader) = reader else {
+            return Ok(refs.into_iter().map(|value_ref| (value_ref, None)).collect());
+        };
+        let read = lanes(refs)
+            .into_iter()
+            .map(|lane| load_in_order(Arc::clone(&reader), lane));
+        stream::iter(read).buffer_unordered(READ_CONCURRENCY).try_concat().await
+    })
 }
 
 /// Splits values into lanes, each of which is read in order. The values in pages share the first,
