@@ -154,11 +154,16 @@ pub fn from_multiaddress(address: &str) -> Option<String> {
         _ => return None,
     };
     let path = percent_decode_str(path.unwrap_or_default()).decode_utf8().ok()?;
-    let port = match (scheme, port) {
-        ("ws", "80") | ("wss", "443") => String::new(),
-        _ => format!(":{port}"),
-    };
-    Some(format!("{scheme}://{host}{port}{path}"))
+    Some(from_parts(scheme, &host, port.parse().ok()?, &path))
+}
+
+/// Returns a URL, without the default port of `ws` or `wss` and without the path `/`.
+pub fn from_parts(scheme: &str, host: &str, port: u16, path: &str) -> String {
+    let path = if path == "/" { "" } else { path };
+    match (scheme, port) {
+        ("ws", 80) | ("wss", 443) => format!("{scheme}://{host}{path}"),
+        _ => format!("{scheme}://{host}:{port}{path}"),
+    }
 }
 
 #[cfg(test)]

@@ -49,12 +49,7 @@ impl RelayAddress {
 
     /// Returns the name or the IP address of the host.
     pub(crate) fn host(&self) -> Option<String> {
-        match self.address.iter().next()? {
-            Protocol::Ip4(ip) => Some(ip.to_string()),
-            Protocol::Ip6(ip) => Some(format!("[{ip}]")),
-            Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => Some(name.into_owned()),
-            _ => None,
-        }
+        host_of(&self.address)
     }
 
     /// Returns whether two addresses differ at most in their spelling.
@@ -147,6 +142,30 @@ pub(crate) fn relay_of(address: &Multiaddr) -> Option<PeerId> {
 /// Returns the address for dialling a member directly. The existing circuit is used for signalling.
 pub(crate) fn direct_to(member: PeerId) -> Multiaddr {
     Multiaddr::from_iter([Protocol::WebRTC, Protocol::P2p(member)])
+}
+
+/// Returns the URL of a WebSocket's address. `None` for other addresses.
+#[cfg(any(target_arch = "wasm32", test))]
+pub(super) fn websocket_url(address: &Multiaddr) -> Option<String> {
+    let mut parts = address.iter().skip(1);
+    let Protocol::Tcp(port) = parts.next()? else {
+        return None;
+    };
+    let (scheme, path) = match (parts.next()?, parts.next()) {
+        (Protocol::Ws(path), _) => ("ws", path),
+        (Protocol::Wss(path), _) | (Protocol::Tls, Some(Protocol::Ws(path))) => ("wss", path),
+        _ => return None,
+    };
+    Some(relay_url::from_parts(scheme, &host_of(address)?, port, &path))
+}
+
+fn host_of(address: &Multiaddr) -> Option<String> {
+    match address.iter().next()? {
+        Protocol::Ip4(ip) => Some(ip.to_string()),
+        Protocol::Ip6(ip) => Some(format!("[{ip}]")),
+        Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => Some(name.into_owned()),
+        _ => None,
+    }
 }
 
 /// Parses a URL or a multiaddress. An error names the fault.
@@ -281,6 +300,23 @@ mod tests {
             let error = one(address).expect_err(address);
             assert!(error.contains(remedy), "{address}: {error}");
         }
+    }
+
+    #[test]
+    fn dials_the_url_that_was_given() {
+        for url in [
+            "ws://192.168.1.20:9091",
+            "wss://[2001:db8::1]",
+            "wss://relay.example.org:444/a/b",
+        ] {
+            assert_eq!(websocket_url(&one(url).unwrap().address).as_deref(), Some(url));
+        }
+        let url = |address: &str| websocket_url(&address.parse().unwrap());
+        assert_eq!(
+            url("/dns4/example.org/tcp/443/tls/ws").as_deref(),
+            Some("wss://example.org")
+        );
+        assert_eq!(url("/dns4/example.org/tcp/443"), None);
     }
 
     #[test]

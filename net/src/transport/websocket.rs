@@ -21,7 +21,6 @@ use futures::{
     future::{BoxFuture, Pending, poll_fn},
 };
 use futures_timer::Delay;
-use gossipstore_core::membership::relay_url;
 use libp2p::{
     Multiaddr,
     core::transport::{DialOpts, ListenerId, TransportError, TransportEvent},
@@ -29,6 +28,8 @@ use libp2p::{
 use send_wrapper::SendWrapper;
 use wasm_bindgen::{JsCast as _, JsValue, closure::Closure};
 use web_sys::{BinaryType, CloseEvent, MessageEvent, WebSocket};
+
+use super::address::websocket_url;
 
 /// How many unsent bytes the browser may buffer. More would only delay later writes.
 const UNSENT_BYTES_MAX: u32 = 1024 * 1024;
@@ -67,7 +68,7 @@ impl libp2p::Transport for Transport {
     }
 
     fn dial(&mut self, address: Multiaddr, options: DialOpts) -> Result<Self::Dial, TransportError<Self::Error>> {
-        let url = relay_url::from_multiaddress(&address.to_string()).filter(|_| !options.role.is_listener());
+        let url = websocket_url(&address).filter(|_| !options.role.is_listener());
         let url = url.ok_or(TransportError::MultiaddrNotSupported(address))?;
         // The browser's objects never leave this thread, because wasm has no other.
         let dial = SendWrapper::new(async move {
