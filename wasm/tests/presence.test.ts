@@ -28,7 +28,7 @@ beforeEach(() => {
   requests = [];
   let listener: (event: HostEvent) => void = () => {};
   const host: StoreHost = {
-    hasEnded: false,
+    endedBy: undefined,
     call: (request) => {
       requests.push(request);
       return Promise.resolve(undefined) as never;

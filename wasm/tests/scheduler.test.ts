@@ -17,7 +17,7 @@ const FULL: Failure = { code: 'QuotaExceeded', message: 'no room' };
 
 /** A host that records its requests. It answers writes with their position. */
 class RecordingHost implements StoreHost {
-  readonly hasEnded = false;
+  readonly endedBy = undefined;
   readonly requests: Request[] = [];
   failure: Failure | undefined;
 
