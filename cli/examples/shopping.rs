@@ -7,10 +7,8 @@ use gossipstore_core::{
     rows::{Query, RowKey},
 };
 use gossipstore_net::{
-    Handle, Invitation, Options, SyncState,
-    mailbox::{NativeHttpClient, Referrals},
-    open_stored,
-    storage::RedbStorage,
+    Handle, Invitation, Options, SyncState, mailbox::NativeHttpClient,
+    open_stored, storage::RedbStorage,
 };
 use serde::{Deserialize, Serialize};
 
@@ -40,7 +38,7 @@ async fn open() -> Result<Handle> {
     tokio::spawn(node.run());
 
     let http = NativeHttpClient::default();
-    tokio::spawn(store.mailboxes(http, Referrals::default()).run());
+    tokio::spawn(store.mailboxes(http).run());
     Ok(store)
 }
 

@@ -68,17 +68,6 @@ pub(crate) struct Arguments {
     )]
     pub(crate) token_file: Option<PathBuf>,
 
-    /// A host to which a cluster of relays may refer this member, such as '*.example.org'. May be
-    /// repeated.
-    #[arg(
-        long,
-        global = true,
-        value_name = "HOST",
-        env = "GOSSIPSTORE_REFERRALS",
-        value_delimiter = ','
-    )]
-    pub(crate) referral: Vec<String>,
-
     /// Use no mailboxes: exchange data only with online members.
     #[arg(long, global = true)]
     pub(crate) no_mailbox: bool,

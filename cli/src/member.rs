@@ -9,7 +9,7 @@ use gossipstore_core::{
 use gossipstore_net::{
     Access, Ended, Endpoints, FileLimit, FilesStatus, Handle, Invitation, InvitationRefusal, MailboxState,
     MailboxStatus, MemberRole, Membership, Network, OpenError, Options, PeerStatus, Status, StorageKind,
-    mailbox::{Mailboxes, NativeHttpClient, Referrals},
+    mailbox::{Mailboxes, NativeHttpClient},
     storage::RedbStorage,
 };
 
@@ -133,8 +133,7 @@ impl Member {
         if let Some(token) = token {
             token::supply(&store, token, arguments.token_file.clone());
         }
-        let mailboxes = (!arguments.no_mailbox)
-            .then(|| store.mailboxes(NativeHttpClient::default(), Referrals::new(&arguments.referral)));
+        let mailboxes = (!arguments.no_mailbox).then(|| store.mailboxes(NativeHttpClient::default()));
         if let Some(mailboxes) = mailboxes.clone() {
             tokio::spawn(mailboxes.run());
         }
@@ -378,10 +377,7 @@ pub(crate) fn summary(status: &Status) -> String {
             .chain(shut_out(status).map(Into::into))
             .chain(relays)
             .chain(status.storage.problem.clone())
-            .chain(status.files.problem.clone())
-            .chain(
-                (status.refused.referrals > 0).then(|| "a cluster names relays that --referral does not allow".into()),
-            ),
+            .chain(status.files.problem.clone()),
     )
     .join("; ")
 }

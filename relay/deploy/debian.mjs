@@ -26,7 +26,7 @@ export async function packDebian({ programs, version, architecture, into }) {
     chmodSync(root, 0o755);
     for (const name of programNames('linux')) add(`usr/bin/${name}`, readFileSync(join(programs, name)), 0o755);
     add(`usr/lib/systemd/system/${UNIT}`, beside(UNIT));
-    // It may contain the secret of a cluster. systemd passes it to the relay.
+    // It may contain secrets. systemd passes it to the relay.
     add(CONFIG, beside('relay.toml'), 0o600);
     add('usr/share/doc/gossipstore-relay/copyright', LICENCES.map((name) => readFileSync(join(ROOT, name))).join('\n'));
     add('DEBIAN/conffiles', `${CONFIG}\n`);

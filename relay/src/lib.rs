@@ -11,8 +11,8 @@
 //!
 //! On the same port it answers HTTP requests: it keeps mailboxes, which are encrypted copies of
 //! stores for members who are never online together, and offers metrics and health checks. It can
-//! also admit only the users of one application, keep its mailboxes in a bucket, add TLS, answer
-//! STUN requests, and form a cluster with other relays.
+//! also admit only the users of one application, keep its mailboxes in a bucket, add TLS, and
+//! answer STUN requests.
 //!
 //! The relay's code calls every connected client a *member*, although the relay cannot check
 //! membership.
@@ -22,7 +22,6 @@
 
 mod admission;
 mod circuits;
-mod cluster;
 mod connections;
 mod folder;
 mod http;
@@ -45,7 +44,6 @@ mod tls;
 mod token_bucket;
 
 pub use admission::{AdmissionOptions, AllowedOrigin, InvalidOrigin, TokenKeys, TokenOptions};
-pub use cluster::ClusterOptions;
 pub use identity::{Identity, IdentityError};
 pub use limits::Limits;
 pub use listener::{AddressRange, InvalidRange};

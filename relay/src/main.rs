@@ -106,9 +106,6 @@ fn print_addresses(relay: &Relay, external: &[Multiaddr], is_quiet: bool) -> io:
             address.clone().with(Protocol::P2p(relay.peer_id()))
         )?;
     }
-    if let Some(port) = relay.cluster_port() {
-        writeln!(out, "cluster on port {port}")?;
-    }
     if let Some(usage) = usage(relay.public_address()).filter(|_| !is_quiet) {
         writeln!(out, "{usage}")?;
     }

@@ -19,7 +19,6 @@ pub(crate) struct Metrics {
     registrations: Gauge,
     refusals: Family<RefusalLabels, Counter>,
     pub(crate) stun_requests: Counter,
-    pub(crate) cluster_peers: Gauge,
     mailboxes: Gauge,
     mailbox_bytes: Gauge,
     mailbox_requests: Family<RequestLabels, Counter>,
@@ -58,7 +57,6 @@ impl Default for Metrics {
         let circuits = gauge("circuits", "Connections between two members through the relay");
         let registrations = gauge("registrations", "Registrations of members under a namespace");
         let mailboxes = gauge("mailboxes", "Mailboxes in the storage");
-        let cluster_peers = gauge("cluster_peers", "Other relays in the routing table of the cluster");
         let stun_requests = Counter::default();
         registry.register("stun_requests", "Answered STUN requests", stun_requests.clone());
         let mailbox_bytes = Gauge::default();
@@ -75,7 +73,6 @@ impl Default for Metrics {
             registrations,
             refusals,
             stun_requests,
-            cluster_peers,
             mailboxes,
             mailbox_bytes,
             mailbox_requests,

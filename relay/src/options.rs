@@ -5,8 +5,8 @@ use std::{error::Error, fmt, io, net::SocketAddr, time::Duration};
 use libp2p::Multiaddr;
 
 use crate::{
-    admission::AdmissionOptions, cluster::ClusterOptions, identity::Identity, limits::Limits, listener::AddressRange,
-    mailboxes::MailboxOptions, storage::Storage, tls::TlsOptions,
+    admission::AdmissionOptions, identity::Identity, limits::Limits, listener::AddressRange, mailboxes::MailboxOptions,
+    storage::Storage, tls::TlsOptions,
 };
 
 /// The configuration of a relay.
@@ -38,8 +38,6 @@ pub struct Options {
     pub tls: Option<TlsOptions>,
     /// The UDP address of the STUN server. `None` turns it off.
     pub stun: Option<SocketAddr>,
-    /// The cluster that the relay joins. It needs mailboxes.
-    pub cluster: Option<ClusterOptions>,
     /// Time for which a stopping relay still serves while `/readyz` fails.
     pub drain: Duration,
 }
@@ -60,7 +58,6 @@ impl Options {
             public_metrics: false,
             tls: None,
             stun: None,
-            cluster: None,
             drain: Duration::ZERO,
         }
     }

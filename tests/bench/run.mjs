@@ -38,7 +38,7 @@ const NAMES = [
   'joining',
   'relay',
   'devices',
-  'cluster',
+  'bucket',
   'lru',
 ];
 const SUITES = new Map();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use gossipstore_net::{
-    mailbox::{FillError, HttpClient, HttpError, Mailboxes, Referrals},
+    mailbox::{FillError, HttpClient, HttpError, Mailboxes},
     storage::Pending,
 };
 use js_sys::{Array, Function, Promise, Reflect, Uint8Array};
@@ -22,8 +22,7 @@ use crate::{
 impl WasmStore {
     /// Reads and updates the encrypted copies at the relays until the store is closed. `send` posts
     /// bytes to a URL, or makes a GET without any, and resolves to the answer. It rejects with an
-    /// error that has the HTTP `status`, if there was an answer. A cluster may name further relays
-    /// on the hosts of `referrals`.
+    /// error that has the HTTP `status`, if there was an answer.
     #[wasm_bindgen(js_name = syncMailboxes)]
     pub fn sync_mailboxes(
         &self,
@@ -31,9 +30,8 @@ impl WasmStore {
             unchecked_param_type = "(url: string, body: Bytes | undefined, bytesMax: number, timeoutMs: number) => Promise<Uint8Array>"
         )]
         send: Function,
-        referrals: Vec<String>,
     ) -> Result<(), Failure> {
-        let mailboxes = self.handle()?.mailboxes(JsHttpClient(send), Referrals::new(referrals));
+        let mailboxes = self.handle()?.mailboxes(JsHttpClient(send));
         if self.mailboxes.set(mailboxes.clone()).is_ok() {
             spawn_local(mailboxes.run());
         }

@@ -30,7 +30,6 @@ export const NOTHING_REFUSED: Refusals = {
   presences: 0,
   transactions: 0,
   members: 0,
-  referrals: 0,
 };
 
 // biome-ignore lint/suspicious/noExplicitAny: only `any` fits stores of all schemas.

@@ -23,7 +23,7 @@ const HASHES: Record<number, string> = {
   26: 'fc96a76ca84ef381',
   27: '471b6c672e204db9',
   28: 'ca1dd6ffecd97c71',
-  29: '2736ff85880cb80f',
+  29: '7002e957497e5a55',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -91,12 +91,6 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
    */
   mailbox?: boolean | undefined;
   /**
-   * The hosts of a cluster of relays, such as `['*.relays.example.org']`. A relay may refer this
-   * device to other relays on these hosts, and to no others. Default: none.
-   * @experimental
-   */
-  referrals?: readonly string[] | undefined;
-  /**
    * For relays that admit only your users: returns a JSON Web Token of your backend or identity
    * provider. It is called again before the token expires, and after a refusal. Stores that are
    * given the same function share its calls. The store works locally while there is no token. Needs
@@ -150,7 +144,6 @@ export const OPEN_OPTIONS = [
   'cache',
   'files',
   'mailbox',
-  'referrals',
   'token',
   'connection',
   'wasm',
@@ -199,7 +192,6 @@ interface EngineSettings {
   /** In bytes; infinite for `'all'`. */
   readonly files: number | undefined;
   readonly mailbox: boolean | undefined;
-  readonly referrals: readonly string[] | undefined;
   readonly token: TokenProvider | undefined;
   readonly connection: OpenOptions['connection'];
 }
@@ -227,7 +219,6 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     cache,
     files,
     mailbox,
-    referrals,
     token,
     connection,
     wasm,
@@ -248,10 +239,6 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
   }
   if (mailbox !== undefined && typeof mailbox !== 'boolean') {
     throw invalidOptions('open', '`mailbox` must be true or false');
-  }
-  const isHost = (host: unknown) => typeof host === 'string' && /^((\*\.)?[^\s*/:]+|\[[\da-f:]+\])$/i.test(host);
-  if (referrals !== undefined && !(Array.isArray(referrals) && referrals.every(isHost))) {
-    throw invalidOptions('open', "`referrals` must be an array of hosts without ports, such as ['*.example.org']");
   }
   if (token !== undefined && typeof token !== 'function') {
     throw invalidOptions('open', '`token` must be a function that returns a token, so that it can be renewed');
@@ -276,7 +263,6 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     cache: cache === undefined ? undefined : checkCache(cache),
     files: files === undefined ? undefined : checkFiles(files),
     mailbox,
-    referrals: referrals && [...referrals],
     token,
     connection,
   };
@@ -342,7 +328,7 @@ function checkCache(cache: CacheOptions | undefined): CacheOptions {
 }
 
 /** The options that all tabs of a browser share. */
-export const SHARED_OPTIONS = ['relays', 'ice', 'cache', 'files', 'mailbox', 'referrals', 'connection'] as const;
+export const SHARED_OPTIONS = ['relays', 'ice', 'cache', 'files', 'mailbox', 'connection'] as const;
 
 /** Options of one tab; `undefined`: the tab has not set this one. */
 export type SharedOptions = Partial<Pick<EngineSettings, (typeof SHARED_OPTIONS)[number]>>;

@@ -7,7 +7,7 @@ use alloc::{format, string::String, vec::Vec};
 use core::fmt;
 
 use chacha20poly1305::{ChaCha20Poly1305, KeyInit as _, aead::Aead as _};
-use gossipstore_relay_protocol::mailbox::{AccessKey, Locator};
+use gossipstore_relay_protocol::mailbox::AccessKey;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use super::{Identity, Prover, secret::derive};
@@ -34,11 +34,6 @@ impl DiscoverySecret {
     /// gets another one, so that it cannot replay requests at other relays.
     pub fn mailbox_access(&self, relay: &[u8]) -> AccessKey {
         AccessKey(derive(&self.0, &[b"gossipstore 1 mailbox at ", relay].concat()))
-    }
-
-    /// Returns the name of the store in a cluster of relays.
-    pub fn locator(&self) -> Locator {
-        Locator(*self.derive("locator"))
     }
 
     /// Encrypts the name of a member. The nonce is a keyed hash of member and name, so different

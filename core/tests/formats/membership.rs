@@ -81,7 +81,6 @@ fn derived_values() -> Vectors {
         ("name of 2025-06-15", namespace(TODAY)),
         ("name of 2025-06-14", namespace(TODAY - 24 * 60 * 60)),
         ("proof of ann to ben", hex(&proof)),
-        ("locator", hex(&discovery.locator().0)),
         ("invitation", invitation.encode().unwrap()),
         ("membership as text", membership.to_text()),
         ("LOG", hex(&ann.greeting())),

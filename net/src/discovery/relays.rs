@@ -52,9 +52,6 @@ const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// answered. That relay serves the store already.
 const DUPLICATE_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
 
-/// After how many failures a referred relay that has never answered is tried only as seldom.
-const REFERRAL_FAILURES_MAX: u32 = 3;
-
 /// The pause after a relay has not admitted this device. A new token ends it.
 const REFUSAL_BACKOFF: Backoff = Backoff {
     base: Duration::from_secs(2),
@@ -102,21 +99,10 @@ impl Relays {
         }
     }
 
-    /// Sets the relays that the options of the stores name, and those that clusters have named. New
-    /// ones are dialled at once, and all others are disconnected.
-    pub(crate) fn set_wanted(
-        &mut self,
-        configured: &[RelayAddress],
-        referred: &[RelayAddress],
-        now: Timestamp,
-        rng: &mut SmallRng,
-    ) {
+    /// Sets the relays of all stores. Dials new ones at once, and disconnects all others.
+    pub(crate) fn set_wanted(&mut self, wanted: &[RelayAddress], now: Timestamp, rng: &mut SmallRng) {
         let mut is_wanted = vec![false; self.relays.len()];
-        for index in configured
-            .iter()
-            .chain(referred)
-            .filter_map(|address| self.position(address))
-        {
+        for index in wanted.iter().filter_map(|address| self.position(address)) {
             is_wanted[index] = true;
             is_wanted[self.owner(index)] |= self.relays[self.owner(index)].is_connected();
         }
@@ -125,14 +111,11 @@ impl Relays {
             self.relays.remove(index);
             self.known.remove(index);
         }
-        for address in configured.iter().chain(referred) {
+        for address in wanted {
             if self.position(address).is_none() {
                 self.known.push(address);
                 self.relays.push(Relay::new(address.clone(), now));
             }
-        }
-        for relay in &mut self.relays {
-            relay.is_configured = configured.iter().any(|address| address.is_equivalent(&relay.address));
         }
     }
 
@@ -458,11 +441,7 @@ impl Relays {
         } else {
             OUTAGE_BACKOFF
         };
-        let is_unproven = !relay.is_configured && self.known.services(index).is_none();
-        let delay = match is_unproven && relay.failures >= REFERRAL_FAILURES_MAX {
-            true => DUPLICATE_RETRY_DELAY,
-            false => backoff.delay(relay.failures, rng),
-        };
+        let delay = backoff.delay(relay.failures, rng);
         let was_connected = !matches!(relay.state, State::Dialling { .. });
         relay.state = State::Waiting { until: now + delay };
         // The address may only have passed the connection on. It must not keep the node from the

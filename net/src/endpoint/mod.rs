@@ -70,7 +70,7 @@ struct Endpoint {
     /// In the order of their keys.
     drivers: Vec<Driver>,
     next_key: u64,
-    /// Whether a store has come or gone, or has other relays.
+    /// Whether a store has come or gone.
     have_stores_changed: bool,
     /// The last store to close waits until the connections are closed, because its process may end
     /// then.
@@ -183,7 +183,7 @@ impl Endpoint {
     /// Ends the drivers of stores that have gone offline, and passes on the requests of the others.
     fn follow_stores(&mut self, now: Timestamp) {
         for driver in &mut self.drivers {
-            self.have_stores_changed |= driver.follow_settings(self.subject.as_deref(), &mut self.connections, now);
+            driver.follow_settings(self.subject.as_deref(), &mut self.connections, now);
         }
         while let Some(index) = self.drivers.iter().position(|driver| driver.has_ended(now)) {
             let left = self.drivers.remove(index).end(&mut self.connections);
@@ -192,12 +192,12 @@ impl Endpoint {
         }
         if std::mem::take(&mut self.have_stores_changed) {
             let pace = Pace::of(self.drivers.len());
-            let (mut configured, mut referred) = (Vec::new(), Vec::new());
+            let mut relays = Vec::new();
             for driver in &mut self.drivers {
                 driver.set_pace(pace);
-                driver.add_relays_to(&mut configured, &mut referred);
+                driver.add_relays_to(&mut relays);
             }
-            self.connections.set_relays(&configured, &referred, now);
+            self.connections.set_relays(&relays, now);
             // A store has come before the endpoint could end.
             self.last_to_leave.take_if(|_| !self.drivers.is_empty());
         }

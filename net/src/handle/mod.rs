@@ -17,7 +17,7 @@ pub use self::backups::{Exported, RestoreOptions};
 use crate::{
     error::{Ended, StoreError},
     files::Files,
-    mailbox::{HttpClient, Mailboxes, Referrals},
+    mailbox::{HttpClient, Mailboxes},
     members::Members,
     options::Token,
     replica::{
@@ -229,10 +229,9 @@ impl Handle {
     }
 
     /// Returns the encrypted copies of this store at its relays. They are read and updated while
-    /// [`Mailboxes::run`] is polled. `http` sends the requests. A cluster may name further relays
-    /// on the hosts of `referrals`.
-    pub fn mailboxes(&self, http: impl HttpClient, referrals: Referrals) -> Mailboxes {
-        Mailboxes::new(Arc::clone(&self.replica), http, referrals)
+    /// [`Mailboxes::run`] is polled. `http` sends the requests.
+    pub fn mailboxes(&self, http: impl HttpClient) -> Mailboxes {
+        Mailboxes::new(Arc::clone(&self.replica), http)
     }
 
     /// Links this store with another one of this process, which must have the same

@@ -1,9 +1,6 @@
 //! Requests to the mailbox at one relay.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use gossipstore_core::{
     files::FileId,
@@ -11,7 +8,7 @@ use gossipstore_core::{
         AccessKey, Action, AnswerHash, CLOCK_TOLERANCE, Descriptor, Keyring, KnownList, ListHead, ListQuery, PackId,
         PackName, Packs, Request,
     },
-    membership::{Identity, LogDigest, PublicKey, relay_url},
+    membership::{Identity, LogDigest, PublicKey},
     ordered::OrderedSet,
     roster::{RelayLog, Roster},
     time::Timestamp,
@@ -21,21 +18,10 @@ use gossipstore_relay_protocol::admission;
 use libp2p::PeerId;
 
 use super::{HttpError, route::Route, sync_error::SyncError};
-use crate::{
-    error::StoreError,
-    options::Token,
-    replica::SharedReplica,
-    transport::address::{self, RelayAddress},
-};
+use crate::{error::StoreError, options::Token, replica::SharedReplica};
 
 /// The HTTP status "Content Too Large".
 const STATUS_TOO_LONG: u16 = 413;
-
-/// How long a cluster may search before it answers.
-const LOCATE_TIME: Duration = Duration::from_secs(15);
-
-/// The most relays that are taken from one answer of a cluster.
-const LOCATED_MAX: usize = 4;
 
 /// How often an erasure is tried while other members add packs.
 const ERASE_ATTEMPTS_MAX: usize = 5;
@@ -53,8 +39,8 @@ pub(super) struct Client {
     visits: Arc<Mutex<Visits>>,
 }
 
-/// The state that a client keeps between its requests. A *step* is one locate, read or upload, and
-/// a *visit* is a read with the upload after it (see the parent module).
+/// The state that a client keeps between its requests. A *step* is one read or upload, and a
+/// *visit* is a read with the upload after it (see the parent module).
 #[derive(Default)]
 pub(super) struct Visits {
     pub(super) log: RelayLog,
@@ -193,31 +179,6 @@ impl Client {
         }
     }
 
-    /// Returns the other relays of the cluster that serve this store, each with its peer id.
-    pub(super) async fn locate(&self) -> Result<Vec<RelayAddress>, SyncError> {
-        // The relay announces the store to its cluster only if a writer asks. It learns the roles
-        // from the log, so a LIST merges the logs first. A denied member may still send LOCATE.
-        let has_merged_logs = self.visits().has_merged_logs;
-        if !has_merged_logs
-            && let Err(error) = self.list(None).await
-            && !matches!(error, SyncError::Denied(_))
-        {
-            return Err(error);
-        }
-        let locator = self
-            .store
-            .read_roster(|roster, _| roster.membership().discovery.locator());
-        let response = self.request(Action::Locate(locator), 0).await?;
-        let relay = |line| {
-            Some(RelayAddress {
-                peer: Some(address::parse_one(line).ok()?.peer?),
-                ..address::parse_one(&relay_url::from_multiaddress(line)?).ok()?
-            })
-        };
-        let lines = str::from_utf8(&response).unwrap_or_default().lines();
-        Ok(lines.take(LOCATED_MAX).filter_map(relay).collect())
-    }
-
     /// Deletes the packs and the files. It reads none of them, because they may be junk.
     pub(super) async fn erase(&self) -> Result<(), SyncError> {
         let query = ListQuery {
@@ -241,13 +202,9 @@ impl Client {
     /// Sends a request. Returns the answer, if the relay has signed it.
     /// `answer_bytes` is its expected length, if that is more than a few bytes.
     pub(super) async fn request(&self, action: Action<'_>, answer_bytes: usize) -> Result<Vec<u8>, HttpError> {
-        let work_time = match action {
-            Action::Locate(_) => LOCATE_TIME,
-            _ => Duration::ZERO,
-        };
         let request = self.encode(action);
         let hash = AnswerHash::new(&request);
-        let answer = self.route.send(Some(request), answer_bytes, work_time).await?;
+        let answer = self.route.send(Some(request), answer_bytes).await?;
         let foreign = "the answer is damaged or not the relay's own; a proxy or a sign-in page may be in the way";
         let answer = hash.verify(answer, &self.relay.key);
         answer

@@ -15,8 +15,8 @@ use gossipstore_core::{
 use rand::{SeedableRng as _, rngs::SmallRng};
 
 use super::{
-    HttpClient, Referrals,
-    relay_copy::{Located, RelayCopy, Socket},
+    HttpClient,
+    relay_copy::{RelayCopy, Socket},
     remote::RemoteMailbox,
     route::Route,
     schedule::Step,
@@ -30,24 +30,17 @@ use crate::{
     },
     runtime::{pace::Pace, timer::Timer},
     status::RelayStatus,
-    transport::address::{self, RelayAddress},
+    transport::address,
 };
-
-/// The most further relays that clusters may name: twice as many as one answer has.
-const REFERRED_MAX: usize = 8;
 
 pub(super) struct MailboxSync {
     store: Arc<SharedReplica>,
-    http: Arc<dyn HttpClient>,
-    referrals: Referrals,
     events: Events,
-    /// One for each address: those of the options, and then those of [`Settings::referred`].
+    /// One for each address of the options.
     ///
     /// Two addresses that name one key stay two copies. One of them may be a hostile relay that
     /// passes requests on, and it must not become the only way to the honest one.
     copies: Vec<RelayCopy>,
-    /// The relays of the options.
-    configured: Vec<RelayAddress>,
     /// The state of the store that the copies know of.
     sockets: Vec<RelayStatus>,
     settings: Settings,
@@ -100,14 +93,18 @@ impl Progress {
 }
 
 impl MailboxSync {
-    pub(super) fn new(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>, referrals: Referrals) -> Self {
+    pub(super) fn new(store: Arc<SharedReplica>, http: &Arc<dyn HttpClient>) -> Self {
+        let now = store.now();
+        let mut copies = Vec::new();
+        // The opening has checked the addresses.
+        for relay in address::parse(&store.configured_relays()).unwrap_or_default() {
+            let route = Route::new(Arc::clone(&store), Arc::clone(http), &relay.text);
+            copies.push(RelayCopy::new(relay.text, RemoteMailbox::new(route, relay.peer), now));
+        }
+        store.set_mailboxes(copies.iter().map(|copy| copy.mailbox.share()).collect());
         let mut sync = Self {
-            http,
-            referrals,
             events: store.subscribe(Some(WatchedPrefixes::default())),
-            copies: Vec::new(),
-            // The opening has checked them.
-            configured: address::parse(&store.configured_relays()).unwrap_or_default(),
+            copies,
             sockets: Vec::new(),
             settings: store.settings(),
             rights: store.read_roster(|roster, _| Rights::of(roster)),
@@ -122,7 +119,7 @@ impl MailboxSync {
             store,
             waker: Waker::noop().clone(),
         };
-        sync.update_copies(&[], sync.store.now());
+        sync.report();
         sync
     }
 
@@ -216,55 +213,6 @@ impl MailboxSync {
         self.erasure.is_some() || !self.settings.is_online()
     }
 
-    /// Gives each relay of the options and each referred one a copy, and drops all others.
-    fn update_copies(&mut self, referred: &[RelayAddress], now: Timestamp) {
-        let mut before = std::mem::take(&mut self.copies);
-        for relay in self.configured.iter().chain(referred) {
-            let copy = match before.iter().position(|copy| copy.relay == relay.text) {
-                Some(index) => before.swap_remove(index),
-                None => {
-                    let route = Route::new(Arc::clone(&self.store), Arc::clone(&self.http), &relay.text);
-                    RelayCopy::new(relay.text.clone(), RemoteMailbox::new(route, relay.peer), now)
-                }
-            };
-            self.copies.push(copy);
-        }
-        let mailboxes = self.copies.iter().map(|copy| copy.mailbox.share());
-        self.store.set_mailboxes(mailboxes.collect());
-        self.report();
-    }
-
-    /// Adds the relays that a cluster has named, and drops failed ones that it no longer names.
-    fn add_referred(&mut self, from_url: &str, located: Located, now: Timestamp) {
-        let (configured, others) = self.copies.split_at(self.configured.len());
-        let has_failed = |relay: &RelayAddress| {
-            let mut copies = others.iter();
-            copies.any(|copy| copy.relay == relay.text && copy.reach.error().is_some())
-        };
-        let mut referred = self.store.settings().referred;
-        referred.retain(|relay| located.contains(relay) || !has_failed(relay));
-        for relay in located {
-            // The options may name the same relay, also by another address.
-            let is_same = |(copy, known): (&RelayCopy, &RelayAddress)| {
-                known.text == relay.text || copy.mailbox.client().map(|client| client.peer).or(known.peer) == relay.peer
-            };
-            if configured.iter().zip(&self.configured).any(is_same) {
-                continue;
-            }
-            if !self.referrals.allows(from_url, &relay) {
-                tracing::warn!(
-                    relay = relay.text,
-                    "a cluster has named a relay that is not among the referrals"
-                );
-                self.store.count_refusals(|refused| refused.referrals += 1);
-            } else if referred.len() < REFERRED_MAX && referred.iter().all(|other| other.text != relay.text) {
-                referred.push(relay);
-            }
-        }
-        self.update_copies(&referred, now);
-        self.store.update_settings(|settings| settings.referred = referred);
-    }
-
     /// Tells each copy about changes of the settings and of libp2p's connections.
     fn follow_network(&mut self, now: Timestamp) {
         let settings = self.store.settings();
@@ -319,6 +267,10 @@ impl MailboxSync {
             // The key packs and the refusals of earlier visits were for other keys.
             self.visit_anew(|_| true);
         }
+        if self.rights.is_writer && !before.is_writer {
+            // The mailboxes accept uploads now.
+            self.report();
+        }
         let has_no_links = is_visitor || self.copies.iter().all(|copy| copy.socket == Socket::Lost);
         let awaits_writer = matches!(
             access,
@@ -335,9 +287,6 @@ impl MailboxSync {
             copy.schedule.pace = pace;
             if self.rights.revocations != before.revocations {
                 copy.on_revocation(now);
-            }
-            if self.rights.is_writer && !before.is_writer {
-                copy.schedule.request(Step::Locate, now);
             }
             if polls_often {
                 copy.schedule.poll_often();
@@ -379,23 +328,11 @@ impl MailboxSync {
     /// Begins and continues the steps of all copies. Ready when one has news.
     fn poll_steps(&mut self, cx: &mut Context<'_>, now: Timestamp) -> Poll<()> {
         for copy in &mut self.copies {
-            let was_reachable = copy.reach.error().is_none();
             copy.start_step(now);
-            let Poll::Ready(located) = copy.poll(cx, now, &mut self.rng) else {
-                continue;
-            };
-            let from = Arc::clone(&copy.mailbox.route);
-            if was_reachable && copy.reach.error().is_some() {
-                // This relay has just failed. Ask the clusters, which may name another one.
-                self.copies
-                    .iter_mut()
-                    .for_each(|copy| copy.schedule.request(Step::Locate, now));
+            if copy.poll(cx, now, &mut self.rng).is_ready() {
+                self.report();
+                return Poll::Ready(());
             }
-            match located.is_empty() {
-                true => self.report(),
-                false => self.add_referred(&from.url, located, now),
-            }
-            return Poll::Ready(());
         }
         Poll::Pending
     }

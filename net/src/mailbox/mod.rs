@@ -5,8 +5,8 @@
 //! which packs to read and to upload. This module sends the requests:
 //!
 //! * `mailbox_sync` is the task. It has a `relay_copy` for each address of a relay.
-//! * A `relay_copy` runs one *step* at a time: locate other relays, read, or upload. A read and the
-//!   upload after it are a *visit*. The `schedule` decides when each step is due.
+//! * A `relay_copy` runs one *step* at a time: a read or an upload. A read and the upload after it
+//!   are a *visit*. The `schedule` decides when each step is due.
 //! * `remote` asks the relay for its key and creates the `client`, which signs requests and
 //!   verifies answers. `route` sends them by HTTP.
 //! * `log_exchange`, `listing`, `reading` and `uploading` implement the steps. Merges and `files`
@@ -24,7 +24,6 @@ mod mailbox_sync;
 #[cfg(not(target_arch = "wasm32"))]
 mod native_http_client;
 mod reading;
-mod referrals;
 mod relay_copy;
 mod remote;
 mod route;
@@ -47,7 +46,6 @@ pub use self::native_http_client::NativeHttpClient;
 pub use self::{
     fill::FillError,
     http_client::{HttpClient, HttpError},
-    referrals::Referrals,
 };
 use self::{mailbox_sync::MailboxSync, sync_error::SyncError};
 use crate::{
@@ -96,8 +94,9 @@ impl Mailboxes {
         target_arch = "wasm32",
         allow(clippy::arc_with_non_send_sync, reason = "a tab has one thread")
     )]
-    pub(crate) fn new(store: Arc<SharedReplica>, http: impl HttpClient, referrals: Referrals) -> Self {
-        let sync = MailboxSync::new(Arc::clone(&store), Arc::new(http), referrals);
+    pub(crate) fn new(store: Arc<SharedReplica>, http: impl HttpClient) -> Self {
+        let http: Arc<dyn HttpClient> = Arc::new(http);
+        let sync = MailboxSync::new(Arc::clone(&store), &http);
         Self {
             store,
             sync: Arc::new(Mutex::new(sync)),

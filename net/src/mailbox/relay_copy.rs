@@ -34,11 +34,7 @@ use crate::{
     replica::mailboxes::{Mailbox as _, MailboxReport},
     status::{Reach, RelayState, RelayStatus},
     storage::Pending,
-    transport::address::RelayAddress,
 };
-
-/// The pause before a cluster that did not answer is asked again.
-const LOCATE_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The time in which a request without an awaited answer usually arrives.
 const LAST_REQUEST_DELAY: Duration = Duration::from_millis(500);
@@ -56,9 +52,6 @@ const BUSY_TIME: Duration = Duration::from_secs(90);
 
 /// How long new links wait for the log of a relay, which may have a removal.
 const LOG_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The relays that a cluster has named.
-pub(super) type Located = Vec<RelayAddress>;
 
 pub(super) struct RelayCopy {
     /// The relay's address, as the status shows it.
@@ -91,7 +84,9 @@ pub(super) enum Socket {
 /// The tasks and their results that belong to one [`Client`].
 #[derive(Default)]
 struct Work {
-    step: Option<(Step, Pending<Result<Outcome, SyncError>>)>,
+    /// Whether [`RelayCopy::poll`] has reported the client.
+    is_identified: bool,
+    step: Option<(Step, Pending<Result<Packs, SyncError>>)>,
     /// The upload of a merged pack, which runs beside the steps.
     merge: Option<Pending<Result<Option<Uploaded>, SyncError>>>,
     /// Whether the packs were checked for a merge since this member last added one.
@@ -108,11 +103,6 @@ struct Work {
     /// this device. Another digest makes an upload step due.
     log: Option<LogDigest>,
     error: Option<String>,
-}
-
-enum Outcome {
-    Located(Located),
-    Listed(Box<Packs>),
 }
 
 impl RelayCopy {
@@ -264,55 +254,43 @@ impl RelayCopy {
         let outcome = async move {
             let client = mailbox.connect().await?;
             match (step, packs) {
-                (Step::Locate, _) if client.relay.is_in_cluster => client.locate().await.map(Outcome::Located),
-                (Step::Locate, _) => Ok(Outcome::Located(Vec::new())),
-                (Step::Upload, Some(packs)) => client.upload_missing(packs).await.map(Box::new).map(Outcome::Listed),
-                (Step::Read | Step::Upload, packs) => {
-                    client.read_missing(packs).await.map(Box::new).map(Outcome::Listed)
-                }
+                (Step::Upload, Some(packs)) => client.upload_missing(packs).await,
+                (_, packs) => client.read_missing(packs).await,
             }
         };
         self.work.step = Some((step, Box::pin(outcome)));
     }
 
-    /// Continues the work. Ready when the report may have changed, with the relays that a step has
-    /// found.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: Timestamp, rng: &mut SmallRng) -> Poll<Located> {
+    /// Continues the work. Ready when the report may have changed.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: Timestamp, rng: &mut SmallRng) -> Poll<()> {
         if let Some(files) = &mut self.work.files {
             // It never ends.
             let _ = files.poll_unpin(cx);
         }
         if let Some(Poll::Ready(merged)) = self.work.merge.as_mut().map(|merge| merge.poll_unpin(cx)) {
             self.on_merged(merged, now);
-            return Poll::Ready(Vec::new());
+            return Poll::Ready(());
         }
         let polled = self
             .work
             .step
             .as_mut()
             .map(|(step, outcome)| (*step, outcome.poll_unpin(cx)));
-        let has_returned = self.notice_answer();
+        let has_news = self.notice_answer() | self.notice_client();
         let Some((step, Poll::Ready(outcome))) = polled else {
-            return if has_returned {
-                Poll::Ready(Vec::new())
-            } else {
-                Poll::Pending
-            };
+            return if has_news { Poll::Ready(()) } else { Poll::Pending };
         };
         self.work.step = None;
         match (outcome, self.mailbox.client()) {
-            (Ok(Outcome::Located(relays)), _) => return Poll::Ready(relays),
-            (Ok(Outcome::Listed(packs)), Some(client)) => self.on_listed(&client, step, *packs, now),
+            (Ok(packs), Some(client)) => self.on_listed(&client, step, packs, now),
             // Regardless of the status of the GET, nothing at this address has named a key.
             (Err(SyncError::HttpClient(error)), None) => self.on_unreachable(error, now, rng),
             // A step ends with its client, so it has no other result without one.
             (_, None) => {}
-            // The relay's own mailbox works without its cluster.
-            (Err(_), _) if step == Step::Locate => self.schedule.request(step, now + LOCATE_RETRY_DELAY),
             (Err(SyncError::HttpClient(error)), _) if error.is_unreachable() => self.on_unreachable(error, now, rng),
             (Err(error), _) => self.on_failed(&error, now, rng),
         }
-        Poll::Ready(Vec::new())
+        Poll::Ready(())
     }
 
     /// Returns the URL and the body of a request that uploads all missing events. Returns it only
@@ -354,11 +332,19 @@ impl RelayCopy {
     fn stop(&mut self) {
         self.work = Work::default();
         self.mailbox.forget();
-        self.schedule.request(Step::Locate, Timestamp::default());
+        self.schedule.request(Step::Read, Timestamp::default());
     }
 
     fn is_idle(&self) -> bool {
         self.work.step.is_none() && self.mailbox.exists()
+    }
+
+    /// Returns whether the relay has just named its key. Invitations need that key, and must not
+    /// wait for the first read.
+    fn notice_client(&mut self) -> bool {
+        let is_new = !self.work.is_identified && self.mailbox.client().is_some();
+        self.work.is_identified |= is_new;
+        is_new
     }
 
     /// Returns whether the relay has just become reachable. Any task may have got its answer.

@@ -80,7 +80,7 @@ impl RemoteMailbox {
         if let Some(client) = self.client() {
             return Ok(client);
         }
-        let answer = self.route.send(None, 0, Duration::ZERO).await;
+        let answer = self.route.send(None, 0).await;
         let mut relay = self.relay();
         // Another task may have been faster. All of them must use one key.
         if let Relay::Identified(client) = &*relay {

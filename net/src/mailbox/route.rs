@@ -1,6 +1,6 @@
 //! The way to one address of a relay, by HTTP.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use futures::future::{Either, select};
 use gossipstore_core::membership::LOG_BYTES_MAX;
@@ -34,18 +34,12 @@ impl Route {
         }
     }
 
-    /// Sends a POST, or without `body` a GET. `answer_bytes` is the expected length of the answer,
-    /// and `work_time` how long the relay may need beyond the usual.
-    pub(super) async fn send(
-        &self,
-        body: Option<Vec<u8>>,
-        answer_bytes: usize,
-        work_time: Duration,
-    ) -> Result<Vec<u8>, HttpError> {
+    /// Sends a POST, or without `body` a GET. `answer_bytes` is the expected length of the answer.
+    pub(super) async fn send(&self, body: Option<Vec<u8>>, answer_bytes: usize) -> Result<Vec<u8>, HttpError> {
         if !self.store.is_online() {
             return Err(HttpError::no_response("the store is disconnected, or has no token"));
         }
-        let timeout = self.line.timeout(body.as_ref().map_or(0, Vec::len) + answer_bytes) + work_time;
+        let timeout = self.line.timeout(body.as_ref().map_or(0, Vec::len) + answer_bytes);
         let started_at = self.store.environment().uptime();
         let response = self.http.send(&self.url, body, RESPONSE_BYTES_MAX, timeout);
         let response = select(response, self.store.sleep(timeout)).await;

@@ -19,10 +19,9 @@ const UPLOAD_DELAY_MAX: Duration = Duration::from_secs(5);
 /// done so by then.
 const REMOTE_UPLOAD_DELAY: Duration = Duration::from_secs(15);
 
-/// How often to ask for new packs, and for the relays of a cluster. Online members exchange
-/// data directly, so this matters only if one has left before it was linked.
+/// How often to ask for new packs. Online members exchange data directly, so this matters only if
+/// one has left before it was linked.
 const READ_INTERVAL: Duration = Duration::from_secs(60);
-const LOCATE_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// How often to ask for new packs while no writer is linked: as a reader, as a newcomer that waits
 /// to be let in, and on a device that can make no links.
@@ -44,10 +43,9 @@ const UNREACHABLE_BACKOFF: Backoff = Backoff {
 /// How often in a row a step is repeated at once because another member was faster.
 const CONFLICTS_MAX: u32 = 5;
 
-/// A step of a visit. Each needs the ones before it.
+/// A step of a visit. An upload needs a read before it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Step {
-    Locate,
     Read,
     Upload,
 }
@@ -57,7 +55,6 @@ pub(super) enum Step {
 pub(super) struct Schedule {
     /// Stretches the intervals between polls.
     pub(super) pace: Pace,
-    locate_at: Timestamp,
     /// When a read is requested ahead of its interval.
     read_at: Option<Timestamp>,
     upload_at: Option<Timestamp>,
@@ -76,9 +73,6 @@ impl Schedule {
     pub(super) fn take_due(&mut self, now: Timestamp) -> Option<Step> {
         if now < self.poll_timeout() {
             None
-        } else if self.locate_at <= now {
-            self.locate_at = now + LOCATE_INTERVAL;
-            Some(Step::Locate)
         } else if self.next_read() <= now {
             self.last_read_at = Some(now);
             self.read_at = None;
@@ -93,7 +87,7 @@ impl Schedule {
 
     /// Returns when the next step is due.
     pub(super) fn poll_timeout(&self) -> Timestamp {
-        let next = self.locate_at.min(self.next_read());
+        let next = self.next_read();
         self.upload_at.map_or(next, |at| at.min(next)).max(self.not_before)
     }
 
@@ -131,7 +125,6 @@ impl Schedule {
     /// Makes a step due by a time.
     pub(super) fn request(&mut self, step: Step, at: Timestamp) {
         let due = match step {
-            Step::Locate => &mut self.locate_at,
             Step::Read => self.read_at.get_or_insert(at),
             Step::Upload => self.upload_at.get_or_insert(at),
         };
@@ -199,7 +192,7 @@ mod tests {
 
     fn after_first_sync() -> Schedule {
         let mut schedule = Schedule::default();
-        assert_eq!(steps(&mut schedule, START), [Step::Locate, Step::Read, Step::Upload]);
+        assert_eq!(steps(&mut schedule, START), [Step::Read, Step::Upload]);
         schedule
     }
 

@@ -13,14 +13,14 @@ use web_time::Instant;
 
 use super::{Outgoing, Phase, SharedReplica, State, events::NodeEvent, peer_numbers::PeerNumbers};
 use crate::{
-    link::rate_limit::Cost, options::Token, runtime::pace::Pace, status::Refusals, transport::address::RelayAddress,
+    link::rate_limit::Cost, options::Token, runtime::pace::Pace, status::Refusals, transport::address::RELAYS_MAX,
 };
 
 /// A relay reports whole seconds, and its answer takes time. A smaller difference is no difference.
 const CLOCK_TOLERANCE_MS: u64 = 5_000;
 
-/// How many readings are kept: one for each relay of the options and of clusters.
-const RELAY_CLOCKS_MAX: usize = 24;
+/// How many readings are kept: one for each relay.
+const RELAY_CLOCKS_MAX: usize = RELAYS_MAX;
 
 /// By how much a reading of a relay's clock may be late.
 const READING_LAG_MAX: Duration = Duration::from_secs(2);
@@ -32,8 +32,6 @@ pub(crate) struct Settings {
     pub(crate) is_disconnected: bool,
     pub(crate) needs_token: bool,
     pub(crate) token: Option<Token>,
-    /// The relays that a cluster has named.
-    pub(crate) referred: Vec<RelayAddress>,
     /// How often a caller has reported a change of the network.
     pub(crate) network_changes: u64,
 }

@@ -68,7 +68,7 @@ pub struct Status {
     pub peers: Vec<PeerStatus>,
     /// Where the data is stored.
     pub storage: StorageStatus,
-    /// The relays, in the order in which they were given, then those that their cluster named.
+    /// The relays, in the order in which they were given.
     pub relays: Vec<RelayStatus>,
     /// The encrypted copies at relays. They sync members that are never online together.
     /// Relays that are known to keep none are left out.

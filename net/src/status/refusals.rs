@@ -34,6 +34,4 @@ pub struct Refusals {
     pub transactions: u64,
     /// Members no longer tried because they could not be reached.
     pub members: u64,
-    /// Relays that a cluster has named, and that the option `referrals` does not allow.
-    pub referrals: u64,
 }

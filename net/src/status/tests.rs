@@ -133,7 +133,6 @@ fn serializes_with_the_names_of_the_typescript_api() {
             "refused": {
                 "connections": 0, "unauthenticated": 4, "streams": 0, "frames": 0,
                 "throttled": 0, "messages": 0, "rateLimited": 0, "presences": 0, "transactions": 0, "members": 0,
-                "referrals": 0,
             },
         })
     );

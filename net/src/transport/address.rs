@@ -41,15 +41,10 @@ impl RelayAddress {
         let host = match self.address.iter().next()? {
             Protocol::Ip4(ip) if ip.is_loopback() => return None,
             Protocol::Ip6(ip) if ip.is_loopback() => return None,
-            _ => self.host()?,
+            _ => host_of(&self.address)?,
         };
         // Browsers make no direct connection at all if one URL is invalid.
         (host != "localhost" && host.is_ascii()).then(|| format!("stun:{host}:{port}"))
-    }
-
-    /// Returns the name or the IP address of the host.
-    pub(crate) fn host(&self) -> Option<String> {
-        host_of(&self.address)
     }
 
     /// Returns whether two addresses differ at most in their spelling.
@@ -159,6 +154,7 @@ pub(super) fn websocket_url(address: &Multiaddr) -> Option<String> {
     Some(relay_url::from_parts(scheme, &host_of(address)?, port, &path))
 }
 
+/// Returns the name or the IP address of the host.
 fn host_of(address: &Multiaddr) -> Option<String> {
     match address.iter().next()? {
         Protocol::Ip4(ip) => Some(ip.to_string()),
@@ -169,7 +165,7 @@ fn host_of(address: &Multiaddr) -> Option<String> {
 }
 
 /// Parses a URL or a multiaddress. An error names the fault.
-pub(crate) fn parse_one(text: &str) -> Result<RelayAddress, String> {
+fn parse_one(text: &str) -> Result<RelayAddress, String> {
     let (address, peer) = match relay_url::to_multiaddress(text.trim()) {
         Some(address) => (parse_location(&address?)?, None),
         None => parse_multiaddress(text.trim()).map(|(address, peer)| (address, Some(peer)))?,

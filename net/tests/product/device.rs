@@ -18,7 +18,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{
     Handle, Options, SimulatedNode, SimulatedSystem,
-    mailbox::{HttpClient, HttpError, Mailboxes, Referrals},
+    mailbox::{HttpClient, HttpError, Mailboxes},
     open_stored,
     storage::Pending,
 };
@@ -100,7 +100,7 @@ impl Device {
         let app = App {
             tasks: LocalPool::new(),
             node: node.simulate(Arc::clone(&self.system)),
-            mailboxes: store.mailboxes(Http(sender), Referrals::default()),
+            mailboxes: store.mailboxes(Http(sender)),
             store,
             requests,
             relays: relays.iter().map(|relay| (*relay, None)).collect(),

@@ -123,7 +123,8 @@ fn a_lost_websocket_interrupts_no_upload() {
     let mut network = filled();
     network.relays[HONEST].lag = 2 * SECOND;
     open(&mut network, OWNER, &[HONEST]);
-    network.wait(MINUTE);
+    // The write comes between two polls, so that its upload waits for no read.
+    network.wait(MINUTE / 2);
     put(&mut network, OWNER, "new");
     network.wait(1_500);
     network.devices[OWNER].line.blocks_sockets = true;

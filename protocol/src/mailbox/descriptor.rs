@@ -13,28 +13,28 @@ pub const STATUS_NO_MAILBOXES: u16 = 202;
 /// key type, and the length of the key.
 const PEER_ID_PREFIX: [u8; 6] = [0, 36, 8, 1, 18, 32];
 
+/// No flag is defined. A reader ignores unknown flags.
+const FLAGS: u8 = 0;
+
 /// Describes the relay at an address. It has no signature, because anybody could copy one. The
 /// relay proves its key with each answer; see [`AnswerHash`](super::AnswerHash).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Descriptor {
     /// The key of the relay's peer id, which signs its answers.
     pub key: PublicKey,
-    /// Whether the relay is part of a cluster.
-    pub is_in_cluster: bool,
 }
 
 impl Descriptor {
     /// Encodes the descriptor.
     pub fn encode(&self) -> Vec<u8> {
-        [&[VERSION, self.is_in_cluster.into()][..], &self.key.0].concat()
+        [&[VERSION, FLAGS][..], &self.key.0].concat()
     }
 
     /// Decodes a descriptor. `None` for one of another version, and for any other bytes.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (flags, key) = bytes.strip_prefix(&[VERSION])?.split_first()?;
+        let (_flags, key) = bytes.strip_prefix(&[VERSION])?.split_first()?;
         Some(Self {
             key: PublicKey(key.try_into().ok()?),
-            is_in_cluster: flags & 1 != 0,
         })
     }
 

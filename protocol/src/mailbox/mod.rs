@@ -32,7 +32,6 @@ const LIST: u8 = 1;
 const GET: u8 = 2;
 const PUT: u8 = 3;
 const ERASE: u8 = 4;
-const LOCATE: u8 = 5;
 const FILES: u8 = 6;
 const READ: u8 = 7;
 const WRITE: u8 = 8;
@@ -76,10 +75,6 @@ impl fmt::Debug for AccessKey {
         f.write_str("AccessKey(..)")
     }
 }
-
-/// The name of a store in a cluster of relays. It gives no access to a mailbox.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Locator(pub [u8; 32]);
 
 /// The identifier of a pack: 16 random bytes, not all of them 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -177,9 +172,6 @@ pub enum Action<'a> {
     /// Deletes the packs and the files, if the mailbox has this list. So a replay of the request
     /// deletes no later pack. The membership log stays.
     Erase(ListDigest),
-    /// Announces to the relay's cluster that this relay serves the store. Returns the
-    /// multiaddresses of the other relays that the member shall use, one in each line.
-    Locate(Locator),
     /// Returns how many bytes the mailbox has of each of these files, as varints. It keeps them.
     Files {
         /// Up to [`NAMED_FILES_MAX`] files.
@@ -275,8 +267,7 @@ impl Action<'_> {
     /// Returns the lowest role that may ask for this action. `None` if the access key is enough.
     pub fn required_role(&self) -> Option<Role> {
         match self {
-            // A newcomer may have to find the relay that has the log.
-            Self::List(..) | Self::Locate(_) => None,
+            Self::List(..) => None,
             Self::Get { .. }
             | Self::Read { .. }
             | Self::Verify { .. }
@@ -370,10 +361,6 @@ impl<'a> Request<'a> {
             Action::Erase(digest) => {
                 out.byte(ERASE);
                 out.put(&digest.0);
-            }
-            Action::Locate(locator) => {
-                out.byte(LOCATE);
-                out.put(&locator.0);
             }
         }
         let (store, hash) = (self.store, blake3::hash(&out));
@@ -476,7 +463,6 @@ impl<'a> Action<'a> {
             NOTICE => Action::Notice(read_ids(&mut reader)?),
             INVENTORY => Action::Inventory(reader.array()?),
             ERASE => Action::Erase(ListDigest(reader.array()?)),
-            LOCATE => Action::Locate(Locator(reader.array()?)),
             other => return Err(RequestError::UnknownAction(other)),
         };
         reader.finish()?;

@@ -129,11 +129,12 @@ fn only_the_intact_answer_of_the_same_relay_to_the_same_request_is_accepted() {
 fn a_descriptor_has_the_bytes_of_the_specification() {
     let descriptor = Descriptor {
         key: PublicKey([5; 32]),
-        is_in_cluster: true,
     };
-    let bytes = [&[8, 1][..], &[5; 32]].concat();
+    let bytes = [&[8, 0][..], &[5; 32]].concat();
     assert_eq!(descriptor.encode(), bytes);
     assert_eq!(Descriptor::decode(&bytes), Some(descriptor));
+    let with_unknown_flags = [&[8, 0xff][..], &[5; 32]].concat();
+    assert_eq!(Descriptor::decode(&with_unknown_flags), Some(descriptor));
     for other in [&bytes[..33], &bytes[1..], &bytes.repeat(2), b"<h1>Sign in</h1>"] {
         assert_eq!(Descriptor::decode(other), None);
     }

@@ -2,13 +2,13 @@
 //!
 //! The relay is a process of its own. Its clients are real members: each reserves, registers,
 //! searches and pings like a tab. `GOSSIPSTORE_RELAY` may name another build of the relay. With the
-//! argument `stores`, each client has many stores. `cluster <devices>` spreads such clients over
-//! several relays.
+//! argument `stores`, each client has many stores. `bucket` counts the requests of a relay to its
+//! bucket.
 
+mod bucket;
 #[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../../tests/integration/members/client.rs"]
 mod client;
-mod cluster;
 
 use std::{
     io::{BufRead as _, BufReader, Write as _},
@@ -19,9 +19,7 @@ use std::{
 use futures::{StreamExt as _, stream};
 use gossipstore_core::replica::Write;
 use gossipstore_net::{
-    Endpoints, Handle, MailboxState, Options, RelayState, Secret, Status, Token,
-    mailbox::{NativeHttpClient, Referrals},
-    open,
+    Endpoints, Handle, MailboxState, Options, RelayState, Secret, Status, Token, mailbox::NativeHttpClient, open,
 };
 use jsonwebtoken::{EncodingKey, Header};
 use libp2p::{Multiaddr, PeerId};
@@ -236,25 +234,25 @@ impl User {
         }
     }
 
-    fn open(&self, name: &str, relays: &[&Relay], referrals: Referrals) -> Handle {
+    fn open(&self, name: &str, relay: &Relay) -> Handle {
         let options = Options {
             needs_token: true,
             ..Options::new(name).secret(Secret::from_name(name))
         };
-        let (node, store) = open(options.relays(relays.iter().map(|relay| relay.url()))).unwrap();
+        let (node, store) = open(options.relays([relay.url()])).unwrap();
         store.set_token(Ok(self.token.clone()));
         tokio::spawn(node.sharing(&self.endpoints).run());
-        tokio::spawn(store.mailboxes(self.http.clone(), referrals).run());
+        tokio::spawn(store.mailboxes(self.http.clone()).run());
         store
     }
 }
 
 /// Opens the stores of one user, and waits until the mailbox of each has a write.
-async fn device(number: usize, relays: Vec<&Relay>, referrals: Referrals) -> Vec<Handle> {
+async fn device(number: usize, relay: &Relay) -> Vec<Handle> {
     let user = User::new(&format!("user {number}"));
     let mut stores = Vec::new();
     for index in 0..STORES_EACH {
-        let store = user.open(&format!("{number}/{index}"), &relays, referrals.clone());
+        let store = user.open(&format!("{number}/{index}"), relay);
         put(&store, "key", vec![1; 100]).await;
         stores.push(store);
     }
@@ -279,7 +277,7 @@ async fn many_stores() -> Value {
         TOKEN_SECRET,
         "--token-audience=relay",
     ]);
-    let devices = stream::iter(0..DEVICES).map(|number| device(number, vec![&relay], Referrals::default()));
+    let devices = stream::iter(0..DEVICES).map(|number| device(number, &relay));
     let devices: Vec<_> = devices.buffer_unordered(16).collect().await;
     let ticks = relay.ticks();
     tokio::time::sleep(POLL_PERIOD).await;
@@ -308,8 +306,8 @@ async fn main() {
         // Closing so many stores takes minutes.
         std::process::exit(0);
     }
-    if let Some(devices) = std::env::args().skip_while(|argument| argument != "cluster").nth(1) {
-        println!("{}", cluster::measure(devices.parse().unwrap()).await);
+    if std::env::args().any(|argument| argument == "bucket") {
+        println!("{}", bucket::measure().await);
         std::process::exit(0);
     }
     let drain_time = drain().await;

@@ -173,26 +173,6 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "TEXT", requires = "token_keys", help_heading = "Admission")]
     pub(crate) admin_secret: Option<String>,
 
-    /// The secret that all relays of a cluster share. Members of a store find each other through
-    /// any of them, and at least two keep its mailbox.
-    ///
-    /// Set it in the environment or the file: other users of this machine can see flags.
-    #[arg(long, value_name = "TEXT", conflicts_with_all = ["no_mailboxes", "ephemeral_identity"], help_heading = "Cluster")]
-    pub(crate) cluster_secret: Option<String>,
-
-    /// Another relay of the cluster, as <HOST>:<PORT> of its --listen-cluster. May be repeated.
-    #[arg(long, value_name = "ADDRESS", value_parser = peer, requires = "cluster_secret", help_heading = "Cluster")]
-    pub(crate) peer: Vec<String>,
-
-    /// The TCP address for the other relays of the cluster.
-    #[arg(
-        long,
-        value_name = "ADDRESS",
-        default_value = "0.0.0.0:9092",
-        help_heading = "Cluster"
-    )]
-    pub(crate) listen_cluster: SocketAddr,
-
     /// Forward data between any two peers. By default, the relay connects two peers only if both
     /// have registered or searched under the same namespace, as members of one store do.
     #[arg(long)]
@@ -402,13 +382,6 @@ fn domain(text: &str) -> Result<String, &'static str> {
     is_name
         .then(|| text.to_ascii_lowercase())
         .ok_or("give only the name, such as relay.example.org")
-}
-
-fn peer(text: &str) -> Result<String, &'static str> {
-    match text.rsplit_once(':') {
-        Some((host, port)) if !host.contains('/') && port.parse::<u16>().is_ok() => Ok(text.into()),
-        _ => Err("give the host and the port of its --listen-cluster, such as relay.example.org:9092"),
-    }
 }
 
 pub(super) fn external_address(text: &str) -> Result<Multiaddr, String> {

@@ -8,8 +8,8 @@ use std::{
 };
 
 use gossipstore_relay::{
-    AcmeOptions, AdmissionOptions, ClusterOptions, Identity, Limits, MailboxOptions, Options, Storage, TlsOptions,
-    TokenKeys, TokenOptions,
+    AcmeOptions, AdmissionOptions, Identity, Limits, MailboxOptions, Options, Storage, TlsOptions, TokenKeys,
+    TokenOptions,
 };
 
 use super::arguments::{Arguments, external_address};
@@ -23,7 +23,7 @@ const WS_PORT: u16 = 9091;
 const WSS_PORT: u16 = 443;
 const STUN_PORT: u16 = 3478;
 
-/// Minimum length of a secret. Anyone who records a connection of a cluster can try to guess it.
+/// Minimum length of the admin secret, so that it cannot be guessed.
 const SECRET_CHARS_MIN: usize = 24;
 
 /// Returns the options, or an error as a single line of text.
@@ -45,7 +45,6 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
         .or(data.clone().map(Storage::Folder));
     Ok(Options {
         tls: tls(arguments, data.as_deref())?,
-        cluster: cluster(arguments)?,
         admission: admission(arguments)?,
         identity: identity(arguments, data.as_deref())?,
         stun: match arguments.listen_stun {
@@ -160,19 +159,6 @@ fn admission(arguments: &Arguments) -> Result<AdmissionOptions, String> {
         }),
         admin_secret: admin_secret.map(|secret| blake3::hash(secret.as_bytes())),
     })
-}
-
-fn cluster(arguments: &Arguments) -> Result<Option<ClusterOptions>, String> {
-    match arguments.cluster_secret.clone() {
-        Some(secret) if secret.len() < SECRET_CHARS_MIN => Err(format!(
-            "the cluster's secret needs at least {SECRET_CHARS_MIN} characters; make one with `openssl rand -hex 32`"
-        )),
-        secret => Ok(secret.map(|secret| ClusterOptions {
-            listen: arguments.listen_cluster,
-            peers: arguments.peer.clone(),
-            secret,
-        })),
-    }
 }
 
 /// Returns the folder with everything that the relay keeps: the one that the arguments name, that

@@ -248,7 +248,6 @@ impl Http {
             Action::Put(_) => "put",
             Action::Notice(_) => "notice",
             Action::Erase(_) => "erase",
-            Action::Locate(_) => "locate",
         };
         let subject = account
             .as_ref()

@@ -24,9 +24,6 @@ pub(super) struct Index {
     /// the time of the mailbox's creation. The sweep deletes the mailbox when this is too old.
     #[prost(uint64, tag = "2")]
     pub(super) visited: u64,
-    /// The name of the store in the cluster, or nothing.
-    #[prost(bytes = "vec", tag = "3")]
-    pub(super) locator: Vec<u8>,
     /// The membership log, and its hash.
     #[prost(message, repeated, tag = "4")]
     pub(super) log: Blob,

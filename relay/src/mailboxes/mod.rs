@@ -30,7 +30,7 @@ mod write_buffers;
 use std::{collections::HashMap, io, sync::Arc, time::SystemTime};
 
 use gossipstore_relay_protocol::{
-    mailbox::{Action, Descriptor, Request},
+    mailbox::{Descriptor, Request},
     members::SigningKey,
 };
 use tokio::sync::Semaphore;
@@ -41,7 +41,6 @@ use self::{
     logs::Logs,
     mailbox::Mailbox,
     quota::Quota,
-    reply::Content,
     visit::{MERGE_TIME, Visit},
     write_buffers::WriteBuffers,
 };
@@ -53,7 +52,6 @@ pub(crate) use self::{
     usage::Stored,
 };
 use crate::{
-    cluster::Cluster,
     identity::Identity,
     metrics::Metrics,
     site_buckets::SiteBuckets,
@@ -78,7 +76,6 @@ struct Shared {
     /// The key of the relay's peer id.
     key: Arc<SigningKey>,
     options: MailboxOptions,
-    cluster: Option<Cluster>,
     locks: Locks,
     logs: Logs,
     write_buffers: WriteBuffers,
@@ -93,16 +90,11 @@ impl Mailboxes {
     ///
     /// # Errors
     /// Returns an error if the storage cannot be written, or if another relay uses the folder.
-    pub(crate) async fn open(
-        options: MailboxOptions,
-        identity: &Identity,
-        cluster: Option<Cluster>,
-        metrics: Arc<Metrics>,
-    ) -> io::Result<Self> {
+    pub(crate) async fn open(options: MailboxOptions, identity: &Identity, metrics: Arc<Metrics>) -> io::Result<Self> {
         let peer = identity.peer_id();
         let storage = options.storage.clone();
         let storage = tokio::task::spawn_blocking(move || storage.open(peer)).await??;
-        let shared = Arc::new(Shared::new(options, storage, identity, cluster, metrics));
+        let shared = Arc::new(Shared::new(options, storage, identity, metrics));
         tokio::spawn(sweep::run(Arc::downgrade(&shared)));
         Ok(Self(shared))
     }
@@ -114,32 +106,8 @@ impl Mailboxes {
 
     /// Answers a request. Requests to one mailbox run one after the other.
     pub(crate) async fn respond(&self, request: Vec<u8>, payer: Payer) -> Result<Reply, Refusal> {
-        let (
-            Request {
-                access, store, action, ..
-            },
-            _,
-        ) = Request::decode(&request)?;
-        let (name, source) = (Name::of(&access, store), payer.source);
-        let Action::Locate(locator) = action else {
-            return self.respond_from_storage(name, request, payer).await;
-        };
-        let cluster = self.0.cluster.as_ref().ok_or(Refusal::NoCluster)?;
-        // Storing the locator succeeds only for a writer, and only if there is room. Only then does
-        // this relay announce that it serves the store. After other refusals, the sender still gets
-        // the addresses of other relays: a newcomer may have to find the relay that has the log.
-        // Only a sender that has exceeded its upload rate gets the refusal itself.
-        let is_provider = match self.respond_from_storage(name, request.clone(), payer).await {
-            Err(Refusal::OverQuota) => return Err(Refusal::OverQuota),
-            stored => stored.is_ok(),
-        };
-        let relays = cluster.locate(locator, is_provider, source).await;
-        let relays = relays.ok_or(Refusal::ClusterBusy)?;
-        let lines = relays.iter().flat_map(|relay| format!("{relay}\n").into_bytes());
-        Ok(Reply::new(&request, Content::short(lines.collect()), &self.0.key)?)
-    }
-
-    async fn respond_from_storage(&self, name: Name, request: Vec<u8>, payer: Payer) -> Result<Reply, Refusal> {
+        let (Request { access, store, .. }, _) = Request::decode(&request)?;
+        let name = Name::of(&access, store);
         let respond = move |shared: &Shared| shared.respond(&request, &payer, seconds_now());
         self.0.with_lock(name, respond).await
     }
@@ -186,18 +154,11 @@ impl Mailboxes {
 }
 
 impl Shared {
-    fn new(
-        options: MailboxOptions,
-        storage: Arc<dyn Objects>,
-        identity: &Identity,
-        cluster: Option<Cluster>,
-        metrics: Arc<Metrics>,
-    ) -> Self {
+    fn new(options: MailboxOptions, storage: Arc<dyn Objects>, identity: &Identity, metrics: Arc<Metrics>) -> Self {
         Self {
             quota: Quota::new(options.clone(), Arc::clone(&storage), metrics),
             storage,
             key: identity.signing_key().into(),
-            cluster,
             options,
             locks: Locks::default(),
             logs: Logs::default(),
@@ -208,10 +169,7 @@ impl Shared {
     }
 
     fn descriptor(&self) -> Descriptor {
-        Descriptor {
-            key: self.key.public(),
-            is_in_cluster: self.cluster.is_some(),
-        }
+        Descriptor { key: self.key.public() }
     }
 
     /// Executes a request. Blocks. The caller holds the mailbox's lock.
@@ -269,11 +227,7 @@ impl Shared {
         now: u64,
         change: impl Fn(&mut Mailbox) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
-        let report = |mailbox: &Mailbox| {
-            self.quota
-                .usage
-                .set(name, mailbox.index(), mailbox.size(), mailbox.locator())
-        };
+        let report = |mailbox: &Mailbox| self.quota.usage.set(name, mailbox.index(), mailbox.size());
         for _ in 0..ATTEMPTS_MAX {
             let blobs = Blobs {
                 storage: Arc::clone(&self.storage),

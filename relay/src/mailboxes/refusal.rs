@@ -58,10 +58,6 @@ pub(crate) enum Refusal {
     OverQuota,
     /// The relay has no room for more data.
     RelayFull,
-    /// The request is for a relay in a cluster.
-    NoCluster,
-    /// Too many lookups are in progress, or this one took too long.
-    ClusterBusy,
     /// The relay is stopping.
     Stopping,
     /// The relay has not yet measured all mailboxes since its start.
@@ -89,7 +85,6 @@ impl Refusal {
                 StatusCode::BAD_REQUEST
             }
             Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
-            Self::NoCluster => StatusCode::NOT_FOUND,
             // See `STATUS_OUTDATED`.
             Self::NoSuchPack | Self::Gap { .. } | Self::Conflict(_) => StatusCode::RESET_CONTENT,
             Self::IdTaken => StatusCode::CONFLICT,
@@ -102,7 +97,7 @@ impl Refusal {
             | Self::SubjectFull { .. }
             | Self::RelayFull
             | Self::StorageFull => StatusCode::INSUFFICIENT_STORAGE,
-            Self::Stopping | Self::ClusterBusy | Self::Measuring | Self::Contended => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Stopping | Self::Measuring | Self::Contended => StatusCode::SERVICE_UNAVAILABLE,
             Self::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }
     }
@@ -151,8 +146,6 @@ impl fmt::Display for Refusal {
             Self::Busy => write!(f, "too many requests from your address or account"),
             Self::OverQuota => write!(f, "your address or account has stored too much data today"),
             Self::RelayFull | Self::StorageFull => write!(f, "the relay has no room for more data"),
-            Self::NoCluster => write!(f, "the relay is not part of a cluster"),
-            Self::ClusterBusy => write!(f, "the cluster did not answer in time"),
             Self::Stopping => write!(f, "the relay is stopping"),
             // The client must not learn paths of the relay's machine.
             Self::Storage(_) => write!(f, "the relay's storage failed"),

@@ -26,7 +26,7 @@ impl SimulatedMailboxes {
     /// Returns empty mailboxes. [`MailboxOptions::storage`] is not used.
     pub fn new(options: MailboxOptions, identity: crate::Identity) -> Self {
         let storage = Arc::<Memory>::default();
-        let shared = Shared::new(options, storage.clone(), &identity, None, Arc::default());
+        let shared = Shared::new(options, storage.clone(), &identity, Arc::default());
         Self {
             shared,
             storage,

@@ -1,5 +1,5 @@
 //! Visits all mailboxes after the start and then regularly: measures them, and deletes expired data
-//! and the objects of requests that have failed. Also announces the mailboxes to the cluster.
+//! and the objects of requests that have failed.
 
 use std::{
     collections::HashSet,
@@ -18,16 +18,12 @@ use super::{
 };
 use crate::storage::ObjectId;
 
-/// Interval at which the cluster must hear of each mailbox.
-const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(60 * 60);
-
 /// The pause before an incomplete sweep is repeated. It doubles each time.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Sweeps until the relay stops.
 pub(super) async fn run(shared: Weak<Shared>) -> Option<()> {
     let plan = shared.upgrade()?.storage.sweep_plan();
-    tokio::spawn(announce(shared.clone()));
     let mut retry_delay = RETRY_DELAY;
     loop {
         let start = Instant::now();
@@ -52,20 +48,6 @@ pub(super) async fn run(shared: Weak<Shared>) -> Option<()> {
     }
 }
 
-async fn announce(shared: Weak<Shared>) -> Option<()> {
-    let cluster = shared.upgrade()?.cluster.clone()?;
-    loop {
-        tokio::time::sleep(ANNOUNCE_INTERVAL).await;
-        shared
-            .upgrade()?
-            .quota
-            .usage
-            .locators()
-            .into_iter()
-            .for_each(|locator| cluster.announce(locator));
-    }
-}
-
 /// Sweeps the mailboxes whose names begin with a byte, one at a time.
 async fn sweep(shared: Weak<Shared>, first_byte: u8) -> Result<(), Refusal> {
     let upgrade = || shared.upgrade().ok_or(Refusal::Stopping);
@@ -75,13 +57,7 @@ async fn sweep(shared: Weak<Shared>, first_byte: u8) -> Result<(), Refusal> {
     for (name, objects) in found.map_err(io::Error::other)?? {
         let sweep = move |shared: &Shared| {
             shared.update(name, "", seconds_now(), |mailbox| {
-                sweep_one(&shared.options, mailbox, &objects)?;
-                if let (Some(cluster), Some(locator)) = (&shared.cluster, mailbox.locator())
-                    && !shared.quota.usage.is_complete()
-                {
-                    cluster.announce(locator);
-                }
-                Ok(())
+                Ok(sweep_one(&shared.options, mailbox, &objects)?)
             })
         };
         match upgrade()?.with_lock(name, sweep).await {

@@ -10,8 +10,6 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use gossipstore_relay_protocol::mailbox::Locator;
-
 use super::index::Index;
 use crate::{metrics::Metrics, storage::Name};
 
@@ -45,7 +43,6 @@ struct Table {
 #[derive(Debug)]
 struct Entry {
     size: u64,
-    locator: Option<Box<Locator>>,
     /// The share of the mailbox in the usage of subjects.
     subjects: Box<[(Arc<str>, Stored)]>,
 }
@@ -81,14 +78,6 @@ impl Usage {
         used.map(|(name, _)| *name).collect()
     }
 
-    pub(super) fn locators(&self) -> Vec<Locator> {
-        self.lock()
-            .mailboxes
-            .values()
-            .filter_map(|entry| entry.locator.as_deref().copied())
-            .collect()
-    }
-
     /// Returns whether a sweep has measured all mailboxes.
     pub(super) fn is_complete(&self) -> bool {
         self.lock().is_complete
@@ -99,7 +88,7 @@ impl Usage {
     }
 
     /// Records the stored state of a mailbox. The caller holds its lock.
-    pub(super) fn set(&self, name: Name, index: &Index, size: u64, locator: Option<Locator>) {
+    pub(super) fn set(&self, name: Name, index: &Index, size: u64) {
         let mut table = self.lock();
         table.remove(name);
         if size > 0 {
@@ -129,14 +118,7 @@ impl Usage {
                 .map(|(subject, stored)| (table.add(subject, stored), stored))
                 .collect();
             table.total += size;
-            table.mailboxes.insert(
-                name,
-                Entry {
-                    size,
-                    locator: locator.map(Box::new),
-                    subjects,
-                },
-            );
+            table.mailboxes.insert(name, Entry { size, subjects });
         }
         self.metrics.set_mailboxes(table.mailboxes.len(), table.total);
     }

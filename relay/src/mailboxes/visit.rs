@@ -25,11 +25,6 @@ pub(super) const MERGE_TIME: Rate = Rate {
     per_second: 100_000,
 };
 
-/// A new locator is short, but takes memory at several relays of the cluster. So it counts as so
-/// many bytes towards the upload rate of its sender, which allows about 2,000 locators a day.
-/// Towards the quota of a subject, it counts as one block.
-const LOCATOR_COST: u64 = 1024 * 1024;
-
 /// A request that is being answered.
 pub(super) struct Visit<'a> {
     pub(super) shared: &'a Shared,
@@ -128,18 +123,6 @@ impl Visit<'_> {
                 let stored = mailbox.put(&part, |growth| quota.admit(growth, self.payer));
                 mailbox.trim(self.shared.options.mailbox_bytes);
                 Ok(Content::numbers([stored?]))
-            }
-            Action::Locate(_) if role < Some(Role::Writer) => Err(Refusal::NotAllowed(Role::Writer)),
-            Action::Locate(locator) => {
-                if mailbox.locator() != Some(*locator) {
-                    let growth = Growth {
-                        credit: LOCATOR_COST - BLOCK_BYTES,
-                        ..Growth::of(LOCATOR_COST)
-                    };
-                    quota.admit(growth, self.payer)?;
-                    mailbox.set_locator(*locator);
-                }
-                Ok(Content::default())
             }
             Action::Notice(writers) => {
                 mailbox.give_notice(writers, &log);

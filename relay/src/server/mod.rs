@@ -69,10 +69,9 @@ pub struct Relay {
     http: Arc<Http>,
     /// The address that most members can reach, without the peer id.
     public: Multiaddr,
-    cluster_port: Option<u16>,
     /// How long a stopping relay still serves, so that a load balancer can notice and avoid it.
     drain: Duration,
-    /// The tasks for STUN, the certificate, the keys of tokens and the cluster.
+    /// The tasks for STUN, the certificate and the keys of tokens.
     tasks: JoinSet<()>,
 }
 
@@ -99,11 +98,6 @@ impl Relay {
     /// else one of this machine in its network.
     pub fn public_address(&self) -> &Multiaddr {
         &self.public
-    }
-
-    /// Returns the port for other relays, if this one is part of a cluster.
-    pub fn cluster_port(&self) -> Option<u16> {
-        self.cluster_port
     }
 
     /// Serves members until `stop` completes and the time to drain is over. Then closes all
@@ -138,8 +132,6 @@ impl Relay {
                 () = &mut stop => break,
             }
         }
-        // Leave the cluster before disconnecting. A disconnected member asks the other relays for a
-        // replacement, and they should not refer it to this one.
         self.tasks.shutdown().await;
         for peer in self.swarm.connected_peers().copied().collect::<Vec<_>>() {
             // This cannot fail: the peer is in the list of connected peers.

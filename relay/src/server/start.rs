@@ -16,7 +16,6 @@ use super::{Behaviour, Relay};
 use crate::{
     admission::{self, Admission, AdmissionOptions, Gate},
     circuits::{Circuits, Services},
-    cluster::{self, Cluster},
     connections::Connections,
     http::{Http, HttpOptions},
     limits::Limits,
@@ -44,10 +43,9 @@ impl Relay {
     pub async fn start(options: Options) -> Result<Self, StartError> {
         let metrics = Arc::<Metrics>::default();
         let mut tasks = JoinSet::new();
-        let (cluster, commands) = Cluster::new(options.identity.peer_id());
         let admission = Admission::start(&options.admission, &mut tasks).await;
         let admission = Arc::new(admission.map_err(|error| StartError::Tokens { error })?);
-        let mailboxes = open_mailboxes(&options, &cluster, &metrics).await?;
+        let mailboxes = open_mailboxes(&options, &metrics).await?;
         let tls = options.tls.as_ref().map(|tls| tls::start(tls, &mut tasks)).transpose();
         let tls = tls.map_err(|error| StartError::Tls { error })?;
         let services = Services {
@@ -80,29 +78,11 @@ impl Relay {
             metrics,
             http,
             public: Multiaddr::empty(),
-            cluster_port: None,
             drain: options.drain,
             tasks,
         };
         relay.listen(&options).await?;
         relay.public = best_public_address(options.external.iter().chain(&relay.addresses));
-        if let Some(cluster_options) = &options.cluster {
-            let keypair = options.identity.keypair();
-            let peers = relay.metrics.cluster_peers.clone();
-            let port = cluster::start(
-                cluster,
-                commands,
-                cluster_options,
-                keypair,
-                relay.public.clone(),
-                peers,
-                &mut relay.tasks,
-            );
-            relay.cluster_port = Some(port.map_err(|error| StartError::Listen {
-                address: cluster_options.listen,
-                error,
-            })?);
-        }
         if options.stun.is_some() {
             tracing::info!("answering STUN requests on UDP port {}", services.stun_port);
         }
@@ -166,16 +146,11 @@ fn log_settings(options: &Options) {
     }
 }
 
-async fn open_mailboxes(
-    options: &Options,
-    cluster: &Cluster,
-    metrics: &Arc<Metrics>,
-) -> Result<Option<Mailboxes>, StartError> {
+async fn open_mailboxes(options: &Options, metrics: &Arc<Metrics>) -> Result<Option<Mailboxes>, StartError> {
     let Some(mailboxes) = &options.mailboxes else {
         return Ok(None);
     };
-    let cluster = options.cluster.is_some().then(|| cluster.clone());
-    let opened = Mailboxes::open(mailboxes.clone(), &options.identity, cluster, Arc::clone(metrics));
+    let opened = Mailboxes::open(mailboxes.clone(), &options.identity, Arc::clone(metrics));
     opened.await.map(Some).map_err(|error| StartError::Mailboxes {
         storage: mailboxes.storage.clone(),
         error,

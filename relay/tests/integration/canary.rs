@@ -252,7 +252,7 @@ async fn a_relay_and_the_network_learn_nothing_about_a_store() {
             .unwrap()
             .starts_with(text.as_bytes())
     );
-    let mailboxes = ann.mailboxes(NativeHttpClient::default(), Default::default());
+    let mailboxes = ann.mailboxes(NativeHttpClient::default());
     tokio::spawn(mailboxes.clone().run());
     mailboxes.flush().await;
     let mut events = ann.events();

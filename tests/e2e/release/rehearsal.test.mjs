@@ -3,16 +3,14 @@
  * release workflow. Then it uses the packages as a person who has nothing but Node.
  */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
-import { start } from '../../../scripts/console.mjs';
 import { ROOT } from '../../../scripts/paths.mjs';
 import { startRegistry } from '../../../scripts/registry.mjs';
-import { freePort } from '../../../scripts/relay.mjs';
+import { freePort, startRelay } from '../../../scripts/relay.mjs';
+import { startS3 } from '../../../scripts/s3.mjs';
 import { runIn } from '../consumers/consumer.mjs';
 import { checkApp, launch, TEMPLATES } from '../consumers/templates.mjs';
 
@@ -93,24 +91,24 @@ test('npx @gossipstore/relay serves a Node program and the command line', async 
   assert.equal(readFileSync(join(folder, 'copy.txt'), 'utf8'), 'eggs');
 });
 
-test('npm run cluster runs the released relay on a bucket, which keeps the data of a killed one', async (t) => {
+test('the released relay keeps its mailboxes in a bucket, where they survive a kill', async (t) => {
   const programs = join(project, 'node_modules', '@gossipstore', `relay-${process.platform}-${process.arch}`);
-  const cluster = start('node', ['scripts/cluster.mjs'], {
-    env: { GOSSIPSTORE_RELAY: join(programs, 'gossipstore-relay') },
-    stdio: ['pipe', 'pipe', 'inherit'],
-  });
-  t.after(() => cluster.kill() && once(cluster, 'close'));
-  const lines = createInterface({ input: cluster.stdout })[Symbol.asyncIterator]();
-  const urlOf = async (number) => {
-    const { value, done } = await lines.next();
-    assert.ok(!done, 'the cluster has ended');
-    return new RegExp(`relay ${number} runs at ([^,]+)`).exec(value)?.[1] ?? urlOf(number);
+  const bucket = await startS3(mkdtempSync(join(folder, 'bucket-')));
+  t.after(bucket.stop);
+  const settings = {
+    binary: join(programs, 'gossipstore-relay'),
+    port: await freePort(),
+    identity: join(mkdtempSync(join(folder, 'relay-')), 'relay.key'),
+    options: ['--no-stun', `--storage=${bucket.url}`],
+    env: bucket.env,
   };
-  const key = createStore(await urlOf(1));
-  cluster.stdin.write('kill 1\nstart 1\nstart 4\n');
-  const added = await urlOf(4);
+  let relay = await startRelay(settings);
+  t.after(() => relay.stop());
+  const key = createStore(`ws://127.0.0.1:${settings.port}`);
+  relay.signal('SIGKILL');
+  await relay.exited;
+  relay = await startRelay(settings);
   assert.equal(gossipstore(key, 'get', 'milk'), '2');
-  assert.equal(gossipstore(key, 'get', 'milk', '--relay', added, '--referral', '127.0.0.1'), '2');
 });
 
 for (const template of TEMPLATES) {

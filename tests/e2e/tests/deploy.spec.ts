@@ -160,19 +160,3 @@ test('the relay works without any option, and a store can decline STUN and the m
   for (const page of people) await page.close();
   await checkRelay(visit, relays[0] as string);
 });
-
-test('people with different relays of a cluster meet', async ({ network, visit }) => {
-  const env = { GOSSIPSTORE_RELAY_CLUSTER_SECRET: randomBytes(32).toString('hex') };
-  network.server.start(`gossipstore-relay --data one --external ws://${DOMAIN}:9091`, env);
-  await expect.poll(() => network.server.isListening(9092)).toBe(true);
-  network.server.start(
-    `gossipstore-relay --data two --external ws://${DOMAIN}:8091 --listen-ws 0.0.0.0:8091 --listen-cluster 0.0.0.0:8092 --peer ${DOMAIN}:9092`,
-    env,
-  );
-  await expect.poll(() => network.server.log).toContain('joined the cluster');
-  await visit({ relays: [`ws://${DOMAIN}:9091`], referrals: [DOMAIN] });
-  const ben = await visit({ relays: [`ws://${DOMAIN}:8091`], referrals: [DOMAIN] });
-  await expect
-    .poll(() => status(ben))
-    .toMatchObject({ peers: [{ inSync: true }], mailboxes: [{ state: 'saved' }, { state: 'saved' }] });
-});

@@ -4,7 +4,7 @@ import type { CheckedOptions, OpenOptions } from '../options.js';
 import { core, type ProgressOptions } from './calls.js';
 import type { Credentials } from './credentials.js';
 
-const STORE_OPTIONS = ['relays', 'storage', 'token', 'referrals', 'ice', 'connection', 'wasm'] as const;
+const STORE_OPTIONS = ['relays', 'storage', 'token', 'ice', 'connection', 'wasm'] as const;
 export const ACCOUNT_OPTIONS = [...STORE_OPTIONS, 'scope'] as const;
 
 /** A scope becomes a part of the names of databases and folders. */

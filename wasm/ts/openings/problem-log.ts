@@ -42,14 +42,10 @@ export class ProblemLog {
 }
 
 function* problemsOf(status: Status): Generator<[place: string, text: string]> {
-  const { access, storage, relays, mailboxes, files, refused, disconnected } = status;
+  const { access, storage, relays, mailboxes, files, disconnected } = status;
   for (const { code, message } of accessErrors(status)) yield [code, message];
   if (storage.problem) yield ['storage', `writes are not stored on this device: ${storage.problem}`];
   if (storage.lost) yield ['lost', `the stored data was lost: ${storage.lost}`];
-  if (refused.referrals > 0) {
-    const remedy = 'If it belongs to your cluster, add the hosts of that to the option `referrals`.';
-    yield ['referrals', `a relay names another relay, which is not used. ${remedy}`];
-  }
   // To be offline is no problem.
   if (disconnected || isShutOut(access) || globalThis.navigator?.onLine === false) return;
   if (files.problem) yield ['files', `${files.pending} files exist only on this device: ${files.problem}`];

@@ -24,17 +24,16 @@ export class RelayAccess {
 
   /** Begins to fetch tokens and to sync mailboxes. The store must be loaded. */
   start(): void {
-    const { mailbox, isInspection, referrals = [] } = this.#request;
+    const { mailbox, isInspection } = this.#request;
     this.setAdmission(this.#request);
     if (mailbox === false || isInspection) return;
-    this.#store.syncMailboxes(createSender(), [...referrals]);
+    this.#store.syncMailboxes(createSender());
     this.uploader = new UnloadUploader(this.#store);
   }
 
   /** Takes tokens from this source from now on, if they are meant for the store's relays. */
-  setAdmission(admission: Admission): void {
-    const { token } = admission;
-    if (!token || audienceOf(admission) !== audienceOf(this.#request)) return;
+  setAdmission({ token, relays }: Admission): void {
+    if (!token || JSON.stringify(relays) !== JSON.stringify(this.#request.relays)) return;
     if (token === this.tokens?.provider) this.tokens.refresh();
     else {
       this.tokens?.end();
@@ -49,8 +48,4 @@ export class RelayAccess {
     this.tokens?.end();
     this.uploader?.stop();
   }
-}
-
-function audienceOf({ relays, referrals }: Admission): string {
-  return JSON.stringify([relays, referrals]);
 }

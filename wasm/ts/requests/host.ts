@@ -82,7 +82,6 @@ export interface Simulation {
 export interface Admission {
   readonly token?: TokenProvider | undefined;
   readonly relays?: readonly string[] | undefined;
-  readonly referrals?: readonly string[] | undefined;
 }
 
 interface PageOptions {
@@ -102,7 +101,6 @@ export interface Calls {
       storage: Place;
       /** Whether relays may keep encrypted copies. Default: `true`. */
       mailbox?: boolean | undefined;
-      referrals?: readonly string[] | undefined;
       token?: TokenProvider | undefined;
       /** Whether the store is opened only to look at its state, and so stays offline. */
       isInspection?: boolean | undefined;

@@ -12,9 +12,9 @@ import { whyUnsaved } from './saving.js';
 /** How many stores are open at once. Each holds its keys in memory. */
 const CONCURRENCY = 4;
 
-const OPEN_OPTIONS = ['storage', 'referrals', 'connection', 'ice', 'wasm'] as const;
+const OPEN_OPTIONS = ['storage', 'connection', 'ice', 'wasm'] as const;
 
-/** `storage`, `ice`, `connection` and `referrals` are as in `open`. */
+/** `storage`, `ice` and `connection` are as in `open`. */
 export interface UploadOptions extends Pick<OpenOptions, (typeof OPEN_OPTIONS)[number]> {
   /** As in `open`. It is used for the stores whose relays are all among `relays`. */
   token?: TokenProvider | undefined;

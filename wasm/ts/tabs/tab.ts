@@ -74,8 +74,8 @@ export class Tab {
     return isVisible() && this.hasEngine && !this.hasFailedToLead;
   }
 
-  setAdmission({ token, relays, referrals }: Admission): void {
-    if (token) this.admission = { token, relays, referrals };
+  setAdmission({ token, relays }: Admission): void {
+    if (token) this.admission = { token, relays };
   }
 
   /** Disconnects this tab from the others. Pending calls fail. */

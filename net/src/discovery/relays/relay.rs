@@ -8,8 +8,6 @@ use crate::transport::address::RelayAddress;
 #[derive(Debug)]
 pub(super) struct Relay {
     pub(super) address: RelayAddress,
-    /// Whether the options of a store name it, and not only a cluster.
-    pub(super) is_configured: bool,
     pub(super) state: State,
     pub(super) error: Option<String>,
     /// Whether `error` is the reason why the relay does not admit this device.
@@ -41,7 +39,6 @@ impl Relay {
     pub(super) fn new(address: RelayAddress, now: Timestamp) -> Self {
         Self {
             address,
-            is_configured: false,
             state: State::Waiting { until: now },
             error: None,
             is_refused: false,

@@ -7,7 +7,7 @@ const ADDRESS: &str = "/ip4/127.0.0.1/tcp/9091/ws/p2p/12D3KooWPjceQrSwdWXPyLLeAB
 
 fn relays_at(addresses: &[RelayAddress], now: Timestamp) -> Relays {
     let mut relays = Relays::new(KnownRelays::default());
-    relays.set_wanted(addresses, &[], now, &mut SmallRng::seed_from_u64(7));
+    relays.set_wanted(addresses, now, &mut SmallRng::seed_from_u64(7));
     relays
 }
 
@@ -265,7 +265,7 @@ fn one_relay_at_two_urls_is_used_once() {
         Some("it leads to the same relay as `ws://localhost:1`")
     );
     // A store that knows only the second address keeps the connection of the first.
-    relays.set_wanted(&addresses[1..], &[], now, &mut SmallRng::seed_from_u64(7));
+    relays.set_wanted(&addresses[1..], now, &mut SmallRng::seed_from_u64(7));
     assert_eq!(
         (relays.next_action(), relays.connected_at(&addresses[1])),
         (None, Some(peer))

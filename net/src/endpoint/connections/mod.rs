@@ -105,8 +105,8 @@ impl Connections {
     }
 
     /// See [`Relays::set_wanted`].
-    pub(super) fn set_relays(&mut self, configured: &[RelayAddress], referred: &[RelayAddress], now: Timestamp) {
-        self.relays.set_wanted(configured, referred, now, &mut self.rng);
+    pub(super) fn set_relays(&mut self, wanted: &[RelayAddress], now: Timestamp) {
+        self.relays.set_wanted(wanted, now, &mut self.rng);
         self.is_dirty = true;
     }
 

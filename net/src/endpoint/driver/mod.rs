@@ -34,9 +34,7 @@ pub(super) struct Driver {
     left: oneshot::Sender<()>,
     /// The settings as they were last applied.
     settings: Settings,
-    /// The relays of the options, and then those of [`Settings::referred`].
     relays: Vec<RelayAddress>,
-    configured_count: usize,
     /// The relays that discovery knows to be connected.
     connected: OrderedSet<PeerId>,
     namespaces: Namespaces,
@@ -74,7 +72,6 @@ impl Driver {
                 ..Settings::default()
             },
             replica,
-            configured_count: relays.len(),
             relays,
             connected: OrderedSet::new(),
             namespaces: Namespaces::new(secret.namespace_key()),
@@ -117,29 +114,18 @@ impl Driver {
     }
 
     /// Adds the store's relays to those of other stores.
-    pub(super) fn add_relays_to(&self, configured: &mut Vec<RelayAddress>, referred: &mut Vec<RelayAddress>) {
-        for (index, relay) in self.relays.iter().enumerate() {
-            let all = if index < self.configured_count {
-                &mut *configured
-            } else {
-                &mut *referred
-            };
+    pub(super) fn add_relays_to(&self, all: &mut Vec<RelayAddress>) {
+        for relay in &self.relays {
             if !all.contains(relay) {
                 all.push(relay.clone());
             }
         }
     }
 
-    /// Applies the changes of the store's phase and settings. `subject` is the endpoint's. Returns
-    /// whether the store has other relays now.
-    pub(super) fn follow_settings(
-        &mut self,
-        subject: Option<&str>,
-        connections: &mut Connections,
-        now: Timestamp,
-    ) -> bool {
+    /// Applies the changes of the store's phase and settings. `subject` is the endpoint's.
+    pub(super) fn follow_settings(&mut self, subject: Option<&str>, connections: &mut Connections, now: Timestamp) {
         if !self.is_woken {
-            return false;
+            return;
         }
         let (settings, phase) = (self.replica.settings(), self.replica.phase());
         let is_same_user = settings.token.as_ref().map(|token| &*token.subject) == subject;
@@ -150,7 +136,7 @@ impl Driver {
             self.ends_at = Some(if has_members { now + SHUTDOWN_FLUSH_TIMEOUT } else { now });
         }
         if self.ends_at.is_some() || settings == self.settings {
-            return false;
+            return;
         }
         let before = std::mem::replace(&mut self.settings, settings);
         if let Some(token) = self
@@ -165,14 +151,7 @@ impl Driver {
             connections.on_network_changed(now);
             self.members.retry_now(now);
         }
-        self.relays.truncate(self.configured_count);
-        for relay in &self.settings.referred {
-            if !self.relays.contains(relay) {
-                self.relays.push(relay.clone());
-            }
-        }
         self.discover_at = Some(now);
-        self.settings.referred != before.referred
     }
 
     pub(super) fn has_ended(&self, now: Timestamp) -> bool {

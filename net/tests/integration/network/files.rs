@@ -13,8 +13,7 @@ use gossipstore_core::{
     replica::Write,
 };
 use gossipstore_net::{
-    FileLimit, FileWriter, MailboxState, Options, Secret, StoreError, SyncState,
-    mailbox::{EraseError, Referrals},
+    FileLimit, FileWriter, MailboxState, Options, Secret, StoreError, SyncState, mailbox::EraseError,
 };
 
 use super::{
@@ -71,7 +70,7 @@ impl Member {
     }
 
     fn sync_through(&self, proxy: &Proxy) -> tokio::task::JoinHandle<()> {
-        tokio::spawn(self.handle.mailboxes(proxy.clone(), Referrals::default()).run())
+        tokio::spawn(self.handle.mailboxes(proxy.clone()).run())
     }
 }
 

@@ -15,7 +15,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{
     MailboxState, Options, Secret,
-    mailbox::{HttpClient, HttpError, Mailboxes, NativeHttpClient, Referrals},
+    mailbox::{HttpClient, HttpError, Mailboxes, NativeHttpClient},
     storage::Pending,
 };
 
@@ -26,9 +26,7 @@ pub(super) async fn start() -> RunningRelay {
 }
 
 pub(super) fn spawn_sync(member: &Member) -> Mailboxes {
-    let mailboxes = member
-        .handle
-        .mailboxes(NativeHttpClient::default(), Referrals::default());
+    let mailboxes = member.handle.mailboxes(NativeHttpClient::default());
     tokio::spawn(mailboxes.clone().run());
     mailboxes
 }
@@ -91,9 +89,7 @@ async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_
     let folder = tempfile::tempdir().unwrap();
     let [file, final_copy] = ["file", "at the end"].map(|name| folder.path().join(name));
     let first = Member::stored("mailbox", &relay, &file).await;
-    let mailboxes = first
-        .handle
-        .mailboxes(NativeHttpClient::default(), Referrals::default());
+    let mailboxes = first.handle.mailboxes(NativeHttpClient::default());
     let task = tokio::spawn(mailboxes.clone().run());
     until_saved(&first).await;
     assert!(mailboxes.last_requests().is_empty());
@@ -139,12 +135,7 @@ async fn writes_stay_pending_after_an_offline_opening_until_a_mailbox_has_acknow
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("file");
     let member = Member::stored("mailbox", &relay, &file).await;
-    let task = tokio::spawn(
-        member
-            .handle
-            .mailboxes(NativeHttpClient::default(), Referrals::default())
-            .run(),
-    );
+    let task = tokio::spawn(member.handle.mailboxes(NativeHttpClient::default()).run());
     member.put("uploaded", "value").await;
     until_saved(&member).await;
     task.abort();
@@ -153,18 +144,14 @@ async fn writes_stay_pending_after_an_offline_opening_until_a_mailbox_has_acknow
     member.close().await;
 
     let member = Member::stored("mailbox", &relay, &file).await;
-    let mailboxes = member
-        .handle
-        .mailboxes(NativeHttpClient::default(), Referrals::default());
+    let mailboxes = member.handle.mailboxes(NativeHttpClient::default());
     assert_eq!(member.handle.status().pending, 1);
     tokio::spawn(mailboxes.run());
     until_saved(&member).await;
     member.close().await;
 
     let member = Member::stored("mailbox", &relay, &file).await;
-    let _unread = member
-        .handle
-        .mailboxes(NativeHttpClient::default(), Referrals::default());
+    let _unread = member.handle.mailboxes(NativeHttpClient::default());
     assert_eq!(member.handle.status().pending, 0);
 }
 
@@ -279,13 +266,10 @@ async fn withheld_data_costs_few_requests_and_arrives_when_members_meet() {
         tokio::spawn(
             victim
                 .handle
-                .mailboxes(
-                    Withholding {
-                        response,
-                        attempts: Arc::clone(&attempts),
-                    },
-                    Referrals::default(),
-                )
+                .mailboxes(Withholding {
+                    response,
+                    attempts: Arc::clone(&attempts),
+                })
                 .run(),
         );
         until_states(&victim, &[MailboxState::Waiting]).await;

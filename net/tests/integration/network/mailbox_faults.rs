@@ -27,7 +27,7 @@ use gossipstore_core::{
 use gossipstore_net::{
     MailboxState::Waiting,
     Secret, Status, SyncState,
-    mailbox::{HttpClient, HttpError, NativeHttpClient, Referrals},
+    mailbox::{HttpClient, HttpError, NativeHttpClient},
     storage::Pending,
 };
 use libp2p::PeerId;
@@ -59,7 +59,7 @@ impl Proxy {
 
     pub(super) fn open(&self, relay: &RunningRelay) -> Member {
         let member = Member::open("mailbox", &[relay]);
-        tokio::spawn(member.handle.mailboxes(self.clone(), Referrals::default()).run());
+        tokio::spawn(member.handle.mailboxes(self.clone()).run());
         member
     }
 }
@@ -167,7 +167,7 @@ async fn uploads_stay_within_the_limit_of_a_proxy() {
         });
         let member = Member::open("mailbox", &[&relay]);
         member.put("large", &random_text(2_500_000)).await;
-        let mailboxes = member.handle.mailboxes(proxy, Referrals::default());
+        let mailboxes = member.handle.mailboxes(proxy);
         tokio::spawn(mailboxes.clone().run());
         mailboxes.flush().await;
         member.kill().await;
@@ -417,12 +417,7 @@ async fn an_address_that_passes_the_connection_on_does_not_switch_the_other_off(
         );
         let is_doubled = |status: &Status| status.relays.iter().any(|relay| relay.error.is_some());
         member.until_status("one connection", is_doubled).await;
-        tokio::spawn(
-            member
-                .handle
-                .mailboxes(Withholding(hostile), Referrals::default())
-                .run(),
-        );
+        tokio::spawn(member.handle.mailboxes(Withholding(hostile)).run());
         member
             .until_status("the data", |status| status.storage.used_bytes > 0)
             .await;

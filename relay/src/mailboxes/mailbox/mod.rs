@@ -10,8 +10,6 @@ mod packs;
 
 use std::{io, mem};
 
-use gossipstore_relay_protocol::mailbox::Locator;
-
 pub(super) use self::files::GARBAGE_RETENTION;
 use super::{
     blob::{self, BLOCK_BYTES, Blobs, in_blocks},
@@ -120,26 +118,13 @@ impl Mailbox {
     /// Returns the size without the replaced packs, which end within minutes.
     fn charged_size(&self) -> u64 {
         let Index {
-            packs,
-            uploads,
-            log,
-            locator,
-            ..
+            packs, uploads, log, ..
         } = &self.index;
         let packs: u64 = packs.iter().chain(uploads).map(Pack::size).sum();
-        match packs + in_blocks(blob::length(log)) + in_blocks(locator.len() as u64) + self.files_size() {
+        match packs + in_blocks(blob::length(log)) + self.files_size() {
             0 => 0,
             size => size + BLOCK_BYTES,
         }
-    }
-
-    /// Returns the name of the store in the cluster, if a member has sent it.
-    pub(super) fn locator(&self) -> Option<Locator> {
-        self.index.locator[..].try_into().ok().map(Locator)
-    }
-
-    pub(super) fn set_locator(&mut self, locator: Locator) {
-        self.change().locator = locator.0.into();
     }
 
     pub(super) fn set_log(&mut self, bytes: &[u8], hash: blake3::Hash) -> io::Result<()> {

@@ -13,8 +13,7 @@ use gossipstore_core::{
     replica::Write,
 };
 use gossipstore_net::{
-    Endpoints, Handle, Options, RelayState, Secret, Status, SyncState, Token,
-    mailbox::{NativeHttpClient, Referrals},
+    Endpoints, Handle, Options, RelayState, Secret, Status, SyncState, Token, mailbox::NativeHttpClient,
 };
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
@@ -77,7 +76,7 @@ fn start(more: &[&str]) -> (RelayProcess, tempfile::TempDir) {
 
 fn member(relay: &RelayProcess, store: &str, token: Option<&str>, device: &Endpoints) -> Handle {
     let store = member_without_mailbox(relay, store, token, device);
-    tokio::spawn(store.mailboxes(NativeHttpClient::default(), Referrals::default()).run());
+    tokio::spawn(store.mailboxes(NativeHttpClient::default()).run());
     store
 }
 

@@ -6,7 +6,6 @@
 mod admission;
 #[cfg(feature = "s3")]
 mod bucket;
-mod cluster;
 mod mailboxes;
 mod operations;
 

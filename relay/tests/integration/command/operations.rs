@@ -52,7 +52,10 @@ fn reports_an_invalid_configuration_in_one_line() {
         ("max-circuit = 1", "no option `max-circuit`"),
         ("\ndomain = relay", "line 2"),
         ("max-circuits = 1.5", "whole number"),
-        ("cluster-secret = 'short'", "openssl rand"),
+        (
+            "token-secret = 'the secret of the backend in this test'\ntoken-audience = 'relay'\nadmin-secret = 'short'",
+            "openssl rand",
+        ),
         (
             "domain = 'a.example'\ntls-cert = 'none.pem'\ntls-key = 'none.pem'",
             "none.pem",
