@@ -5,7 +5,9 @@ import { npmBin } from '../../scripts/paths.mjs';
 import { orderBySimilarity } from './similarity.mjs';
 import { crateSizes, functionsOf, withFunctionNames } from './wasm-file.mjs';
 
-/** The features of wasm that Rust and wasm-bindgen use. The oldest browsers of the README have them. */
+/**
+ * The features of wasm that Rust and wasm-bindgen use. The oldest browsers of the README have them.
+ */
 const FEATURES = [
   'bulk-memory',
   'multivalue',

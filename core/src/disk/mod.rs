@@ -66,9 +66,9 @@
 //! # Damage
 //!
 //! A damaged record costs only what it holds. A body is a lost value, and the replica does without
-//! a ring, the clock, the sync points and the backlog. The catalog is rebuilt. A store does not open if its
-//! state, its membership, a commit or a page is damaged, because it would seem to have removed those
-//! entries.
+//! a ring, the clock, the sync points and the backlog. The catalog is rebuilt. A store does not
+//! open if its state, its membership, a commit or a page is damaged, because it would seem to have
+//! removed those entries.
 //!
 //! # Pages
 //!

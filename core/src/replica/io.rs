@@ -233,8 +233,8 @@ pub enum Input {
     /// A mailbox has all entries whose values are awaited, and says that it lacks these values.
     ValuesNotFound,
     /// A reader waits for the values of these entries, which the disk does not hold. They are
-    /// requested from peers before all others, while [`super::Replica::is_requested`] returns `true`.
-    /// Has no effect without peers.
+    /// requested from peers before all others, while [`super::Replica::is_requested`] returns
+    /// `true`. Has no effect without peers.
     AwaitValues {
         /// The events that wrote the entries.
         dots: Vec<Dot>,

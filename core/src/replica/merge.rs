@@ -309,7 +309,8 @@ impl Merge {
             if edit.store().vector().covers(&entry.dot) {
                 self.live_at_sender.insert(entry.dot);
                 if let Some(value) = entry.value.loaded().filter(|_| edit.store().is_missing(&entry.dot)) {
-                    // Another session has brought the event without its value, or the disk has lost it.
+                    // Another session has brought the event without its value, or the disk has lost
+                    // it.
                     edit.restore_value(&entry.dot, Value::clone(value));
                 }
                 continue;

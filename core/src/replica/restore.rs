@@ -22,8 +22,8 @@ use crate::{
 const ENTRIES_PER_SLICE: usize = 2_000;
 const BYTES_PER_SLICE: usize = 4 * 1024 * 1024;
 
-/// The most entries of one row in a transaction. The other events are left to the rest of its slice,
-/// and to removals.
+/// The most entries of one row in a transaction. The other events are left to the rest of its
+/// slice, and to removals.
 const PUTS_PER_TXN: usize = TXN_EVENTS_MAX - 2 * ENTRIES_PER_SLICE;
 
 /// A restore in progress.

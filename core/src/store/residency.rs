@@ -1,7 +1,8 @@
 //! Which values are in memory, on the disk, or missing.
 //!
 //! A value is *missing* if it is *deferred*, which means that it has never arrived, or if the disk
-//! has lost it. Callers outside this crate ask [`Replica::value_state`](crate::replica::Replica::value_state).
+//! has lost it. Callers outside this crate ask
+//! [`Replica::value_state`](crate::replica::Replica::value_state).
 
 use alloc::vec::Vec;
 

@@ -66,12 +66,12 @@ impl Files {
                 return Err(StoreError::FileDamaged);
             }
             // A chunk that was stored without the index is unverified, and may be from a damaged
-            // backup. So other bytes replace it. But a reference that repeats the key of another file
-            // must not change that file.
+            // backup. So other bytes replace it. But a reference that repeats the key of another
+            // file must not change that file.
             let replaces = is_known && self.store.with_files(|files, _, _| files.catalog.accepts(&file));
             let hash = ContentHash::of(&bytes);
-            // If this is the only chunk, the catalog takes its hash as that of the file. Otherwise the
-            // catalog ignores the hash, and takes that of the index later.
+            // If this is the only chunk, the catalog takes its hash as that of the file. Otherwise
+            // the catalog ignores the hash, and takes that of the index later.
             self.add_part(Reference { hash, ..file }, chunk, bytes, replaces)
                 .await?;
             Ok(hash)
@@ -94,9 +94,9 @@ impl Files {
             };
             let file = Reference { hash, ..given };
             if given.hash != Reference::UNFINISHED && given != file {
-                // The chunks are not those of the expected file. Delete them, so that they do not count
-                // as stored. But if the catalog has another hash or size under this id, the record
-                // belongs to a file that was here before, and stays.
+                // The chunks are not those of the expected file. Delete them, so that they do not
+                // count as stored. But if the catalog has another hash or size under this id, the
+                // record belongs to a file that was here before, and stays.
                 if self.store.with_files(|files, _, _| files.catalog.accepts(&file)) {
                     self.store
                         .update_files(vec![(Update::Remove(file.id()), Vec::new())])
@@ -107,8 +107,8 @@ impl Files {
             if let Some(index) = file.index() {
                 self.add_part(file, index, hashes, false).await?;
             }
-            // No entry refers to the file until the caller writes the reference. Mark the file as used,
-            // so that it is not deleted as garbage before then.
+            // No entry refers to the file until the caller writes the reference. Mark the file as
+            // used, so that it is not deleted as garbage before then.
             self.store
                 .with_files(|files, _, now| files.catalog.touch(&file.id(), now));
             self.has_all(&file).then_some(file).ok_or(StoreError::FileDamaged)

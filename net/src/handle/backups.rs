@@ -105,7 +105,8 @@ impl Handle {
 
     /// Merges the contents of an exported file, as if a peer had sent them. Concurrent values are
     /// kept as siblings, and keys that were deleted here after the export stay deleted. The file
-    /// may come from another store. It also brings back lost values. Resolves when the result is durable.
+    /// may come from another store. It also brings back lost values. Resolves when the result is
+    /// durable.
     ///
     /// # Errors
     /// Fails without changing anything if the file was not made by [`Handle::export`], or if this

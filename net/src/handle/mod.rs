@@ -254,7 +254,8 @@ impl Handle {
     }
 
     /// Returns how often the visible data has changed since the store was opened. A reader knows by
-    /// it whether a [`NodeEvent::Changed`](crate::NodeEvent::Changed) event is older than data that it has read.
+    /// it whether a [`NodeEvent::Changed`](crate::NodeEvent::Changed) event is older than data that
+    /// it has read.
     pub fn revision(&self) -> u64 {
         self.replica.revision()
     }
@@ -316,8 +317,9 @@ impl Handle {
         async move { read.resolve().await?.map(|value| value.ok_or(lost)).transpose() }
     }
 
-    /// Reads values of a [`NodeEvent::Changed`](crate::NodeEvent::Changed) event that are not in memory. Replaced values stay
-    /// in the storage only for a short while; values that are gone are left out of the result.
+    /// Reads values of a [`NodeEvent::Changed`](crate::NodeEvent::Changed) event that are not in
+    /// memory. Replaced values stay in the storage only for a short while; values that are gone are
+    /// left out of the result.
     ///
     /// # Errors
     /// Fails if the storage cannot be read.
@@ -381,7 +383,8 @@ impl Handle {
         self.replica.status()
     }
 
-    /// Begins or ends a trace of all messages. Each then causes [`NodeEvent::StatusChanged`](crate::NodeEvent::StatusChanged).
+    /// Begins or ends a trace of all messages. Each then causes
+    /// [`NodeEvent::StatusChanged`](crate::NodeEvent::StatusChanged).
     pub fn set_tracing(&self, is_on: bool) {
         self.replica.set_tracing(is_on);
     }

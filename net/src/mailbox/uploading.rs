@@ -105,7 +105,8 @@ impl Client {
             .read_roster(|roster, _| packs.is_of(roster.log()) && !log.needs_exchange(roster))
     }
 
-    /// Returns whether the packs have no value that the store misses. Only then may it replace them.
+    /// Returns whether the packs have no value that the store misses. Only then may it replace
+    /// them.
     fn has_values_of(&self, packs: &Packs) -> bool {
         !self.store.read(Replica::awaits_values) && self.next_to_search(packs).is_none()
     }

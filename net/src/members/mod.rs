@@ -110,8 +110,8 @@ impl Members {
     /// uses are left. Other members than admins get the one that they came by.
     ///
     /// # Errors
-    /// Fails if this member is no admin, if the options do not fit together, or if the clock of this
-    /// device is ahead of its relay's by more than the time to live.
+    /// Fails if this member is no admin, if the options do not fit together, or if the clock of
+    /// this device is ahead of its relay's by more than the time to live.
     pub async fn invite(&self, options: InviteOptions) -> Result<String, MembersError> {
         let nonce = self.random_bytes()?;
         if options.ttl.is_some() {
@@ -319,7 +319,8 @@ impl InviteOptions {
         };
         let terms = Terms {
             uses: self.uses.unwrap_or(defaults.uses),
-            // The clocks of relays decide when it ends. They count whole seconds, so it is rounded up.
+            // The clocks of relays decide when it ends. They count whole seconds, so it is rounded
+            // up.
             expires: self.ttl.map_or(defaults.expires, |ttl| {
                 roster.seconds(now).saturating_add(ttl.as_secs()).saturating_add(1)
             }),

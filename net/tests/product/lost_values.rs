@@ -311,7 +311,8 @@ impl Group {
         self.network.open(device);
     }
 
-    /// A device loses a value that nobody else has. Linked members get its key, and no mailbox does.
+    /// A device loses a value that nobody else has. Linked members get its key, and no mailbox
+    /// does.
     fn spread_key_without_value(&mut self, device: usize) -> String {
         self.network.set_online(device, false);
         let key = self.write(device, LARGE);

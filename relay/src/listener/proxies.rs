@@ -58,7 +58,8 @@ impl FromStr for AddressRange {
         if prefix > length {
             return Err(InvalidRange);
         }
-        // Clients are compared by their canonical addresses, in which `::ffff:1.2.3.4` is `1.2.3.4`.
+        // Clients are compared by their canonical addresses, in which `::ffff:1.2.3.4` is
+        // `1.2.3.4`.
         let network = network.to_canonical();
         let prefix = prefix.checked_sub(length - bits(network).1).ok_or(InvalidRange)?;
         Ok(Self { network, prefix })

@@ -116,7 +116,9 @@ export class WebKit {
   }
 }
 
-/** A browser without WebDriver, so that its processes can be killed. It has the methods of `WebKit`. */
+/**
+ * A browser without WebDriver, so that its processes can be killed. It has the methods of `WebKit`.
+ */
 export class StandaloneWebKit {
   #process;
   #answers;
@@ -180,7 +182,9 @@ export class StandaloneWebKit {
     process.kill(found[0], 'SIGKILL');
   }
 
-  /** Stops the process of the first tab, as a phone does in the background. Returns how to resume. */
+  /**
+   * Stops the process of the first tab, as a phone does in the background. Returns how to resume.
+   */
   suspendFirstTab() {
     const [first] = this.#processes('WebKitWebProcess');
     process.kill(first, 'SIGSTOP');
@@ -191,7 +195,8 @@ export class StandaloneWebKit {
   #processes(name) {
     const found = readdirSync('/proc').flatMap((pid) => {
       try {
-        // The name of a process may contain any character. The fields after it begin with the third.
+        // The name of a process may contain any character. The fields after it begin with the
+        // third.
         const fields = readFileSync(`/proc/${pid}/stat`, 'utf8')
           .replace(/^.*\) /s, '')
           .split(' ');

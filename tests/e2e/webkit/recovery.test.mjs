@@ -13,7 +13,10 @@ async function openStore(name) {
   return window.store.status.storage.kind;
 }
 
-/** Runs in the page. Increments until `isCounting` is reset. `counted` has how many were acknowledged. */
+/**
+ * Runs in the page. Increments until `isCounting` is reset. `counted` has how many were
+ * acknowledged.
+ */
 function startCounting() {
   window.isCounting = true;
   window.acknowledged = 0;

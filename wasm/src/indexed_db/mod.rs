@@ -1,8 +1,8 @@
 //! A storage in the browser's IndexedDB: one database for each store, with the records under binary
 //! keys in one object store. The facade opens it (`ts/platform/databases.ts`).
 //!
-//! The connection may belong to another frame, whose objects are no instances of this page's classes.
-//! So no checked cast is applied to them.
+//! The connection may belong to another frame, whose objects are no instances of this page's
+//! classes. So no checked cast is applied to them.
 //!
 //! Fencing uses the guard of a transaction, a record that is added and not put: adding fails if the
 //! record exists, and the whole transaction with it. A transaction is told to commit as soon as all

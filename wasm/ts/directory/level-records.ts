@@ -44,8 +44,9 @@ export class LevelRecords {
   #savingCount = Promise.resolve();
   #hasFailed = false;
   /**
-   * The record that a failed write had for its guard's key. If only its `fsync` has failed, reads do
-   * not show the write until the reopening. Its retry must not take it for that of another process.
+   * The record that a failed write had for its guard's key. If only its `fsync` has failed, reads
+   * do not show the write until the reopening. Its retry must not take it for that of another
+   * process.
    */
   #doubtful: Uint8Array | undefined;
   /** Reads wait for a reopening, and that waits for the earlier reads. */

@@ -51,7 +51,9 @@ export class OpenedDatabase {
     return reopenDatabase(this.database.name, this.identity);
   }
 
-  /** Returns the bytes that this origin uses and its quota, or nothing if the browser does not tell. */
+  /**
+   * Returns the bytes that this origin uses and its quota, or nothing if the browser does not tell.
+   */
   async estimateUsage(): Promise<number[]> {
     const estimate = await unlessSilent(navigator.storage?.estimate?.()).catch(() => undefined);
     return estimate?.quota ? [estimate.usage ?? 0, estimate.quota] : [];

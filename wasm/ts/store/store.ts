@@ -313,8 +313,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * Without options it is for writers, and the same one is returned for some days. Other members
    * than admins get the one that they came by, while that is open, and `NotAllowed` otherwise.
    * Rejects with `InvalidOptions` for a store without relays, because its members could not find
-   * each other. With a `ttl`, it waits up to five seconds for the clock of a relay, and rejects with
-   * `WrongClock` if that of this device is ahead by more than the `ttl`.
+   * each other. With a `ttl`, it waits up to five seconds for the clock of a relay, and rejects
+   * with `WrongClock` if that of this device is ahead by more than the `ttl`.
    */
   async link(options?: LinkOptions): Promise<string> {
     const { page, invite, hasPreview } = checkLink(options);

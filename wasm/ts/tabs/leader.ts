@@ -205,7 +205,8 @@ export class Leader {
     // Pending calls wait for the next leader, or fail with this tab.
     tab.outbox.requeue(failure.code === 'Superseded' ? undefined : failure);
     // The data may only seem damaged, because another tab took the store over and wrote while this
-    // one was reading. And a late write of a former leader can fence this one, which keeps its lock.
+    // one was reading. And a late write of a former leader can fence this one, which keeps its
+    // lock.
     const isStolen = failure.code === 'StorageUnreadable' && (await tab.leadership.isStolen().catch(() => false));
     if (this.#hasEnded) return;
     // A tab that has had the store open tries again, after the others had their turn.

@@ -290,8 +290,8 @@ export class SharedHost implements StoreHost {
   /** Stops leading, because this tab has handed the store over, or cannot open it. */
   #onGaveUp(tab: Tab): void {
     this.#follow(tab);
-    // Normally the receiver has stolen the lock by then. If not, release it, so that the next tab in
-    // the queue gets it. That may be this one.
+    // Normally the receiver has stolen the lock by then. If not, release it, so that the next tab
+    // in the queue gets it. That may be this one.
     setTimeout(() => {
       if (!(this.#role instanceof Follower)) return;
       tab.leadership.releaseLock();

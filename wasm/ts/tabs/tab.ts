@@ -56,7 +56,10 @@ export class Tab {
   /** When this tab has last looked whether it can replace a leader that cannot store. */
   probedAt = Number.NEGATIVE_INFINITY;
   hasEngine = false;
-  /** Whether this tab could not open the store, or not store, when it last led. Showing it resets this. */
+  /**
+   * Whether this tab could not open the store, or not store, when it last led. Showing it resets
+   * this.
+   */
   hasFailedToLead = false;
 
   /** Throws if the browser does not allow the tab to communicate with others. */

@@ -199,8 +199,8 @@ impl Packs {
         self.update_vector();
     }
 
-    /// Returns the [`Store::recovery_count`] for which [`Self::vector`] holds. With a further value,
-    /// the store may have more than a pack. `None` if no pack that counts lacks a value.
+    /// Returns the [`Store::recovery_count`] for which [`Self::vector`] holds. With a further
+    /// value, the store may have more than a pack. `None` if no pack that counts lacks a value.
     pub fn valid_at_recovery(&self) -> Option<u64> {
         let may_lack = |pack: &Pack| pack.lost_values > 0 && pack.health == Health::Sound;
         self.packs.iter().any(may_lack).then_some(self.marked_at)

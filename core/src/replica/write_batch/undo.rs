@@ -127,8 +127,9 @@ impl Undo<'_, '_> {
             let is_field_set = self.was_set_since(&self.row.field(name));
             match part {
                 // The author goes on counting from a subtotal, so it gets the opposite increments,
-                // also if this replica has a new author by now: a removal compares it with its basis.
-                // Setting the field has ended these already, and so has removing their subtotal.
+                // also if this replica has a new author by now: a removal compares it with its
+                // basis. Setting the field has ended these already, and so has removing their
+                // subtotal.
                 Part::Subtotal => {
                     let has_ended = is_field_set && !self.is(Mutation::UndoIgnoresAssignment)
                         || self.draft.siblings(key).is_empty();
