@@ -91,6 +91,10 @@ impl Relay {
     }
 
     async fn listen(&mut self, options: &Options) -> Result<(), StartError> {
+        // libp2p sets `SO_REUSEPORT`, so it would share a port with another relay without an error.
+        for &address in &options.listen_ws {
+            std::net::TcpListener::bind(address).map_err(|error| StartError::Listen { address, error })?;
+        }
         for &address in &options.listen_ws {
             self.swarm
                 .listen_on(websocket_address(address))

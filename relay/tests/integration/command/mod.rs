@@ -298,11 +298,14 @@ fn warns_if_other_users_can_read_the_identity() {
 #[test]
 fn reports_a_port_in_use_in_one_line() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = taken.local_addr().unwrap().to_string();
-    assert_start_fails(
-        &["--ephemeral-identity", "--listen-ws", &address],
-        &format!("cannot listen on {address}: the address is in use"),
-    );
+    let relay = RelayProcess::start(&[]);
+    for port in [taken.local_addr().unwrap().port(), relay.port()] {
+        let address = format!("127.0.0.1:{port}");
+        assert_start_fails(
+            &["--ephemeral-identity", "--listen-ws", &address],
+            &format!("cannot listen on {address}: the address is in use"),
+        );
+    }
 }
 
 #[test]
