@@ -1,4 +1,6 @@
 /** Hooks follow their store through a lock, a sign-out and another person's sign-in. */
+import { readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { GossipStore } from '@gossipstore/core';
 import { Account } from '@gossipstore/core/account';
 import { useAccount, useDoc, useStore, useView } from '@gossipstore/core/react';
@@ -48,6 +50,17 @@ it('opens a store when its account is unlocked, and hides it while that is locke
     await act(async () => void (await store?.collection('rows').insert({ id })));
     await act(() => account.lock());
   }
+  page.unmount();
+});
+
+it('shows the error of an account that does not open', async () => {
+  const device = relay.device();
+  await (await Account.create(device)).account.close();
+  const { directory } = device.storage;
+  for (const folder of readdirSync(directory)) writeFileSync(join(directory, folder, 'CURRENT'), 'damaged');
+  const App = () => useAccount(() => Account.current(device)).error?.code ?? 'loading';
+  const page = await render(<App />);
+  await shows(page, 'StorageUnreadable');
   page.unmount();
 });
 

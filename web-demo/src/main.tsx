@@ -32,9 +32,15 @@ try {
     <main className="failure">
       <h1>This board did not open</h1>
       <p role="alert">{describeError(error)}</p>
-      <a className="button primary" href="./">
-        Open your own board
-      </a>
+      {error instanceof GossipStoreError && error.code === 'StorageUnavailable' ? (
+        <button type="button" className="button primary" onClick={() => location.reload()}>
+          Try again
+        </button>
+      ) : (
+        <a className="button primary" href="./">
+          Open your own board
+        </a>
+      )}
     </main>,
   );
 }

@@ -315,7 +315,8 @@ export class Lifecycle {
   #report(): void {
     this.stores.update(this.#session?.entries);
     const state = JSON.stringify([this.status, this.name]);
-    if (state === this.#reported) return;
+    // Nobody has an account that has failed to load. The news would make hooks load it again.
+    if (state === this.#reported || (this.#reported === '' && this.status === 'closed')) return;
     this.#reported = state;
     this.listeners.notify();
     notifyAccountChange(false);

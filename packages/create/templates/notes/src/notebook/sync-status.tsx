@@ -36,7 +36,7 @@ function describe(status: Status): [LucideIcon, string, tone?: 'warning'] {
   const { access, sync, network, storage, outdated, mailboxes } = status;
   if (NO_ACCESS[access]) return [TriangleAlert, NO_ACCESS[access], 'warning'];
   if (outdated) return [TriangleAlert, 'There is a newer version. Reload this tab.', 'warning'];
-  if (storage.problem) return [TriangleAlert, 'This device cannot save right now. Trying again…', 'warning'];
+  if (storage.problem) return [TriangleAlert, 'Cannot save here. Trying again…', 'warning'];
   if (sync === 'blocked' && access === 'reader')
     return [TriangleAlert, 'Not synced. Ask the owner to let you edit again.', 'warning'];
   if (sync === 'blocked') return [TriangleAlert, 'Not synced. Keep this tab open, and remove large photos.', 'warning'];
