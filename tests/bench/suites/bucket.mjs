@@ -4,7 +4,7 @@ import { higher, lower } from '../harness/rows.mjs';
 export const title = 'A relay on a bucket';
 export const description = `One run on Linux, over loopback and without TLS. The relay requires tokens, and keeps its mailboxes in
 SeaweedFS, which counts the requests. The idle device has 20 open stores. The relay gets SIGKILL while 20 devices write to it. Then a
-new relay starts with its key.`;
+new relay starts with its key. The recorded run had two more relays on the same bucket.`;
 export const parts = [];
 
 export async function measure(harness) {
