@@ -9,7 +9,7 @@ use super::{
     digest, holds, is_marker, siblings_in,
 };
 use crate::{
-    causality::{Entry, counter},
+    causality::{Entry, counter, first_occurrences},
     mutation::{Mutated, Mutation},
     ordered,
     time::Hlc,
@@ -89,13 +89,12 @@ impl<'a> Field<'a> {
                 values.splice(at.map_or(values.len()..values.len(), |at| at..at + 1), variants);
             }
         }
-        // Items or the clamping of a sum may have made a later value equal to the first.
-        let first = values
-            .first()
-            .filter(|_| values.len() > 1)
-            .map(|(value, _)| value.clone());
-        let mut ranks = 0..;
-        values.retain(|(value, _)| ranks.next() == Some(0) || Some(value) != first.as_ref());
+        // Items, bases or the clamping of a sum may have made different values equal.
+        if values.len() > 1 {
+            let firsts = first_occurrences(&Vec::from_iter(values.iter().map(|(value, _)| &**value)));
+            let mut ranks = 0..;
+            values.retain(|_| ranks.next().is_some_and(|rank| firsts.binary_search(&rank).is_ok()));
+        }
         Ok(values)
     }
 

@@ -27,8 +27,9 @@ pub(crate) const DIGEST_BYTES_MAX: usize = 2 + HASH_BYTES * 4 / 3;
 /// The value of a *trace*: `null` with the tag 130. It tells an undo that the item was deleted.
 pub(crate) const TRACE: &[u8] = &[0xd8, 130, 0xf6];
 
-/// The value of a *pin*: `null` with the tag 131. It makes the digest of its key void, for objects
-/// that are not older: they may have that value anew, unseen by any entry with the same digest.
+/// The value of a *pin*: `null` with the tag 131. It makes the digest of its key void for the
+/// object with the same timestamp. That object has the value anew, unseen by any entry with this
+/// digest.
 pub(crate) const PIN: &[u8] = &[0xd8, 131, 0xf6];
 
 /// An encoded value, and the entry that holds it.
@@ -108,17 +109,17 @@ impl<'a> Register<'a> {
             let (mut named, mut pinned) = (Vec::new(), Vec::new());
             for entry in self.entries.iter().filter(|entry| !holds(entry, TRACE)) {
                 let (_, digest) = self.row.split_digest(&entry.key);
-                if !holds(entry, PIN) {
-                    named.push(digest);
-                } else if entry.hlc <= embedded[0].entry.hlc {
-                    pinned.push(digest);
+                match holds(entry, PIN) {
+                    true => pinned.push((digest, entry.hlc)),
+                    false => named.push(digest),
                 }
             }
             ordered::sort(&mut named);
             ordered::sort(&mut pinned);
             embedded.retain(|one| {
-                let is_named =
-                    |digest: &str| named.binary_search(&digest).is_ok() && pinned.binary_search(&digest).is_err();
+                let is_named = |digest: &str| {
+                    named.binary_search(&digest).is_ok() && pinned.binary_search(&(digest, one.entry.hlc)).is_err()
+                };
                 !one.is_weak && !is_named(&one.digest())
             });
         }

@@ -106,6 +106,13 @@ impl FieldWriter<'_> {
     /// blue. His key inherits the digest of the first black, which must not replace the second.
     fn replace_items(&self, value: &[u8], changes: &mut Changes) {
         let is_confirmed = matches!(self.change.operation, FieldOperation::Confirm(_));
+        // The keys by which a concurrent item would replace a property of the new value.
+        let properties = cbor::pairs(value).unwrap_or_default().into_iter();
+        let mut own_keys = Vec::from_iter(properties.filter_map(|(name, property)| {
+            let key = self.row.item(&self.change.field, Item::Property, name)?;
+            Some(self.row.with_digest(&key, &rows::digest(property)))
+        }));
+        ordered::sort(&mut own_keys);
         let mut pins = Vec::new();
         for entry in self.field.parts() {
             let is_seen =
@@ -113,19 +120,17 @@ impl FieldWriter<'_> {
             if !is_seen || !self.field.part(entry).is_of_items() || self.is(Mutation::AssignmentKeepsItems) {
                 continue;
             }
-            // A pin stays until an item replaces it, or a confirmation with its own pins.
-            let is_pin = holds(entry, PIN);
-            changes.remove(Some(entry).filter(|_| !is_pin || is_confirmed));
-            if !is_pin && !self.row.split_digest(&entry.key).1.is_empty() {
+            // A pin protects only the object that it was written with. It stays as a reminder
+            // until a later object has its value, and is then written again for that one.
+            let is_reminder = holds(entry, PIN) && own_keys.binary_search(&entry.key).is_err();
+            changes.remove(Some(entry).filter(|_| !is_reminder || is_confirmed));
+            if !is_reminder && !self.row.split_digest(&entry.key).1.is_empty() {
                 pins.push(entry.key.clone());
             }
         }
         let had_value = !self.field.whole.entries.is_empty() || !self.field.whole.embedded.is_empty();
         if is_confirmed && had_value {
-            for (name, property) in cbor::pairs(value).unwrap_or_default() {
-                let key = self.row.item(&self.change.field, Item::Property, name);
-                pins.extend(key.map(|key| self.row.with_digest(&key, &rows::digest(property))));
-            }
+            pins.append(&mut own_keys);
         }
         ordered::sort(&mut pins);
         pins.dedup();

@@ -35,6 +35,26 @@ fn every_schedule_shows_what_its_calls_wrote() {
 }
 
 #[test]
+fn a_merge_event_drops_an_object_that_has_left_a_pin() {
+    World::run(1_045_592_985, None).unwrap();
+}
+
+#[test]
+fn the_pin_of_a_concurrent_object_brings_no_removed_property_back() {
+    World::run(1_045_593_559, None).unwrap();
+}
+
+#[test]
+fn concurrent_counts_that_read_alike_are_listed_once() {
+    World::run(1_045_597_686, None).unwrap();
+}
+
+#[test]
+fn a_removal_ends_increments_whose_sum_is_zero() {
+    World::run(1_045_606_253, None).unwrap();
+}
+
+#[test]
 fn undo_reverses_own_writes_and_no_others_in_every_schedule() {
     for seed in seeds() {
         undo::run(seed, None).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));

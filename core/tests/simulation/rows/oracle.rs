@@ -188,7 +188,8 @@ impl<'a> Oracle<'a> {
             *value = (i128::from(value.as_integer().expect("a count")) + since(Some(call)).unwrap_or(0)).into();
         }
         let mut removals = Vec::from_iter(self.live_sets(COUNTER).into_iter().map(Some));
-        removals.retain(|removal| since(*removal) != since(None));
+        let has_ended_some = |call: &Call| self.increments().any(|(number, _)| call.past.contains(&number));
+        removals.retain(|removal| removal.is_some_and(has_ended_some));
         removals.extend(removals.is_empty().then_some(None));
         let is_sum = |removal: &Option<&Call>| shown == Vec::from_iter(since(*removal).map(Cbor::from));
         match counts.iter().all(|count| count.is_optional) && removals.iter().any(is_sum) {

@@ -273,10 +273,11 @@ impl World {
                         .filter(|(by, _)| *by == at)
                         .map(|(_, call)| call.number),
                 );
-                // A merge event drops the call with its value, not with a start, copy or marker.
-                let is_copy = |key: &str| matches!(kind, Kind::Set(..)) && key.contains("\0+");
+                // A merge event drops the call with its value, not with a start, basis, pin or
+                // marker.
+                let is_beside = |key: &str| matches!(kind, Kind::Set(..)) && is_part_of_a_field(key);
                 let entries = batch.entries.iter();
-                let entries = entries.filter(|entry| !entry.key.ends_with("\0d") && !is_copy(&entry.key));
+                let entries = entries.filter(|entry| !entry.key.ends_with("\0d") && !is_beside(&entry.key));
                 let entry = entries.min_by_key(|entry| entry.value.loaded().is_some_and(|value| **value == UNDEFINED));
                 let rank = entry.map(|entry| (entry.hlc, entry.dot));
                 let dot = Dot::new(batch.vector[0].0, batch.vector[0].1);
@@ -386,4 +387,9 @@ pub(super) fn operation(id: &str, kind: &Kind, version: RowVersion) -> Operation
         ..rows::change(field, operation)
     };
     Operation::Row(rows::key(id), RowAction::Update([change].into()))
+}
+
+/// Returns whether a key lies below a field, and holds no whole value of it.
+fn is_part_of_a_field(key: &str) -> bool {
+    key.split('\0').nth(4).is_some_and(|part| !part.is_empty())
 }
