@@ -37,9 +37,6 @@ impl Replica {
     /// own writes after the call, so a merge that is almost done is completed first.
     pub(super) fn on_command(&mut self, id: CommandId, request: Option<RequestId>, command: Command, now: Timestamp) {
         let is_first = self.commands.job.is_none() && self.commands.queue.is_empty();
-        if is_first {
-            self.renew_author_if_offline();
-        }
         let is_retry = request.is_some_and(|request| self.store.idempotency_log().refusals(&request).is_some());
         let pending = match self.prepare_command(command, is_retry) {
             Ok(kind) => PendingCommand {

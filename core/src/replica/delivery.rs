@@ -16,8 +16,7 @@ impl Replica {
         self.store.own_authors().unconfirmed(self.store.vector())
     }
 
-    /// Gives up an author id that others know, if the next write cannot be sent. Call it only while
-    /// no command waits, because those refer to the events of the present author.
+    /// Gives up an author id that others know, if the next write cannot be sent.
     pub(super) fn renew_author_if_offline(&mut self) {
         let is_sent = |author| self.store.own_authors().get(&author).is_some_and(|own| own.is_sent);
         if self.commands.author.is_some_and(is_sent)

@@ -158,7 +158,6 @@ impl Replica {
             dots.extend(keys.into_iter().flat_map(|key| self.store.dots(key)));
         }
         if !dots.is_empty() {
-            self.renew_author_if_offline();
             self.queue_own_command(CommandKind::Remove(dots));
         }
     }

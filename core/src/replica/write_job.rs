@@ -74,6 +74,10 @@ enum Phase {
 impl Replica {
     /// Makes the job of a command.
     pub(super) fn start_job(&mut self, command: PendingCommand, now: Timestamp) -> Result<WriteJob, CommandError> {
+        // A join writes nothing that a false claim could remove, so it is worth no new id.
+        if !matches!(command.kind, CommandKind::Join) {
+            self.renew_author_if_offline();
+        }
         let mut job = WriteJob {
             id: command.id,
             request: command.request,

@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 use gossipstore_core::{
     causality::{Dots, Event as TxnEvent, Op, Tip, Tips, Txn},
     id::{AuthorId, Dot, Peer, TxnHash},
-    replica::{Config, Event, Input, StorageFailure, Write},
+    replica::{Command, Config, Event, Input, StorageFailure, Write},
     time::{Hlc, Timestamp},
     wire::{End, Frame, Gossip, Tag},
 };
@@ -78,6 +78,25 @@ fn entries_written_offline_survive_a_false_claim() {
         assert_converged(&ann, &ben, 21);
         assert_eq!(ben.get("offline 07"), Some("7".into()), "claimed {count}");
     }
+}
+
+#[test]
+fn an_offline_write_that_waits_for_an_earlier_command_survives_a_false_claim() {
+    let (mut ann, mut ben) = (slicing(1), Driver::new(2));
+    connect(&mut ann, &mut ben);
+    ann.set("online", "1");
+    settle(&mut ann, &mut ben);
+    let author = ann.replica.author().expect("it has written");
+    ann.begin(Command::write((0..5_000).map(|n| put(&n.to_string(), "1"))));
+    ann.turn(Input::PeerDown { peer: PEER });
+    assert!(ann.replica.has_work(), "the first command is not complete yet");
+    ann.set("offline", "1");
+    ann.gossip.clear();
+    ann.sent.clear();
+    ben.feed(Input::PeerDown { peer: PEER });
+    claim(&mut ben, author, 10_000);
+    sync(&mut ann, &mut ben);
+    assert_eq!(ben.get("offline"), Some("1".into()));
 }
 
 #[test]
