@@ -32,6 +32,10 @@ pub(crate) const TRACE: &[u8] = &[0xd8, 130, 0xf6];
 /// digest.
 pub(crate) const PIN: &[u8] = &[0xd8, 131, 0xf6];
 
+/// The value of a *reminder*: `null` with the tag 132. It takes the place of a pin if the object
+/// lacks that value, so that a later object with the value gets a pin.
+pub(crate) const REMINDER: &[u8] = &[0xd8, 132, 0xf6];
+
 /// An encoded value, and the entry that holds it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate<'a> {
@@ -107,7 +111,11 @@ impl<'a> Register<'a> {
         let mut embedded = self.embedded.clone();
         if !embedded.is_empty() && self.latest().is_some() {
             let (mut named, mut pinned) = (Vec::new(), Vec::new());
-            for entry in self.entries.iter().filter(|entry| !holds(entry, TRACE)) {
+            for entry in self
+                .entries
+                .iter()
+                .filter(|entry| holds(entry, PIN) || !is_inert(entry))
+            {
                 let (_, digest) = self.row.split_digest(&entry.key);
                 match holds(entry, PIN) {
                     true => pinned.push((digest, entry.hlc)),
@@ -164,9 +172,13 @@ pub(crate) fn is_marker(entry: &Entry) -> bool {
     holds(entry, cbor::UNDEFINED) || is_inert(entry) || Total::of_marker(&entry.value).is_some()
 }
 
-/// Returns whether an entry is a trace or a pin. Neither replaces an embedded value.
+/// Returns whether an entry is a trace, a pin or a reminder. None replaces an embedded value.
 pub(crate) fn is_inert(entry: &Entry) -> bool {
-    holds(entry, TRACE) || holds(entry, PIN)
+    holds(entry, TRACE) || is_pin_or_reminder(entry)
+}
+
+pub(crate) fn is_pin_or_reminder(entry: &Entry) -> bool {
+    holds(entry, PIN) || holds(entry, REMINDER)
 }
 
 /// Returns whether an entry has this value in memory.

@@ -13,7 +13,7 @@ use crate::{
     mutation::Mutation,
     ordered,
     rows::{
-        self, Candidate, DIGEST_BYTES_MAX, Field, Item, PIN, Part, Register, RowKey, Subtotal, TRACE, Total,
+        self, Candidate, DIGEST_BYTES_MAX, Field, Item, PIN, Part, REMINDER, Register, RowKey, Subtotal, TRACE, Total,
         Unreadable,
         cbor::{self, Pair, UNDEFINED},
         holds, integer_of,
@@ -120,22 +120,23 @@ impl FieldWriter<'_> {
             if !is_seen || !self.field.part(entry).is_of_items() || self.is(Mutation::AssignmentKeepsItems) {
                 continue;
             }
-            // A pin protects only the object that it was written with. It stays as a reminder
-            // until a later object has its value, and is then written again for that one.
-            let is_reminder = holds(entry, PIN) && own_keys.binary_search(&entry.key).is_err();
-            changes.remove(Some(entry).filter(|_| !is_reminder || is_confirmed));
-            if !is_reminder && !self.row.split_digest(&entry.key).1.is_empty() {
+            // A pin protects only the object that it was written with, so the new one needs its
+            // own.
+            let stays = rows::is_pin_or_reminder(entry) && own_keys.binary_search(&entry.key).is_err();
+            changes.remove(Some(entry).filter(|_| !stays || is_confirmed));
+            if !stays && !self.row.split_digest(&entry.key).1.is_empty() {
                 pins.push(entry.key.clone());
             }
         }
         let had_value = !self.field.whole.entries.is_empty() || !self.field.whole.embedded.is_empty();
         if is_confirmed && had_value {
-            pins.append(&mut own_keys);
+            pins.extend_from_slice(&own_keys);
         }
         ordered::sort(&mut pins);
         pins.dedup();
         for key in pins {
-            changes.put(key, PIN);
+            let is_own = own_keys.binary_search(&key).is_ok();
+            changes.put(key, if is_own { PIN } else { REMINDER });
         }
     }
 
@@ -327,7 +328,7 @@ impl FieldWriter<'_> {
             if self.has_seen(entry) || is_blind && is_shown(entry) {
                 changes.remove([*entry]);
                 // The embedded value that the entry has replaced must not return.
-                keys.extend((entry.key != key && !holds(entry, PIN)).then(|| entry.key.clone()));
+                keys.extend((entry.key != key && !rows::is_pin_or_reminder(entry)).then(|| entry.key.clone()));
             }
         }
         let is_replaced = |one: &&Candidate<'_>| self.has_seen(one.entry) || is_blind && Some(one.value) == shown;

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     causality::Entry,
     mutation::Mutation,
-    rows::{self, Fields, Item, PIN, Part, Place, Register, RowKey, Subtotal, Total, cbor},
+    rows::{self, Fields, Item, Part, Place, Register, RowKey, Subtotal, Total, cbor},
 };
 
 pub(super) fn apply(
@@ -200,7 +200,7 @@ impl Undo<'_, '_> {
             let entries = Register::find(self.row, &self.draft.entries, register).entries;
             entries.iter().any(|entry| {
                 let is_undone = self.may_remove(entry) && self.was_added(entry);
-                let replaces = counts_values || rows::is_marker(entry) && !rows::holds(entry, PIN);
+                let replaces = counts_values || rows::is_marker(entry) && !rows::is_pin_or_reminder(entry);
                 replaces && entry.hlc > removed.hlc && !is_undone && !was_there(self.differences, register, entry)
             })
         };

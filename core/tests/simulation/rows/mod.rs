@@ -42,6 +42,8 @@ fn a_merge_event_drops_an_object_that_has_left_a_pin() {
 #[test]
 fn the_pin_of_a_concurrent_object_brings_no_removed_property_back() {
     World::run(1_045_593_559, None).unwrap();
+    // Both objects have the same timestamp.
+    World::run(77_028_468, None).unwrap();
 }
 
 #[test]
