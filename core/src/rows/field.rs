@@ -26,6 +26,8 @@ pub(crate) struct Field<'a> {
     pub(crate) entries: &'a [Entry],
     /// The whole values, with the initial ones as far as the heads can be read.
     pub(crate) whole: Register<'a>,
+    /// The initial values of seeds that the value of a plain insert has replaced.
+    hidden_seeds: Vec<Candidate<'a>>,
     /// Why the heads cannot be read, if they cannot.
     pub(crate) heads_problem: Option<Unreadable>,
     mutated: Mutated,
@@ -63,10 +65,16 @@ impl<'a> Field<'a> {
         let mut whole = Register::new(row, entries.iter().take_while(is_whole).collect());
         let heads_problem = initial.as_ref().err().copied();
         whole.embedded = initial.unwrap_or_default();
+        // The values of plain inserts come first.
+        let hidden_seeds = match whole.embedded.partition_point(|one| !one.is_weak) {
+            0 => Vec::new(),
+            plain => whole.embedded.split_off(plain),
+        };
         Self {
             row,
             entries,
             whole,
+            hidden_seeds,
             heads_problem,
             mutated,
         }
@@ -202,6 +210,14 @@ impl<'a> Field<'a> {
             Ok(Container { whole, items })
         });
         containers.collect()
+    }
+
+    /// Returns whether a seed has an item with this encoded name. Its value may be hidden now, and
+    /// show again after a concurrent delete.
+    pub(crate) fn is_seeded(&self, name: &[u8]) -> bool {
+        let mut initial = self.whole.embedded.iter().chain(&self.hidden_seeds);
+        initial
+            .any(|one| one.is_weak && items_of(one.value).is_some_and(|items| items.iter().any(|item| item.0 == name)))
     }
 
     /// Returns the registers of the items of this kind that have entries, by their encoded names.

@@ -95,8 +95,6 @@ fn initial_values(heads: &[Entry]) -> Result<Vec<(&[u8], Candidate<'_>)>, Unread
             let order = name.cmp(other_name).then(one.is_weak.cmp(&other.is_weak));
             order.is_lt() || order.is_eq() && super::rank_order(one.entry, other.entry)
         });
-        // The value of a plain insert replaces those of seeds, which follow it.
-        initial.dedup_by(|(name, later), (kept_name, kept)| name == kept_name && later.is_weak && !kept.is_weak);
     }
     Ok(initial)
 }

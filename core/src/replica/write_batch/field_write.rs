@@ -261,8 +261,9 @@ impl FieldWriter<'_> {
             let removes_before = changes.removes().len();
             let keys = self.replace(&register, key.clone(), changes);
             // Without a marker, the item of a container would show again.
-            let needs_marker = is_missing || containers.is_err() || !register.embedded.is_empty();
-            if value != UNDEFINED || needs_marker && !self.is(Mutation::NoItemMarker) {
+            let needs_marker =
+                || is_missing || containers.is_err() || !register.embedded.is_empty() || self.field.is_seeded(name);
+            if value != UNDEFINED || needs_marker() && !self.is(Mutation::NoItemMarker) {
                 put_once(keys, value, changes);
             } else if changes.removes().len() > removes_before && traces < TRACES_MAX {
                 // A delete leaves no entry. The trace gives the row its time, keeps the start of

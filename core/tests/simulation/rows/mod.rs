@@ -47,6 +47,11 @@ fn the_pin_of_a_concurrent_object_brings_no_removed_property_back() {
 }
 
 #[test]
+fn a_removed_item_does_not_return_with_a_hidden_seed() {
+    World::run(5_013_665, None).unwrap();
+}
+
+#[test]
 fn concurrent_counts_that_read_alike_are_listed_once() {
     World::run(1_045_597_686, None).unwrap();
 }
