@@ -183,6 +183,22 @@ pub(crate) enum Command {
     /// Gives the mailbox at each relay all writes and files, and fails unless all are complete. To
     /// move a store, name the old and the new relay with --relay.
     FillMailboxes,
+    /// For the operator of a relay: deletes the mailbox of a reported link at each --relay, for
+    /// good. Prints a line of JSON for each, with the subjects that have used it.
+    TakeDown {
+        /// Any link or invitation to the store.
+        link: String,
+        /// The --admin-secret of the relays. Prefer the variable: other users of this machine can
+        /// see flags.
+        #[arg(
+            long,
+            value_name = "TEXT",
+            env = "GOSSIPSTORE_RELAY_ADMIN_SECRET",
+            hide_env_values = true,
+            allow_hyphen_values = true
+        )]
+        admin_secret: String,
+    },
     /// Prints members, relays, mailboxes and storage as JSON.
     Status,
 }

@@ -10,6 +10,7 @@ mod members;
 mod output;
 mod rows;
 mod stop_signal;
+mod takedown;
 mod token;
 
 use std::{
@@ -69,6 +70,11 @@ async fn run(mut arguments: Arguments) -> Result<ExitCode> {
         }
         _ => {}
     }
+    if let Command::TakeDown { link, admin_secret } = &arguments.command {
+        return takedown::run(link, admin_secret, &arguments)
+            .await
+            .map(|()| ExitCode::SUCCESS);
+    }
     // From here on a signal does not kill the process, which would leave its files open.
     let mut stop = StopSignal::listen()?;
     if let Command::ReplicateAccount(account) = &arguments.command {
@@ -99,7 +105,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
     let store = &member.store;
     match command {
         Command::Replicate { .. } => match report_status(store).await? {},
-        Command::ReplicateAccount(_) => unreachable!("it opens no single member"),
+        Command::ReplicateAccount(_) | Command::TakeDown { .. } => unreachable!("it opens no single member"),
         Command::Join { .. } => {
             member.sync_log().await?;
             if let Some(refusal) = store.status().invitation_refused {

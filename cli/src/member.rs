@@ -441,7 +441,7 @@ fn writers(status: &Status) -> impl Iterator<Item = &PeerStatus> {
     status.peers.iter().filter(|peer| peer.role >= MemberRole::Writer)
 }
 
-fn parse_invitation(link: &str) -> Result<Invitation> {
+pub(crate) fn parse_invitation(link: &str) -> Result<Invitation> {
     let fragment = link.split_once('#').map_or(link, |(_, fragment)| fragment);
     let text = fragment.split(['&', '?']).find_map(|part| part.strip_prefix("join="));
     Ok(Invitation::decode(text.unwrap_or(fragment))?)

@@ -16,18 +16,22 @@ struct Shell {
     folder: TempDir,
     /// The key of the store's owner.
     key: String,
+    relay: String,
 }
+
+const ADMIN_SECRET: &str = "the-secret-of-the-operator";
 
 impl Shell {
     async fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let options = Options {
+        let mut options = Options {
             mailboxes: Some(MailboxOptions {
                 files_bytes: 4_000_000,
                 ..MailboxOptions::new(folder.path().join("relay"))
             }),
             ..Options::new("127.0.0.1:0".parse().unwrap(), Identity::fresh())
         };
+        options.admission.admin_secret = Some(blake3::hash(ADMIN_SECRET.as_bytes()));
         let relay = Relay::start(options).await.unwrap();
         let owner = Membership {
             relays: vec![relay.addresses()[0].to_string()],
@@ -37,6 +41,7 @@ impl Shell {
         Self {
             folder,
             key: owner.to_text(),
+            relay: owner.relays[0].clone(),
         }
     }
 
@@ -82,6 +87,35 @@ async fn a_file_that_the_mailbox_refuses_leaves_the_former_value() {
             .contains("the former value stays")
     );
     assert_eq!(shell.run("get doc", 0).await, "1");
+}
+
+#[tokio::test]
+async fn a_store_that_is_taken_down_does_not_come_back() {
+    let shell = Shell::new().await;
+    shell.run("set a 1 --file owner.redb", 0).await;
+    let link = format!("https://example.org/#join={}", shell.run("invite --public", 0).await);
+    let read = format!("get a --timeout 2 --invitation {link}");
+    let take_down = |secret, relays| format!("take-down {link} --admin-secret {secret}{relays}");
+    let own = format!(" --relay {}", shell.relay);
+    assert!(shell.run(&take_down(ADMIN_SECRET, ""), 2).await.contains("--relay"));
+    assert!(shell.run(&take_down("wrong", &own), 2).await.contains("--admin-secret"));
+    assert_eq!(shell.run_as_guest(&read, 0).await, "1");
+
+    let both = format!(" --relay ws://127.0.0.1:1{own}");
+    let output = shell.run(&take_down(ADMIN_SECRET, &both), 2).await;
+    assert!(output.contains("ws://127.0.0.1:1 has not confirmed"), "{output}");
+    let report: serde_json::Value = serde_json::from_str(output.lines().next().unwrap()).unwrap();
+    assert!(report["deletedBytes"].as_u64().unwrap() > 0);
+    let mailbox = shell
+        .folder
+        .path()
+        .join("relay/mailboxes")
+        .join(report["mailbox"].as_str().unwrap());
+    let refused = shell.run("set a 2 --file owner.redb --timeout 2", 2).await;
+    assert!(refused.contains("has taken this store down"), "{refused}");
+    assert!(shell.run_as_guest(&read, 2).await.contains("has taken this store down"));
+    assert_eq!(std::fs::read_dir(mailbox).unwrap().count(), 1);
+    shell.run(&take_down(ADMIN_SECRET, &own), 0).await;
 }
 
 #[tokio::test]

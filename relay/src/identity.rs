@@ -20,6 +20,15 @@ pub struct Identity {
     /// Keeps the file locked while the identity is in use. Members cannot distinguish two relays
     /// with the same identity.
     _file: Option<Arc<File>>,
+    origin: Origin,
+}
+
+#[derive(Clone, Debug)]
+enum Origin {
+    /// It existed before this process.
+    Known,
+    /// It was just generated, and perhaps stored in a file.
+    New(Option<PathBuf>),
 }
 
 /// The reason why an identity file cannot be used. No existing file has been changed.
@@ -85,6 +94,7 @@ impl Identity {
         Self {
             keypair: Keypair::generate_ed25519(),
             _file: None,
+            origin: Origin::New(None),
         }
     }
 
@@ -99,12 +109,14 @@ impl Identity {
             path: path.to_owned(),
             error,
         };
+        let mut origin = Origin::Known;
         let mut file = match File::open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Self::fresh().save(path).map_err(|error| IdentityError::NotCreated {
                     path: path.to_owned(),
                     error,
                 })?;
+                origin = Origin::New(Some(path.to_owned()));
                 File::open(path)
             }
             opened => opened,
@@ -124,7 +136,21 @@ impl Identity {
         Ok(Self {
             keypair,
             _file: Some(Arc::new(file)),
+            origin,
         })
+    }
+
+    /// Returns whether the key was just generated.
+    pub fn is_new(&self) -> bool {
+        matches!(self.origin, Origin::New(_))
+    }
+
+    /// Removes the file of a key that was just generated, so that it cannot pass for the lost one.
+    pub(crate) fn discard_if_new(&self) -> io::Result<()> {
+        match &self.origin {
+            Origin::New(Some(path)) => fs::remove_file(path),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the peer id, by which other peers know the relay.
@@ -137,6 +163,7 @@ impl Identity {
         Self {
             keypair: Keypair::ed25519_from_bytes(seed).expect("any 32 bytes are a key"),
             _file: None,
+            origin: Origin::Known,
         }
     }
 
@@ -173,7 +200,8 @@ impl Identity {
         let written = create_private(&temp_path).and_then(|mut file| {
             file.write_all(&bytes)?;
             file.sync_all()?;
-            fs::rename(&temp_path, path)
+            fs::rename(&temp_path, path)?;
+            crate::folder::sync(std::path::absolute(path)?.parent().unwrap_or(path))
         });
         if written.is_err() {
             // The caller reports the first error. A failure to remove the temporary file is not

@@ -115,7 +115,7 @@ fn print_addresses(relay: &Relay, external: &[Multiaddr], is_quiet: bool) -> io:
 fn log_to_stderr(arguments: &Arguments) {
     let level = match (arguments.quiet, arguments.verbose) {
         (true, _) => "error",
-        (_, 0) => "warn,libp2p_kad=error,gossipstore_relay=info",
+        (_, 0) => "warn,gossipstore_relay=info",
         (_, 1) => "info,gossipstore_relay=debug",
         _ => "debug,gossipstore_relay=trace",
     };

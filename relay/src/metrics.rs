@@ -1,82 +1,110 @@
 //! Counters and gauges for monitoring, in the OpenMetrics format. They contain no addresses and no
-//! peer ids.
+//! peer ids. `deploy/alerts.yml` has the alert rules, and `docs/alerts.md` their remedies.
+
+use std::time::Duration;
 
 use prometheus_client::{
-    encoding::{EncodeLabelSet, text::encode},
-    metrics::{counter::Counter, family::Family, gauge::Gauge},
-    registry::{Registry, Unit},
+    encoding::text::encode,
+    metrics::{
+        counter::Counter,
+        family::Family,
+        gauge::Gauge,
+        histogram::{Histogram, exponential_buckets},
+        info::Info,
+    },
+    registry::{Metric, Registry},
 };
 
-use crate::refusals::RefusalKind;
+use crate::{refusals::Refusals, storage::Room};
+
+/// The names and the values of some labels.
+pub(crate) type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 /// The metrics of a relay.
 #[derive(Debug)]
 pub(crate) struct Metrics {
     registry: Registry,
-    connections: Gauge,
-    reservations: Gauge,
-    circuits: Gauge,
-    registrations: Gauge,
-    refusals: Family<RefusalLabels, Counter>,
+    pub(crate) connections: Gauge,
+    pub(crate) reservations: Gauge,
+    pub(crate) circuits: Gauge,
+    pub(crate) registrations: Gauge,
     pub(crate) stun_requests: Counter,
-    mailboxes: Gauge,
-    mailbox_bytes: Gauge,
-    mailbox_requests: Family<RequestLabels, Counter>,
+    pub(crate) refusals: Refusals,
+    limits: Family<Labels<1>, Gauge>,
+    certificate_expiry: Family<Labels<0>, Gauge>,
+    pub(crate) mailboxes: Gauge,
+    pub(crate) mailbox_bytes: Gauge,
+    mailbox_requests: Family<[(&'static str, String); 2], Counter>,
+    deletions: Family<Labels<1>, Counter>,
+    pub(crate) damaged_mailboxes: Counter,
+    pub(crate) unreadable_mailboxes: Gauge,
+    pub(crate) clock_offset: Gauge,
+    storage_seconds: Family<Labels<1>, Histogram>,
+    storage_errors: Family<Labels<1>, Counter>,
+    pub(crate) storage_read_bytes: Counter,
+    pub(crate) storage_written_bytes: Counter,
+    disk_bytes: Family<Labels<1>, Gauge>,
 }
 
-/// The numbers of things that exist at the moment.
+/// A kind of call to the storage.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Counts {
-    pub(crate) connections: usize,
-    pub(crate) reservations: usize,
-    pub(crate) circuits: usize,
-    pub(crate) registrations: usize,
-}
-
-#[derive(Clone, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
-struct RefusalLabels {
-    kind: &'static str,
-}
-
-#[derive(Clone, PartialEq, Eq, Hash, Debug, EncodeLabelSet)]
-struct RequestLabels {
-    kind: &'static str,
-    status: u16,
+pub(crate) enum Operation {
+    Read,
+    Write,
+    Delete,
+    List,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
         let mut registry = Registry::with_prefix("gossipstore_relay");
-        let mut gauge = |name: &str, help: &str| {
-            let gauge = Gauge::default();
-            registry.register(name, help, gauge.clone());
-            gauge
-        };
-        let connections = gauge("connections", "Connected members");
-        let reservations = gauge("reservations", "Members that can be reached through the relay");
-        let circuits = gauge("circuits", "Connections between two members through the relay");
-        let registrations = gauge("registrations", "Registrations of members under a namespace");
-        let mailboxes = gauge("mailboxes", "Mailboxes in the storage");
-        let stun_requests = Counter::default();
-        registry.register("stun_requests", "Answered STUN requests", stun_requests.clone());
-        let mailbox_bytes = Gauge::default();
-        registry.register_with_unit("mailbox", "Size of all mailboxes", Unit::Bytes, mailbox_bytes.clone());
-        let refusals = Family::default();
-        registry.register("refusals", "Refused requests of members", refusals.clone());
-        let mailbox_requests = Family::default();
-        registry.register("mailbox_requests", "Requests to mailboxes", mailbox_requests.clone());
-        Self {
+        let version = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
+        registry.register("build", "The version of the relay", version);
+        // From 1 ms to 16 s.
+        let storage_seconds: Family<_, _> =
+            Family::new_with_constructor(|| Histogram::new(exponential_buckets(0.001, 4.0, 8)));
+        registry.register(
+            "storage_seconds",
+            "Time of calls to the storage",
+            storage_seconds.clone(),
+        );
+        let all = &mut registry;
+        let metrics = Self {
+            connections: add(all, "connections", "Connected members"),
+            reservations: add(all, "reservations", "Members that can be reached through the relay"),
+            circuits: add(all, "circuits", "Connections between two members through the relay"),
+            registrations: add(all, "registrations", "Registrations of members under a namespace"),
+            stun_requests: add(all, "stun_requests", "Answered STUN requests"),
+            refusals: Refusals::new(add(all, "refusals", "Refused connections and requests")),
+            limits: add(all, "limit", "The highest permitted value of the metric `of`"),
+            certificate_expiry: add(
+                all,
+                "certificate_expiry_seconds",
+                "End of the certificate since 1970, or 0",
+            ),
+            mailboxes: add(all, "mailboxes", "Mailboxes in the storage"),
+            mailbox_bytes: add(all, "mailbox_bytes", "Size of all mailboxes"),
+            mailbox_requests: add(all, "mailbox_requests", "Requests to mailboxes"),
+            deletions: add(all, "deletions", "Deleted mailboxes, files, packs and objects"),
+            damaged_mailboxes: add(all, "damaged_mailboxes", "Mailboxes in which damage was found"),
+            unreadable_mailboxes: add(all, "unreadable_mailboxes", "Mailboxes that the last sweep had to skip"),
+            clock_offset: add(all, "clock_offset_seconds", "Lead of the clock over the confirmed time"),
+            storage_seconds,
+            storage_errors: add(all, "storage_errors", "Failed calls to the storage"),
+            storage_read_bytes: add(all, "storage_read_bytes", "Bytes read from the storage"),
+            storage_written_bytes: add(all, "storage_written_bytes", "Bytes written to the storage"),
+            disk_bytes: add(
+                all,
+                "disk_bytes",
+                "Size of the disk, and the part that the relay may still fill",
+            ),
             registry,
-            connections,
-            reservations,
-            circuits,
-            registrations,
-            refusals,
-            stun_requests,
-            mailboxes,
-            mailbox_bytes,
-            mailbox_requests,
+        };
+        // Prometheus sees no increase in a series that begins with its first event.
+        for operation in [Operation::Read, Operation::Write, Operation::Delete, Operation::List] {
+            drop(metrics.storage_errors.get_or_create(&operation.labels()));
         }
+        metrics
     }
 }
 
@@ -89,32 +117,64 @@ impl Metrics {
         text
     }
 
-    pub(crate) fn set_counts(&self, counts: Counts) {
-        self.connections.set(gauge_value(counts.connections));
-        self.reservations.set(gauge_value(counts.reservations));
-        self.circuits.set(gauge_value(counts.circuits));
-        self.registrations.set(gauge_value(counts.registrations));
+    /// Publishes the limit for the metric of this name.
+    pub(crate) fn set_limit(&self, of: &'static str, limit: impl TryInto<i64>) {
+        set(&self.limits.get_or_create(&[("of", of)]), limit);
     }
 
-    pub(crate) fn set_mailboxes(&self, count: usize, bytes: u64) {
-        self.mailboxes.set(gauge_value(count));
-        self.mailbox_bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
+    /// Publishes the end of the certificate, in seconds since 1970. Without TLS there is no value.
+    pub(crate) fn set_certificate_expiry(&self, time: i64) {
+        self.certificate_expiry.get_or_create(&[]).set(time);
     }
 
-    pub(crate) fn count_refusal(&self, kind: RefusalKind) {
-        let kind = kind.name();
-        self.refusals.get_or_create(&RefusalLabels { kind }).inc();
+    pub(crate) fn set_room(&self, room: Room) {
+        set(&self.disk_bytes.get_or_create(&[("part", "free")]), room.free_bytes);
+        set(&self.disk_bytes.get_or_create(&[("part", "all")]), room.disk_bytes);
     }
 
     /// Counts a request to a mailbox by its kind, such as `list`. It is `unknown` if it was refused
     /// before its kind was known.
     pub(crate) fn count_request(&self, kind: &'static str, status: u16) {
-        self.mailbox_requests
-            .get_or_create(&RequestLabels { kind, status })
-            .inc();
+        let labels = [("kind", kind.into()), ("status", status.to_string())];
+        self.mailbox_requests.get_or_create(&labels).inc();
+    }
+
+    pub(crate) fn count_deletions(&self, kind: &'static str, count: usize) {
+        self.deletions.get_or_create(&[("kind", kind)]).inc_by(count as u64);
+    }
+
+    pub(crate) fn time_storage(&self, operation: Operation, elapsed: Duration) {
+        let seconds = self.storage_seconds.get_or_create(&operation.labels());
+        seconds.observe(elapsed.as_secs_f64());
+    }
+
+    pub(crate) fn count_storage_error(&self, operation: Operation) {
+        self.storage_errors.get_or_create(&operation.labels()).inc();
     }
 }
 
-pub(crate) fn gauge_value(count: usize) -> i64 {
-    i64::try_from(count).unwrap_or(i64::MAX)
+impl Operation {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Write => "write",
+            Self::Delete => "delete",
+            Self::List => "list",
+        }
+    }
+
+    fn labels(self) -> Labels<1> {
+        [("operation", self.name())]
+    }
+}
+
+/// Sets a gauge to a count.
+pub(crate) fn set(gauge: &Gauge, count: impl TryInto<i64>) {
+    gauge.set(count.try_into().unwrap_or(i64::MAX));
+}
+
+fn add<M: Metric + Clone + Default>(registry: &mut Registry, name: &str, help: &str) -> M {
+    let metric = M::default();
+    registry.register(name, help, metric.clone());
+    metric
 }

@@ -84,6 +84,13 @@ pub enum StartError {
         /// The error of the storage, or that another relay uses the folder.
         error: io::Error,
     },
+    /// The storage has mailboxes of another key. Nothing was changed.
+    OtherKey {
+        /// The storage from the options.
+        storage: Storage,
+        /// The peer id of that key, unless the storage has lost its record.
+        owner: Option<String>,
+    },
     /// The keys for tokens cannot be read.
     Tokens {
         /// The reason, with the path or the URL.
@@ -135,6 +142,12 @@ impl fmt::Display for StartError {
                 "cannot keep mailboxes in {}: {error}; choose another folder with --data, or turn mailboxes off with \
                  --no-mailboxes",
                 data.display()
+            ),
+            Self::OtherKey { storage, owner } => write!(
+                f,
+                "{storage} has mailboxes of another key{}, which no member would find; restore its relay.key, or \
+                 give this relay an empty place with --data or --storage",
+                owner.as_ref().map_or_else(String::new, |owner| format!(" ({owner})"))
             ),
             Self::Transport { error } => write!(f, "cannot set up the transport: {error}"),
         }

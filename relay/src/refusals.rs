@@ -1,98 +1,58 @@
-//! Counters of refused requests, which the relay logs for its operator.
+//! Counts all refusals, for the metrics and for a summary in the log.
 
-use std::{fmt, mem, time::Duration};
+use std::{
+    collections::BTreeMap,
+    mem,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
-/// Interval at which the counters are logged, unless all are zero.
+use prometheus_client::metrics::{counter::Counter, family::Family};
+
+use crate::metrics::Labels;
+
+/// Interval at which the refusals are logged, if there were any.
 pub(crate) const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A kind of request that the relay can refuse.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub(crate) enum RefusalKind {
-    Connection,
-    /// A token or an origin.
-    Admission,
-    Reservation,
-    Circuit,
-    /// A registration or discovery request.
-    Request,
-}
-
-impl RefusalKind {
-    /// Returns the name in the metrics.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Connection => "connection",
-            Self::Admission => "admission",
-            Self::Reservation => "reservation",
-            Self::Circuit => "circuit",
-            Self::Request => "request",
-        }
-    }
-}
-
-/// How often each kind of limit was reached since the last log line.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+/// The counters by the kind of refusal, such as `circuit` or `disk_full`.
+#[derive(Debug)]
 pub(crate) struct Refusals {
-    /// Refused connections.
-    pub(crate) connections: u64,
-    /// Refused tokens and origins.
-    pub(crate) admissions: u64,
-    /// Refused reservations.
-    pub(crate) reservations: u64,
-    /// Refused circuits.
-    pub(crate) circuits: u64,
-    /// Refused registration and discovery requests.
-    pub(crate) requests: u64,
+    totals: Family<Labels<1>, Counter>,
+    since_summary: Mutex<BTreeMap<&'static str, u64>>,
 }
 
 impl Refusals {
-    pub(crate) fn count(&mut self, kind: RefusalKind) {
-        *match kind {
-            RefusalKind::Connection => &mut self.connections,
-            RefusalKind::Admission => &mut self.admissions,
-            RefusalKind::Reservation => &mut self.reservations,
-            RefusalKind::Circuit => &mut self.circuits,
-            RefusalKind::Request => &mut self.requests,
-        } += 1;
+    pub(crate) fn new(totals: Family<Labels<1>, Counter>) -> Self {
+        // Alerts watch these. Prometheus sees no increase in a series that begins with its first
+        // event.
+        for kind in ["admission", "disk_full", "relay_full"] {
+            drop(totals.get_or_create(&[("kind", kind)]));
+        }
+        Self {
+            totals,
+            since_summary: Mutex::default(),
+        }
     }
 
-    /// Returns the counters and resets them. Returns `None` if all are zero.
-    pub(crate) fn take(&mut self) -> Option<Self> {
-        let taken = mem::take(self);
-        (taken != Self::default()).then_some(taken)
+    /// Counts a refusal. Returns whether it is the first of its kind since the last summary.
+    pub(crate) fn count(&self, kind: &'static str) -> bool {
+        self.totals.get_or_create(&[("kind", kind)]).inc();
+        let mut counts = self.since_summary();
+        let count = counts.entry(kind).or_default();
+        *count += 1;
+        *count == 1
     }
-}
 
-impl fmt::Display for Refusals {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            connections,
-            admissions,
-            reservations,
-            circuits,
-            requests,
-        } = self;
-        write!(
-            f,
-            "{connections} connections, {admissions} admissions, {reservations} reservations, {circuits} circuits, {requests} requests"
-        )
+    /// Logs the refusals since the last summary, if there were any.
+    pub(crate) fn log_summary(&self) {
+        let counts = mem::take(&mut *self.since_summary());
+        let parts = Vec::from_iter(counts.iter().map(|(kind, count)| format!("{count} {kind}")));
+        if !parts.is_empty() {
+            tracing::info!("refused in the last minute: {}", parts.join(", "));
+        }
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn taking_the_counters_resets_them() {
-        let mut refused = Refusals::default();
-        assert_eq!(refused.take(), None);
-        refused.circuits = 2;
-        let taken = refused.take().expect("something was refused");
-        assert_eq!(
-            taken.to_string(),
-            "0 connections, 0 admissions, 0 reservations, 2 circuits, 0 requests"
-        );
-        assert_eq!(refused.take(), None);
+    fn since_summary(&self) -> MutexGuard<'_, BTreeMap<&'static str, u64>> {
+        self.since_summary.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

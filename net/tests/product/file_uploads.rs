@@ -1,4 +1,4 @@
-//! Uploads of long files to a relay that buffers their parts, as it does for a bucket.
+//! Uploads of long files and of small edits: their cost in the storage, and their interruption.
 
 use gossipstore_core::{
     files::{CHUNK_BYTES, Reference},
@@ -27,16 +27,36 @@ enum Fault {
 }
 
 #[test]
-fn a_file_of_ten_mebibytes_takes_five_writes_to_the_storage() {
+fn a_file_of_ten_mebibytes_takes_two_writes_to_the_storage_for_each_part() {
     let mut network = start(0);
     let before = network.relays[0].mailboxes.storage_writes();
     add_file(&mut network, noise("file", 10 * MIB));
     wait_until_saved(&mut network).unwrap();
-    assert_eq!(network.relays[0].mailboxes.storage_writes() - before, 5);
+    assert_eq!(network.relays[0].mailboxes.storage_writes() - before, 43);
 }
 
 #[test]
-fn a_crashed_device_resumes_after_the_buffered_parts() {
+fn an_edit_in_a_burst_moves_few_bytes_of_the_storage() {
+    const EDITS: u64 = 60;
+    let mut network = start(0);
+    let before = network.relays[0].mailboxes.storage_bytes();
+    for number in 0..EDITS {
+        let put = Write::Put {
+            key: format!("key {number}").into(),
+            value: noise(number.to_le_bytes(), 60).into(),
+            context: None,
+        };
+        let written = network.app(AUTHOR).store.transact(vec![put]);
+        network.call(AUTHOR, written).unwrap().unwrap();
+        wait_until_saved(&mut network).unwrap();
+    }
+    let after = network.relays[0].mailboxes.storage_bytes();
+    let [read, written] = [0, 1].map(|way| (after[way] - before[way]) / EDITS);
+    assert!(read.max(written) <= 14_500, "{read} bytes read, {written} written");
+}
+
+#[test]
+fn a_crashed_device_resumes_after_the_stored_parts() {
     let mut network = start(0);
     add_file(&mut network, noise("file", 3 * MIB));
     interrupt(&mut network, 2 * MIB, Fault::DeviceCrash);

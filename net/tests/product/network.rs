@@ -82,10 +82,7 @@ impl Relay {
         let Some(body) = &request.body else {
             return Ok(self.mailboxes.descriptor().encode());
         };
-        self.mailboxes.respond(body, now).map_err(|(status, reason)| HttpError {
-            status: Some(status),
-            reason,
-        })
+        self.mailboxes.respond(body, now).map_err(refusal)
     }
 }
 
@@ -322,8 +319,44 @@ impl Network {
         passed == length
     }
 
+    /// Returns whether a request may be answered together with others that are on their way.
+    fn meets_others(&self, device: usize, request: &Request) -> bool {
+        let is_exact = self.delay.is_some() || self.devices[device].line.bytes_left.is_some();
+        request.body.is_some() && self.adversary.is_none() && !is_exact
+    }
+
+    /// Lets the next requests to the same relay arrive early, at its other processes. Their answers
+    /// leave at the usual time.
+    fn deliver_together(&mut self, device: usize, request: Request) {
+        let relay = request.relay;
+        let mut requests = vec![(self.now, device, request)];
+        while requests.len() < SimulatedMailboxes::PROCESSES
+            && let Some(position) = self.messages.iter().position(|(_, message)| {
+                matches!(message, Message::Request(device, other) if other.relay == relay && self.meets_others(*device, other))
+            })
+        {
+            let (at, message) = self.messages.remove(position);
+            self.count(&message);
+            let Message::Request(device, request) = message else { unreachable!() };
+            requests.push((at, device, request));
+        }
+        let bodies = Vec::from_iter(requests.iter().filter_map(|(.., request)| request.body.as_deref()));
+        let answers = self.relays[relay]
+            .mailboxes
+            .respond_together(&bodies, self.now / SECOND);
+        for ((at, device, request), answer) in requests.into_iter().zip(answers) {
+            self.traffic.update(request.body.as_deref().unwrap_or_default());
+            self.devices[device].line.requests += 1;
+            let delay = at - self.now + delay(&mut self.random) + self.relays[relay].lag;
+            self.send(delay, Message::Answer(device, request, answer.map_err(refusal)));
+        }
+    }
+
     fn deliver(&mut self, message: Message) {
         match message {
+            Message::Request(device, request) if self.meets_others(device, &request) => {
+                self.deliver_together(device, request);
+            }
             Message::Request(device, request) => {
                 self.traffic.update(request.body.as_deref().unwrap_or_default());
                 self.devices[device].line.requests += 1;
@@ -351,4 +384,9 @@ impl Network {
 
 fn delay(random: &mut Random) -> u64 {
     random.pick(&[5, 10, 20, 40, 150])
+}
+
+fn refusal((status, reason): (u16, String)) -> HttpError {
+    let status = Some(status);
+    HttpError { status, reason }
 }

@@ -70,6 +70,14 @@ pub const REQUEST_BYTES_MAX: usize = PART_BYTES_MAX + SUMMARY_BYTES_MAX + 16 * 1
 #[derive(Clone, PartialEq, Eq, Zeroize, ZeroizeOnDrop)]
 pub struct AccessKey(pub [u8; 32]);
 
+impl AccessKey {
+    /// Returns the name of a store's mailbox in the relay's storage and log. With the name alone,
+    /// nobody can open the mailbox, so a copy of the storage does not reveal the keys.
+    pub fn mailbox_name(&self, store: Identity) -> blake3::Hash {
+        blake3::keyed_hash(&self.0, &store.0)
+    }
+}
+
 impl fmt::Debug for AccessKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("AccessKey(..)")

@@ -46,7 +46,14 @@ pub(super) async fn start(source: &TokenKeys, tasks: &mut JoinSet<()>) -> io::Re
     let (sender, current) = watch::channel(Arc::default());
     let is_outdated = Arc::<Notify>::default();
     let keys = match source {
-        TokenKeys::Secret(secret) => vec![(None, read_secret(secret)?)],
+        TokenKeys::Secrets(secrets) if secrets.len() > CANDIDATES_MAX => {
+            let message = format!("only {CANDIDATES_MAX} secrets are tried for a token; remove the oldest");
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
+        }
+        TokenKeys::Secrets(secrets) => secrets
+            .iter()
+            .map(|secret| Ok((None, read_secret(secret)?)))
+            .collect::<io::Result<_>>()?,
         TokenKeys::Files(paths) if paths.len() > CANDIDATES_MAX => {
             let message =
                 format!("only {CANDIDATES_MAX} key files are tried for a token; publish more keys as a key set");
@@ -87,7 +94,7 @@ async fn refresh(url: String, mut last: blake3::Hash, keys: watch::Sender<Arc<[K
 fn read_secret(secret: &str) -> io::Result<DecodingKey> {
     if secret.len() < SECRET_BYTES_MIN {
         return Err(io::Error::other(format!(
-            "the secret needs at least {SECRET_BYTES_MIN} characters; make one with `openssl rand -hex 32`"
+            "a secret needs at least {SECRET_BYTES_MIN} characters, and no comma; make one with `openssl rand -hex 32`"
         )));
     }
     DecodingKey::from_secret(secret.as_bytes()).map_err(io::Error::other)

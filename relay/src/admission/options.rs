@@ -11,7 +11,8 @@ pub struct AdmissionOptions {
     pub origins: Vec<AllowedOrigin>,
     /// With these, each client needs a token.
     pub tokens: Option<TokenOptions>,
-    /// The hash of the bearer token for `/subjects`. Without it, that path does not exist.
+    /// The hash of the bearer token for `/subjects` and `/mailboxes`. Without it, those paths do
+    /// not exist.
     pub admin_secret: Option<blake3::Hash>,
 }
 
@@ -35,8 +36,8 @@ pub struct TokenOptions {
 /// The source of the keys for tokens.
 #[derive(Clone)]
 pub enum TokenKeys {
-    /// A secret that the backend shares with the relay, for HS256, HS384 and HS512.
-    Secret(String),
+    /// Secrets that the backend shares with the relay, for HS256, HS384 and HS512.
+    Secrets(Vec<String>),
     /// PEM files with public keys: RSA, P-256, P-384 or Ed25519.
     Files(Vec<PathBuf>),
     /// The URL of a JSON Web Key Set (RFC 7517).
@@ -59,7 +60,7 @@ impl TokenOptions {
 impl fmt::Debug for TokenKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Secret(_) => f.write_str("Secret(..)"),
+            Self::Secrets(_) => f.write_str("Secrets(..)"),
             Self::Files(paths) => f.debug_tuple("Files").field(paths).finish(),
             Self::Jwks(url) => f.debug_tuple("Jwks").field(url).finish(),
         }

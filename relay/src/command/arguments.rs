@@ -119,11 +119,13 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "ORIGIN", help_heading = "Admission")]
     pub(crate) allow_origin: Vec<AllowedOrigin>,
 
-    /// Admit only clients with a JWT that is signed with this secret (HS256).
+    /// Admit only clients with a JWT that is signed with this secret (HS256). May be repeated while
+    /// a secret is replaced.
     ///
-    /// Set it in the environment or the file: other users of this machine can see flags.
+    /// A comma separates two secrets. Set it in the environment or the file: other users of this
+    /// machine can see flags.
     #[arg(long, value_name = "TEXT", group = "token_keys", help_heading = "Admission")]
-    pub(crate) token_secret: Option<String>,
+    pub(crate) token_secret: Vec<String>,
 
     /// Admit only clients with a JWT that is signed for the public key in this PEM file: RSA,
     /// P-256, P-384 or Ed25519. May be repeated while a key is replaced.
@@ -158,7 +160,8 @@ pub(crate) struct Arguments {
 
     /// Maximum traffic of one subject in a day, in MiB: with mailboxes, and sent through circuits.
     ///
-    /// Beyond it, requests are refused and circuits slow down. The allowance returns evenly.
+    /// Each read of the storage counts as 4 KiB, and each write as 64 KiB. Beyond the limit,
+    /// requests are refused and circuits slow down. The allowance returns evenly.
     #[arg(
         long,
         value_name = "MIB",
@@ -169,8 +172,8 @@ pub(crate) struct Arguments {
     pub(crate) max_subject_mib_per_day: u32,
 
     /// The bearer token for /subjects, which lists the use of each subject and deletes its
-    /// mailboxes. Set it in the environment or the file.
-    #[arg(long, value_name = "TEXT", requires = "token_keys", help_heading = "Admission")]
+    /// mailboxes, and for `gossipstore take-down`. Set it in the environment or the file.
+    #[arg(long, value_name = "TEXT", help_heading = "Admission")]
     pub(crate) admin_secret: Option<String>,
 
     /// Forward data between any two peers. By default, the relay connects two peers only if both
@@ -269,7 +272,8 @@ pub(crate) struct Arguments {
     /// folder of --data]
     ///
     /// The variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL give
-    /// the access. A new machine with the same key file and bucket takes over.
+    /// the access. Processes with the same key file and URL serve the same mailboxes. A relay with
+    /// another key needs another prefix.
     #[arg(long, value_name = "URL", value_parser = bucket, conflicts_with_all = ["no_mailboxes", "ephemeral_identity"], help_heading = "Mailboxes")]
     pub(crate) storage: Option<String>,
 

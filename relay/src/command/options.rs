@@ -142,9 +142,9 @@ fn admission(arguments: &Arguments) -> Result<AdmissionOptions, String> {
             "--admin-secret needs at least {SECRET_CHARS_MIN} characters; make one with `openssl rand -hex 32`"
         ));
     }
-    let keys = match (&arguments.token_secret, &arguments.token_jwks) {
-        (Some(secret), _) => TokenKeys::Secret(secret.clone()),
-        (_, Some(url)) => TokenKeys::Jwks(url.clone()),
+    let keys = match &arguments.token_jwks {
+        Some(url) => TokenKeys::Jwks(url.clone()),
+        _ if !arguments.token_secret.is_empty() => TokenKeys::Secrets(arguments.token_secret.clone()),
         _ => TokenKeys::Files(arguments.token_key.clone()),
     };
     Ok(AdmissionOptions {
@@ -213,6 +213,10 @@ fn identity(arguments: &Arguments, data: Option<&Path>) -> Result<Identity, Stri
         }
     };
     let identity = Identity::load_or_create(&path).map_err(|error| error.to_string())?;
-    tracing::info!("the identity is stored in {}", path.display());
+    let (peer, path) = (identity.peer_id(), path.display());
+    match identity.is_new() {
+        true => tracing::info!("created the new identity {peer} in {path}; keep a copy of that file"),
+        false => tracing::info!("the identity is stored in {path}"),
+    }
     Ok(identity)
 }

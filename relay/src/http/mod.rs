@@ -1,12 +1,13 @@
-//! The relay's HTTP service: mailboxes, health checks, metrics and the list of subjects.
+//! The relay's HTTP service: mailboxes, health checks, metrics and the operator's requests.
 //!
 //! A reverse proxy may put a prefix before each path. So only the end of the path counts.
 
+mod admin;
 mod body;
 mod response;
-mod subjects;
 
 use std::{
+    fmt,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -25,10 +26,10 @@ use hyper::{
 };
 
 use self::body::{BODY_BYTES_MAX, BodyReader, LARGE_BYTES};
-pub(crate) use self::response::{Body, invalid_websocket};
+pub(crate) use self::response::Body;
 use crate::{
     admission::{Admission, Denial},
-    mailboxes::{Mailboxes, Payer, Refusal},
+    mailboxes::{Mailboxes, Payer, Refusal, seconds_now},
     metrics::Metrics,
     site_buckets::SiteBuckets,
     source::Source,
@@ -67,7 +68,7 @@ To use it, pass its URL to a store, with ws:// instead of http://, or wss:// ins
 /// The state that all HTTP requests share.
 #[derive(Debug)]
 pub(crate) struct Http {
-    mailboxes: Option<Mailboxes>,
+    mailboxes: Option<Arc<Mailboxes>>,
     admission: Arc<Admission>,
     admin_secret: Option<blake3::Hash>,
     metrics: Arc<Metrics>,
@@ -92,7 +93,7 @@ pub(crate) struct Client<'a> {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HttpOptions {
-    /// The hash of the bearer token for `/subjects`.
+    /// The hash of the bearer token for `/subjects` and `/mailboxes`.
     pub(crate) admin_secret: Option<blake3::Hash>,
     pub(crate) has_public_metrics: bool,
     /// The bytes that one address or subject may get from mailboxes.
@@ -101,7 +102,7 @@ pub(crate) struct HttpOptions {
 
 impl Http {
     pub(crate) fn new(
-        mailboxes: Option<Mailboxes>,
+        mailboxes: Option<Arc<Mailboxes>>,
         admission: Arc<Admission>,
         metrics: Arc<Metrics>,
         options: HttpOptions,
@@ -147,28 +148,33 @@ impl Http {
             "healthz" if is_get => response::text(StatusCode::OK, "ok"),
             "readyz" if is_get => self.readiness(),
             "metrics" if is_get && (client.is_local || self.has_public_metrics) => response::metrics(&self.metrics),
-            "metrics" if is_get => response::text(
-                StatusCode::FORBIDDEN,
-                "metrics are only for the relay's machine; start the relay with --public-metrics to change that",
-            ),
-            "subjects" => match self.admin_secret {
-                Some(secret) => {
-                    subjects::respond(
-                        &request.into_parts().0,
-                        secret,
-                        &self.admission,
-                        self.mailboxes.as_ref(),
-                    )
-                    .await
-                }
-                None => response::text(
-                    StatusCode::NOT_FOUND,
-                    "start the relay with --admin-secret to use this page",
-                ),
-            },
+            "metrics" if is_get => {
+                self.metrics.refusals.count("metrics");
+                response::text(
+                    StatusCode::FORBIDDEN,
+                    "metrics are only for the relay's machine; start the relay with --public-metrics to change that",
+                )
+            }
+            "subjects" | "mailboxes" => self.admin(&request.into_parts().0).await,
             "" if is_get => response::text(StatusCode::OK, ABOUT),
             _ => response::text(StatusCode::NOT_FOUND, "a GossipStore relay has no such page"),
         }
+    }
+
+    /// Refuses a request for a WebSocket whose headers are invalid.
+    pub(crate) fn refuse_websocket(&self, error: &dyn fmt::Display) -> Response<Body> {
+        self.metrics.refusals.count("invalid");
+        response::invalid_websocket(error)
+    }
+
+    /// Counts a refusal, and returns its response.
+    fn refuse(&self, refusal: &Refusal) -> Response<Body> {
+        let is_first = self.metrics.refusals.count(refusal.kind());
+        match refusal.warning() {
+            Some(warning) if is_first => tracing::warn!("{warning}"),
+            _ => tracing::debug!(kind = refusal.kind(), "refused a request"),
+        }
+        response::refusal(refusal)
     }
 
     fn readiness(&self) -> Response<Body> {
@@ -190,14 +196,14 @@ impl Http {
         }
         let mut kind = "unknown";
         let result = self.handle_mailbox(mailboxes, request, client, &mut kind).await;
-        let response = result.unwrap_or_else(|refusal| response::refusal(&refusal));
+        let response = result.unwrap_or_else(|refusal| self.refuse(&refusal));
         self.metrics.count_request(kind, response.status().as_u16());
         response
     }
 
     async fn handle_mailbox(
         &self,
-        mailboxes: &Mailboxes,
+        mailboxes: &Arc<Mailboxes>,
         request: Request<Incoming>,
         client: Client<'_>,
         kind: &mut &'static str,
@@ -249,20 +255,12 @@ impl Http {
             Action::Notice(_) => "notice",
             Action::Erase(_) => "erase",
         };
-        let subject = account
-            .as_ref()
-            .map(|account| Arc::clone(&account.subject))
-            .unwrap_or_default();
-        let reply = mailboxes
-            .respond(
-                bytes,
-                Payer {
-                    source,
-                    subject,
-                    is_guest: false,
-                },
-            )
-            .await?;
+        let payer = Payer {
+            source,
+            account: account.clone(),
+            is_guest: false,
+        };
+        let reply = mailboxes.respond(bytes, payer, seconds_now()).await?;
         drop(slot);
         let slot = self.slot_for_reply(reply.first.len(), client.permit, source)?;
         let downloads = Arc::clone(&self.downloads);

@@ -44,11 +44,7 @@ pub(super) fn bytes(bytes: Vec<u8>) -> Response<Body> {
 }
 
 pub(super) fn refusal(refusal: &Refusal) -> Response<Body> {
-    if let Refusal::Storage(error) = refusal {
-        tracing::warn!(%error, "cannot use a mailbox");
-    }
     if refusal.status().is_success() {
-        tracing::debug!(%refusal, "a member has an outdated list");
         return empty(refusal.status());
     }
     text(refusal.status(), &refusal.to_string())
@@ -58,8 +54,7 @@ fn empty(status: StatusCode) -> Response<Body> {
     respond(status, TEXT, Body::default())
 }
 
-/// Refuses a request for a WebSocket whose headers are invalid.
-pub(crate) fn invalid_websocket(error: &dyn fmt::Display) -> Response<Body> {
+pub(super) fn invalid_websocket(error: &dyn fmt::Display) -> Response<Body> {
     let mut response = text(
         StatusCode::BAD_REQUEST,
         &format!("invalid request for a WebSocket: {error}"),

@@ -183,7 +183,7 @@ impl RequestService {
                 *self.shared.upgrade.lock().unwrap_or_else(PoisonError::into_inner) = Some(upgrade);
                 accepted.map(|()| Body::default())
             }
-            Err(error) => crate::http::invalid_websocket(&error),
+            Err(error) => self.http.refuse_websocket(&error),
         }
     }
 }

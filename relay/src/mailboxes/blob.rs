@@ -1,15 +1,29 @@
-//! Reads the bytes of a [`Blob`](super::index::Blob), and measures it.
+//! Reads and writes the objects of a mailbox, and measures a [`Blob`](super::index::Blob).
 
 use std::{
     collections::VecDeque,
+    error::Error,
     fmt,
     io::{self, Read},
     ops::Range,
     sync::Arc,
+    time::Instant,
 };
 
-use super::index::Piece;
-use crate::storage::{Name, ObjectId, Objects};
+use super::{
+    index::{self, Index, Piece, StoredIndex},
+    journal::Journal,
+};
+use crate::{
+    admission::Account,
+    storage::{Name, ObjectId, Objects},
+};
+
+/// The bytes of traffic that a subject is charged for each read and each write of the storage. A
+/// bucket bills about as much for the call as for sending so many bytes. Without this, a subject
+/// could cause millions of tiny writes a day, and stay far below its limit.
+const READ_COST: usize = 4 * 1024;
+const WRITE_COST: usize = 64 * 1024;
 
 /// Size of a block on a disk, in bytes. Most file systems store even one byte in a whole block, so
 /// every limit counts whole blocks.
@@ -39,8 +53,7 @@ pub(super) fn checksum(bytes: &[u8]) -> u64 {
 }
 
 pub(super) fn objects(blob: &[Piece]) -> impl Iterator<Item = ObjectId> + '_ {
-    blob.chunk_by(|one, next| one.object() == next.object())
-        .filter_map(|pieces| pieces[0].object())
+    blob.iter().filter_map(Piece::object)
 }
 
 impl Piece {
@@ -61,17 +74,28 @@ impl Piece {
 #[derive(Clone, Debug)]
 pub(super) struct Blobs {
     pub(super) storage: Arc<dyn Objects>,
+    pub(super) journal: Arc<Journal>,
     pub(super) name: Name,
+    /// Pays for the calls to the storage.
+    pub(super) account: Option<Arc<Account>>,
+    /// The index from which the pieces were taken.
+    pub(super) stored: StoredIndex,
 }
+
+/// The cause of an [`io::Error`]: the index has changed since it was read, so the work on the
+/// mailbox has to start over.
+#[derive(Debug)]
+pub(super) struct Outdated;
 
 /// Reads a part of a blob, one object after the other.
 ///
-/// If an object is missing or too short, the reader returns zeros in place of the lost bytes. It
+/// If an object is lost or too short, the reader returns zeros in place of the lost bytes. It
 /// compares no checksums. Members verify the bytes themselves, and replace a damaged pack. An error
 /// would end the whole reply, so one lost object would make the list of all packs unreadable.
 pub(super) struct BlobReader {
     blobs: Blobs,
-    current: Box<dyn Read + Send>,
+    current: io::Take<Box<dyn Read + Send>>,
+    object: Option<ObjectId>,
     rest: VecDeque<(Piece, Range<u64>)>,
 }
 
@@ -86,7 +110,8 @@ impl Blobs {
         };
         BlobReader {
             blobs: self.clone(),
-            current: Box::new(io::empty()),
+            current: zeros(0),
+            object: None,
             rest: blob.iter().filter_map(overlap).collect(),
         }
     }
@@ -107,7 +132,7 @@ impl Blobs {
             if piece.object().is_some() && start < range.end && range.start < start + piece.length() {
                 let is_damaged = self.read_verified(piece)?.is_none();
                 if is_damaged && !piece.is_damaged {
-                    tracing::warn!(mailbox = %self.name, "an object is damaged; check the storage");
+                    self.journal.report_damage(self.name, "an object has a wrong checksum");
                 }
                 is_changed |= std::mem::replace(&mut piece.is_damaged, is_damaged) != is_damaged;
             }
@@ -122,21 +147,76 @@ impl Blobs {
         Ok((checksum(&bytes) == piece.checksum).then_some(bytes))
     }
 
-    fn open(&self, piece: Piece, range: Range<u64>) -> io::Result<Box<dyn Read + Send>> {
-        let count = range.end - range.start;
-        let in_object = piece.object_offset + range.start..piece.object_offset + range.end;
-        let bytes = match piece.object() {
-            Some(id) => self.storage.open(self.name, id, in_object)?.unwrap_or_else(|| {
-                tracing::warn!(mailbox = %self.name, object = %id, "an object is missing");
-                Box::new(io::empty())
-            }),
-            None => {
-                let mut bytes = io::Cursor::new(piece.bytes);
-                bytes.set_position(range.start);
-                Box::new(bytes)
-            }
+    /// Stores bytes as a new object.
+    pub(super) fn put(&self, bytes: Vec<u8>) -> io::Result<Piece> {
+        let id = self.storage.new_id()?;
+        let piece = Piece {
+            bytes: id.0.into(),
+            object_length: bytes.len() as u64,
+            checksum: checksum(&bytes),
+            is_damaged: false,
         };
-        Ok(Box::new(bytes.chain(io::repeat(0)).take(count)))
+        self.charge(WRITE_COST);
+        self.storage.put(self.name, id, bytes).map(|()| piece)
+    }
+
+    /// Replaces the stored index. Fails with [`Outdated`] if that has changed meanwhile.
+    pub(super) fn swap_index(&self, index: &Index) -> io::Result<()> {
+        self.charge(WRITE_COST);
+        let is_swapped = self
+            .storage
+            .swap_index(self.name, self.stored.version(), index::encode(index))?;
+        is_swapped.then_some(()).ok_or_else(|| io::Error::other(Outdated))
+    }
+
+    /// Returns all objects in the storage, whether the index refers to them or not.
+    pub(super) fn list(&self) -> io::Result<Vec<ObjectId>> {
+        self.charge(WRITE_COST);
+        self.storage.objects(self.name)
+    }
+
+    pub(super) fn charge_read(&self) {
+        self.charge(READ_COST);
+    }
+
+    fn charge(&self, bytes: usize) {
+        if let Some(account) = &self.account {
+            account.charge(bytes, Instant::now());
+        }
+    }
+
+    /// Opens a range of a piece. The bytes may end before the range does.
+    fn open(&self, piece: Piece, range: Range<u64>) -> io::Result<Box<dyn Read + Send>> {
+        let Some(id) = piece.object() else {
+            let mut bytes = io::Cursor::new(piece.bytes);
+            bytes.set_position(range.start);
+            return Ok(Box::new(bytes));
+        };
+        self.charge_read();
+        let bytes = self.storage.open(self.name, id, range)?;
+        Ok(bytes.unwrap_or_else(|| Box::new(io::empty())))
+    }
+
+    /// Decides why the bytes of an object are missing. Fails with [`Outdated`] unless it is lost.
+    ///
+    /// A commit deletes the objects that it no longer refers to, and none is referred to again. So
+    /// if the index still refers to the object now, no commit has deleted it.
+    fn confirm_loss(&self, id: ObjectId) -> io::Result<()> {
+        self.charge_read();
+        let present = StoredIndex::read(&*self.storage, self.name)?;
+        let has_piece = |index: &Index| index.pieces().any(|piece| piece.object() == Some(id));
+        let is_lost = match (self.stored.intact(), present.intact()) {
+            (Some(earlier), Some(present)) if has_piece(earlier) => has_piece(present),
+            // It is a piece of a file.
+            (Some(earlier), Some(present)) => earlier.shards == present.shards,
+            _ => false,
+        };
+        if !is_lost {
+            return Err(io::Error::other(Outdated));
+        }
+        let damage = format!("the object {id} is missing or too short");
+        self.journal.report_damage(self.name, &damage);
+        Ok(())
     }
 }
 
@@ -147,16 +227,34 @@ impl Read for BlobReader {
             if count > 0 || buffer.is_empty() {
                 return Ok(count);
             }
+            if self.current.limit() > 0 {
+                self.object.map(|id| self.blobs.confirm_loss(id)).transpose()?;
+                self.current = zeros(self.current.limit());
+                continue;
+            }
             let Some((piece, range)) = self.rest.pop_front() else {
                 return Ok(0);
             };
-            self.current = self.blobs.open(piece, range)?;
+            self.object = piece.object();
+            self.current = self.blobs.open(piece, range.clone())?.take(range.end - range.start);
         }
     }
 }
+
+impl fmt::Display for Outdated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the mailbox has changed meanwhile")
+    }
+}
+
+impl Error for Outdated {}
 
 impl fmt::Debug for BlobReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BlobReader").finish_non_exhaustive()
     }
+}
+
+fn zeros(count: u64) -> io::Take<Box<dyn Read + Send>> {
+    (Box::new(io::repeat(0)) as Box<dyn Read + Send>).take(count)
 }

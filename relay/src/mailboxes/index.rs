@@ -8,22 +8,41 @@
 //! Everything in a mailbox depends on these bytes, so a flipped bit must not lose them. All times
 //! are seconds since 1970.
 
+use std::{io, sync::Arc};
+
 use prost::Message;
 
+use crate::storage::{Name, Objects, Version};
+
 const FORMAT_KEY: &[u8; 32] = b"GossipStore mailbox, version two";
+
+/// The place of an index in the storage.
+#[derive(Clone, Debug)]
+pub(super) enum StoredIndex {
+    Missing,
+    Damaged(Version),
+    Intact(Arc<Index>, Version),
+}
+
+/// Stored bytes are missing or wrong, so nobody knows what they have said.
+#[derive(Debug)]
+pub(super) struct Damaged;
 
 /// The state of a mailbox.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Index {
     /// New random bytes with each commit. A bucket may compute the version (ETag) of the index from
     /// its bytes. Without this field, a commit could leave the version as it was, and the
-    /// compare-and-swap of another relay would not notice that commit.
+    /// compare-and-swap of another process would not notice that commit.
     #[prost(bytes = "vec", tag = "1")]
     pub(super) revision: Vec<u8>,
     /// The time of the last LIST by a member or a visitor, updated at most once a day. At first,
     /// the time of the mailbox's creation. The sweep deletes the mailbox when this is too old.
     #[prost(uint64, tag = "2")]
     pub(super) visited: u64,
+    /// The id of the store, which is needed to evaluate the log.
+    #[prost(bytes = "vec", tag = "3")]
+    pub(super) store: Vec<u8>,
     /// The membership log, and its hash.
     #[prost(message, repeated, tag = "4")]
     pub(super) log: Blob,
@@ -54,6 +73,28 @@ pub(super) struct Index {
     /// The announced removals that the log lacks, oldest first.
     #[prost(message, repeated, tag = "13")]
     pub(super) notices: Vec<Notice>,
+    /// The members that have sent requests. Empty with `has_unknown_members`.
+    #[prost(message, repeated, tag = "14")]
+    pub(super) members: Vec<Member>,
+    /// Whether a member has come without a token, or too many have come.
+    #[prost(bool, tag = "15")]
+    pub(super) has_unknown_members: bool,
+    /// The ids of the objects that were unused at a time.
+    #[prost(message, repeated, tag = "16")]
+    pub(super) unused: Blob,
+    #[prost(uint64, tag = "17")]
+    pub(super) unused_since: u64,
+    /// Whether the operator has deleted the mailbox for good.
+    #[prost(bool, tag = "18")]
+    pub(super) is_taken_down: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Member {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) id: Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub(super) subject: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -67,25 +108,22 @@ pub(super) struct Notice {
 /// Bytes in pieces.
 pub(super) type Blob = Vec<Piece>;
 
-/// A range of an object, or a few bytes that lie in the index itself.
+/// An object, or a few bytes that lie in the index itself.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Piece {
     /// The id of the object, or the bytes.
     #[prost(bytes = "vec", tag = "1")]
     pub(super) bytes: Vec<u8>,
-    /// The length of the range, or 0 for bytes in the index.
+    /// The length of the object, or 0 for bytes in the index.
     #[prost(uint64, tag = "2")]
     pub(super) object_length: u64,
-    /// The first bytes of the range's BLAKE3 hash.
+    /// The first bytes of the object's BLAKE3 hash.
     #[prost(fixed64, tag = "3")]
     pub(super) checksum: u64,
-    /// Whether the range was missing or had another checksum when it was last verified. VERIFY
+    /// Whether the object was missing or had another checksum when it was last verified. VERIFY
     /// updates this flag, and so does a READ that ends after the start of a damaged piece.
     #[prost(bool, tag = "4")]
     pub(super) is_damaged: bool,
-    /// The start of the range. Only pieces of one file share an object.
-    #[prost(uint64, tag = "5")]
-    pub(super) object_offset: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -117,6 +155,16 @@ pub(super) struct Shard {
     /// The earliest [`File::garbage_since`].
     #[prost(uint64, optional, tag = "4")]
     pub(super) garbage_since: Option<u64>,
+    /// The earlier tables that were damaged when a writer had to replace them, newest first. Their
+    /// files come back if the operator restores them.
+    #[prost(message, repeated, tag = "5")]
+    pub(super) damaged: Vec<DamagedTable>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct DamagedTable {
+    #[prost(message, repeated, tag = "1")]
+    pub(super) table: Blob,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -144,6 +192,54 @@ pub(super) struct Charge {
     pub(super) subject: String,
     #[prost(uint64, tag = "2")]
     pub(super) bytes: u64,
+}
+
+impl StoredIndex {
+    /// Blocks.
+    pub(super) fn read(storage: &dyn Objects, name: Name) -> io::Result<Self> {
+        let Some((bytes, version)) = storage.read_index(name)? else {
+            return Ok(Self::Missing);
+        };
+        Ok(match decode(&bytes) {
+            Some(index) => Self::Intact(Arc::new(index), version),
+            None => Self::Damaged(version),
+        })
+    }
+
+    pub(super) fn intact(&self) -> Option<&Index> {
+        match self {
+            Self::Intact(index, _) => Some(index),
+            Self::Missing | Self::Damaged(_) => None,
+        }
+    }
+
+    pub(super) fn version(&self) -> Option<&Version> {
+        match self {
+            Self::Missing => None,
+            Self::Damaged(version) | Self::Intact(_, version) => Some(version),
+        }
+    }
+}
+
+impl Index {
+    /// Iterates over all pieces except those of files, which the tables have.
+    pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        let packs = self.packs.iter().chain(&self.replaced).chain(&self.uploads);
+        let packs = packs.flat_map(|pack| pack.data.iter().chain(&pack.summary));
+        let tables = self.shards.iter().flat_map(Shard::tables).flatten();
+        packs.chain(&self.log).chain(tables).chain(&self.unused)
+    }
+}
+
+impl Shard {
+    /// Iterates over the present table and the damaged ones.
+    pub(super) fn tables(&self) -> impl Iterator<Item = &Blob> {
+        let damaged = self.damaged.iter().map(|damaged| &damaged.table);
+        [&self.table]
+            .into_iter()
+            .chain(damaged)
+            .filter(|table| !table.is_empty())
+    }
 }
 
 pub(super) fn encode(message: &impl Message) -> Vec<u8> {
@@ -185,13 +281,11 @@ mod tests {
 
     #[test]
     fn an_empty_index_is_short_enough_for_a_listing_to_skip_it() {
-        assert_eq!(
-            encode(&Index {
-                revision: vec![0; 16],
-                ..Index::default()
-            })
-            .len(),
-            100
-        );
+        let index = Index {
+            revision: vec![0; 16],
+            is_taken_down: true,
+            ..Index::default()
+        };
+        assert!(encode(&index).len() as u64 <= crate::storage::EMPTY_INDEX_BYTES_MAX);
     }
 }

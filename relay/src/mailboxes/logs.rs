@@ -9,7 +9,7 @@ use std::{
 use blake3::Hash;
 use gossipstore_relay_protocol::members::{Identity, Log, Names};
 
-use super::mailbox::Mailbox;
+use super::{blob::Blobs, index::Damaged, mailbox::Mailbox};
 
 /// How many bytes of encoded logs each half of the cache holds. An evaluated log takes about five
 /// times as many.
@@ -31,23 +31,24 @@ struct Cache {
 }
 
 impl Logs {
-    /// Returns the log of a mailbox. A missing or damaged one is empty, and members send it again.
-    pub(super) fn read(&self, mailbox: &Mailbox, store: Identity) -> io::Result<Arc<Log>> {
+    /// Returns the log of a mailbox. A new mailbox has an empty one.
+    pub(super) fn read(&self, mailbox: &Mailbox, store: Identity) -> io::Result<Result<Arc<Log>, Damaged>> {
         let Ok(hash) = Hash::from_slice(&mailbox.index().log_hash) else {
-            return Ok(Arc::new(Log::new(store)));
+            return Ok(Ok(Arc::new(Log::new(store))));
         };
         let mut cache = self.lock();
         if let Some(log) = cache.recent.get(&hash) {
-            return Ok(Arc::clone(log));
+            return Ok(Ok(Arc::clone(log)));
         }
         let previous = cache.previous.remove(&hash);
         drop(cache);
         let Some(log) = previous.map_or_else(|| load(mailbox, hash, store), |log| Ok(Some(log)))? else {
-            tracing::warn!(mailbox = %mailbox.blobs.name, "the membership log of a mailbox is damaged");
-            return Ok(Arc::new(Log::new(store)));
+            let Blobs { journal, name, .. } = &mailbox.blobs;
+            journal.report_damage(*name, "its membership log cannot be read");
+            return Ok(Err(Damaged));
         };
         self.insert(hash, &log);
-        Ok(log)
+        Ok(Ok(log))
     }
 
     /// Returns whether [`Self::read`] would have to load and evaluate the log.
@@ -61,7 +62,7 @@ impl Logs {
         let bytes = log.encode(&[], Names::Included);
         let hash = hash_of(mailbox, &bytes);
         self.insert(hash, log);
-        mailbox.set_log(&bytes, hash)
+        mailbox.set_log(log.store(), &bytes, hash)
     }
 
     fn insert(&self, hash: Hash, log: &Arc<Log>) {

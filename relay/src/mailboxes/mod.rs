@@ -6,26 +6,34 @@
 //! everything that the relay has acknowledged.
 //!
 //! `visit` executes a request on a `mailbox`, whose state is an `index` and the objects of its
-//! `blob`s in a [storage](crate::storage). `quota` limits new bytes, by the figures of `usage` and
-//! `charges`. `write_buffers` holds the ends of unfinished files. `sweep` deletes expired data.
+//! `blob`s in a [storage](crate::storage). A request needs nothing else, so any process with the
+//! same key and storage can answer it. `access` repeats it if another one interferes. `quota`
+//! limits new bytes, by the figures of `usage` and `charges`.
+//!
+//! `sweep` deletes expired data by the `clock`, and `removal` at the operator's request. `journal`
+//! reports deletions and damage.
 
+mod access;
 mod blob;
 mod charges;
+mod clock;
 mod index;
-mod locks;
+mod journal;
 mod logs;
 mod mailbox;
 mod options;
 mod quota;
+mod record;
 mod refusal;
+mod removal;
 mod reply;
 mod simulated;
+mod slots;
 mod sweep;
 #[cfg(test)]
 mod tests;
 mod usage;
 mod visit;
-mod write_buffers;
 
 use std::{collections::HashMap, io, sync::Arc, time::SystemTime};
 
@@ -33,228 +41,182 @@ use gossipstore_relay_protocol::{
     mailbox::{Descriptor, Request},
     members::SigningKey,
 };
-use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 
 use self::{
-    blob::Blobs,
-    locks::Locks,
+    access::{Access, Threads},
+    clock::Clock,
+    journal::Journal,
     logs::Logs,
     mailbox::Mailbox,
     quota::Quota,
+    slots::Slots,
     visit::{MERGE_TIME, Visit},
-    write_buffers::WriteBuffers,
 };
 pub use self::{options::MailboxOptions, simulated::SimulatedMailboxes};
 pub(crate) use self::{
     quota::Payer,
     refusal::Refusal,
+    removal::SubjectRemoval,
     reply::{Remainder, Reply},
     usage::Stored,
 };
 use crate::{
     identity::Identity,
     metrics::Metrics,
+    options::StartError,
     site_buckets::SiteBuckets,
-    storage::{Name, Objects},
+    storage::{Measured, Name, Objects},
 };
 
-/// Maximum number of requests that use the storage at the same time. More threads do not make a
-/// disk faster, and a bucket answers thousands of requests a second with these.
-const STORAGE_TASKS_MAX: u32 = 64;
-
-/// How often a change is tried while another relay changes the same mailbox.
-const ATTEMPTS_MAX: usize = 8;
-
-/// All mailboxes of a relay.
-#[derive(Clone, Debug)]
-pub(crate) struct Mailboxes(Arc<Shared>);
-
-/// The state that all requests share.
+/// All mailboxes of a relay, as one process sees them.
 #[derive(Debug)]
-struct Shared {
+pub(crate) struct Mailboxes {
     storage: Arc<dyn Objects>,
     /// The key of the relay's peer id.
     key: Arc<SigningKey>,
     options: MailboxOptions,
-    locks: Locks,
+    clock: Clock,
+    slots: Slots,
+    threads: Threads,
     logs: Logs,
-    write_buffers: WriteBuffers,
     quota: Quota,
     merge_time: SiteBuckets,
-    /// Closed when the relay stops.
-    tasks: Arc<Semaphore>,
+    journal: Arc<Journal>,
+    metrics: Arc<Metrics>,
 }
 
 impl Mailboxes {
-    /// Opens the storage. Measures its mailboxes in the background.
+    /// Opens the storage. Adds the tasks that sweep it and watch its free space.
     ///
     /// # Errors
-    /// Returns an error if the storage cannot be written, or if another relay uses the folder.
-    pub(crate) async fn open(options: MailboxOptions, identity: &Identity, metrics: Arc<Metrics>) -> io::Result<Self> {
-        let peer = identity.peer_id();
+    /// Returns an error if the storage cannot be used, or belongs to another relay.
+    pub(crate) async fn open(
+        options: MailboxOptions,
+        identity: &Identity,
+        metrics: &Arc<Metrics>,
+        tasks: &mut JoinSet<()>,
+    ) -> Result<Arc<Self>, StartError> {
         let storage = options.storage.clone();
-        let storage = tokio::task::spawn_blocking(move || storage.open(peer)).await??;
-        let shared = Arc::new(Shared::new(options, storage, identity, metrics));
-        tokio::spawn(sweep::run(Arc::downgrade(&shared)));
-        Ok(Self(shared))
+        let identity = identity.clone();
+        let metrics = Arc::clone(metrics);
+        let open = move || {
+            let storage = options.storage.open()?;
+            Self::new(options, storage, &identity, metrics, Threads::new(), seconds_now())
+        };
+        let opened = tokio::task::spawn_blocking(open).await;
+        let mailboxes = opened
+            .map_err(io::Error::other)
+            .unwrap_or_else(|error| Err(error.into()));
+        let mailboxes = mailboxes.map_err(|error| error.at(storage))?;
+        tasks.spawn(Arc::clone(&mailboxes).sweep_regularly());
+        tasks.spawn(Arc::clone(&mailboxes).watch_room());
+        Ok(mailboxes)
     }
 
     /// Returns the answer to a plain GET.
     pub(crate) fn descriptor(&self) -> Descriptor {
-        self.0.descriptor()
+        Descriptor { key: self.key.public() }
     }
 
-    /// Answers a request. Requests to one mailbox run one after the other.
-    pub(crate) async fn respond(&self, request: Vec<u8>, payer: Payer) -> Result<Reply, Refusal> {
-        let (Request { access, store, .. }, _) = Request::decode(&request)?;
-        let name = Name::of(&access, store);
-        let respond = move |shared: &Shared| shared.respond(&request, &payer, seconds_now());
-        self.0.with_lock(name, respond).await
-    }
-
-    /// Returns the stored amounts of each subject.
-    pub(crate) fn subjects(&self) -> Result<HashMap<Arc<str>, Stored>, Refusal> {
-        let usage = &self.0.quota.usage;
-        usage.is_complete().then(|| usage.subjects()).ok_or(Refusal::Measuring)
-    }
-
-    /// Deletes the mailboxes that a subject has created, and returns their number. Its bytes in
-    /// other mailboxes stay, and count for nobody.
-    pub(crate) async fn delete_created_by(&self, subject: &str) -> Result<usize, Refusal> {
-        let usage = &self.0.quota.usage;
-        let names = usage
-            .is_complete()
-            .then(|| usage.used_by(subject))
-            .ok_or(Refusal::Measuring)?;
-        let mut count = 0;
-        for name in names {
-            let subject = subject.to_owned();
-            let delete = move |shared: &Shared| {
-                let delete = |mailbox: &mut Mailbox| match mailbox.index().creator == subject {
-                    true => Ok(mailbox.delete().map(|()| 1)?),
-                    false => {
-                        mailbox.release(&subject);
-                        Ok(0)
-                    }
-                };
-                shared.update(name, "", seconds_now(), delete)
+    /// Answers a request. `now` is the time in seconds since 1970.
+    pub(crate) async fn respond(self: &Arc<Self>, bytes: Vec<u8>, payer: Payer, now: u64) -> Result<Reply, Refusal> {
+        let (request, _) = Request::decode(&bytes)?;
+        let only_reads = visit::only_reads(&request.action);
+        let access = Access {
+            name: Name::of(&request.access, request.store),
+            account: payer.account.clone(),
+            now: self.clock.at(now).latest,
+        };
+        let bytes = Arc::new(bytes);
+        let work = move |mailboxes: &Self, mailbox: &mut Mailbox| {
+            let (request, signature) = &Request::decode(&bytes)?;
+            let payer = &Payer {
+                is_guest: mailbox.size() > 0 && mailbox.index().creator != payer.subject(),
+                ..payer.clone()
             };
-            count += self.0.with_lock(name, delete).await?;
+            let visit = Visit {
+                mailboxes,
+                request,
+                signature,
+                payer,
+                now,
+            };
+            let content = visit.execute(mailbox)?;
+            Ok((
+                Reply::new(&bytes, content, &mailboxes.key)?,
+                mailbox.has_unrecorded_visit(),
+            ))
+        };
+        let (reply, has_unrecorded_visit) = match only_reads {
+            true => self.read(&access, work).await?,
+            false => self.update(&access, work).await?,
+        };
+        if has_unrecorded_visit {
+            self.record_visit(&access).await;
         }
-        Ok(count)
+        Ok(reply)
+    }
+
+    /// Returns the stored amounts of each subject, and how many mailboxes could not be read.
+    pub(crate) fn subjects(&self) -> Result<(HashMap<Arc<str>, Stored>, usize), Refusal> {
+        let usage = &self.quota.usage;
+        let unreadable = usage.unreadable().ok_or(Refusal::Measuring)?;
+        Ok((usage.subjects(), unreadable))
     }
 
     /// Waits until the last write has ended, and gives up the storage. Later requests are refused.
     pub(crate) async fn close(&self) {
-        // This succeeds: nothing else closes the semaphore.
-        let _all = self.0.tasks.acquire_many(STORAGE_TASKS_MAX).await;
-        self.0.tasks.close();
-        self.0.storage.close();
+        self.threads.close().await;
+        self.storage.close();
     }
-}
 
-impl Shared {
-    fn new(options: MailboxOptions, storage: Arc<dyn Objects>, identity: &Identity, metrics: Arc<Metrics>) -> Self {
-        Self {
-            quota: Quota::new(options.clone(), Arc::clone(&storage), metrics),
+    /// Claims a storage at a time in seconds since 1970. Blocks.
+    fn new(
+        options: MailboxOptions,
+        storage: Arc<dyn Objects>,
+        identity: &Identity,
+        metrics: Arc<Metrics>,
+        threads: Threads,
+        now: u64,
+    ) -> Result<Arc<Self>, record::ClaimError> {
+        let storage: Arc<dyn Objects> = Arc::new(Measured::new(storage, Arc::clone(&metrics)));
+        let clock = Clock::start(record::claim(&*storage, identity, now)?, now);
+        clock.save(&*storage, &metrics);
+        metrics.set_limit("mailbox_bytes", options.total_bytes);
+        Ok(Arc::new(Self {
+            quota: Quota::new(options.clone(), Arc::clone(&storage), Arc::clone(&metrics)),
             storage,
             key: identity.signing_key().into(),
             options,
-            locks: Locks::default(),
+            clock,
+            slots: Slots::default(),
+            threads,
             logs: Logs::default(),
-            write_buffers: WriteBuffers::default(),
             merge_time: SiteBuckets::new(MERGE_TIME),
-            tasks: Arc::new(Semaphore::new(STORAGE_TASKS_MAX as usize)),
-        }
+            journal: Arc::new(Journal::new(Arc::clone(&metrics))),
+            metrics,
+        }))
     }
 
-    fn descriptor(&self) -> Descriptor {
-        Descriptor { key: self.key.public() }
-    }
-
-    /// Executes a request. Blocks. The caller holds the mailbox's lock.
-    fn respond(&self, bytes: &[u8], payer: &Payer, now: u64) -> Result<Reply, Refusal> {
-        let (request, signature) = &Request::decode(bytes)?;
-        let content = self.update(
-            Name::of(&request.access, request.store),
-            &payer.subject,
-            now,
-            |mailbox| {
-                let payer = &Payer {
-                    is_guest: mailbox.size() > 0 && *mailbox.index().creator != *payer.subject,
-                    ..payer.clone()
-                };
-                Visit {
-                    shared: self,
-                    request,
-                    signature,
-                    payer,
-                    now,
-                }
-                .execute(mailbox)
-            },
-        )?;
-        Ok(Reply::new(bytes, content, &self.key)?)
-    }
-
-    /// Runs work that blocks, with the lock of a mailbox.
-    async fn with_lock<T: Send + 'static>(
-        self: &Arc<Self>,
-        name: Name,
-        work: impl FnOnce(&Self) -> Result<T, Refusal> + Send + 'static,
-    ) -> Result<T, Refusal> {
-        let shared = Arc::clone(self);
-        let lock = shared.locks.lock(name).await;
-        let permit = Arc::clone(&shared.tasks).acquire_owned().await;
-        let permit = permit.map_err(|_| Refusal::Stopping)?;
-        // The task runs to its end even if the client disconnects, and so it owns both.
-        let result = tokio::task::spawn_blocking(move || {
-            let _guards = (lock, permit);
-            work(&shared)
-        });
-        result.await.map_err(io::Error::other)?
-    }
-
-    /// Reads a mailbox, lets `change` work on it, and commits. If another relay has written the
-    /// index meanwhile, all three steps are repeated. The caller holds the mailbox's lock.
-    ///
-    /// The commit also happens if `change` returns a refusal, because a refused request may have
-    /// deleted uploads or garbage to make room. Only a failure of the storage skips it.
-    fn update<T>(
-        &self,
-        name: Name,
-        subject: &str,
-        now: u64,
-        change: impl Fn(&mut Mailbox) -> Result<T, Refusal>,
-    ) -> Result<T, Refusal> {
-        let report = |mailbox: &Mailbox| self.quota.usage.set(name, mailbox.index(), mailbox.size());
-        for _ in 0..ATTEMPTS_MAX {
-            let blobs = Blobs {
-                storage: Arc::clone(&self.storage),
-                name,
-            };
-            let mut mailbox = Mailbox::open(blobs, now)?;
-            report(&mailbox);
-            let result = change(&mut mailbox);
-            if result.as_ref().is_err_and(Refusal::is_failure) {
-                return result;
-            }
-            let is_emptied = mailbox.is_changed() && mailbox.size() == 0;
-            if mailbox.commit(subject)?.is_ok() {
-                report(&mailbox);
-                if is_emptied {
-                    self.write_buffers.erase(name);
-                    self.storage.retire(name)?;
-                }
-                return result;
-            }
-            tracing::warn!(mailbox = %name, "a write has met another one; does a second relay have this key and storage?");
-        }
-        Err(Refusal::Contended)
+    /// Stores the time of a visit, unless another request is doing that. So the many visitors of a
+    /// public store do not all queue up in front of its author.
+    async fn record_visit(self: &Arc<Self>, access: &Access) {
+        let slot = self.slots.of(access.name);
+        let Ok(_is_recording) = slot.visit.try_lock() else {
+            return;
+        };
+        let record = |_: &Self, mailbox: &mut Mailbox| {
+            mailbox.record_visit();
+            Ok(())
+        };
+        // A full disk must not keep members from reading. The storage has reported its failure,
+        // and the next visit tries again.
+        let _ = self.update(access, record).await;
     }
 }
 
 /// Returns the time in seconds since 1970.
-fn seconds_now() -> u64 {
+pub(crate) fn seconds_now() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }

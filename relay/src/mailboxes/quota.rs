@@ -3,7 +3,10 @@
 use std::{sync::Arc, time::Instant};
 
 use super::{options::MailboxOptions, refusal::Refusal, usage::Usage};
-use crate::{metrics::Metrics, site_buckets::SiteBuckets, source::Source, storage::Objects, token_bucket::Rate};
+use crate::{
+    admission::Account, metrics::Metrics, site_buckets::SiteBuckets, source::Source, storage::Objects,
+    token_bucket::Rate,
+};
 
 const GIB: u64 = 1024 * 1024 * 1024;
 
@@ -22,8 +25,8 @@ const REVOCATION_RESERVE: u64 = 64 * 1024;
 #[derive(Clone, Debug)]
 pub(crate) struct Payer {
     pub(crate) source: Source,
-    /// The subject of its token. Empty if the relay needs no tokens.
-    pub(crate) subject: Arc<str>,
+    /// The counters of its token's subject. `None` if the relay needs no tokens.
+    pub(crate) account: Option<Arc<Account>>,
     /// Whether another subject has created the mailbox. It is known once that is read.
     pub(crate) is_guest: bool,
 }
@@ -47,6 +50,13 @@ pub(super) struct Quota {
     storage: Arc<dyn Objects>,
     pub(super) usage: Usage,
     uploads: SiteBuckets,
+}
+
+impl Payer {
+    /// Returns the subject of the token, or nothing.
+    pub(super) fn subject(&self) -> &str {
+        self.account.as_ref().map_or("", |account| &account.subject)
+    }
 }
 
 impl Growth {
@@ -104,14 +114,14 @@ impl Quota {
 
     pub(super) fn check_subject(&self, growth: Growth, payer: &Payer) -> Result<(), Refusal> {
         let max = self.options.subject_bytes;
-        let stored = self.usage.of(&payer.subject);
+        let stored = self.usage.of(payer.subject());
         let fits = |used: u64, max: u64| used.saturating_add(growth.added) <= max.saturating_add(growth.credit);
         // A device also uploads the writes of other members, and its subject is charged for them,
         // because the relay cannot tell whose they are. So a member of a shared store could use up
         // another member's quota. To limit that, all mailboxes that a subject has not created get
         // half of its quota together.
         let has_room = fits(stored.bytes, max) && (!payer.is_guest || fits(stored.guest_bytes, max / 2));
-        match payer.subject.is_empty() || growth.is_exempt || has_room {
+        match payer.account.is_none() || growth.is_exempt || has_room {
             true => Ok(()),
             false => Err(Refusal::SubjectFull { max }),
         }
@@ -119,8 +129,8 @@ impl Quota {
 
     /// Checks only that the storage has room, and the rate of the sender's uploads.
     fn charge(&self, added: u64, payer: &Payer) -> Result<(), Refusal> {
-        if !self.storage.has_room(added)? {
-            return Err(Refusal::RelayFull);
+        if self.storage.room()?.is_some_and(|room| room.free_bytes < added.max(1)) {
+            return Err(Refusal::LowDisk);
         }
         match self.uploads.try_take(payer.source, added, Instant::now()) {
             true => Ok(()),

@@ -9,6 +9,7 @@ use gossipstore_relay_protocol::{
 };
 use hyper::StatusCode;
 
+use super::blob::Outdated;
 use crate::admission::Denial;
 
 /// The reason why a request was not carried out. The listed packs have not changed.
@@ -56,14 +57,20 @@ pub(crate) enum Refusal {
     Busy,
     /// The client's address or subject has stored too many bytes today.
     OverQuota,
-    /// The relay has no room for more data.
+    /// All mailboxes together have reached their maximum size.
     RelayFull,
+    /// The free space of the disk is needed for other programs.
+    LowDisk,
+    /// The operator has deleted the mailbox for good.
+    TakenDown,
     /// The relay is stopping.
     Stopping,
     /// The relay has not yet measured all mailboxes since its start.
     Measuring,
-    /// Another relay keeps changing the mailbox.
+    /// Other requests have changed the mailbox during each attempt.
     Contended,
+    /// The work needs bytes of the mailbox that are damaged.
+    Damaged,
     /// The relay's storage failed.
     Storage(io::Error),
     /// The same, because it has no room.
@@ -71,9 +78,47 @@ pub(crate) enum Refusal {
 }
 
 impl Refusal {
-    /// Returns whether the storage has failed in the middle of a change, which must not be stored.
+    /// Returns whether the work has ended in the middle of a change, which must not be stored.
     pub(super) fn is_failure(&self) -> bool {
-        matches!(self, Self::Storage(_) | Self::StorageFull)
+        matches!(self, Self::Storage(_) | Self::StorageFull | Self::Contended)
+    }
+
+    /// Returns the label in the metrics and in the summary of the log.
+    pub(crate) fn kind(&self) -> &'static str {
+        match self {
+            Self::Invalid(_) | Self::ForgedLog | Self::MalformedLog(_) | Self::BeyondEnd { .. } | Self::IdTaken => {
+                "invalid"
+            }
+            Self::TooLong => "too_long",
+            Self::TooSlow | Self::Incomplete => "incomplete",
+            Self::NotAllowed(_) => "role",
+            Self::NoSuchPack | Self::Gap { .. } | Self::Conflict(_) => "outdated",
+            Self::MailboxFull { .. } | Self::FilesFull { .. } | Self::TooManyPacks | Self::TooManyFiles { .. } => {
+                "mailbox_full"
+            }
+            Self::SubjectFull { .. } => "subject_full",
+            Self::OverTraffic | Self::OverQuota => "daily_limit",
+            Self::Denied(_) => "admission",
+            Self::Busy => "rate_limit",
+            Self::RelayFull => "relay_full",
+            Self::LowDisk | Self::StorageFull => "disk_full",
+            Self::TakenDown => "taken_down",
+            Self::Stopping | Self::Measuring => "not_ready",
+            Self::Contended => "contended",
+            Self::Damaged | Self::Storage(_) => "storage",
+        }
+    }
+
+    /// Returns a warning for the operator, if only the operator can mend this. The storage reports
+    /// its other failures itself.
+    pub(crate) fn warning(&self) -> Option<&'static str> {
+        match self {
+            Self::RelayFull => Some("refusing uploads: the mailboxes have reached --max-mailboxes-mib; raise it"),
+            Self::LowDisk | Self::StorageFull => {
+                Some("refusing uploads: the disk is full; free space or inodes on it, or enlarge it")
+            }
+            _ => None,
+        }
     }
 
     pub(crate) fn status(&self) -> StatusCode {
@@ -96,9 +141,11 @@ impl Refusal {
             | Self::TooManyFiles { .. }
             | Self::SubjectFull { .. }
             | Self::RelayFull
+            | Self::LowDisk
             | Self::StorageFull => StatusCode::INSUFFICIENT_STORAGE,
             Self::Stopping | Self::Measuring | Self::Contended => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            Self::TakenDown => StatusCode::GONE,
+            Self::Damaged | Self::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }
     }
 }
@@ -139,13 +186,12 @@ impl fmt::Display for Refusal {
             ),
             Self::Denied(denial) => denial.fmt(f),
             Self::Measuring => write!(f, "the relay is still measuring its mailboxes; try again later"),
-            Self::Contended => write!(
-                f,
-                "a second relay keeps changing the mailbox; its operator must stop one"
-            ),
+            Self::Contended => write!(f, "too many members change the mailbox at once; try again"),
+            Self::Damaged => write!(f, "the mailbox is damaged"),
+            Self::TakenDown => write!(f, "the operator of the relay has taken this store down"),
             Self::Busy => write!(f, "too many requests from your address or account"),
             Self::OverQuota => write!(f, "your address or account has stored too much data today"),
-            Self::RelayFull | Self::StorageFull => write!(f, "the relay has no room for more data"),
+            Self::RelayFull | Self::LowDisk | Self::StorageFull => write!(f, "the relay has no room for more data"),
             Self::Stopping => write!(f, "the relay is stopping"),
             // The client must not learn paths of the relay's machine.
             Self::Storage(_) => write!(f, "the relay's storage failed"),
@@ -157,6 +203,7 @@ impl From<io::Error> for Refusal {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::StorageFull,
+            _ if error.get_ref().is_some_and(|cause| cause.is::<Outdated>()) => Self::Contended,
             _ => Self::Storage(error),
         }
     }

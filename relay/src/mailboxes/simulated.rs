@@ -1,49 +1,91 @@
-//! The mailboxes of a relay in memory, without a server, threads or a clock.
+//! The mailboxes of a relay in memory, without a server or a clock.
+//!
+//! Three processes share one storage, as they would share a bucket. Each request goes to one of
+//! them. Requests that arrive together take turns at each call of the storage.
 
-use std::sync::Arc;
+use std::{
+    sync::{
+        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread,
+};
 
+use futures::FutureExt as _;
 use gossipstore_relay_protocol::{
     mailbox::{AccessKey, Descriptor, FileId, PackId},
     members::{Identity, Log},
 };
 
-use super::{MailboxOptions, Payer, Refusal, Shared, blob, sweep::sweep_one};
-use crate::{
-    source::Source,
-    storage::{Name, Objects as _, memory::Memory},
+use super::{
+    MailboxOptions, Mailboxes, Payer, Refusal,
+    access::{Access, Threads, Work},
+    blob,
+    clock::Now,
+    mailbox::Mailbox,
 };
+use crate::{
+    metrics::Metrics,
+    source::Source,
+    storage::{
+        Name,
+        memory::{Contents, Memory},
+    },
+};
+
+/// The body of an answer, or the HTTP status and the text of a refusal.
+type Answer = Result<Vec<u8>, (u16, String)>;
 
 /// Mailboxes for a simulation, with the rules of a real relay. Times are seconds since 1970. A
 /// clone is a relay that has started on a copy of the storage.
 #[derive(Debug)]
 pub struct SimulatedMailboxes {
-    shared: Shared,
-    storage: Arc<Memory>,
+    processes: [Arc<Mailboxes>; Self::PROCESSES],
+    contents: Arc<Mutex<Contents>>,
+    turns: Arc<Turns>,
+    metrics: Arc<Metrics>,
     identity: crate::Identity,
+    has_injected_damage: AtomicBool,
+    /// A deliberate bug is not stored with its log, so only the first process knows it.
+    has_injected_log: AtomicBool,
+}
+
+/// Lets one of the busy processes run at a time, in an order that follows from a seed.
+#[derive(Debug, Default)]
+struct Turns {
+    order: Mutex<Order>,
+    changed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct Order {
+    /// The processes with unfinished work. The first one has the turn.
+    busy: Vec<usize>,
+    random: [u8; 32],
 }
 
 impl SimulatedMailboxes {
+    /// How many requests can be answered together.
+    pub const PROCESSES: usize = 3;
+
     /// Returns empty mailboxes. [`MailboxOptions::storage`] is not used.
     pub fn new(options: MailboxOptions, identity: crate::Identity) -> Self {
-        let storage = Arc::<Memory>::default();
-        let shared = Shared::new(options, storage.clone(), &identity, Arc::default());
-        Self {
-            shared,
-            storage,
-            identity,
-        }
+        Self::start(&options, identity, Contents::default())
     }
 
     /// Returns the answer to a plain GET.
     pub fn descriptor(&self) -> Descriptor {
-        self.shared.descriptor()
+        self.processes[0].descriptor()
     }
 
     /// Answers the body of a request.
     ///
     /// # Errors
     /// Returns the HTTP status and the text of a refusal.
-    pub fn respond(&self, request: &[u8], now: u64) -> Result<Vec<u8>, (u16, String)> {
+    ///
+    /// # Panics
+    /// If the relay reports damage that was not injected.
+    pub fn respond(&self, request: &[u8], now: u64) -> Answer {
         self.respond_to("", request, now)
     }
 
@@ -51,14 +93,136 @@ impl SimulatedMailboxes {
     ///
     /// # Errors
     /// The same.
-    pub fn respond_to(&self, client: &str, request: &[u8], now: u64) -> Result<Vec<u8>, (u16, String)> {
+    pub fn respond_to(&self, client: &str, request: &[u8], now: u64) -> Answer {
+        // A request ends with its checksum.
+        let process = match self.has_injected_log.load(Ordering::Relaxed) {
+            true => 0,
+            false => usize::from(request.last().copied().unwrap_or(0)) % Self::PROCESSES,
+        };
+        self.respond_at(process, client, request, now)
+    }
+
+    /// Like [`Self::respond`] for up to [`Self::PROCESSES`] requests, each at another process.
+    pub fn respond_together(&self, requests: &[&[u8]], now: u64) -> Vec<Answer> {
+        if requests.len() == 1 || self.has_injected_log.load(Ordering::Relaxed) {
+            return requests.iter().map(|request| self.respond(request, now)).collect();
+        }
+        let seed = blake3::hash(&requests.concat());
+        self.together(seed, requests.len(), |process| {
+            self.respond_at(process, "", requests[process], now)
+        })
+    }
+
+    /// Deletes expired data, as a relay does regularly. It trusts this time.
+    pub fn sweep(&self, now: u64) {
+        self.sweep_at(0, now);
+    }
+
+    /// Flips a bit in each stored object of a file, as a bad disk would.
+    pub fn damage_file(&self, id: FileId) {
+        self.has_injected_damage.store(true, Ordering::Relaxed);
+        let names = self.contents().names();
+        for name in names {
+            let file = self.update(name, 0, move |_: &_, mailbox: &mut Mailbox| Ok(mailbox.file(id)?));
+            for object in blob::objects(&file) {
+                self.contents()
+                    .objects
+                    .entry(object)
+                    .and_modify(|(_, bytes)| bytes[0] ^= 1);
+            }
+        }
+    }
+
+    /// Returns the log of a mailbox, and the packs that it lists.
+    pub fn inspect(&self, access: &AccessKey, store: Identity) -> (Arc<Log>, Vec<PackId>) {
+        self.update(
+            Name::of(access, store),
+            0,
+            move |mailboxes: &Mailboxes, mailbox: &mut Mailbox| {
+                let packs = mailbox.index().packs.iter().map(|pack| pack.pack_id()).collect();
+                let log = mailboxes.logs.read(mailbox, store)?;
+                Ok((log.unwrap_or_else(|_| Log::new(store).into()), packs))
+            },
+        )
+    }
+
+    /// Replaces the log of a mailbox, for example by one with a deliberate bug.
+    pub fn set_log(&self, access: &AccessKey, log: &Arc<Log>, now: u64) {
+        self.has_injected_log.store(true, Ordering::Relaxed);
+        let (name, log) = (Name::of(access, log.store()), Arc::clone(log));
+        self.update(name, now, move |mailboxes: &Mailboxes, mailbox: &mut Mailbox| {
+            Ok(mailboxes.logs.write(mailbox, &log)?)
+        });
+    }
+
+    /// Returns the number of writes to the storage. In a bucket, each is a PUT.
+    pub fn storage_writes(&self) -> usize {
+        self.contents().writes
+    }
+
+    /// Returns how many bytes were read from the storage and written to it, since the start.
+    pub fn storage_bytes(&self) -> [u64; 2] {
+        [
+            self.metrics.storage_read_bytes.get(),
+            self.metrics.storage_written_bytes.get(),
+        ]
+    }
+
+    /// Returns whether there is no mailbox.
+    pub fn is_empty(&self) -> bool {
+        self.contents().names().is_empty()
+    }
+
+    /// Runs work for each of the first processes. They take turns at each call of the storage.
+    pub(super) fn together<T: Send>(
+        &self,
+        seed: blake3::Hash,
+        count: usize,
+        work: impl Fn(usize) -> T + Sync,
+    ) -> Vec<T> {
+        *lock(&self.turns.order) = Order {
+            busy: (0..count).collect(),
+            random: seed.into(),
+        };
+        let run = |process| {
+            let _busy = Busy(&self.turns, process);
+            self.turns.take(process);
+            work(process)
+        };
+        thread::scope(|scope| {
+            let threads = Vec::from_iter((0..count).map(|process| scope.spawn(move || run(process))));
+            let results = threads.into_iter().map(|thread| thread.join());
+            results
+                .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+                .collect()
+        })
+    }
+
+    pub(super) fn sweep_at(&self, process: usize, now: u64) {
+        let now = Now {
+            earliest: now,
+            latest: now,
+        };
+        complete(self.processes[process].sweep(None, now)).expect("memory does not fail");
+    }
+
+    /// Returns new processes on a copy of the storage.
+    pub(super) fn restarted(&self, options: &MailboxOptions) -> Self {
+        Self {
+            has_injected_damage: self.has_injected_damage.load(Ordering::Relaxed).into(),
+            has_injected_log: self.has_injected_log.load(Ordering::Relaxed).into(),
+            ..Self::start(options, self.identity.clone(), self.contents().clone())
+        }
+    }
+
+    pub(super) fn respond_at(&self, process: usize, client: &str, request: &[u8], now: u64) -> Answer {
         let payer = Payer {
             source: Source::subject(client),
-            subject: Arc::default(),
+            account: None,
             is_guest: false,
         };
         let respond = || {
-            let mut reply = self.shared.respond(request, &payer, now)?;
+            let mut reply = complete(self.processes[process].respond(request.into(), payer, now))?;
             let mut answer = reply.first.to_vec();
             while let Some(rest) = reply.rest {
                 (reply.first, reply.rest) = rest.next()?;
@@ -66,63 +230,95 @@ impl SimulatedMailboxes {
             }
             Ok(answer)
         };
-        respond().map_err(|refusal: Refusal| (refusal.status().as_u16(), refusal.to_string()))
+        let answer = respond().map_err(|refusal: Refusal| (refusal.status().as_u16(), refusal.to_string()));
+        let is_sound = self.metrics.damaged_mailboxes.get() == 0;
+        assert!(
+            is_sound || self.has_injected_damage.load(Ordering::Relaxed),
+            "the relay reports damage that was not injected"
+        );
+        answer
     }
 
-    /// Deletes expired data, as a relay does regularly.
-    pub fn sweep(&self, now: u64) {
-        for (name, objects) in (0..=u8::MAX).flat_map(|byte| self.storage.list(byte)).flatten() {
-            // Memory does not fail.
-            let _ = self.shared.update(name, "", now, |mailbox| {
-                Ok(sweep_one(&self.shared.options, mailbox, &objects)?)
+    fn start(options: &MailboxOptions, identity: crate::Identity, contents: Contents) -> Self {
+        let contents = Arc::new(Mutex::new(contents));
+        let turns = Arc::<Turns>::default();
+        let metrics = Arc::<Metrics>::default();
+        let processes = std::array::from_fn(|process| {
+            let turns = Arc::clone(&turns);
+            let storage = Arc::new(Memory {
+                contents: Arc::clone(&contents),
+                before_call: Box::new(move || turns.pass(process)),
             });
+            let metrics = Arc::clone(&metrics);
+            Mailboxes::new(options.clone(), storage, &identity, metrics, Threads::inline(), 0).expect("it has this key")
+        });
+        Self {
+            processes,
+            contents,
+            turns,
+            metrics,
+            identity,
+            has_injected_damage: AtomicBool::new(false),
+            has_injected_log: AtomicBool::new(false),
         }
     }
 
-    /// Flips a bit in each stored object of a file, as a bad disk would.
-    pub fn damage_file(&self, id: FileId) {
-        let names = Vec::from_iter(self.storage.lock().indexes.keys().copied());
-        for name in names {
-            let file = self.shared.update(name, "", 0, |mailbox| Ok(mailbox.file(id)?));
-            let damaged = Vec::from_iter(blob::objects(&file.unwrap_or_default()));
-            for (_, object, bytes) in &mut self.storage.lock().objects {
-                bytes[0] ^= u8::from(damaged.contains(object));
-            }
-        }
+    fn update<T: Send + 'static>(&self, name: Name, now: u64, work: impl Work<T>) -> T {
+        complete(self.processes[0].update(&Access::of_operator(name, now), work)).expect("memory does not fail")
     }
 
-    /// Returns the log of a mailbox, and the packs that it lists.
-    pub fn inspect(&self, access: &AccessKey, store: Identity) -> (Arc<Log>, Vec<PackId>) {
-        let found = self.shared.update(Name::of(access, store), "", 0, |mailbox| {
-            let packs = mailbox.index().packs.iter().map(|pack| pack.pack_id()).collect();
-            Ok((self.shared.logs.read(mailbox, store)?, packs))
-        });
-        found.unwrap_or_else(|_| (Log::new(store).into(), Vec::new()))
-    }
-
-    /// Replaces the log of a mailbox, for example by one with a deliberate bug.
-    pub fn set_log(&self, access: &AccessKey, log: &Arc<Log>, now: u64) {
-        // Memory does not fail.
-        let _ = self.shared.update(Name::of(access, log.store()), "", now, |mailbox| {
-            Ok(self.shared.logs.write(mailbox, log)?)
-        });
-    }
-
-    /// Returns the number of writes to the storage. In a bucket, each is a PUT.
-    pub fn storage_writes(&self) -> usize {
-        self.storage.lock().writes
-    }
-
-    /// Returns whether there is no mailbox.
-    pub fn is_empty(&self) -> bool {
-        self.storage.lock().indexes.is_empty()
+    fn contents(&self) -> MutexGuard<'_, Contents> {
+        lock(&self.contents)
     }
 }
 
 impl Clone for SimulatedMailboxes {
     fn clone(&self) -> Self {
-        let copy = Self::new(self.shared.options.clone(), self.identity.clone());
-        copy.storage.lock().clone_from(&self.storage.lock());
-        copy
+        self.restarted(&self.processes[0].options)
     }
+}
+
+impl Turns {
+    /// Waits until a process has the turn, or runs alone.
+    fn take(&self, process: usize) {
+        let waits = |order: &mut Order| order.busy.first().is_some_and(|first| *first != process);
+        drop(self.changed.wait_while(lock(&self.order), waits));
+    }
+
+    /// Gives the turn to any busy process, and waits until it comes back.
+    fn pass(&self, process: usize) {
+        let mut order = lock(&self.order);
+        if order.busy.len() < 2 {
+            return;
+        }
+        order.random = blake3::hash(&order.random).into();
+        // Half of the time a process goes on, so that it can also overtake by several calls.
+        let next = usize::from(order.random[0]) % (2 * order.busy.len());
+        if next < order.busy.len() {
+            order.busy.swap(0, next);
+        }
+        drop(order);
+        self.changed.notify_all();
+        self.take(process);
+    }
+}
+
+/// Ends the turns of a process, also after a panic.
+struct Busy<'a>(&'a Turns, usize);
+
+impl Drop for Busy<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.order).busy.retain(|process| *process != self.1);
+        self.0.changed.notify_all();
+    }
+}
+
+/// Returns the result of work that waits for nothing, because its process has no other.
+pub(super) fn complete<T>(work: impl Future<Output = T>) -> T {
+    let result = tokio::task::coop::unconstrained(work).now_or_never();
+    result.expect("a process answers one request at a time")
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

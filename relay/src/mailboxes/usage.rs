@@ -1,9 +1,10 @@
 //! The sizes of all mailboxes and the use of each subject, so that no request has to scan the
-//! storage. These figures exist in memory only. Each request and the sweep update them from the
+//! storage. These figures exist in memory only. Each change and the sweep update them from the
 //! index that they have read or written.
 //!
 //! After a start, the figures lack the mailboxes that have not been read yet. So until the first
-//! sweep has ended, the quotas of subjects and of the relay can be exceeded.
+//! sweep has ended, the quotas of subjects and of the relay can be exceeded. The changes of
+//! other processes count from the next sweep on.
 
 use std::{
     collections::HashMap,
@@ -11,7 +12,10 @@ use std::{
 };
 
 use super::index::Index;
-use crate::{metrics::Metrics, storage::Name};
+use crate::{
+    metrics::{self, Metrics},
+    storage::Name,
+};
 
 /// The table. A mailbox takes at least two blocks, so the limit for all mailboxes also bounds it:
 /// 16 GiB are at most 2 million entries.
@@ -37,7 +41,8 @@ struct Table {
     mailboxes: HashMap<Name, Entry>,
     subjects: HashMap<Arc<str>, Stored>,
     total: u64,
-    is_complete: bool,
+    /// How many mailboxes the last sweep had to skip. `None` until the first one has ended.
+    unreadable: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -68,23 +73,15 @@ impl Usage {
         self.lock().subjects.clone()
     }
 
-    /// Returns the mailboxes that a subject has created or is charged for.
-    pub(super) fn used_by(&self, subject: &str) -> Vec<Name> {
-        let table = self.lock();
-        let used = table
-            .mailboxes
-            .iter()
-            .filter(|(_, entry)| entry.subjects.iter().any(|(other, _)| **other == *subject));
-        used.map(|(name, _)| *name).collect()
+    /// Returns how many mailboxes the figures may lack. `None` until the first sweep has ended.
+    pub(super) fn unreadable(&self) -> Option<usize> {
+        self.lock().unreadable
     }
 
-    /// Returns whether a sweep has measured all mailboxes.
-    pub(super) fn is_complete(&self) -> bool {
-        self.lock().is_complete
-    }
-
-    pub(super) fn set_complete(&self) {
-        self.lock().is_complete = true;
+    /// Records the end of a sweep.
+    pub(super) fn set_measured(&self, unreadable: usize) {
+        self.lock().unreadable = Some(unreadable);
+        metrics::set(&self.metrics.unreadable_mailboxes, unreadable);
     }
 
     /// Records the stored state of a mailbox. The caller holds its lock.
@@ -120,7 +117,8 @@ impl Usage {
             table.total += size;
             table.mailboxes.insert(name, Entry { size, subjects });
         }
-        self.metrics.set_mailboxes(table.mailboxes.len(), table.total);
+        metrics::set(&self.metrics.mailboxes, table.mailboxes.len());
+        metrics::set(&self.metrics.mailbox_bytes, table.total);
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {

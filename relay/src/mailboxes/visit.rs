@@ -9,7 +9,7 @@ use gossipstore_relay_protocol::{
 };
 
 use super::{
-    Shared,
+    Mailboxes,
     blob::{self, BLOCK_BYTES, in_blocks},
     mailbox::Mailbox,
     quota::{Growth, Payer},
@@ -27,7 +27,7 @@ pub(super) const MERGE_TIME: Rate = Rate {
 
 /// A request that is being answered.
 pub(super) struct Visit<'a> {
-    pub(super) shared: &'a Shared,
+    pub(super) mailboxes: &'a Mailboxes,
     pub(super) request: &'a Request<'a>,
     pub(super) signature: &'a RequestSignature,
     pub(super) payer: &'a Payer,
@@ -35,12 +35,27 @@ pub(super) struct Visit<'a> {
     pub(super) now: u64,
 }
 
+/// Returns whether an action usually leaves its mailbox as it is.
+pub(super) fn only_reads(action: &Action<'_>) -> bool {
+    match action {
+        Action::List(_, offer) => offer.as_ref().is_none_or(|offer| offer.operations.is_empty()),
+        Action::Get { .. } | Action::Read { .. } | Action::Inventory(_) | Action::Verify { .. } => true,
+        Action::Files { all_of, .. } => all_of.is_none(),
+        Action::Put(_) | Action::Write { .. } | Action::Notice(_) | Action::Erase(_) => false,
+    }
+}
+
 impl Visit<'_> {
     pub(super) fn execute(&self, mailbox: &mut Mailbox) -> Result<Content, Refusal> {
-        let (action, quota) = (&self.request.action, &self.shared.quota);
+        if mailbox.index().is_taken_down {
+            return Err(Refusal::TakenDown);
+        }
+        let (action, quota) = (&self.request.action, &self.mailboxes.quota);
         let log = self.read_log(mailbox)?;
         // LIST may bring the signer's membership, so it checks the role after the merge.
-        let role = (!matches!(action, Action::List(..))).then(|| self.role(&log)).flatten();
+        let role = (!matches!(action, Action::List(..)))
+            .then(|| self.authenticate(mailbox, &log))
+            .flatten();
         if let Some(required) = action.required_role().filter(|required| role < Some(*required)) {
             return Err(Refusal::NotAllowed(required));
         }
@@ -59,12 +74,7 @@ impl Visit<'_> {
                     true => mailbox.name_files(ids, all_of.is_some())?,
                     false => mailbox.file_lengths(ids)?,
                 };
-                let received = |(id, stored)| {
-                    self.shared
-                        .write_buffers
-                        .received_length(mailbox.blobs.name, id, stored)
-                };
-                Ok(Content::numbers(ids.iter().copied().zip(stored).map(received)))
+                Ok(Content::numbers(stored))
             }
             Action::Inventory(digest) => Ok(Content::numbers([(mailbox.inventory()? == *digest).into()])),
             Action::Read { id, offset, length } => {
@@ -89,10 +99,7 @@ impl Visit<'_> {
                 total,
                 bytes,
             } => {
-                match self.shared.storage.charges_for_requests() {
-                    true => self.write_buffered(mailbox, *id, *offset..*total, bytes)?,
-                    false => self.write_file(mailbox, *id, *offset..*total, bytes, &[])?,
-                }
+                self.write_file(mailbox, *id, *offset..*total, bytes)?;
                 Ok(Content::default())
             }
             Action::Get {
@@ -121,7 +128,7 @@ impl Visit<'_> {
                     listing.replaces.clear();
                 }
                 let stored = mailbox.put(&part, |growth| quota.admit(growth, self.payer));
-                mailbox.trim(self.shared.options.mailbox_bytes);
+                mailbox.trim(self.mailboxes.options.mailbox_bytes, self.now);
                 Ok(Content::numbers([stored?]))
             }
             Action::Notice(writers) => {
@@ -130,59 +137,22 @@ impl Visit<'_> {
             }
             Action::Erase(_) => {
                 mailbox.erase()?;
-                self.shared.write_buffers.erase(mailbox.blobs.name);
                 Ok(Content::default())
             }
         }
     }
 
-    /// Verifies the signature, and returns the role of the signer.
-    fn role(&self, log: &Log) -> Option<Role> {
-        log.role_for(self.request, self.signature, self.now)
-    }
-
-    /// Adds `bytes` to the write buffer of a file. `rest` runs from their offset to the end of the
-    /// whole file. The buffer is stored when it completes the file, or cannot stay in memory.
-    fn write_buffered(&self, mailbox: &mut Mailbox, id: FileId, rest: Range<u64>, bytes: &[u8]) -> Result<(), Refusal> {
-        let write_buffers = &self.shared.write_buffers;
-        let name = mailbox.blobs.name;
-        let mut buffer = write_buffers.take(name, id, blob::length(&mailbox.file(id)?), self.payer.source, self.now);
-        let buffered_before = buffer.bytes.len();
-        if !buffer.append(rest.start, bytes) {
-            // Stored bytes are repeated or repaired, or there is a gap.
-            drop(write_buffers.try_insert(name, id, buffer));
-            return self.write_file(mailbox, id, rest, bytes, &[]);
-        }
-        // If the rest of the file does not fit, nothing is buffered. `write_file` then deletes
-        // garbage or refuses the write, before the member uploads bytes that cannot be stored.
-        let needed = rest.end.saturating_sub(buffer.offset);
-        let fits = self.check_room(mailbox.files_size(), needed, 0).is_ok();
-        if fits && buffer.end() < rest.end {
-            match write_buffers.try_insert(name, id, buffer) {
-                Ok(()) => return Ok(()),
-                Err(full) => buffer = full,
-            }
-        }
-        let result = self.write_file(mailbox, id, buffer.offset..rest.end, &buffer.bytes, &buffer.boundaries);
-        if result.is_err() {
-            // The earlier parts go back into the buffer, so the member need only repeat this one.
-            buffer.truncate(buffered_before);
-            drop(write_buffers.try_insert(name, id, buffer));
-        }
-        result
+    /// Verifies the signature, and returns the role of the signer. Records its subject.
+    fn authenticate(&self, mailbox: &mut Mailbox, log: &Log) -> Option<Role> {
+        let role = log.role_for(self.request, self.signature, self.now)?;
+        mailbox.record_member(self.request.signer, self.payer.subject(), log);
+        Some(role)
     }
 
     /// Stores `bytes` of a file. `rest` runs from their offset to the end of the whole file, and
     /// all of it must fit. If it does not, all garbage of the mailbox is deleted at once, and the
     /// write is tried again.
-    fn write_file(
-        &self,
-        mailbox: &mut Mailbox,
-        id: FileId,
-        rest: Range<u64>,
-        bytes: &[u8],
-        boundaries: &[usize],
-    ) -> Result<(), Refusal> {
+    fn write_file(&self, mailbox: &mut Mailbox, id: FileId, rest: Range<u64>, bytes: &[u8]) -> Result<(), Refusal> {
         let size_before = mailbox.files_size();
         let admit = |size: u64, added: u64| {
             let needed = if added > 0 {
@@ -192,7 +162,7 @@ impl Visit<'_> {
             };
             let credit = size_before - size;
             self.check_room(size, needed, credit)?;
-            self.shared.quota.admit(
+            self.mailboxes.quota.admit(
                 Growth {
                     credit,
                     ..Growth::of(added)
@@ -200,10 +170,10 @@ impl Visit<'_> {
                 self.payer,
             )
         };
-        match mailbox.write_file(id, rest.start, bytes, boundaries, admit) {
+        match mailbox.write_file(id, rest.start, bytes, admit) {
             Err(Refusal::FilesFull { .. } | Refusal::TooManyFiles { .. } | Refusal::SubjectFull { .. }) => {
-                mailbox.collect_garbage(0)?;
-                mailbox.write_file(id, rest.start, bytes, boundaries, admit)
+                mailbox.collect_garbage(u64::MAX)?;
+                mailbox.write_file(id, rest.start, bytes, admit)
             }
             result => result,
         }
@@ -211,7 +181,7 @@ impl Visit<'_> {
 
     /// Checks that files of `size` bytes may grow by `needed`, after a request has freed `credit`.
     fn check_room(&self, size: u64, needed: u64, credit: u64) -> Result<(), Refusal> {
-        let max = self.shared.options.files_bytes;
+        let max = self.mailboxes.options.files_bytes;
         if size.saturating_add(needed) > max {
             return Err(Refusal::FilesFull { max });
         }
@@ -219,7 +189,7 @@ impl Visit<'_> {
             credit,
             ..Growth::of(needed)
         };
-        self.shared.quota.check_subject(growth, self.payer)
+        self.mailboxes.quota.check_subject(growth, self.payer)
     }
 
     /// Merges the membership logs, and shows the packs to members.
@@ -232,11 +202,11 @@ impl Visit<'_> {
     ) -> Result<Content, Refusal> {
         let offered = offer.map_or(&[][..], |offer| offer.operations);
         let lacks_room = !offered.is_empty() && !self.take_offer(mailbox, &mut log, offered)?;
-        let is_member = self.role(&log).is_some();
+        let is_member = self.authenticate(mailbox, &log).is_some();
         if is_member {
-            mailbox.record_visit();
+            mailbox.note_visit();
         }
-        let (merge_time, source) = (&self.shared.merge_time, self.payer.source);
+        let (merge_time, source) = (&self.mailboxes.merge_time, self.payer.source);
         // Anybody can ask for a long log and have it withheld, so the copy is charged, too.
         if log.bytes() > UNANNOUNCED_BYTES_MAX && offer.is_some() && !merge_time.try_take(source, 1, Instant::now()) {
             return Err(Refusal::Busy);
@@ -295,7 +265,7 @@ impl Visit<'_> {
             };
             match self.admit_log(mailbox, log, &merged) {
                 Ok(()) => {
-                    self.shared.logs.write(mailbox, &merged)?;
+                    self.mailboxes.logs.write(mailbox, &merged)?;
                     mailbox.end_notices(log, &merged);
                     *log = merged;
                     return Ok(is_complete);
@@ -303,7 +273,7 @@ impl Visit<'_> {
                 // The offer may contain a removal together with joins and names that exceed the
                 // quota. The removal must still be stored, so the second round tries only the
                 // decisions: policies, rekeys, handovers and leaves.
-                Err(Refusal::SubjectFull { .. } | Refusal::RelayFull) if log.bytes() > 0 => {
+                Err(Refusal::SubjectFull { .. } | Refusal::RelayFull | Refusal::LowDisk) if log.bytes() > 0 => {
                     offered.retain(|operation| merged.is_decision(operation));
                 }
                 Err(refusal) => return Err(refusal),
@@ -315,13 +285,15 @@ impl Visit<'_> {
     /// Returns the log of a mailbox. Anybody can ask for long logs that are not cached, so loading
     /// counts against the same time as merging.
     fn read_log(&self, mailbox: &Mailbox) -> Result<Arc<Log>, Refusal> {
-        let Shared { logs, merge_time, .. } = self.shared;
+        let Mailboxes { logs, merge_time, .. } = self.mailboxes;
         let needs_loading = logs.needs_loading(mailbox);
         let now = Instant::now();
         if needs_loading && !merge_time.try_take(self.payer.source, 1, now) {
             return Err(Refusal::Busy);
         }
+        // A damaged log admits nobody, and members send theirs again.
         let log = logs.read(mailbox, self.request.store)?;
+        let log = log.unwrap_or_else(|_| Arc::new(Log::new(self.request.store)));
         if needs_loading {
             // The clock would also count the wait for a bucket. Evaluating takes about a
             // microsecond for 100 bytes.
@@ -333,13 +305,13 @@ impl Visit<'_> {
     /// Returns the log with the offered operations, if they change it. Anybody may offer some, so
     /// the time for this is limited.
     fn merge(&self, log: &Log, offered: &[Arc<Operation>]) -> Result<Option<Log>, Refusal> {
-        let (merge_time, source, start) = (&self.shared.merge_time, self.payer.source, Instant::now());
+        let (merge_time, source, start) = (&self.mailboxes.merge_time, self.payer.source, Instant::now());
         if !merge_time.try_take(source, 1, start) {
             return Err(Refusal::Busy);
         }
         let merged = log.merge_as_witness(
             offered,
-            &self.shared.key,
+            &self.mailboxes.key,
             Some(PublicKey(self.request.access.0)),
             self.now,
         );
@@ -355,7 +327,7 @@ impl Visit<'_> {
     }
 
     fn admit_log(&self, mailbox: &Mailbox, before: &Log, log: &Log) -> Result<(), Refusal> {
-        let quota = &self.shared.quota;
+        let quota = &self.mailboxes.quota;
         let stored = blob::length(&mailbox.index().log);
         let added = in_blocks(log.bytes() as u64).saturating_sub(in_blocks(stored));
         match stored {

@@ -24,8 +24,8 @@ use crate::{
     http::Http,
     identity::Identity,
     listener,
-    metrics::{Counts, Metrics},
-    refusals::{LOG_INTERVAL, RefusalKind, Refusals},
+    metrics::{self, Metrics},
+    refusals::LOG_INTERVAL,
     rendezvous::{self, Rendezvous},
     shares::Full,
     source::Source,
@@ -64,14 +64,13 @@ pub struct Relay {
     /// Holds back the requests of each connection until the connection is admitted.
     gate: Gate<Request>,
     rendezvous: Rendezvous,
-    refused: Refusals,
     metrics: Arc<Metrics>,
     http: Arc<Http>,
     /// The address that most members can reach, without the peer id.
     public: Multiaddr,
     /// How long a stopping relay still serves, so that a load balancer can notice and avoid it.
     drain: Duration,
-    /// The tasks for STUN, the certificate and the keys of tokens.
+    /// The tasks for STUN, the certificate, the keys of tokens and the sweep.
     tasks: JoinSet<()>,
 }
 
@@ -119,11 +118,7 @@ impl Relay {
                     self.on_event(event);
                     self.update_metrics();
                 }
-                _ = log_timer.tick() => {
-                    if let Some(refused) = self.refused.take() {
-                        tracing::info!("refused in the last minute: {refused}");
-                    }
-                }
+                _ = log_timer.tick() => self.metrics.refusals.log_summary(),
                 _ = expiry_timer.tick() => {
                     while let Some(connection) = self.gate.pop_expired(SystemTime::now()) {
                         self.swarm.close_connection(connection);
@@ -146,22 +141,21 @@ impl Relay {
             tracing::debug!("some connections did not close in time");
         }
         self.http.close().await;
+        self.metrics.refusals.log_summary();
     }
 
     fn update_metrics(&self) {
         let circuits = &self.swarm.behaviour().circuits;
-        self.metrics.set_counts(Counts {
-            connections: self.swarm.network_info().connection_counters().num_established() as usize,
-            reservations: circuits.reservations(),
-            circuits: circuits.circuits(),
-            registrations: self.rendezvous.registrations(),
-        });
+        let connections = self.swarm.network_info().connection_counters().num_established();
+        metrics::set(&self.metrics.connections, connections);
+        metrics::set(&self.metrics.reservations, circuits.reservations());
+        metrics::set(&self.metrics.circuits, circuits.circuits());
+        metrics::set(&self.metrics.registrations, self.rendezvous.registrations());
     }
 
-    fn count(&mut self, kind: RefusalKind, is_refused: bool) {
+    fn count(&self, kind: &'static str, is_refused: bool) {
         if is_refused {
-            self.refused.count(kind);
-            self.metrics.count_refusal(kind);
+            self.metrics.refusals.count(kind);
         }
     }
 
@@ -186,7 +180,7 @@ impl Relay {
             SwarmEvent::IncomingConnectionError {
                 send_back_addr, error, ..
             } => {
-                self.count(RefusalKind::Connection, is_refusal(&error));
+                self.count("connection", is_refusal(&error));
                 tracing::debug!(from = %send_back_addr, %error, "a connection failed");
             }
             SwarmEvent::Behaviour(BehaviourEvent::Ping(ping::Event {

@@ -7,9 +7,7 @@ use libp2p::{PeerId, request_response::ResponseChannel, swarm::ConnectionId};
 use super::{Relay, with_identity};
 use crate::{
     admission::{Admitted, Denial, Token},
-    circuits,
-    refusals::RefusalKind,
-    rendezvous,
+    circuits, rendezvous,
 };
 
 /// A request that needs admission.
@@ -39,7 +37,7 @@ impl Relay {
                 Some(denial)
             }
         };
-        self.count(RefusalKind::Admission, denial.is_some());
+        self.count("admission", denial.is_some());
         // This fails if the member has disconnected in the meantime.
         let _ = self.swarm.behaviour_mut().admission.send_response(channel, denial);
     }
@@ -54,7 +52,7 @@ impl Relay {
         if account.is_some() && !behaviour.connections.move_to(connection, source) {
             self.gate.on_closed(connection);
             self.swarm.close_connection(connection);
-            return self.count(RefusalKind::Connection, true);
+            return self.count("connection", true);
         }
         behaviour
             .circuits
@@ -69,7 +67,7 @@ impl Relay {
         match self.gate.pass(connection, request) {
             Some(Request::Rendezvous(member, request, channel)) => {
                 if let Some(response) = self.rendezvous.respond(member, request, Instant::now()) {
-                    self.count(RefusalKind::Request, response.is_refusal());
+                    self.count("rendezvous", response.is_refusal());
                     // This fails if the member has disconnected in the meantime.
                     let _ = self.swarm.behaviour_mut().rendezvous.send_response(channel, response);
                 }
@@ -87,12 +85,12 @@ impl Relay {
             let addresses = external.map(|address| with_identity(address.clone(), self.peer_id()));
             let addresses = addresses.collect();
             let is_reserved = self.swarm.behaviour_mut().circuits.reserve(request, addresses, now);
-            self.count(RefusalKind::Reservation, !is_reserved);
+            self.count("reservation", !is_reserved);
             return;
         }
         let may_connect =
             |one: &PeerId, other: &PeerId| self.carries_any || self.rendezvous.share_a_namespace(one, other);
         let is_allowed = self.swarm.behaviour_mut().circuits.connect(request, now, may_connect);
-        self.count(RefusalKind::Circuit, !is_allowed);
+        self.count("circuit", !is_allowed);
     }
 }

@@ -23,7 +23,6 @@ use crate::{
     mailboxes::Mailboxes,
     metrics::Metrics,
     options::{Options, StartError},
-    refusals::Refusals,
     rendezvous::{self, Rendezvous},
     source::ip_of,
     stun, tls,
@@ -42,11 +41,22 @@ impl Relay {
     /// Returns an error if an address, the storage, a key or the certificate cannot be used.
     pub async fn start(options: Options) -> Result<Self, StartError> {
         let metrics = Arc::<Metrics>::default();
+        metrics.set_limit("connections", options.limits.connections());
+        metrics.set_limit("reservations", options.limits.reservations);
+        metrics.set_limit("circuits", options.limits.circuits);
+        metrics.set_limit("registrations", options.limits.registrations());
         let mut tasks = JoinSet::new();
         let admission = Admission::start(&options.admission, &mut tasks).await;
         let admission = Arc::new(admission.map_err(|error| StartError::Tokens { error })?);
-        let mailboxes = open_mailboxes(&options, &metrics).await?;
-        let tls = options.tls.as_ref().map(|tls| tls::start(tls, &mut tasks)).transpose();
+        let mailboxes = match options.mailboxes.clone() {
+            Some(mailboxes) => Some(Mailboxes::open(mailboxes, &options.identity, &metrics, &mut tasks).await?),
+            None => None,
+        };
+        let tls = options
+            .tls
+            .as_ref()
+            .map(|tls| tls::start(tls, &metrics, &mut tasks))
+            .transpose();
         let tls = tls.map_err(|error| StartError::Tls { error })?;
         let services = Services {
             stun_port: start_stun(options.stun, &metrics, &mut tasks).await?.into(),
@@ -74,7 +84,6 @@ impl Relay {
                 options.limits.registrations(),
                 options.limits.registrations_per_address(),
             ),
-            refused: Refusals::default(),
             metrics,
             http,
             public: Multiaddr::empty(),
@@ -133,7 +142,8 @@ impl Relay {
 fn log_settings(options: &Options) {
     let AdmissionOptions { origins, tokens, .. } = &options.admission;
     tracing::info!(
-        "admitting {}, and pages of {}",
+        "version {}, admitting {}, and pages of {}",
+        env!("CARGO_PKG_VERSION"),
         if tokens.is_some() {
             "only clients with a token"
         } else {
@@ -148,17 +158,6 @@ fn log_settings(options: &Options) {
     if let Some(mailboxes) = &options.mailboxes {
         tracing::info!("the mailboxes are in {}", mailboxes.storage);
     }
-}
-
-async fn open_mailboxes(options: &Options, metrics: &Arc<Metrics>) -> Result<Option<Mailboxes>, StartError> {
-    let Some(mailboxes) = &options.mailboxes else {
-        return Ok(None);
-    };
-    let opened = Mailboxes::open(mailboxes.clone(), &options.identity, Arc::clone(metrics));
-    opened.await.map(Some).map_err(|error| StartError::Mailboxes {
-        storage: mailboxes.storage.clone(),
-        error,
-    })
 }
 
 /// Returns the port of the STUN server, or 0 if there is none.

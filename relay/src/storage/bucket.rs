@@ -1,7 +1,7 @@
-//! Mailboxes in a bucket of an S3-compatible service, under `<prefix>/<the relay's peer id>/`.
+//! Mailboxes in a bucket of an S3-compatible service, with the same paths as in a folder.
 //!
 //! An index is replaced by a conditional write (`If-Match`, `If-None-Match`). It is never deleted:
-//! a deletion has no condition, so it could hit an index that another relay has just written.
+//! a deletion has no condition, so it could hit an index that another process has just written.
 
 use std::{
     collections::HashMap,
@@ -13,7 +13,6 @@ use std::{
 
 use bytes::{Buf as _, Bytes};
 use futures::{StreamExt as _, TryStreamExt as _, stream, stream::BoxStream};
-use libp2p::PeerId;
 use object_store::{
     ClientConfigKey, Error, GetOptions, ObjectStore as _, ObjectStoreExt as _, PutMode, RetryConfig, UpdateVersion,
     aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey},
@@ -21,7 +20,9 @@ use object_store::{
 };
 use tokio::{runtime::Handle, sync::Semaphore};
 
-use super::{Found, INDEX, Name, ObjectId, Objects, SweepPlan, Version};
+use super::{
+    EMPTY_INDEX_BYTES_MAX, Found, INDEX, Name, ObjectId, Objects, RECORD, SweepPlan, Version, parse_first_byte,
+};
 
 /// Time for one operation with its retries. Members wait longer for an answer than this.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
@@ -38,10 +39,6 @@ const DOWNLOAD_TIMEOUT: &str = "10m";
 const STREAMS_MAX: usize = 64;
 const SLICE_BYTES: u64 = 128 * 1024;
 
-/// A deleted mailbox leaves an empty index, which is shorter than this. `list` skips such an index,
-/// so that the sweep does not pay for reading it.
-const EMPTY_INDEX_BYTES_MAX: u64 = 128;
-
 #[derive(Debug)]
 pub(super) struct Bucket {
     store: AmazonS3,
@@ -52,7 +49,7 @@ pub(super) struct Bucket {
 
 impl Bucket {
     /// Opens a bucket, and checks that it can be written and honours conditions.
-    pub(super) fn open(url: &str, relay: PeerId) -> io::Result<Self> {
+    pub(super) fn open(url: &str) -> io::Result<Self> {
         let path = url
             .strip_prefix("s3://")
             .ok_or_else(|| io::Error::other("the URL must begin with s3://"))?;
@@ -71,7 +68,7 @@ impl Bucket {
         let builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), DOWNLOAD_TIMEOUT);
         let bucket = Self {
             store: builder.build().map_err(io::Error::other)?,
-            prefix: Path::parse(prefix).map_err(io::Error::other)?.join(relay.to_string()),
+            prefix: Path::parse(prefix).map_err(io::Error::other)?,
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             runtime: Handle::current(),
         };
@@ -80,7 +77,8 @@ impl Bucket {
     }
 
     /// Tests conditional writes on a temporary object. Creating it must succeed only once, and so
-    /// must replacing one version of it. Otherwise two relays could overwrite each other's index.
+    /// must replacing one version of it. Otherwise two processes could overwrite each other's
+    /// index.
     fn probe(&self) -> io::Result<()> {
         let path = self.prefix.clone().join(format!("probe-{}", ObjectId::random()?));
         let write = |expected, byte| self.swap(&path, expected, vec![byte]);
@@ -101,9 +99,20 @@ impl Bucket {
         }
     }
 
-    fn path(&self, name: Name, file: &str) -> Path {
+    fn folder(&self, name: Name) -> Path {
         let [outer, inner] = name.segments();
-        self.prefix.clone().join(outer).join(inner).join(file)
+        self.prefix.clone().join(outer).join(inner)
+    }
+
+    fn path(&self, name: Name, file: &str) -> Path {
+        self.folder(name).join(file)
+    }
+
+    fn write(&self, path: &Path, bytes: Vec<u8>) -> io::Result<()> {
+        let timeout = OPERATION_TIMEOUT * (1 + bytes.len() / BYTES_PER_TIMEOUT) as u32;
+        run_within(timeout, &self.runtime, self.store.put(path, bytes.into()))?
+            .map(drop)
+            .map_err(io::Error::other)
     }
 
     fn read(&self, path: &Path) -> io::Result<Option<(Vec<u8>, Version)>> {
@@ -145,11 +154,7 @@ impl Objects for Bucket {
     }
 
     fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
-        let path = self.path(name, &id.to_string());
-        let timeout = OPERATION_TIMEOUT * (1 + bytes.len() / BYTES_PER_TIMEOUT) as u32;
-        run_within(timeout, &self.runtime, self.store.put(&path, bytes.into()))?
-            .map(drop)
-            .map_err(io::Error::other)
+        self.write(&self.path(name, &id.to_string()), bytes)
     }
 
     fn open(&self, name: Name, id: ObjectId, range: Range<u64>) -> io::Result<Option<Box<dyn Read + Send>>> {
@@ -174,6 +179,24 @@ impl Objects for Bucket {
         Ok(())
     }
 
+    fn objects(&self, name: Name) -> io::Result<Vec<ObjectId>> {
+        let mut ids = Vec::new();
+        let mut objects = self.store.list(Some(&self.folder(name)));
+        while let Some(object) = self.run(objects.try_next())?.map_err(io::Error::other)? {
+            ids.extend(object.location.filename().and_then(ObjectId::parse));
+        }
+        Ok(ids)
+    }
+
+    fn first_bytes(&self) -> io::Result<Vec<u8>> {
+        let listed = self.run(self.store.list_with_delimiter(Some(&self.prefix)))?;
+        let folders = listed.map_err(io::Error::other)?.common_prefixes;
+        Ok(folders
+            .iter()
+            .filter_map(|outer| parse_first_byte(outer.filename()?))
+            .collect())
+    }
+
     fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
         let outer = self.prefix.clone().join(format!("{first_byte:02x}"));
         let mut mailboxes = HashMap::<_, Vec<_>>::new();
@@ -186,19 +209,19 @@ impl Objects for Bucket {
                 mailboxes.entry(name).or_default().extend(ObjectId::parse(file));
             }
         }
-        Ok(mailboxes.into_iter().collect())
+        Ok(mailboxes.into_iter().map(|(name, ids)| (name, Ok(ids))).collect())
     }
 
     fn retire(&self, _: Name) -> io::Result<()> {
         Ok(())
     }
 
-    fn has_room(&self, _: u64) -> io::Result<bool> {
-        Ok(true)
+    fn read_record(&self) -> io::Result<Option<Vec<u8>>> {
+        Ok(self.read(&self.prefix.clone().join(RECORD))?.map(|(bytes, _)| bytes))
     }
 
-    fn charges_for_requests(&self) -> bool {
-        true
+    fn write_record(&self, bytes: Vec<u8>) -> io::Result<()> {
+        self.write(&self.prefix.clone().join(RECORD), bytes)
     }
 
     fn sweep_plan(&self) -> SweepPlan {

@@ -1,18 +1,21 @@
 //! Mailboxes in a folder of this machine: a folder for each, with a file for each object.
 
 use std::{
+    collections::HashSet,
     fs::{self, File, TryLockError},
     io::{self, Read, Seek as _, SeekFrom, Write as _},
     ops::Range,
     path::{Path, PathBuf},
+    sync::{Condvar, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use super::{Found, INDEX, Name, ObjectId, Objects, SweepPlan, Version};
+use super::{Found, INDEX, Name, ObjectId, Objects, RECORD, Room, SweepPlan, Version, parse_first_byte};
 use crate::folder;
 
 /// An index is written under this name first, so that a crash leaves the old one.
 const NEW_INDEX: &str = "index.new";
+const NEW_RECORD: &str = "relay.new";
 
 /// The part of the disk that stays free for other programs, and the most that this can be.
 const FREE_SPACE_DIVISOR: u64 = 10;
@@ -25,6 +28,9 @@ const FREE_INODES_MAX: u64 = 100_000;
 pub(super) struct Folder {
     root: PathBuf,
     lock: File,
+    /// The mailboxes whose new index may be visible, but is not durable yet.
+    unsynced: Mutex<HashSet<Name>>,
+    synced: Condvar,
 }
 
 impl Folder {
@@ -42,7 +48,16 @@ impl Folder {
                 "another relay uses this folder",
             ));
         }
-        Ok(Self { root, lock })
+        Ok(Self {
+            root,
+            lock,
+            unsynced: Mutex::default(),
+            synced: Condvar::new(),
+        })
+    }
+
+    fn unsynced(&self) -> MutexGuard<'_, HashSet<Name>> {
+        self.unsynced.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn path(&self, name: Name) -> PathBuf {
@@ -61,26 +76,26 @@ impl Folder {
             folder::create(&mailbox)?;
             mailbox.ancestors().skip(1).take(3).try_for_each(folder::sync)?;
         }
-        let path = mailbox.join(file);
-        let written = File::create(&path).and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
-        if written.is_err() {
-            // A full disk gets the room back. The caller reports the first error.
-            let _ = fs::remove_file(path);
-        }
-        written.map(|()| mailbox)
+        write_file(&mailbox.join(file), bytes).map(|()| mailbox)
     }
 }
 
 impl Objects for Folder {
     fn read_index(&self, name: Name) -> io::Result<Option<(Vec<u8>, Version)>> {
         let bytes = found(fs::read(self.path(name).join(INDEX)))?;
+        // A device takes an answer for a confirmation, so it must not show a state that a crash of
+        // the machine could still undo.
+        drop(self.synced.wait_while(self.unsynced(), |names| names.contains(&name)));
         Ok(bytes.map(|bytes| (bytes, Version(String::new()))))
     }
 
     fn swap_index(&self, name: Name, _: Option<&Version>, bytes: Vec<u8>) -> io::Result<bool> {
         let mailbox = self.write(name, NEW_INDEX, &bytes)?;
-        fs::rename(mailbox.join(NEW_INDEX), mailbox.join(INDEX))?;
-        folder::sync(&mailbox).map(|()| true)
+        self.unsynced().insert(name);
+        let swapped = fs::rename(mailbox.join(NEW_INDEX), mailbox.join(INDEX)).and_then(|()| folder::sync(&mailbox));
+        self.unsynced().remove(&name);
+        self.synced.notify_all();
+        swapped.map(|()| true)
     }
 
     fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
@@ -101,33 +116,47 @@ impl Objects for Folder {
             .try_for_each(|id| found(fs::remove_file(mailbox.join(id.to_string()))).map(drop))
     }
 
+    fn objects(&self, name: Name) -> io::Result<Vec<ObjectId>> {
+        let files = names_in(&self.path(name))?;
+        Ok(files.iter().filter_map(|file| ObjectId::parse(file)).collect())
+    }
+
+    fn first_bytes(&self) -> io::Result<Vec<u8>> {
+        let folders = names_in(&self.root)?;
+        Ok(folders.iter().filter_map(|outer| parse_first_byte(outer)).collect())
+    }
+
     fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
         let outer = names_in(&self.root.join(format!("{first_byte:02x}")))?;
         let names = outer.iter().filter_map(|inner| Name::parse(first_byte, inner));
-        // A mailbox that cannot be read must not hide the others. Its own visit reports it.
-        let files = |name| names_in(&self.path(name)).unwrap_or_default();
-        Ok(names
-            .map(|name| {
-                (
-                    name,
-                    files(name).iter().filter_map(|file| ObjectId::parse(file)).collect(),
-                )
-            })
-            .collect())
+        Ok(names.map(|name| (name, self.objects(name))).collect())
     }
 
     fn retire(&self, name: Name) -> io::Result<()> {
         found(fs::remove_dir_all(self.path(name))).map(drop)
     }
 
-    fn has_room(&self, new: u64) -> io::Result<bool> {
-        let disk = fs4::statvfs(&self.root)?;
-        let reserve = (disk.total_space() / FREE_SPACE_DIVISOR).min(FREE_BYTES_MAX);
-        Ok(disk.available_space() >= reserve.saturating_add(new) && has_inodes(&self.root)?)
+    fn read_record(&self) -> io::Result<Option<Vec<u8>>> {
+        found(fs::read(self.root.join(RECORD)))
     }
 
-    fn charges_for_requests(&self) -> bool {
-        false
+    fn write_record(&self, bytes: Vec<u8>) -> io::Result<()> {
+        folder::create(&self.root)?;
+        write_file(&self.root.join(NEW_RECORD), &bytes)?;
+        fs::rename(self.root.join(NEW_RECORD), self.root.join(RECORD))?;
+        folder::sync(&self.root)
+    }
+
+    fn room(&self) -> io::Result<Option<Room>> {
+        let disk = fs4::statvfs(&self.root)?;
+        let reserve = (disk.total_space() / FREE_SPACE_DIVISOR).min(FREE_BYTES_MAX);
+        Ok(Some(Room {
+            free_bytes: match has_inodes(&self.root)? {
+                true => disk.available_space().saturating_sub(reserve),
+                false => 0,
+            },
+            disk_bytes: disk.total_space(),
+        }))
     }
 
     fn sweep_plan(&self) -> SweepPlan {
@@ -141,6 +170,16 @@ impl Objects for Folder {
         // If this fails, the lock ends with the process.
         let _ = self.lock.unlock();
     }
+}
+
+/// Writes a file, and syncs its contents.
+fn write_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let written = File::create(path).and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
+    if written.is_err() {
+        // A full disk gets the room back. The caller reports the first error.
+        let _ = fs::remove_file(path);
+    }
+    written
 }
 
 fn names_in(folder: &Path) -> io::Result<Vec<String>> {

@@ -1,92 +1,133 @@
-//! Mailboxes in memory, for simulations.
+//! Mailboxes in memory, for simulations. They behave like those in a bucket.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
+    fmt,
     io::{self, Read},
     ops::Range,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use super::{Found, Name, ObjectId, Objects, SweepPlan, Version};
+use super::{EMPTY_INDEX_BYTES_MAX, Found, Name, ObjectId, Objects, SweepPlan, Version};
 
-/// One relay uses it, so an index needs no versions.
-#[derive(Debug, Default)]
-pub(crate) struct Memory(Mutex<Contents>);
+/// The access of one process to contents that several may share.
+pub(crate) struct Memory {
+    pub(crate) contents: Arc<Mutex<Contents>>,
+    /// Runs before each call. It may wait while other processes use the storage.
+    pub(crate) before_call: Box<dyn Fn() + Send + Sync>,
+}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Contents {
-    pub(crate) indexes: HashMap<Name, Vec<u8>>,
-    /// Oldest first. Their ids are random, so only this order is the same in each run.
-    pub(crate) objects: Vec<(Name, ObjectId, Vec<u8>)>,
+    pub(crate) indexes: HashMap<Name, (Vec<u8>, Version)>,
+    pub(crate) objects: HashMap<ObjectId, (Name, Vec<u8>)>,
+    record: Option<Vec<u8>>,
     /// How many objects and indexes were written.
     pub(crate) writes: usize,
+    /// Ids are counted, so that each run makes the same calls.
+    last_id: u128,
 }
 
 impl Memory {
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Contents> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn call(&self) -> MutexGuard<'_, Contents> {
+        (self.before_call)();
+        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Contents {
+    /// Returns the mailboxes that have objects, or an index that is not empty.
+    pub(crate) fn names(&self) -> Vec<Name> {
+        let is_long = |bytes: &Vec<u8>| bytes.len() as u64 > EMPTY_INDEX_BYTES_MAX;
+        let indexes = self.indexes.iter().filter(|(_, (bytes, _))| is_long(bytes));
+        let mut names = Vec::from_iter(indexes.map(|(name, _)| *name));
+        names.extend(self.objects.values().map(|(name, _)| *name));
+        names.sort_unstable_by_key(|name| *name.as_bytes());
+        names.dedup();
+        names
+    }
+
+    fn objects_of(&self, name: Name) -> Vec<ObjectId> {
+        let objects = self.objects.iter().filter(|(_, (other, _))| *other == name);
+        let mut ids = Vec::from_iter(objects.map(|(id, _)| *id));
+        ids.sort_unstable_by_key(|id| id.0);
+        ids
     }
 }
 
 impl Objects for Memory {
     fn read_index(&self, name: Name) -> io::Result<Option<(Vec<u8>, Version)>> {
-        Ok(self
-            .lock()
-            .indexes
-            .get(&name)
-            .map(|bytes| (bytes.clone(), Version(String::new()))))
+        Ok(self.call().indexes.get(&name).cloned())
     }
 
-    fn swap_index(&self, name: Name, _: Option<&Version>, bytes: Vec<u8>) -> io::Result<bool> {
-        self.lock().writes += 1;
-        self.lock().indexes.insert(name, bytes);
-        Ok(true)
+    fn swap_index(&self, name: Name, expected: Option<&Version>, bytes: Vec<u8>) -> io::Result<bool> {
+        let contents = &mut *self.call();
+        let is_expected = contents.indexes.get(&name).map(|(_, version)| version) == expected;
+        contents.writes += 1;
+        if is_expected {
+            let version = Version(contents.writes.to_string());
+            contents.indexes.insert(name, (bytes, version));
+        }
+        Ok(is_expected)
     }
 
     fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
-        self.lock().writes += 1;
-        self.lock().objects.push((name, id, bytes));
+        let mut contents = self.call();
+        contents.writes += 1;
+        contents.objects.insert(id, (name, bytes));
         Ok(())
     }
 
     fn open(&self, _: Name, id: ObjectId, range: Range<u64>) -> io::Result<Option<Box<dyn Read + Send>>> {
-        let objects = &self.lock().objects;
-        let object = objects.iter().find(|(_, other, _)| *other == id);
-        let bytes = object.and_then(|(.., bytes)| bytes.get(range.start as usize..range.end as usize));
+        let contents = self.call();
+        let object = contents.objects.get(&id);
+        let bytes = object.and_then(|(_, bytes)| bytes.get(range.start as usize..range.end as usize));
         Ok(bytes.map(|bytes| Box::new(io::Cursor::new(bytes.to_vec())) as _))
     }
 
     fn delete(&self, _: Name, ids: &[ObjectId]) -> io::Result<()> {
-        self.lock().objects.retain(|(_, id, _)| !ids.contains(id));
+        ids.iter().for_each(|id| drop(self.call().objects.remove(id)));
         Ok(())
+    }
+
+    fn objects(&self, name: Name) -> io::Result<Vec<ObjectId>> {
+        Ok(self.call().objects_of(name))
+    }
+
+    fn first_bytes(&self) -> io::Result<Vec<u8>> {
+        let names = self.call().names();
+        Ok(Vec::from_iter(BTreeSet::from_iter(
+            names.iter().map(|name| name.as_bytes()[0]),
+        )))
     }
 
     fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
-        let Contents { indexes, objects, .. } = &*self.lock();
-        let ids = |name| {
-            objects
-                .iter()
-                .filter(|(other, ..)| *other == name)
-                .map(|(_, id, _)| *id)
-                .collect()
-        };
-        let names = indexes.keys().filter(|name| name.as_bytes()[0] == first_byte);
-        Ok(names.map(|name| (*name, ids(*name))).collect())
+        let contents = self.call();
+        let names = contents
+            .names()
+            .into_iter()
+            .filter(|name| name.as_bytes()[0] == first_byte);
+        Ok(names.map(|name| (name, Ok(contents.objects_of(name)))).collect())
     }
 
-    fn retire(&self, name: Name) -> io::Result<()> {
-        self.lock().indexes.remove(&name);
+    fn retire(&self, _: Name) -> io::Result<()> {
         Ok(())
     }
 
-    fn has_room(&self, _: u64) -> io::Result<bool> {
-        Ok(true)
+    fn read_record(&self) -> io::Result<Option<Vec<u8>>> {
+        Ok(self.call().record.clone())
     }
 
-    /// Simulations run with write buffers, because those add ways to fail.
-    fn charges_for_requests(&self) -> bool {
-        true
+    fn write_record(&self, bytes: Vec<u8>) -> io::Result<()> {
+        self.call().record = Some(bytes);
+        Ok(())
+    }
+
+    fn new_id(&self) -> io::Result<ObjectId> {
+        let mut contents = self.contents.lock().unwrap_or_else(PoisonError::into_inner);
+        contents.last_id += 1;
+        Ok(ObjectId(contents.last_id.to_be_bytes()))
     }
 
     fn sweep_plan(&self) -> SweepPlan {
@@ -94,5 +135,11 @@ impl Objects for Memory {
             interval: Duration::MAX,
             threads: 1,
         }
+    }
+}
+
+impl fmt::Debug for Memory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Memory").finish_non_exhaustive()
     }
 }

@@ -4,8 +4,7 @@ use std::{fmt, io};
 
 use gossipstore_relay_protocol::{mailbox::AccessKey, members::Identity};
 
-/// The name of a mailbox: the BLAKE3 hash of the access key and the id of the store. With the hash
-/// alone, nobody can open the mailbox, so a copy of the storage does not reveal the keys.
+/// The name of a mailbox; see [`AccessKey::mailbox_name`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Name(blake3::Hash);
 
@@ -15,7 +14,12 @@ pub(crate) struct ObjectId(pub(crate) [u8; 16]);
 
 impl Name {
     pub(crate) fn of(key: &AccessKey, store: Identity) -> Self {
-        Self(blake3::keyed_hash(&key.0, &store.0))
+        Self(key.mailbox_name(store))
+    }
+
+    /// Parses 64 hexadecimal digits.
+    pub(crate) fn from_hex(hex: &str) -> Option<Self> {
+        blake3::Hash::from_hex(hex).ok().map(Self)
     }
 
     pub(crate) fn as_bytes(&self) -> &[u8; 32] {
@@ -44,7 +48,7 @@ impl fmt::Display for Name {
 }
 
 impl ObjectId {
-    pub(crate) fn random() -> io::Result<Self> {
+    pub(super) fn random() -> io::Result<Self> {
         let mut id = [0; 16];
         getrandom::fill(&mut id).map_err(io::Error::other)?;
         Ok(Self(id))

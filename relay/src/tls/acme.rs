@@ -4,12 +4,16 @@
 use std::{io, path::PathBuf, sync::Arc};
 
 use futures::StreamExt as _;
-use rustls::{ClientConfig, RootCertStore, server::ResolvesServerCert};
-use rustls_acme::{AcmeConfig, EventError, EventOk, caches::DirCache};
+use rustls::{
+    ClientConfig, RootCertStore,
+    pki_types::{CertificateDer, pem::PemObject as _},
+    server::ResolvesServerCert,
+};
+use rustls_acme::{AcmeConfig, CertCache as _, EventError, EventOk, caches::DirCache};
 use tokio::task::JoinSet;
 
-use super::{files::read_certificates, provider};
-use crate::folder;
+use super::{files::read_certificates, provider, report_expiry};
+use crate::{folder, metrics::Metrics};
 
 /// The options for a certificate by ACME.
 #[derive(Clone, Debug)]
@@ -27,7 +31,11 @@ pub struct AcmeOptions {
 }
 
 /// Adds a task that gets the certificate, and renews it after two thirds of its lifetime.
-pub(super) fn start(options: &AcmeOptions, tasks: &mut JoinSet<()>) -> io::Result<Arc<dyn ResolvesServerCert>> {
+pub(super) fn start(
+    options: &AcmeOptions,
+    metrics: Arc<Metrics>,
+    tasks: &mut JoinSet<()>,
+) -> io::Result<Arc<dyn ResolvesServerCert>> {
     folder::create(&options.folder)?;
     let mut config = AcmeConfig::new_with_provider([&options.domain], provider())
         .directory(&options.directory)
@@ -43,9 +51,26 @@ pub(super) fn start(options: &AcmeOptions, tasks: &mut JoinSet<()>) -> io::Resul
     }
     let mut state = config.state();
     let resolver = state.resolver();
-    let domain = options.domain.clone();
+    let AcmeOptions {
+        domain,
+        directory,
+        folder,
+        ..
+    } = options.clone();
+    report_expiry(None, &metrics);
     tasks.spawn(async move {
         while let Some(event) = state.next().await {
+            // The resolver shows its certificate only to a handshake.
+            if let Ok(EventOk::DeployedCachedCert | EventOk::CertCacheStore) = event {
+                let stored = DirCache::new(&folder)
+                    .load_cert(std::slice::from_ref(&domain), &directory)
+                    .await;
+                let certificate = stored
+                    .ok()
+                    .flatten()
+                    .and_then(|pem| CertificateDer::from_pem_slice(&pem).ok());
+                report_expiry(certificate.as_ref(), &metrics);
+            }
             match event {
                 Ok(EventOk::DeployedCachedCert) => tracing::info!("using the stored certificate for {domain}"),
                 Ok(EventOk::AccountCacheStore) => tracing::info!("requesting a certificate for {domain}"),

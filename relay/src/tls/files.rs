@@ -17,6 +17,9 @@ use rustls::{
 };
 use tokio::{sync::watch, task::JoinSet};
 
+use super::report_expiry;
+use crate::metrics::Metrics;
+
 /// Interval at which the files are read. Unlike notifications, this also works for symbolic links
 /// and mounted secrets.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
@@ -31,8 +34,14 @@ impl ResolvesServerCert for LatestCertificate {
 }
 
 /// Reads the certificate. Adds a task that replaces it whenever the files contain a new, valid one.
-pub(super) fn start(chain: PathBuf, key: PathBuf, tasks: &mut JoinSet<()>) -> io::Result<Arc<dyn ResolvesServerCert>> {
+pub(super) fn start(
+    chain: PathBuf,
+    key: PathBuf,
+    metrics: Arc<Metrics>,
+    tasks: &mut JoinSet<()>,
+) -> io::Result<Arc<dyn ResolvesServerCert>> {
     let (latest, receiver) = watch::channel(read(&chain, &key)?);
+    report_expiry(latest.borrow().cert.first(), &metrics);
     tasks.spawn(async move {
         let mut has_warned = false;
         loop {
@@ -41,6 +50,7 @@ pub(super) fn start(chain: PathBuf, key: PathBuf, tasks: &mut JoinSet<()>) -> io
             let had_warned = std::mem::replace(&mut has_warned, read.is_err());
             match read {
                 Ok(new) if new.cert != latest.borrow().cert => {
+                    report_expiry(new.cert.first(), &metrics);
                     latest.send_replace(new);
                     tracing::info!("using the new certificate");
                 }

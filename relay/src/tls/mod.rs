@@ -6,12 +6,13 @@ mod files;
 
 use std::{io, path::PathBuf, sync::Arc};
 
-use rustls::{ServerConfig, crypto::CryptoProvider};
+use rustls::{ServerConfig, crypto::CryptoProvider, pki_types::CertificateDer};
 use rustls_acme::acme::ACME_TLS_ALPN_NAME;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 pub use self::acme::AcmeOptions;
+use crate::metrics::Metrics;
 
 /// The source of the relay's certificate.
 #[derive(Clone, Debug)]
@@ -28,10 +29,10 @@ pub enum TlsOptions {
 }
 
 /// Returns the acceptor for connections. Adds a task that keeps its certificate up to date.
-pub(crate) fn start(options: &TlsOptions, tasks: &mut JoinSet<()>) -> io::Result<TlsAcceptor> {
+pub(crate) fn start(options: &TlsOptions, metrics: &Arc<Metrics>, tasks: &mut JoinSet<()>) -> io::Result<TlsAcceptor> {
     let certificates = match options {
-        TlsOptions::Files { chain, key } => files::start(chain.clone(), key.clone(), tasks)?,
-        TlsOptions::Acme(options) => acme::start(options, tasks)?,
+        TlsOptions::Files { chain, key } => files::start(chain.clone(), key.clone(), Arc::clone(metrics), tasks)?,
+        TlsOptions::Acme(options) => acme::start(options, Arc::clone(metrics), tasks)?,
     };
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
@@ -40,6 +41,12 @@ pub(crate) fn start(options: &TlsOptions, tasks: &mut JoinSet<()>) -> io::Result
         .with_cert_resolver(certificates);
     config.alpn_protocols = vec![b"http/1.1".into(), ACME_TLS_ALPN_NAME.into()];
     Ok(Arc::new(config).into())
+}
+
+/// Publishes the end of the relay's own certificate, or 0 if it has none.
+fn report_expiry(certificate: Option<&CertificateDer<'_>>, metrics: &Metrics) {
+    let parsed = certificate.and_then(|bytes| x509_parser::parse_x509_certificate(bytes).ok());
+    metrics.set_certificate_expiry(parsed.map_or(0, |(_, parsed)| parsed.validity().not_after.timestamp()));
 }
 
 fn provider() -> Arc<CryptoProvider> {

@@ -4,7 +4,7 @@ import { higher, lower } from '../harness/rows.mjs';
 export const title = 'A relay on a bucket';
 export const description = `One run on Linux, over loopback and without TLS. The relay requires tokens, and keeps its mailboxes in
 SeaweedFS, which counts the requests. The idle device has 20 open stores. The relay gets SIGKILL while 20 devices write to it. Then a
-new relay starts with its key. The recorded run had two more relays on the same bucket.`;
+new relay starts with its key.`;
 export const parts = [];
 
 export async function measure(harness) {
@@ -23,6 +23,6 @@ export async function measure(harness) {
     ...requestRows('a new mailbox', requests.creation),
     ...requestRows('opening a store', requests.opening),
     ...requestRows('an upload of small writes', requests.smallWrite, { limit: 1 }),
-    ...requestRows('a file of 10 MiB', requests.file, { limit: 5 }),
+    ...requestRows('a file of 10 MiB', requests.file, { limit: 43 }),
   ];
 }

@@ -81,6 +81,21 @@ async function startLater(relay: Relay, days: number): Promise<void> {
   await relay.start({ LD_PRELOAD: library.trim(), FAKETIME: `+${days}d`, FAKETIME_DONT_FAKE_MONOTONIC: '1' });
 }
 
+const filesOf = (relay: Relay) => readdirSync(mailboxesOf(relay), { recursive: true });
+
+test('a start with a clock that is four months ahead deletes nothing', async ({ visit, relay }) => {
+  const by = await visit('ada', (ada) => ada.set('key', 1).then(() => ada.link()), { relays: [urlOf(relay)] });
+  await relay.stop();
+  await startLater(relay, 120);
+  // The sweep has measured the mailbox.
+  const metrics = async () => (await fetch(`http://127.0.0.1:${relay.port}/metrics`)).text();
+  await expect.poll(metrics).toContain('gossipstore_relay_mailboxes 1\n');
+  await relay.stop();
+  expect(relay.log).toContain('the clock is 2880 hours after');
+  await startLater(relay, 0);
+  expect(await visit('ben', (ben) => ben.get('key'), { by })).toBe(1);
+});
+
 for (const fault of ['a lost mailbox', 'a lost key of the relay', '91 days without a visit']) {
   for (const first of ['ada', 'ben']) {
     test(`after ${fault}, ${first} comes first, and all are still members`, async ({ visit, relay }) => {
@@ -89,8 +104,13 @@ for (const fault of ['a lost mailbox', 'a lost key of the relay', '91 days witho
       await relay.stop();
       if (fault.includes('lost')) rmSync(mailboxesOf(relay), { recursive: true });
       if (fault.includes('key')) rmSync(path(relay.folder, 'relay.key'));
-      await startLater(relay, fault.includes('91') ? 91 : 8);
-      await expect.poll(() => readdirSync(mailboxesOf(relay), { recursive: true }).join()).not.toMatch(/[\da-f]{16}/);
+      // The relay trusts a clock that has been steady for three days.
+      for (const days of fault.includes('91') ? [91, 92, 93] : []) {
+        await startLater(relay, days);
+        await relay.stop();
+      }
+      await startLater(relay, fault.includes('91') ? 94 : 8);
+      await expect.poll(() => filesOf(relay).join()).not.toMatch(/[\da-f]{16}/);
 
       expect(await visit(first, ({ status }) => status.mailboxes)).toMatchObject([{ state: 'saved' }]);
       for (const name of ['ben', 'ada', 'cat', 'ben', 'cat']) await visit(name, idOf);

@@ -143,7 +143,7 @@ impl RunningRelay {
         while let Some(path) = paths.pop() {
             if path.is_dir() {
                 paths.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
-            } else if !path.ends_with("index.new") {
+            } else if !["index.new", "relay"].iter().any(|name| path.ends_with(name)) {
                 match fs::read(&path) {
                     Ok(bytes) => _ = files.insert(path, bytes),
                     Err(error) => assert_eq!(error.kind(), io::ErrorKind::NotFound, "{path:?}"),

@@ -12,13 +12,11 @@ use std::{collections::HashSet, io, mem, ops::Range};
 use gossipstore_relay_protocol::mailbox::{FileId, NAMED_FILES_MAX, inventory_digest};
 
 use super::Mailbox;
-use crate::{
-    mailboxes::{
-        blob::{self, in_blocks},
-        index::{self, Blob, File, FileTable, Piece, Shard},
-        refusal::Refusal,
-    },
-    storage::ObjectId,
+use crate::mailboxes::{
+    blob::{self, in_blocks},
+    index::{self, Blob, Damaged, DamagedTable, File, FileTable, Piece, Shard},
+    journal::Cause,
+    refusal::Refusal,
 };
 
 /// Seconds for which a file stays after members have stopped naming it, if there is room.
@@ -29,6 +27,20 @@ const SHARDS: usize = 16;
 /// The most files of a mailbox: those that members can name, and as much garbage.
 const FILES_MAX: u64 = 2 * NAMED_FILES_MAX as u64;
 
+/// How many damaged tables a shard remembers, because each request tries to read them.
+const DAMAGED_TABLES_MAX: usize = 4;
+
+/// The files of a shard, as far as they can be read.
+///
+/// The mailbox cannot deliver the files of a damaged table. So members are told that it lacks them,
+/// and upload those that they have. But nothing may be deleted for not being listed here.
+#[derive(Default)]
+pub(super) struct Table {
+    /// Sorted by id.
+    files: Vec<File>,
+    damaged: Vec<DamagedTable>,
+}
+
 impl Mailbox {
     /// Returns the room that the files take, with the garbage, in bytes.
     pub(in crate::mailboxes) fn files_size(&self) -> u64 {
@@ -37,7 +49,7 @@ impl Mailbox {
 
     /// Returns the bytes of a file, also of garbage. A missing file has none.
     pub(in crate::mailboxes) fn file(&self, id: FileId) -> io::Result<Blob> {
-        let mut table = self.table(self.shard_of(id))?;
+        let mut table = self.table(self.shard_of(id))?.files;
         Ok(find(&table, id)
             .map(|at| table.swap_remove(at).data)
             .unwrap_or_default())
@@ -52,7 +64,7 @@ impl Mailbox {
             .enumerate()
             .filter(|(_, positions)| !positions.is_empty())
         {
-            fill_lengths(&self.table(shard)?, ids, positions, &mut lengths);
+            fill_lengths(&self.table(shard)?.files, ids, positions, &mut lengths);
         }
         Ok(lengths)
     }
@@ -63,6 +75,7 @@ impl Mailbox {
         for shard in 0..SHARDS {
             let kept = self
                 .table(shard)?
+                .files
                 .into_iter()
                 .filter(|file| file.garbage_since.is_none());
             files.extend(kept.map(|file| (file.id, blob::intact_length(&file.data))));
@@ -82,12 +95,12 @@ impl Mailbox {
             }
             let mut table = self.table(shard)?;
             let mut is_changed = false;
-            for file in &mut table {
+            for file in &mut table.files {
                 let since = file.garbage_since.or(is_complete.then_some(self.now));
                 let since = since.filter(|_| !named.contains(&file.id[..]));
                 is_changed |= mem::replace(&mut file.garbage_since, since) != since;
             }
-            fill_lengths(&table, ids, positions, &mut lengths);
+            fill_lengths(&table.files, ids, positions, &mut lengths);
             if is_changed {
                 self.set_table(shard, table)?;
             }
@@ -99,8 +112,8 @@ impl Mailbox {
     pub(in crate::mailboxes) fn verify_file(&mut self, id: FileId, range: Range<u64>) -> io::Result<()> {
         let shard = self.shard_of(id);
         let mut table = self.table(shard)?;
-        let Ok(at) = find(&table, id) else { return Ok(()) };
-        if self.blobs.mark_damaged(&mut table[at].data, &range)? {
+        let Ok(at) = find(&table.files, id) else { return Ok(()) };
+        if self.blobs.mark_damaged(&mut table.files[at].data, &range)? {
             self.set_table(shard, table)
         } else {
             Ok(())
@@ -111,29 +124,28 @@ impl Mailbox {
     /// are replaced. Intact bytes are never overwritten. A file that was garbage is kept again.
     ///
     /// `admit` gets the present size of all files and the room that the bytes add, and may refuse
-    /// them. For `boundaries`, see [`Self::append_pieces`].
+    /// them.
     pub(in crate::mailboxes) fn write_file(
         &mut self,
         id: FileId,
         offset: u64,
         bytes: &[u8],
-        boundaries: &[usize],
         admit: impl FnOnce(u64, u64) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         if self.index.shards.is_empty() {
-            self.index.salt = ObjectId::random()?.0.into();
+            self.index.salt = self.blobs.storage.new_id()?.0.into();
         }
         let shard = self.shard_of(id);
-        let mut table = self.table(shard)?;
-        let position = find(&table, id);
-        let stored = position.map_or(0, |at| blob::length(&table[at].data));
+        let Table { mut files, damaged } = self.table(shard)?;
+        let position = find(&files, id);
+        let stored = position.map_or(0, |at| blob::length(&files[at].data));
         let known = stored.checked_sub(offset).ok_or(Refusal::Gap { stored })?;
         let new = usize::try_from(known)
             .ok()
             .and_then(|known| bytes.get(known..))
             .unwrap_or_default();
         let is_repair = |file: &File| (offset..offset + bytes.len() as u64).contains(&blob::intact_length(&file.data));
-        if new.is_empty() && !position.is_ok_and(|at| table[at].garbage_since.is_some() || is_repair(&table[at])) {
+        if new.is_empty() && !position.is_ok_and(|at| files[at].garbage_since.is_some() || is_repair(&files[at])) {
             return Ok(());
         }
         if position.is_err() && self.index.shards.iter().map(|shard| shard.count).sum::<u64>() >= FILES_MAX {
@@ -144,7 +156,7 @@ impl Mailbox {
             in_blocks(stored + new.len() as u64) - in_blocks(stored),
         )?;
         let at = position.unwrap_or_else(|at| {
-            table.insert(
+            files.insert(
                 at,
                 File {
                     id: id.0.into(),
@@ -153,47 +165,53 @@ impl Mailbox {
             );
             at
         });
-        self.repair(&mut table[at].data, offset, bytes)?;
-        // The boundaries are positions in `bytes`. They fit `new` only if no bytes were skipped.
-        let boundaries = if known == 0 { boundaries } else { &[] };
-        table[at].data = self.append_pieces(&table[at].data, new, boundaries)?;
-        table[at].garbage_since = None;
-        if !self.dropped.is_empty() {
-            // Replacing a piece has marked its whole object for deletion. Other pieces of this file
-            // may lie in the same object, and then it must stay.
-            let used: HashSet<_> = blob::objects(&table[at].data).collect();
-            self.dropped.retain(|object| !used.contains(object));
-        }
-        Ok(self.set_table(shard, table)?)
+        self.repair(&mut files[at].data, offset, bytes)?;
+        files[at].data = self.append(&files[at].data, new)?;
+        files[at].garbage_since = None;
+        Ok(self.set_table(shard, Table { files, damaged })?)
     }
 
-    /// Deletes the files that have been garbage for so many seconds.
-    pub(in crate::mailboxes) fn collect_garbage(&mut self, retention: u64) -> io::Result<()> {
-        let now = self.now;
-        let is_due = |since: Option<u64>| since.is_some_and(|since| now.saturating_sub(since) >= retention);
-        for shard in 0..self.index.shards.len() {
-            if is_due(self.index.shards[shard].garbage_since) {
-                let (garbage, kept): (Vec<_>, _) = self
-                    .table(shard)?
-                    .into_iter()
-                    .partition(|file| is_due(file.garbage_since));
-                self.set_table(shard, kept)?;
-                garbage.iter().for_each(|file| self.drop_blob(&file.data));
+    /// Deletes the files that have been garbage since a time, or longer. Adopts the files of
+    /// restored tables.
+    pub(in crate::mailboxes) fn collect_garbage(&mut self, since: u64) -> io::Result<()> {
+        let is_due = |garbage_since: Option<u64>| garbage_since.is_some_and(|time| time <= since);
+        for at in 0..self.index.shards.len() {
+            let shard = &self.index.shards[at];
+            if !is_due(shard.garbage_since) && shard.damaged.is_empty() {
+                continue;
+            }
+            let mut table = self.table(at)?;
+            let is_restored = shard.damaged.iter().any(|earlier| !table.damaged.contains(earlier));
+            let garbage = Vec::from_iter(table.files.extract_if(.., |file| is_due(file.garbage_since)));
+            if is_restored || !garbage.is_empty() {
+                self.set_table(at, table)?;
+            }
+            for file in garbage {
+                self.drop_blob(&file.data);
+                self.record_deletion(Cause::Garbage, 1, Some(blob::length(&file.data)));
             }
         }
         Ok(())
     }
 
-    /// Reads a table. A damaged one is empty, and members upload its files again.
-    pub(super) fn table(&self, shard: usize) -> io::Result<Vec<File>> {
-        let Some(shard) = self.index.shards.get(shard).filter(|shard| shard.count > 0) else {
-            return Ok(Vec::new());
+    /// Reads the table of a shard, and those that were damaged earlier.
+    pub(super) fn table(&self, shard: usize) -> io::Result<Table> {
+        let mut table = Table::default();
+        let Some(shard) = self.index.shards.get(shard) else {
+            return Ok(table);
         };
-        let table = index::decode::<FileTable>(&self.blobs.read(&shard.table)?);
-        if table.is_none() {
-            tracing::warn!(mailbox = %self.blobs.name, "a table of files is damaged");
+        for blob in shard.tables() {
+            match index::decode::<FileTable>(&self.blobs.read(blob)?) {
+                Some(read) if *blob == shard.table => table.files = read.files,
+                Some(restored) => restored.files.into_iter().for_each(|file| table.restore(file)),
+                None => {
+                    let damage = "a table of its files cannot be read";
+                    self.blobs.journal.report_damage(self.blobs.name, damage);
+                    table.damaged.push(DamagedTable { table: blob.clone() });
+                }
+            }
         }
-        Ok(table.unwrap_or_default().files)
+        Ok(table)
     }
 
     /// Replaces the first damaged bytes of a file, as far as these bytes reach. Later pieces stay,
@@ -218,11 +236,12 @@ impl Mailbox {
         Ok(())
     }
 
-    fn set_table(&mut self, at: usize, files: Vec<File>) -> io::Result<()> {
+    fn set_table(&mut self, at: usize, Table { files, damaged }: Table) -> io::Result<()> {
         let shard = Shard {
             size: files.iter().map(|file| in_blocks(blob::length(&file.data))).sum(),
             count: files.len() as u64,
             garbage_since: files.iter().filter_map(|file| file.garbage_since).min(),
+            damaged: damaged.iter().take(DAMAGED_TABLES_MAX).cloned().collect(),
             table: if files.is_empty() {
                 Blob::new()
             } else {
@@ -232,7 +251,11 @@ impl Mailbox {
         let shards = &mut self.change().shards;
         shards.resize_with(SHARDS, Shard::default);
         let old = mem::replace(&mut shards[at], shard);
-        self.drop_blob(&old.table);
+        for table in old.tables() {
+            if damaged.iter().all(|damaged| damaged.table != *table) {
+                self.drop_blob(table);
+            }
+        }
         Ok(())
     }
 
@@ -248,6 +271,24 @@ impl Mailbox {
             .enumerate()
             .for_each(|(at, id)| positions[self.shard_of(*id)].push(at));
         positions
+    }
+}
+
+impl Table {
+    /// Returns the files, if they are all that the shard has.
+    pub(super) fn into_complete(self) -> Result<Vec<File>, Damaged> {
+        self.damaged.is_empty().then_some(self.files).ok_or(Damaged)
+    }
+
+    /// Adds a file of a restored table, unless a member has uploaded as much of it again.
+    fn restore(&mut self, mut file: File) {
+        // Members may have named it while the table was damaged.
+        file.garbage_since = None;
+        match self.files.binary_search_by(|other| other.id.cmp(&file.id)) {
+            Ok(at) if blob::intact_length(&self.files[at].data) >= blob::intact_length(&file.data) => {}
+            Ok(at) => self.files[at] = file,
+            Err(at) => self.files.insert(at, file),
+        }
     }
 }
 

@@ -2,21 +2,28 @@
 //!
 //! New objects are stored first. Then [`Mailbox::commit`] swaps the index, which makes all changes
 //! visible at once. Objects without a reference are deleted last. So a mailbox is valid whenever
-//! the relay is killed, and of two relays that change it at once, one starts over.
+//! the relay is killed, and of two processes that change it at once, one starts over.
 
 mod files;
 mod notices;
 mod packs;
+mod subjects;
+mod unused;
 
 use std::{io, mem};
 
+use gossipstore_relay_protocol::members::Identity;
+
 pub(super) use self::files::GARBAGE_RETENTION;
+#[cfg(test)]
+pub(super) use self::unused::UNUSED_RETENTION;
 use super::{
     blob::{self, BLOCK_BYTES, Blobs, in_blocks},
     charges,
-    index::{self, Blob, Index, Pack, Piece},
+    index::{Blob, Damaged, Index, Pack, Piece},
+    journal::{Cause, Deletion},
 };
-use crate::storage::{ObjectId, Version};
+use crate::storage::ObjectId;
 
 /// A blob of up to 4 KiB is stored inside the index, as long as all such blobs together stay within
 /// 128 KiB. Most packs hold only a few events, and so need no object of their own.
@@ -25,7 +32,7 @@ const INLINE_TOTAL_BYTES_MAX: usize = 128 * 1024;
 
 /// If the last piece of a blob is shorter than this, an append copies it into the new object.
 /// Otherwise each tiny write would add a piece, and make the index or a table of files longer.
-pub(super) const PIECE_BYTES_MIN: u64 = 64 * 1024;
+const PIECE_BYTES_MIN: u64 = 64 * 1024;
 
 /// Interval at which a visit is recorded at most, in seconds. So reading the list seldom writes.
 const VISIT_RECORD_INTERVAL: u64 = 24 * 60 * 60;
@@ -34,44 +41,46 @@ const VISIT_RECORD_INTERVAL: u64 = 24 * 60 * 60;
 pub(super) struct Mailbox {
     pub(super) blobs: Blobs,
     index: Index,
-    /// `None` if the storage has no index.
-    version: Option<Version>,
-    /// The time in seconds since 1970.
+    mode: Mode,
+    /// The time that changes are stamped with, in seconds since 1970.
     now: u64,
-    /// Whether the stored index cannot be read.
-    pub(super) is_damaged: bool,
     is_changed: bool,
+    is_deleted: bool,
+    /// Whether a member or a visitor has asked for the list.
+    is_visited: bool,
     /// The objects that the stored index refers to, and the changed one does not.
     dropped: Vec<ObjectId>,
+    deletions: Vec<Deletion>,
     /// How many more bytes may lie in the index.
     inline_budget: usize,
 }
 
-/// Another relay has changed the mailbox, or an earlier attempt of the same write has.
-#[derive(Debug)]
-pub(super) struct Conflict;
+/// Whether the work on a mailbox holds its lock, and so may commit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Mode {
+    Read,
+    Change,
+}
 
 impl Mailbox {
-    /// Reads the index. A missing or damaged one is empty, and members upload their data again.
-    pub(super) fn open(blobs: Blobs, now: u64) -> io::Result<Self> {
-        let (bytes, version) = blobs.storage.read_index(blobs.name)?.unzip();
-        let index = bytes.as_deref().map_or(Some(Index::default()), index::decode);
-        if index.is_none() {
-            tracing::warn!(mailbox = %blobs.name, "the index of a mailbox is damaged");
-        }
-        let mut mailbox = Self {
+    /// Begins the work on a mailbox. Without an intact index it has nothing to offer, so members
+    /// upload their data again. The objects of a lost index stay for a while; see [`unused`].
+    pub(super) fn new(blobs: Blobs, mode: Mode, now: u64) -> Self {
+        blobs.charge_read();
+        let index = blobs.stored.intact().cloned().unwrap_or_default();
+        let inline = index.pieces().filter(|piece| piece.object().is_none());
+        Self {
+            inline_budget: INLINE_TOTAL_BYTES_MAX.saturating_sub(inline.map(|piece| piece.bytes.len()).sum()),
             blobs,
-            is_damaged: index.is_none(),
-            index: index.unwrap_or_default(),
-            version,
+            index,
+            mode,
             now,
             is_changed: false,
+            is_deleted: false,
+            is_visited: false,
             dropped: Vec::new(),
-            inline_budget: 0,
-        };
-        let inline = mailbox.pieces().filter(|piece| piece.object().is_none());
-        mailbox.inline_budget = INLINE_TOTAL_BYTES_MAX.saturating_sub(inline.map(|piece| piece.bytes.len()).sum());
-        Ok(mailbox)
+            deletions: Vec::new(),
+        }
     }
 
     pub(super) fn index(&self) -> &Index {
@@ -82,32 +91,44 @@ impl Mailbox {
         self.is_changed
     }
 
-    /// Stores the changes, if there are any, and charges them to a subject. This ends the work on
-    /// the mailbox, which can still be read.
-    pub(super) fn commit(&mut self, subject: &str) -> io::Result<Result<(), Conflict>> {
-        if !mem::take(&mut self.is_changed) {
-            return Ok(Ok(()));
-        }
+    /// Stores the changes, and charges them to the subject of the work. This ends the work on the
+    /// mailbox, which can still be read.
+    ///
+    /// # Errors
+    /// [`Outdated`](blob::Outdated) if another process has changed the mailbox, or an earlier
+    /// attempt of the same write has.
+    pub(super) fn commit(&mut self) -> io::Result<()> {
+        let subject = self.blobs.account.as_ref().map_or("", |account| &account.subject);
         let size = self.charged_size();
         charges::settle(&mut self.index.charges, subject, size);
-        if self.size() == 0 {
-            self.index = Index::default();
-        } else if self.index.visited == 0 {
+        if self.size() > 0 && self.index.visited == 0 {
             self.index.visited = self.now;
             self.index.creator = subject.into();
         }
-        self.index.revision = ObjectId::random()?.0.into();
-        let Blobs { storage, name } = &self.blobs;
+        self.index.revision = self.blobs.storage.new_id()?.0.into();
         // The new objects are not deleted after a conflict. The bucket's client retries a write
         // whose answer was lost, and that retry conflicts with its own first attempt. The stored
         // index then refers to the new objects. If it does not, the sweep deletes them.
-        if !storage.swap_index(*name, self.version.as_ref(), index::encode(&self.index))? {
-            return Ok(Err(Conflict));
+        self.blobs.swap_index(&self.index)?;
+        for deletion in mem::take(&mut self.deletions) {
+            self.blobs.journal.report_deletion(self.blobs.name, deletion);
         }
-        if let Err(error) = storage.delete(*name, &mem::take(&mut self.dropped)) {
-            tracing::warn!(%error, mailbox = %name, "cannot delete objects; the next sweep tries again");
+        Ok(())
+    }
+
+    /// Deletes the objects that the commit has dropped.
+    ///
+    /// Some of them may be from another process, which has not committed yet. The new version of
+    /// the index makes that commit fail, so it cannot store a reference to a deleted object.
+    pub(super) fn delete_dropped(&mut self) -> io::Result<()> {
+        let Blobs { storage, name, .. } = &self.blobs;
+        let deleted = storage.delete(*name, &self.dropped);
+        match self.is_deleted {
+            true if self.index.is_taken_down => deleted,
+            true => deleted.and_then(|()| storage.retire(*name)),
+            // The change has succeeded. The storage has reported a failure, and the sweep mends it.
+            false => Ok(()),
         }
-        Ok(Ok(()))
     }
 
     /// Returns the room that the mailbox takes, in bytes.
@@ -127,23 +148,40 @@ impl Mailbox {
         }
     }
 
-    pub(super) fn set_log(&mut self, bytes: &[u8], hash: blake3::Hash) -> io::Result<()> {
+    pub(super) fn set_log(&mut self, store: Identity, bytes: &[u8], hash: blake3::Hash) -> io::Result<()> {
         let log = self.store(bytes)?;
         let old = mem::replace(&mut self.change().log, log);
+        self.index.store = store.0.into();
         self.index.log_hash = hash.as_bytes().into();
         self.drop_blob(&old);
         Ok(())
     }
 
-    /// Takes the charge off a subject. The next commit must be made without one.
-    pub(super) fn release(&mut self, subject: &str) {
-        self.change().charges.retain(|charge| charge.subject != subject);
+    /// Notes a visit, without changing the index.
+    pub(super) fn note_visit(&mut self) {
+        self.is_visited = true;
+    }
+
+    /// Returns whether [`Self::record_visit`] should follow a noted visit.
+    pub(super) fn has_unrecorded_visit(&self) -> bool {
+        self.is_visited && self.is_visit_due()
     }
 
     pub(super) fn record_visit(&mut self) {
-        if self.index.visited > 0 && self.time_since(self.index.visited) >= VISIT_RECORD_INTERVAL {
+        if self.is_visit_due() {
             self.change().visited = self.now;
         }
+    }
+
+    /// Takes back a visit by a clock that was ahead. It could keep the mailbox for ever.
+    pub(super) fn correct_future_visit(&mut self) {
+        if self.index.visited > self.now.saturating_add(VISIT_RECORD_INTERVAL) {
+            self.change().visited = self.now;
+        }
+    }
+
+    fn is_visit_due(&self) -> bool {
+        self.index.visited > 0 && self.time_since(self.index.visited) >= VISIT_RECORD_INTERVAL
     }
 
     /// Returns the seconds since a time.
@@ -154,61 +192,63 @@ impl Mailbox {
     /// Deletes the packs and the files. The log stays, or a removed member could bring back an
     /// older one.
     pub(super) fn erase(&mut self) -> io::Result<()> {
-        let objects = self.objects()?;
+        let size_before = self.size();
+        let log: Vec<_> = blob::objects(&self.index.log).collect();
+        self.dropped = self.blobs.list()?;
+        self.dropped.retain(|id| !log.contains(id));
         let index = self.change();
         for packs in [&mut index.packs, &mut index.replaced, &mut index.uploads] {
             packs.clear();
         }
         index.shards.clear();
-        let log: Vec<_> = blob::objects(&index.log).collect();
-        self.dropped.extend(objects.into_iter().filter(|id| !log.contains(id)));
+        index.unused.clear();
+        self.record_deletion(Cause::Erased, 1, Some(size_before - self.size()));
         Ok(())
     }
 
-    /// Deletes everything.
-    pub(super) fn delete(&mut self) -> io::Result<()> {
-        let objects = self.objects()?;
-        self.drop_objects(objects);
-        self.index = Index::default();
-        Ok(())
-    }
-
-    /// Returns all objects that the mailbox refers to.
-    pub(super) fn objects(&self) -> io::Result<Vec<ObjectId>> {
-        let mut objects: Vec<_> = self.pieces().filter_map(Piece::object).collect();
-        for shard in 0..self.index.shards.len() {
-            objects.extend(self.table(shard)?.iter().flat_map(|file| blob::objects(&file.data)));
+    /// Deletes everything. A mailbox that is taken down stays so.
+    pub(super) fn delete(&mut self, cause: Cause) -> io::Result<()> {
+        self.dropped = self.blobs.list()?;
+        self.is_deleted = true;
+        match cause {
+            Cause::Unused => self.record_deletion(cause, self.dropped.len(), None),
+            _ => self.record_deletion(cause, 1, Some(self.size())),
         }
-        Ok(objects)
+        *self.change() = Index {
+            is_taken_down: self.index.is_taken_down || cause == Cause::TakenDown,
+            ..Index::default()
+        };
+        Ok(())
     }
 
-    /// Deletes objects after the next commit, and makes that commit write the index.
-    ///
-    /// An object can look unused because another relay has stored it and has not committed yet. The
-    /// new version of the index makes that relay's commit fail, so it cannot store a reference to
-    /// the deleted object.
-    pub(super) fn drop_objects(&mut self, objects: Vec<ObjectId>) {
-        self.change();
-        self.dropped.extend(objects);
+    /// Returns all objects that the mailbox refers to, unless a table of files is damaged.
+    fn objects(&self) -> io::Result<Result<Vec<ObjectId>, Damaged>> {
+        let mut objects: Vec<_> = self.index.pieces().filter_map(Piece::object).collect();
+        for shard in 0..self.index.shards.len() {
+            let Ok(files) = self.table(shard)?.into_complete() else {
+                return Ok(Err(Damaged));
+            };
+            objects.extend(files.iter().flat_map(|file| blob::objects(&file.data)));
+        }
+        Ok(Ok(objects))
+    }
+
+    /// Adds to the deletions that the commit reports.
+    fn record_deletion(&mut self, cause: Cause, count: usize, bytes: Option<u64>) {
+        match self.deletions.iter_mut().find(|earlier| earlier.cause == cause) {
+            Some(earlier) => {
+                earlier.count += count;
+                earlier.bytes = earlier.bytes.zip(bytes).map(|(earlier, new)| earlier + new);
+            }
+            None => self
+                .deletions
+                .extend((count > 0).then_some(Deletion { cause, count, bytes })),
+        }
     }
 
     fn change(&mut self) -> &mut Index {
         self.is_changed = true;
         &mut self.index
-    }
-
-    fn pieces(&self) -> impl Iterator<Item = &Piece> {
-        let Index {
-            packs,
-            replaced,
-            uploads,
-            log,
-            shards,
-            ..
-        } = &self.index;
-        let packs = packs.iter().chain(replaced).chain(uploads);
-        let packs = packs.flat_map(|pack| pack.data.iter().chain(&pack.summary));
-        packs.chain(log).chain(shards.iter().flat_map(|shard| &shard.table))
     }
 
     /// Stores bytes in the index if they are few, and else as an object.
@@ -225,14 +265,12 @@ impl Mailbox {
 
     /// Returns a blob with more bytes at its end, which are stored as an object.
     fn append(&mut self, blob: &[Piece], bytes: &[u8]) -> io::Result<Blob> {
-        self.append_pieces(blob, bytes, &[])
-    }
-
-    /// Like [`Self::append`], and begins a further piece at each of the `boundaries`: ascending
-    /// positions inside the bytes.
-    fn append_pieces(&mut self, blob: &[Piece], bytes: &[u8], boundaries: &[usize]) -> io::Result<Blob> {
         if bytes.is_empty() {
             return Ok(blob.into());
+        }
+        self.is_changed = true;
+        if self.mode == Mode::Read {
+            return Err(io::Error::other("this work has to start over, with the lock"));
         }
         // A damaged piece stays apart. A new checksum would hide its damage.
         let short = match blob.last() {
@@ -242,27 +280,9 @@ impl Mailbox {
         let (kept, rewritten) = blob.split_at(blob.len() - usize::from(short.is_some()));
         let mut object = short.unwrap_or_default();
         object.extend_from_slice(bytes);
-        let id = ObjectId::random()?;
-        let mut pieces = kept.to_vec();
-        let rewritten_length = object.len() - bytes.len();
-        let mut start = 0;
-        for end in boundaries
-            .iter()
-            .map(|boundary| rewritten_length + boundary)
-            .chain([object.len()])
-        {
-            pieces.push(Piece {
-                bytes: id.0.into(),
-                object_offset: start as u64,
-                object_length: (end - start) as u64,
-                checksum: blob::checksum(&object[start..end]),
-                is_damaged: false,
-            });
-            start = end;
-        }
-        self.blobs.storage.put(self.blobs.name, id, object)?;
+        let piece = self.blobs.put(object)?;
         self.drop_blob(rewritten);
-        Ok(pieces)
+        Ok([kept, &[piece]].concat())
     }
 
     fn drop_blob(&mut self, blob: &[Piece]) {

@@ -8,12 +8,18 @@ use super::Mailbox;
 use crate::mailboxes::{
     blob::{self, in_blocks},
     index::Pack,
+    journal::Cause,
     quota::Growth,
     refusal::Refusal,
 };
 
 /// Seconds for which a replaced pack can still be read, by members that have just read the list.
 const REPLACED_RETENTION: u64 = 10 * 60;
+
+/// The most bytes of replaced packs that stay in the index, because each edit rewrites them. Packs
+/// of that size come with the list, so hardly anybody asks for one. The room is for the repetition
+/// of a request whose answer was lost.
+const REPLACED_INLINE_BYTES_MAX: u64 = 1024;
 
 /// Seconds after which an upload without new parts is deleted. Until then, a member's next visit
 /// resumes it.
@@ -37,7 +43,11 @@ impl Pack {
     }
 
     pub(super) fn size(&self) -> u64 {
-        in_blocks(blob::length(&self.data) + blob::length(&self.summary))
+        in_blocks(self.length())
+    }
+
+    fn length(&self) -> u64 {
+        blob::length(&self.data) + blob::length(&self.summary)
     }
 
     /// Returns the seconds since it was last modified.
@@ -143,48 +153,60 @@ impl Mailbox {
         let counts_uploads = match refusal {
             // For a last part, other uploads do not count towards this limit; see `growth`.
             Refusal::MailboxFull { .. } => part.listing.is_none(),
-            Refusal::SubjectFull { .. } | Refusal::RelayFull => true,
+            Refusal::SubjectFull { .. } | Refusal::RelayFull | Refusal::LowDisk => true,
             // A throttled upload continues later.
             _ => return refusal,
         };
         let now = self.now;
         let is_idle = |upload: &Pack| upload.id != part.id.0 && upload.age(now) >= UPLOAD_IDLE_AFTER;
         if counts_uploads && self.index.uploads.iter().any(is_idle) {
-            self.drop_packs(|mailbox| &mut mailbox.index.uploads, |_, upload| is_idle(upload));
+            self.drop_packs(Cause::Upload, |_, upload| is_idle(upload));
             return Refusal::Conflict("unfinished uploads were deleted to make room");
         }
-        self.drop_packs(|mailbox| &mut mailbox.index.uploads, |_, upload| upload.id == part.id.0);
+        self.drop_packs(Cause::Upload, |_, upload| upload.id == part.id.0);
         refusal
     }
 
-    /// Deletes the uploads and the replaced packs that are too old or too many, or take more than
-    /// `bytes_max`. A member that still wants a replaced pack reads the list again.
-    pub(in crate::mailboxes) fn trim(&mut self, bytes_max: u64) {
-        let now = self.now;
-        self.drop_packs(
-            |mailbox| &mut mailbox.index.uploads,
-            |newer, upload| newer >= UPLOADS_MAX || upload.age(now) >= UPLOAD_RETENTION,
-        );
+    /// Deletes the uploads and the replaced packs that are too old at a time or too many, or take
+    /// more than `bytes_max`. A member that still wants a replaced pack reads the list again.
+    pub(in crate::mailboxes) fn trim(&mut self, bytes_max: u64, now: u64) {
+        self.drop_packs(Cause::Upload, |newer, upload| {
+            newer >= UPLOADS_MAX || upload.age(now) >= UPLOAD_RETENTION
+        });
         let mut bytes = 0;
-        self.drop_packs(
-            |mailbox| &mut mailbox.index.replaced,
-            |newer, pack| {
-                bytes += pack.size();
-                newer >= PACKS_MAX || bytes > bytes_max || pack.age(now) >= REPLACED_RETENTION
-            },
-        );
+        let mut inline_bytes = 0;
+        self.drop_packs(Cause::Replaced, |newer, pack| {
+            let is_inline = blob::objects(&pack.data).next().is_none();
+            inline_bytes += u64::from(is_inline) * pack.length();
+            if is_inline && inline_bytes > REPLACED_INLINE_BYTES_MAX {
+                return true;
+            }
+            bytes += pack.size();
+            newer >= PACKS_MAX || bytes > bytes_max || pack.age(now) >= REPLACED_RETENTION
+        });
     }
 
-    /// Deletes packs of a list. `is_dropped` gets them newest first, with the number of newer ones.
-    fn drop_packs(&mut self, list: fn(&mut Self) -> &mut Vec<Pack>, mut is_dropped: impl FnMut(usize, &Pack) -> bool) {
-        for (newer, pack) in mem::take(list(self)).into_iter().rev().enumerate() {
-            if is_dropped(newer, &pack) {
-                self.drop_objects(blob::objects(&pack.data).chain(blob::objects(&pack.summary)).collect());
-            } else {
-                list(self).push(pack);
+    /// Deletes some uploads, or some replaced packs. `is_dropped` gets them newest first, with the
+    /// number of newer ones.
+    fn drop_packs(&mut self, cause: Cause, mut is_dropped: impl FnMut(usize, &Pack) -> bool) {
+        let list = match cause {
+            Cause::Upload => &mut self.index.uploads,
+            _ => &mut self.index.replaced,
+        };
+        let mut dropped = Vec::new();
+        for (newer, pack) in mem::take(list).into_iter().rev().enumerate() {
+            match is_dropped(newer, &pack) {
+                true => dropped.push(pack),
+                false => list.push(pack),
             }
         }
-        list(self).reverse();
+        list.reverse();
+        for pack in dropped {
+            self.change();
+            self.drop_blob(&pack.data);
+            self.drop_blob(&pack.summary);
+            self.record_deletion(cause, 1, Some(pack.size()));
+        }
     }
 
     /// Returns the bytes that a part adds to the mailbox, of which `stored` bytes are there

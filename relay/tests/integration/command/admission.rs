@@ -58,11 +58,11 @@ fn sign_with_private_key(key_id: &str) -> String {
     jsonwebtoken::encode(&header, &claims("ann"), &key).unwrap()
 }
 
-fn token(subject: &str) -> String {
+pub(super) fn token(subject: &str) -> String {
     sign(&claims(subject), SECRET)
 }
 
-fn start(more: &[&str]) -> (RelayProcess, tempfile::TempDir) {
+pub(super) fn start(more: &[&str]) -> (RelayProcess, tempfile::TempDir) {
     let data = tempfile::tempdir().unwrap();
     let arguments = [
         "--token-secret",
@@ -92,11 +92,11 @@ fn member_without_mailbox(relay: &RelayProcess, store: &str, token: Option<&str>
     store
 }
 
-fn set_token(store: &Handle, token: &str) {
+pub(super) fn set_token(store: &Handle, token: &str) {
     store.set_token(Token::new(token, "the user"));
 }
 
-async fn put(store: &Handle, key: &str) {
+pub(super) async fn put(store: &Handle, key: &str) {
     let write = Write::Put {
         key: key.into(),
         value: vec![1].into(),
@@ -105,7 +105,7 @@ async fn put(store: &Handle, key: &str) {
     store.transact(vec![write]).await.unwrap();
 }
 
-async fn until(store: &Handle, condition: impl Fn(&Status) -> bool) -> Status {
+pub(super) async fn until(store: &Handle, condition: impl Fn(&Status) -> bool) -> Status {
     let mut events = store.events();
     while !condition(&store.status()) {
         let event = tokio::time::timeout(Duration::from_secs(60), events.next()).await;
@@ -125,7 +125,7 @@ async fn refusal(store: &Handle) -> String {
         .unwrap()
 }
 
-async fn until_saved(store: &Handle) {
+pub(super) async fn until_saved(store: &Handle) {
     until(store, |status| {
         status.sync == SyncState::Saved && status.relays[0].state == RelayState::Connected
     })
@@ -133,7 +133,7 @@ async fn until_saved(store: &Handle) {
 }
 
 /// Returns the answer of `/subjects`, as soon as the relay has measured its mailboxes.
-fn subjects(relay: &RelayProcess, method: &str, query: &str) -> Value {
+pub(super) fn subjects(relay: &RelayProcess, method: &str, query: &str) -> Value {
     let answers = std::iter::repeat_with(|| {
         std::thread::sleep(Duration::from_millis(10));
         relay.request(
@@ -301,7 +301,7 @@ async fn a_subject_fills_only_its_own_quota_also_after_a_restart_and_can_be_dele
     }
     assert_eq!(
         subjects(&relay, "DELETE", "?subject=ann"),
-        json!({ "deletedMailboxes": 1 })
+        json!({ "deletedMailboxes": 1, "keptMailboxes": 1, "unreadable": [] })
     );
     assert_eq!(
         subjects(&relay, "GET", "?subject=ann")[0]["storedBytes"]
@@ -326,6 +326,30 @@ async fn traffic_counts_by_subject() {
     }
     mailbox.token = Some(token("ben"));
     assert_eq!(mailbox.list().await, [1]);
+}
+
+#[tokio::test]
+async fn tiny_writes_use_up_the_traffic_of_a_subject() {
+    let (relay, _data) = start(&["--max-subject-mib-per-day=2"]);
+    let mailbox = Mailbox::with_token(&relay, 1, Some(&token("ann"))).await.unwrap();
+    let mut writes = 0;
+    while mailbox.send(Action::Notice(Vec::new())).await != Err(Some(429)) {
+        writes += 1;
+        assert!(writes <= 2 * 1024 / 64);
+    }
+    assert!(subjects(&relay, "GET", "")[0]["trafficBytes"].as_u64().unwrap() > 2_000_000);
+}
+
+#[tokio::test]
+async fn tokens_of_the_old_and_the_new_secret_are_admitted_during_a_rotation() {
+    let new = "the next secret of the backend in this test";
+    let data = tempfile::tempdir().unwrap();
+    let mut command = super::command_with_data(data.path(), &["--token-audience=relay"]);
+    let relay = RelayProcess::spawn(command.env("GOSSIPSTORE_RELAY_TOKEN_SECRET", format!("{new},{SECRET}")));
+    for (secret, is_admitted) in [(SECRET, true), (new, true), (ADMIN, false)] {
+        let mailbox = Mailbox::with_token(&relay, 1, Some(&sign(&claims("ann"), secret))).await;
+        assert_eq!(mailbox.is_ok(), is_admitted, "{secret}");
+    }
 }
 
 #[tokio::test]

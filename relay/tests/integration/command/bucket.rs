@@ -2,15 +2,23 @@
 
 use std::{
     fs,
-    io::{Read as _, Write as _},
+    io::{self, BufRead as _, BufReader, Read as _, Write as _},
     net::{Shutdown, TcpListener, TcpStream},
     sync::{Arc, Mutex},
     thread,
+    time::Duration,
 };
 
+use gossipstore_core::{replica::Write, testing::noise};
+use gossipstore_net::{FileWriter, Handle, MailboxState, Options, Secret, mailbox::NativeHttpClient};
 use tempfile::TempDir;
 
-use super::{RelayProcess, command_with_data, mailboxes::Mailbox};
+use super::{
+    RelayProcess,
+    admission::{put, until},
+    command_with_data,
+    mailboxes::Mailbox,
+};
 
 /// A connection to the bucket that fails after some messages, in either direction. So a request is
 /// lost, or arrives and its answer is lost.
@@ -74,10 +82,12 @@ fn forward(mut from: TcpStream, mut to: TcpStream, plan: &Mutex<Plan>) {
     let _ = (from.shutdown(Shutdown::Both), to.shutdown(Shutdown::Both));
 }
 
-/// Returns the folder of a new machine that has only the key of another relay.
+/// Returns the folder of a new machine that has only the key and the settings of another relay.
 fn machine_with_key_of(other: &TempDir) -> TempDir {
     let data = tempfile::tempdir().unwrap();
-    fs::copy(other.path().join("relay.key"), data.path().join("relay.key")).unwrap();
+    for file in ["relay.key", "prefix"] {
+        fs::copy(other.path().join(file), data.path().join(file)).unwrap();
+    }
     data
 }
 
@@ -145,6 +155,134 @@ async fn two_relays_on_one_prefix_keep_all_that_either_acknowledges() {
     }
     mailboxes[0].erase().await;
     assert_eq!(mailboxes[1].list().await.len(), 0);
+}
+
+/// Starts a proxy that gives each request to the next of these ports that accepts it.
+fn round_robin(ports: Arc<Mutex<[u16; 3]>>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("ws://{}", listener.local_addr().unwrap());
+    let pass_on = |client: TcpStream, mut server: TcpStream| -> io::Result<()> {
+        let mut request = BufReader::new(client.try_clone()?);
+        let mut head = String::new();
+        while request.read_line(&mut head)? > 2 {}
+        // The next request then needs a new connection.
+        if !head.contains("websocket") {
+            head = head.replacen("\r\n", "\r\nConnection: close\r\n", 1);
+        }
+        server.write_all(head.as_bytes())?;
+        let mut upstream = server.try_clone()?;
+        thread::spawn(move || io::copy(&mut request, &mut upstream));
+        let _ = io::copy(&mut server, &mut &client);
+        client.shutdown(Shutdown::Both)
+    };
+    thread::spawn(move || {
+        for (turn, client) in listener.incoming().flatten().enumerate() {
+            let ports = *ports.lock().unwrap();
+            let server = (turn..turn + 3).find_map(|at| TcpStream::connect(("127.0.0.1", ports[at % 3])).ok());
+            thread::spawn(move || server.map(|server| pass_on(client, server)));
+        }
+    });
+    url
+}
+
+fn device(url: &str, store: &str) -> Handle {
+    let options = Options::new(store).secret(Secret::from_name(store)).relays([url]);
+    let (node, store) = gossipstore_net::open(options).unwrap();
+    tokio::spawn(node.run());
+    tokio::spawn(store.mailboxes(NativeHttpClient::default()).run());
+    store
+}
+
+async fn until_in_mailbox(store: &Handle) {
+    until(store, |status| {
+        status.pending == 0
+            && status
+                .mailboxes
+                .first()
+                .is_some_and(|mailbox| mailbox.state == MailboxState::Saved)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_processes_behind_a_round_robin_proxy_save_a_long_file_and_survive_kills() {
+    const STORES: usize = 4;
+    let first = tempfile::tempdir().unwrap();
+    drop(RelayProcess::with_data(first.path(), &["-q"]));
+    let machines = [machine_with_key_of(&first), machine_with_key_of(&first), first];
+    let start = |machine: usize| RelayProcess::with_data(machines[machine].path(), &["-q"]);
+    let mut processes = [0, 1, 2].map(start);
+    let ports = Arc::new(Mutex::new(processes.each_ref().map(RelayProcess::port)));
+    let url = round_robin(Arc::clone(&ports));
+    let stores = Vec::from_iter((0..STORES).map(|number| device(&url, &number.to_string())));
+
+    let bytes = noise("file", 12_000_000);
+    let mut writer = FileWriter::new(stores[0].files()).unwrap();
+    writer.write(&bytes).await.unwrap();
+    let file = writer.finish().await.unwrap();
+    writer.keep();
+    let reference = Write::Put {
+        key: "file".into(),
+        value: file.encode("", "", 0).into(),
+        context: None,
+    };
+    stores[0].transact(vec![reference]).await.unwrap();
+    until_in_mailbox(&stores[0]).await;
+    for process in &processes {
+        assert!(process.get("/metrics", "").contains(r#"{kind="write",status="200"}"#));
+    }
+
+    // Each store writes all the time. A process is killed after every third write of the first.
+    let mut saved = [0; STORES];
+    let (progress, mut rounds) = tokio::sync::mpsc::unbounded_channel();
+    let write = async |(number, count): (usize, &mut usize)| loop {
+        put(&stores[number], &count.to_string()).await;
+        until_in_mailbox(&stores[number]).await;
+        *count += 1;
+        if number == 0 && count.is_multiple_of(3) {
+            progress.send(()).unwrap();
+        }
+    };
+    let kill = async {
+        for machine in [0, 1, 2, 0] {
+            rounds.recv().await;
+            processes[machine].signal("-KILL");
+            rounds.recv().await;
+            processes[machine] = start(machine);
+            ports.lock().unwrap()[machine] = processes[machine].port();
+        }
+    };
+    tokio::select! {
+        _ = futures::future::join_all(saved.iter_mut().enumerate().map(write)) => {}
+        () = kill => {}
+    }
+    for process in &processes {
+        assert!(process.get("/metrics", "").contains("damaged_mailboxes_total 0\n"));
+        process.signal("-KILL");
+    }
+    stores.iter().for_each(|store| store.set_disconnected(true));
+
+    let survivor = start(0);
+    for (number, count) in saved.into_iter().enumerate() {
+        let store = device(&survivor.address, &number.to_string());
+        until_in_mailbox(&store).await;
+        assert!(count > 0);
+        for key in 0..count {
+            assert!(
+                store.get(&key.to_string()).await.unwrap().is_some(),
+                "store {number}, write {key}"
+            );
+        }
+        if number == 0 {
+            let files = store.files();
+            let mut read = Vec::new();
+            for chunk in 0..file.chunks() {
+                let chunk = tokio::time::timeout(Duration::from_secs(60), files.read(file, chunk, false));
+                read.extend(chunk.await.unwrap().unwrap());
+            }
+            assert!(read == bytes);
+        }
+    }
 }
 
 #[test]

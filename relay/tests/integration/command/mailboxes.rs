@@ -2,6 +2,7 @@
 //! bucket in `npm run gate -- s3`.
 
 use std::{
+    fs,
     io::{Read as _, Write as _},
     net::TcpStream,
     time::{Duration, Instant, SystemTime},
@@ -328,11 +329,6 @@ async fn files_grow_resume_and_survive_a_restart_until_the_mailbox_is_erased() {
     let relay = RelayProcess::with_data(data.path(), &[]);
     let mailbox = Mailbox::at(&relay, 1).await;
     assert_eq!(mailbox.send(read(150_000, 100_000)).await.unwrap(), b"");
-    // With a bucket, the unfinished file was only in memory.
-    if std::env::var_os("GOSSIPSTORE_TEST_STORAGE").is_some() {
-        assert_eq!(mailbox.send(write(200_000..300_000)).await, Err(Some(STATUS_OUTDATED)));
-        mailbox.send(write(0..200_000)).await.unwrap();
-    }
     mailbox.send(write(200_000..300_000)).await.unwrap();
     drop(relay);
 
@@ -343,6 +339,73 @@ async fn files_grow_resume_and_survive_a_restart_until_the_mailbox_is_erased() {
     assert_eq!(mailbox.send(read(0, 1)).await.unwrap(), b"");
     // The log and the index.
     relay.until("/metrics", &format!("mailbox_bytes {}\n", 2 * 4_096));
+}
+
+#[tokio::test]
+async fn a_new_key_beside_old_mailboxes_is_refused() {
+    let (data, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (key, backup) = (data.path().join("relay.key"), other.path().join("backup"));
+    drop(RelayProcess::with_data(data.path(), &[]));
+    // Without mailboxes, nothing is lost with a key.
+    fs::remove_file(&key).unwrap();
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    Mailbox::at(&relay, 1).await.put(1, None, &[]).await.unwrap();
+    let owner = relay.identity().to_owned();
+    assert!(
+        relay
+            .stop("-TERM")
+            .1
+            .contains(&format!("created the new identity {owner}"))
+    );
+    let assert_refused = |reason: &str| {
+        let output = super::command_with_data(data.path(), &[]).output().unwrap();
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.code() == Some(2) && log.contains(reason), "{log}");
+    };
+
+    fs::rename(&key, &backup).unwrap();
+    assert_refused(&owner);
+    assert!(!key.exists());
+    drop(RelayProcess::with_data(other.path(), &[]));
+    fs::rename(other.path().join("relay.key"), &key).unwrap();
+    assert_refused(&owner);
+    fs::remove_file(&key).unwrap();
+    if fs::remove_file(data.path().join("mailboxes/relay")).is_ok() {
+        assert_refused("restore its relay.key");
+    }
+
+    fs::rename(&backup, &key).unwrap();
+    let relay = RelayProcess::with_data(data.path(), &[]);
+    assert_eq!(Mailbox::at(&relay, 1).await.list().await, [1]);
+}
+
+#[tokio::test]
+async fn refusals_and_deletions_are_counted_and_logged() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &["--max-mailboxes-mib", "1"]);
+    let mailbox = Mailbox::at(&relay, 1).await;
+    let mut refused = 0;
+    for pack in 1..=20 {
+        refused += usize::from(mailbox.put(pack, None, &[]).await == Err(Some(507)));
+    }
+    assert_eq!(mailbox.post(b"junk".into()).await, Err(Some(400)));
+    mailbox.erase().await;
+    let metrics = relay.get("/metrics", "");
+    let log = relay.stop("-TERM").1;
+    for line in [
+        &format!(r#"refusals_total{{kind="relay_full"}} {refused}"#),
+        r#"deletions_total{kind="erased"} 1"#,
+        r#"limit{of="mailbox_bytes"} 1048576"#,
+    ] {
+        assert!(metrics.contains(line), "{line} in {metrics}");
+    }
+    for text in [
+        "--max-mailboxes-mib; raise it",
+        &format!("refused in the last minute: 1 invalid, {refused} relay_full"),
+        "deleted the contents of a mailbox",
+    ] {
+        assert_eq!(log.matches(text).count(), 1, "{text} in {log}");
+    }
 }
 
 #[tokio::test]
@@ -407,6 +470,9 @@ async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
     let stall = || {
         let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, list_all(), ""));
         assert!(sockets.iter().all(|socket| socket.peek(&mut [0]).unwrap() == 1));
+        // The relay reads on until the buffers of all sockets are full. A whole list takes longer.
+        let mut reader = mailbox.send_unread(&relay, list_all(), "");
+        reader.read_to_end(&mut Vec::new()).unwrap();
         sockets
     };
     // With a bucket, a fixed number of downloads may hold more.

@@ -8,6 +8,7 @@ mod admission;
 mod bucket;
 mod mailboxes;
 mod operations;
+mod removal;
 
 use std::{
     fs,
@@ -36,11 +37,16 @@ fn command(arguments: &[&str]) -> Command {
 }
 
 /// With the variable `GOSSIPSTORE_TEST_STORAGE`, the folder has only the key, and the mailboxes are
-/// in that bucket.
+/// in that bucket, below a prefix for this folder.
 fn command_with_data(data: &Path, arguments: &[&str]) -> Command {
     let mut command = command(&ANY_PORT);
     command.arg("--data").arg(data).args(arguments);
-    command.args(std::env::var("GOSSIPSTORE_TEST_STORAGE").map(|url| format!("--storage={url}")));
+    if let Ok(url) = std::env::var("GOSSIPSTORE_TEST_STORAGE") {
+        let prefix = fs::read_to_string(data.join("prefix"));
+        let prefix = prefix.unwrap_or_else(|_| blake3::hash(data.as_os_str().as_encoded_bytes()).to_string());
+        fs::write(data.join("prefix"), &prefix).unwrap();
+        command.arg(format!("--storage={url}/{prefix}"));
+    }
     command
 }
 

@@ -132,16 +132,37 @@ fn answers_and_counts_stun_requests() {
 }
 
 #[test]
-fn the_dashboard_shows_every_metric() {
+fn the_dashboard_shows_every_metric_and_the_alerts_use_no_others() {
     let dashboard = include_str!("../../../deploy/grafana.json");
     serde_json::from_str::<serde_json::Value>(dashboard).unwrap();
-    let metrics = RelayProcess::start(&[]).get("/metrics", "");
-    let names: Vec<_> = metrics
-        .lines()
-        .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next())
-        .collect();
-    assert!(
-        !names.is_empty() && names.iter().all(|name| dashboard.contains(name)),
-        "{names:?}"
+    let data = tempfile::tempdir().unwrap();
+    // The address of a domain needs a known port.
+    let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
+    let relay = RelayProcess::spawn(
+        command(&[
+            "--domain=relay.test",
+            "--acme-directory=https://127.0.0.1:1",
+            "--no-stun",
+        ])
+        .arg(format!("--listen-ws={}", free.unwrap()))
+        .arg("--data")
+        .arg(data.path()),
     );
+    relay.request("POST", "/mailbox", "");
+    relay.until("/metrics", r#"disk_bytes{part="all"}"#);
+    let metrics = relay.get("/metrics", "");
+    let names = metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
+    assert_eq!(
+        names.filter(|name| !dashboard.contains(name)).collect::<Vec<_>>(),
+        [""; 0]
+    );
+    for text in [dashboard, include_str!("../../../deploy/alerts.yml")] {
+        let words = text.split(|char: char| !char.is_ascii_alphanumeric() && char != '_');
+        for name in words.filter(|word| word.starts_with("gossipstore_relay_")) {
+            let is_series = |line: &str| line.split([' ', '{']).next() == Some(name);
+            assert!(metrics.lines().any(is_series), "{name} in {metrics}");
+        }
+    }
 }

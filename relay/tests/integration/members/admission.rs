@@ -7,7 +7,10 @@ use super::client::{Client, options, start_with};
 #[tokio::test]
 async fn a_peer_without_a_token_gets_no_service_and_is_disconnected() {
     let mut options = options();
-    options.admission.tokens = Some(TokenOptions::new(TokenKeys::Secret("s".repeat(32)), "relay".into()));
+    options.admission.tokens = Some(TokenOptions::new(
+        TokenKeys::Secrets(vec!["s".repeat(32)]),
+        "relay".into(),
+    ));
     let relay = start_with(options).await;
     let [mut registering, mut searching, mut reserving] = [(); 3].map(|()| Client::new(&relay));
     for client in [&mut registering, &mut searching, &mut reserving] {

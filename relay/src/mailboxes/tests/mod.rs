@@ -1,71 +1,106 @@
-//! The rules that depend on the time, and damage to the storage.
+//! The rules that depend on the time, damage to the storage, and processes that interfere.
 
-use std::{fs, path::PathBuf, sync::Arc};
+mod clock;
+mod damage;
+mod processes;
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use gossipstore_relay_protocol::mailbox::{AccessKey, FileId, PackId, Part};
-use libp2p::PeerId;
 use tempfile::TempDir;
 
 use super::{
-    MailboxOptions, Refusal,
-    blob::Blobs,
-    mailbox::{GARBAGE_RETENTION, Mailbox},
-    sweep::sweep_one,
+    MailboxOptions, Mailboxes, Refusal,
+    access::{Access, Threads},
+    mailbox::{GARBAGE_RETENTION, Mailbox, Mode},
+    simulated::complete,
 };
-use crate::storage::{Name, ObjectId};
+use crate::{
+    Identity,
+    storage::{Name, ObjectId},
+};
 
 const IDS: [FileId; 3] = [FileId([0; 16]), FileId([1; 16]), FileId([2; 16])];
 const DAY: u64 = 24 * 60 * 60;
+const TODAY: u64 = 20_000 * DAY;
 
+/// A relay on a folder, and one of its mailboxes.
 struct Fixture {
     data: TempDir,
-    options: MailboxOptions,
-    blobs: Blobs,
-    /// In seconds since 1970.
+    mailboxes: Arc<Mailboxes>,
+    name: Name,
+    /// The reading of the machine's clock, in seconds since 1970.
     now: u64,
+}
+
+fn name(access: u8) -> Name {
+    Name::of(&AccessKey([access; 32]), Default::default())
+}
+
+fn start(data: &TempDir, now: u64) -> Arc<Mailboxes> {
+    let options = MailboxOptions::new(data.path().into());
+    let storage = options.storage.open().unwrap();
+    let identity = Identity::from_seed([1; 32]);
+    Mailboxes::new(options, storage, &identity, Arc::default(), Threads::inline(), now).unwrap()
 }
 
 impl Fixture {
     fn new() -> Self {
         let data = tempfile::tempdir().unwrap();
-        let options = MailboxOptions::new(data.path().into());
-        let owner = gossipstore_core::membership::Membership::of_owner(
-            gossipstore_core::membership::Secret::new([1; 32]),
-            "list",
-        )
-        .keys();
-        let blobs = Blobs {
-            storage: options.storage.open(PeerId::random()).unwrap(),
-            name: Name::of(&AccessKey([1; 32]), owner.identity()),
-        };
         Self {
+            mailboxes: start(&data, TODAY),
             data,
-            options,
-            blobs,
-            now: 1_000 * DAY,
+            name: name(1),
+            now: TODAY,
         }
     }
 
+    /// Starts another process with this reading of the clock, and lets it sweep.
+    fn restart(&mut self, now: u64) {
+        self.mailboxes.storage.close();
+        self.mailboxes = start(&self.data, now);
+        self.now = now;
+        self.sweep();
+    }
+
+    /// Lets the process run for so many seconds, and then sweep.
+    fn run(&mut self, seconds: u64) {
+        let Mailboxes {
+            clock,
+            storage,
+            metrics,
+            ..
+        } = &*self.mailboxes;
+        self.now += seconds;
+        clock.advance(Duration::from_secs(seconds), self.now);
+        clock.save(&**storage, metrics);
+        self.sweep();
+    }
+
+    fn run_days(&mut self, days: u64) {
+        (0..days).for_each(|_| self.run(DAY));
+    }
+
+    fn sweep(&self) {
+        complete(self.mailboxes.sweep(None, self.mailboxes.clock.at(self.now))).unwrap();
+    }
+
     fn open(&self) -> Mailbox {
-        Mailbox::open(
-            Blobs {
-                storage: Arc::clone(&self.blobs.storage),
-                ..self.blobs
-            },
-            self.now,
-        )
-        .unwrap()
+        let access = Access::of_operator(self.name, self.mailboxes.clock.at(self.now).latest);
+        let stored = self.mailboxes.read_index(self.name).unwrap();
+        self.mailboxes.mailbox(&access, stored, Mode::Change)
     }
 
     fn update<T>(&self, change: impl FnOnce(&mut Mailbox) -> T) -> T {
         let mut mailbox = self.open();
         let result = change(&mut mailbox);
-        mailbox.commit("").unwrap().unwrap();
+        mailbox.commit().unwrap();
+        mailbox.delete_dropped().unwrap();
         result
     }
 
     fn write(&self, id: FileId, offset: u64, bytes: &[u8]) -> Result<(), Refusal> {
-        self.update(|mailbox| mailbox.write_file(id, offset, bytes, &[], |_, _| Ok(())))
+        self.update(|mailbox| mailbox.write_file(id, offset, bytes, |_, _| Ok(())))
     }
 
     /// Sends a byte of a pack, which the quota answers with `admitted`. Returns the stored length.
@@ -84,17 +119,18 @@ impl Fixture {
     }
 
     fn read(&self, id: FileId) -> Vec<u8> {
-        self.blobs.read(&self.open().file(id).unwrap()).unwrap()
+        let mailbox = self.open();
+        mailbox.blobs.read(&mailbox.file(id).unwrap()).unwrap()
     }
 
     /// Replaces the object of a piece of the first file, or deletes it.
     fn set_object(&self, piece: usize, bytes: Option<&[u8]>) {
-        let Blobs { storage, name } = &self.blobs;
+        let storage = &self.mailboxes.storage;
         let id = self.open().file(IDS[0]).unwrap()[piece].object().unwrap();
-        storage.delete(*name, &[id]).unwrap();
+        storage.delete(self.name, &[id]).unwrap();
         bytes
             .into_iter()
-            .for_each(|bytes| storage.put(*name, id, bytes.into()).unwrap());
+            .for_each(|bytes| storage.put(self.name, id, bytes.into()).unwrap());
     }
 
     /// Verifies the first file, and returns the length that members are told.
@@ -104,18 +140,21 @@ impl Fixture {
     }
 
     fn objects(&self) -> Vec<ObjectId> {
-        let found = (0..=u8::MAX).flat_map(|first_byte| self.blobs.storage.list(first_byte).unwrap());
-        found.flat_map(|(_, objects)| objects).collect()
+        self.mailboxes.storage.objects(self.name).unwrap()
     }
 
-    fn sweep(&self) {
-        let objects = self.objects();
-        self.update(|mailbox| sweep_one(&self.options, mailbox, &objects).unwrap());
+    fn path(&self, file: impl ToString) -> PathBuf {
+        let [outer, inner] = self.name.segments();
+        let folder = self.data.path().join("mailboxes").join(outer).join(inner);
+        folder.join(file.to_string())
     }
 
-    fn index_path(&self) -> PathBuf {
-        let [outer, inner] = self.blobs.name.segments();
-        self.data.path().join("mailboxes").join(outer).join(inner).join("index")
+    /// Returns whether the metrics have this line, without the common prefix.
+    fn has_metric(&self, line: &str) -> bool {
+        self.mailboxes
+            .metrics
+            .text()
+            .contains(&format!("gossipstore_relay_{line}\n"))
     }
 }
 
@@ -161,30 +200,6 @@ fn writes_of_any_length_replace_a_changed_short_or_missing_object() {
 }
 
 #[test]
-fn repairing_one_chunk_of_a_long_object_keeps_the_others() {
-    let chunk = 70_000;
-    let bytes = Vec::from_iter((0..3 * chunk + 200).map(|at| (at % 251) as u8));
-    let fixture = Fixture::new();
-    // The second object has three chunks and a short piece, which the last write replaces.
-    fixture.write(IDS[0], 0, &bytes[..9]).unwrap();
-    let boundaries = [1, 2, 3].map(|number| number * chunk - 9);
-    let long = &bytes[9..3 * chunk + 100];
-    fixture.update(|mailbox| mailbox.write_file(IDS[0], 9, long, &boundaries, |_, _| Ok(())).unwrap());
-    fixture.write(IDS[0], 0, &bytes).unwrap();
-    for (piece, objects) in [(1, 3), (0, 4), (2, 4)] {
-        let mut damaged = bytes.clone();
-        damaged[piece * chunk + 7] ^= 1;
-        fixture.set_object(piece, Some(&damaged));
-        let intact = fixture.verify();
-        assert_eq!(intact, (piece * chunk) as u64);
-        fixture.write(IDS[0], intact, &bytes[piece * chunk..][..chunk]).unwrap();
-        assert_eq!(fixture.verify(), bytes.len() as u64);
-        assert!(fixture.read(IDS[0]) == bytes);
-        assert_eq!(fixture.objects().len(), objects);
-    }
-}
-
-#[test]
 fn a_false_report_of_damage_lets_nobody_change_a_file() {
     let fixture = Fixture::new();
     fixture.write(IDS[0], 0, b"abc").unwrap();
@@ -209,12 +224,11 @@ fn a_file_that_is_no_longer_named_is_deleted_later_unless_it_is_named_again() {
     let mut fixture = Fixture::new();
     IDS.iter().for_each(|id| fixture.write(*id, 0, b"x").unwrap());
     fixture.update(|mailbox| mailbox.name_files(&IDS[..1], true).unwrap());
-    fixture.now += GARBAGE_RETENTION - 1;
-    fixture.sweep();
+    fixture.run(GARBAGE_RETENTION - 1);
     assert_eq!(fixture.read(IDS[2]), b"x");
     fixture.update(|mailbox| mailbox.name_files(&IDS[1..2], false).unwrap());
-    fixture.now += 1;
-    fixture.sweep();
+    fixture.run(1);
+    assert!(fixture.has_metric(r#"deletions_total{kind="file"} 1"#));
     assert_eq!(fixture.open().file_lengths(&IDS).unwrap(), [1, 1, 0]);
     assert_eq!(fixture.objects().len(), 2);
 }
@@ -224,8 +238,7 @@ fn a_mailbox_expires_unless_it_is_visited() {
     let mut fixture = Fixture::new();
     fixture.write(IDS[0], 0, b"x").unwrap();
     for (days, is_visited, is_kept) in [(89, true, true), (89, false, true), (2, false, false)] {
-        fixture.now += days * DAY;
-        fixture.sweep();
+        fixture.run_days(days);
         if is_visited {
             fixture.update(Mailbox::record_visit);
         }
@@ -234,32 +247,7 @@ fn a_mailbox_expires_unless_it_is_visited() {
             (is_kept, is_kept.into())
         );
     }
-}
-
-#[test]
-fn the_sweep_deletes_the_objects_of_an_unfinished_request_and_changes_the_index_under_it() {
-    let fixture = Fixture::new();
-    fixture.write(IDS[0], 0, b"kept").unwrap();
-    let mut at_another_relay = fixture.open();
-    at_another_relay
-        .write_file(IDS[1], 0, b"late", &[], |_, _| Ok(()))
-        .unwrap();
-    fixture.sweep();
-    assert_eq!(fixture.objects().len(), 1);
-    // In a bucket, that makes the commit of the request fail.
-    assert_ne!(fixture.open().index().revision, at_another_relay.index().revision);
-    assert_eq!(fixture.read(IDS[0]), b"kept");
-}
-
-#[test]
-fn the_sweep_keeps_the_objects_of_a_damaged_index() {
-    let fixture = Fixture::new();
-    fixture.write(IDS[0], 0, b"kept").unwrap();
-    let backup = fs::read(fixture.index_path()).unwrap();
-    fs::write(fixture.index_path(), "damaged").unwrap();
-    fixture.sweep();
-    fs::write(fixture.index_path(), backup).unwrap();
-    assert_eq!(fixture.read(IDS[0]), b"kept");
+    assert!(fixture.has_metric(r#"deletions_total{kind="expired"} 1"#) && !fixture.path("").exists());
 }
 
 #[test]

@@ -1,0 +1,42 @@
+//! The command `take-down`, by which the operator of relays deletes a reported store.
+
+use std::{
+    io::{self, Write as _},
+    time::Duration,
+};
+
+use gossipstore_net::mailbox::NativeHttpClient;
+use serde_json::{Map, Value};
+
+use crate::{Result, arguments::Arguments, member::parse_invitation};
+
+/// Asks each relay, also after another one has failed. Fails unless all have confirmed.
+pub(crate) async fn run(link: &str, admin_secret: &str, arguments: &Arguments) -> Result<()> {
+    let invitation = parse_invitation(link)?;
+    // The maker of the link has chosen its relays, so they must not get the secret.
+    if arguments.relay.is_empty() {
+        return Err("name your own relays with --relay".into());
+    }
+    let timeout = Duration::from_secs(arguments.timeout.into());
+    let mut failures = Vec::new();
+    for relay in &arguments.relay {
+        let take_down = async {
+            let report = NativeHttpClient::default()
+                .take_down(relay, &invitation, admin_secret, timeout)
+                .await;
+            let report = report.map_err(|error| error.reason.trim().to_owned())?;
+            serde_json::from_slice::<Map<_, _>>(&report).map_err(|_| "the answer is not that of a relay".to_owned())
+        };
+        match take_down.await {
+            Ok(mut report) => {
+                report.insert("relay".into(), relay.as_str().into());
+                writeln!(io::stdout(), "{}", Value::Object(report))?;
+            }
+            Err(reason) => failures.push(format!("{relay} has not confirmed the takedown: {reason}")),
+        }
+    }
+    match failures.is_empty() {
+        true => Ok(()),
+        false => Err(failures.join("; ").into()),
+    }
+}

@@ -1,0 +1,218 @@
+//! Requests that meet: at several processes on one storage, and in the queues of one process.
+
+use std::{
+    sync::{
+        Arc, RwLock,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use futures::{FutureExt as _, future::join_all};
+use gossipstore_core::{
+    mailbox::{AnswerHash, ListHead, ListQuery, Listing, LogOffer, read_list},
+    membership::{Body, Draft, Enrollment, Keys, Membership, OperationId, Secret, Statement, Table, Value},
+    sim::seeds,
+};
+use gossipstore_relay_protocol::mailbox::{AccessKey, Action, FileId, PackId, Part, Request};
+
+use super::{DAY, TODAY};
+use crate::{
+    Identity, MailboxOptions, SimulatedMailboxes,
+    mailboxes::{Mailboxes, Payer, access::Threads},
+    source::Source,
+    storage::memory::Memory,
+};
+
+const FILE: FileId = FileId([1; 16]);
+
+/// Longer than the bytes that may lie in an index.
+const PART: [u8; 5_000] = [7; 5_000];
+
+struct Owner(Keys);
+
+impl Owner {
+    fn new() -> Self {
+        Self(Membership::of_owner(Secret::new([1; 32]), "list").keys())
+    }
+
+    fn sign(&self, action: Action<'_>, time: u64) -> Vec<u8> {
+        let request = Request {
+            access: AccessKey([1; 32]),
+            store: self.0.identity(),
+            signer: self.0.identity(),
+            time,
+            action,
+        };
+        request.encode(&self.0.pair.signing)
+    }
+
+    fn offer(&self, operations: &[u8]) -> Vec<u8> {
+        let ids = Vec::new();
+        self.sign(
+            Action::List(ListQuery::default(), Some(LogOffer { ids, operations })),
+            TODAY,
+        )
+    }
+
+    fn create(&self) -> Vec<u8> {
+        self.offer(self.0.join(None, self.0.identity()).bytes())
+    }
+
+    /// Offers a policy that makes the log longer, and an object of its own.
+    fn extend_log(&self, round: u8) -> Vec<u8> {
+        let mut table = Table::default();
+        for member in 1..300 + u128::from(round) {
+            let enrollment = Enrollment::uninvited(OperationId(member.to_be_bytes()));
+            table.insert(Statement::new(enrollment, Value::Removed));
+        }
+        let policy = Draft::new(self.0.identity(), Body::Policy(table, Vec::new()));
+        self.offer(policy.sign(&self.0.pair.signing, self.0.identity()).bytes())
+    }
+
+    /// Uploads a pack that replaces the previous one.
+    fn put(&self, number: u8, time: u64) -> Vec<u8> {
+        let listing = Listing {
+            parent: None,
+            key_pack: None,
+            replaces: vec![PackId([number - 1; 16])],
+            summary: &PART,
+        };
+        let part = Part {
+            id: PackId([number; 16]),
+            offset: 0,
+            listing: Some(listing),
+            bytes: &PART,
+        };
+        self.sign(Action::Put(part), time)
+    }
+
+    fn list(&self, time: u64) -> Vec<u8> {
+        let query = ListQuery {
+            included_bytes_max: PART.len() as u64,
+            ..ListQuery::default()
+        };
+        self.sign(Action::List(query, None), time)
+    }
+
+    /// Appends to the file, which replaces its only object.
+    fn append(&self, round: u8) -> Vec<u8> {
+        let write = Action::Write {
+            id: FILE,
+            offset: u64::from(round) * PART.len() as u64,
+            total: 1 << 20,
+            bytes: &PART,
+        };
+        self.sign(write, TODAY)
+    }
+}
+
+#[test]
+fn a_reader_sees_no_damage_while_other_processes_replace_the_objects_that_it_reads() {
+    let owner = Owner::new();
+    let (id, offset, length) = (FILE, 0, PART.len());
+    let reads = [
+        Action::Read { id, offset, length },
+        Action::Verify { id, offset, length },
+    ];
+    let [read, verify] = reads.map(|action| owner.sign(action, TODAY));
+    let (create, list) = (owner.create(), owner.list(TODAY));
+    let changes = [0, 1, 2].map(|round| {
+        [
+            owner.extend_log(round),
+            owner.append(round),
+            owner.put(round + 2, TODAY),
+        ]
+    });
+    // No replaced pack stays.
+    let options = MailboxOptions {
+        mailbox_bytes: 12 * 1024 - 1,
+        ..MailboxOptions::new("".into())
+    };
+    let prepared = SimulatedMailboxes::new(MailboxOptions::new("".into()), Identity::from_seed([1; 32]));
+    for request in [&create].into_iter().chain(&changes[0]) {
+        prepared.respond(request, TODAY).unwrap();
+    }
+    for seed in seeds(150) {
+        // New processes have no log in their cache.
+        let relay = prepared.restarted(&options);
+        let content = |process, request: &[u8]| {
+            let answer = relay.respond_at(process, "", request, TODAY).unwrap();
+            AnswerHash::new(request)
+                .verify(answer, &relay.descriptor().key)
+                .unwrap()
+        };
+        relay.together(blake3::hash(&seed.to_le_bytes()), 3, |process| match process {
+            0 => changes[1..]
+                .iter()
+                .flatten()
+                .for_each(|change| drop(content(0, change))),
+            1 if seed % 3 == 0 => relay.sweep_at(1, TODAY),
+            _ => {
+                for _ in 0..3 {
+                    assert!(content(process, &read) == PART, "seed {seed}");
+                    content(process, &verify);
+                    let list = content(process, &list);
+                    let items = read_list(ListHead::split(&list).unwrap().1).unwrap();
+                    let [Some(pack)] = &Vec::from_iter(items.into_iter().map(|item| item.whole()))[..] else {
+                        panic!("seed {seed}: not one pack");
+                    };
+                    assert!(pack.summary == PART && pack.pack == Some(&PART), "seed {seed}");
+                }
+            }
+        });
+    }
+}
+
+#[tokio::test]
+async fn three_thousand_readers_share_their_fetches_and_hold_up_no_upload() {
+    const READERS: usize = 3_000;
+    let owner = Owner::new();
+    let (calls, gate) = (Arc::new(AtomicUsize::new(0)), Arc::new(RwLock::new(())));
+    let (begun, has_begun) = std::sync::mpsc::channel();
+    let held_call = Arc::new(AtomicUsize::new(usize::MAX));
+    let before_call = {
+        let (calls, gate, held_call) = (Arc::clone(&calls), Arc::clone(&gate), Arc::clone(&held_call));
+        move || {
+            if calls.fetch_add(1, Ordering::SeqCst) == held_call.load(Ordering::SeqCst) {
+                begun.send(()).unwrap();
+                drop(gate.read());
+            }
+        }
+    };
+    let storage = Arc::new(Memory {
+        contents: Arc::default(),
+        before_call: Box::new(before_call),
+    });
+    let (options, identity) = (MailboxOptions::new("".into()), Identity::from_seed([1; 32]));
+    let mailboxes = Mailboxes::new(options, storage, &identity, Arc::default(), Threads::new(), TODAY).unwrap();
+    let respond = |request, now| {
+        let payer = Payer {
+            source: Source::subject(""),
+            account: None,
+            is_guest: false,
+        };
+        mailboxes.respond(request, payer, now).map(Result::unwrap)
+    };
+    respond(owner.create(), TODAY).await;
+
+    // A day later, a visit has to be recorded. The first fetch hangs.
+    let now = TODAY + DAY;
+    let list = owner.list(now);
+    let mut readers = Vec::from_iter((0..READERS).map(|_| Box::pin(respond(list.clone(), now))));
+    let closed = gate.write();
+    held_call.store(calls.load(Ordering::SeqCst), Ordering::SeqCst);
+    for reader in &mut readers {
+        assert!(tokio::task::coop::unconstrained(reader).now_or_never().is_none());
+    }
+    has_begun.recv_timeout(Duration::from_secs(60)).unwrap();
+    respond(owner.put(2, now), now).await;
+
+    let before = calls.load(Ordering::SeqCst);
+    drop(closed);
+    let replies = join_all(readers).await;
+    assert!(replies.iter().all(|reply| reply.first.len() > 2 * PART.len()));
+    // Each reads the two objects of the pack.
+    let index_calls = calls.load(Ordering::SeqCst) - before - 2 * READERS;
+    assert!(index_calls < READERS / 10, "{index_calls}");
+}
