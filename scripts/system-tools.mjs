@@ -1,8 +1,9 @@
 // The tools that come from the operating system: compilers, browsers and servers.
-import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Failure, outputOf, red, run } from './console.mjs';
-import { findChromedriver, findChromium, findFirefox, SERVERS } from './paths.mjs';
+import { findChromedriver, findChromium, findFirefox, SERVERS, TOOLS_BIN } from './paths.mjs';
 import { asRoot, requestRoot } from './root.mjs';
 import { canStartS3, S3_REMEDY } from './s3.mjs';
 
@@ -47,6 +48,12 @@ export const SYSTEM_TOOLS = {
       (await outputOf(join(SERVERS, 'usr', 'bin', 'turnserver'), ['--version'])) !== undefined,
     remedy:
       'run `sudo -v && npm run gate -- deployment` on Debian: network namespaces need root, and --privileged in a container',
+  },
+  promtool: {
+    packages: [],
+    afterInstall: unpackPromtool,
+    isInstalled: () => allRun('promtool --version'),
+    remedy: "put Prometheus's program `promtool` on PATH",
   },
   s3: { isInstalled: canStartS3, remedy: S3_REMEDY },
   zig: { isInstalled: () => allRun('cargo-zigbuild -V'), remedy: 'run `pip install cargo-zigbuild ziglang`' },
@@ -122,6 +129,20 @@ async function unpackServers() {
   }
   rmSync(SERVERS, { recursive: true, force: true });
   renameSync(cwd, SERVERS);
+}
+
+/** Provides promtool without installing Prometheus, which would start on this machine. */
+async function unpackPromtool() {
+  // Debian 12 has it in the package of the server.
+  const name = (await outputOf('apt-cache', ['policy', 'promtool'])) ? 'promtool' : 'prometheus';
+  const cwd = mkdtempSync(join(tmpdir(), 'gossipstore-promtool-'));
+  try {
+    await run('promtool', 'apt-get', ['download', name], { cwd, remedy: RETRY });
+    await run(name, 'dpkg-deb', ['--extract', readdirSync(cwd)[0], '.'], { cwd });
+    cpSync(join(cwd, 'usr', 'bin', 'promtool'), join(TOOLS_BIN, 'promtool'));
+  } finally {
+    rmSync(cwd, { recursive: true, force: true });
+  }
 }
 
 /** Even root cannot make them in a container without privileges. */

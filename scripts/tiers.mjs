@@ -75,6 +75,7 @@ const merge = {
   doctests: { run: cargo(['--doc']) },
   api: { ...IN_CHROMIUM, run: api(BELOW_GATE) },
   demo: quick.demo,
+  alerts: { tools: ['promtool'], run: nodeTests(['relay/deploy']) },
   wasm: { tools: ['chromium', 'chromedriver', 'wasmTests'], parts: ['package'], run: wasmTests },
   size: { parts: ['package'], isPublished: true, run: () => checkDownload(PACKAGE_DIST).then(passed) },
   lint: { tools: ['lint'], run: script('lint.mjs') },

@@ -85,6 +85,7 @@ const SECTIONS = {
   Operate: {
     Deploy: 'deploy',
     'Before you go live': 'go-live',
+    'Alerts and bad days': 'alerts',
     Relay: 'relay',
     'Move to another relay': 'guides/move-relay',
     Networks: 'networks',

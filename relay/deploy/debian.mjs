@@ -6,7 +6,7 @@ import { run } from '../../scripts/console.mjs';
 import { LICENCES, programNames, ROOT } from '../../scripts/paths.mjs';
 
 const UNIT = 'gossipstore-relay.service';
-const CONFIG = '/etc/gossipstore/relay.toml';
+const SETTINGS = ['relay.toml', 'relay.env'];
 
 /** Returns a maintainer script. The relay is started by its operator, who configures it first. */
 const script = (action, commands) => `#!/bin/sh
@@ -26,10 +26,11 @@ export async function packDebian({ programs, version, architecture, into }) {
     chmodSync(root, 0o755);
     for (const name of programNames('linux')) add(`usr/bin/${name}`, readFileSync(join(programs, name)), 0o755);
     add(`usr/lib/systemd/system/${UNIT}`, beside(UNIT));
-    // It may contain secrets. systemd passes it to the relay.
-    add(CONFIG, beside('relay.toml'), 0o600);
+    // They may contain secrets. systemd passes them to the relay.
+    for (const name of SETTINGS) add(`etc/gossipstore/${name}`, beside(name), 0o600);
+    for (const name of ['alerts.yml', 'grafana.json']) add(`usr/share/gossipstore-relay/${name}`, beside(name));
     add('usr/share/doc/gossipstore-relay/copyright', LICENCES.map((name) => readFileSync(join(ROOT, name))).join('\n'));
-    add('DEBIAN/conffiles', `${CONFIG}\n`);
+    add('DEBIAN/conffiles', SETTINGS.map((name) => `/etc/gossipstore/${name}\n`).join(''));
     add('DEBIAN/postinst', script('configure', `systemctl daemon-reload; systemctl try-restart ${UNIT}`), 0o755);
     add('DEBIAN/prerm', script('remove', `systemctl disable --now ${UNIT}`), 0o755);
     add(
