@@ -12,6 +12,12 @@ use crate::{Result, arguments::Arguments, member::parse_invitation};
 
 /// Asks each relay, also after another one has failed. Fails unless all have confirmed.
 pub(crate) async fn run(link: &str, admin_secret: &str, arguments: &Arguments) -> Result<()> {
+    // A page may find its invitation at another place than this command does. With a second one,
+    // the maker of the link could direct the takedown at the store of somebody else.
+    let decoded = link.to_lowercase().replace("%3d", "=");
+    if decoded.matches("join=").count() > 1 {
+        return Err("the link has several invitations; open each alone, and pass the one that was reported".into());
+    }
     let invitation = parse_invitation(link)?;
     // The maker of the link has chosen its relays, so they must not get the secret.
     if arguments.relay.is_empty() {

@@ -99,6 +99,10 @@ async fn a_store_that_is_taken_down_does_not_come_back() {
     let own = format!(" --relay {}", shell.relay);
     assert!(shell.run(&take_down(ADMIN_SECRET, ""), 2).await.contains("--relay"));
     assert!(shell.run(&take_down("wrong", &own), 2).await.contains("--admin-secret"));
+    for other in ["#x#join=other&", "%23JOIN%3Dother#", "?join=other#"] {
+        let ambiguous = take_down(ADMIN_SECRET, &own).replace('#', other);
+        assert!(shell.run(&ambiguous, 2).await.contains("several invitations"));
+    }
     assert_eq!(shell.run_as_guest(&read, 0).await, "1");
 
     let both = format!(" --relay ws://127.0.0.1:1{own}");

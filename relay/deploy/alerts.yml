@@ -96,10 +96,10 @@ groups:
           runbook_url: https://github.com/gossipstore/gossipstore/blob/main/docs/alerts.md#relayclockjumped
 
       - alert: RelayManyMailboxesExpired
-        expr: sum without (kind) (increase(gossipstore_relay_deletions_total{kind="expired"}[1d])) > 100 + 0.1 * gossipstore_relay_mailboxes
+        expr: sum without (kind) (increase(gossipstore_relay_deletions_total{kind="expired"}[1d])) > 5 + 0.1 * gossipstore_relay_mailboxes
         labels: { severity: warning }
         annotations:
-          summary: "Over a tenth of the mailboxes have expired within a day."
+          summary: "Over a tenth of the mailboxes, and more than five, have expired within a day."
           runbook_url: https://github.com/gossipstore/gossipstore/blob/main/docs/alerts.md#relaymanymailboxesexpired
 
       - alert: RelayCertificateExpiring

@@ -15,10 +15,10 @@ use prometheus_client::{
     registry::{Metric, Registry},
 };
 
-use crate::{refusals::Refusals, storage::Room};
+use crate::refusals::Refusals;
 
 /// The names and the values of some labels.
-pub(crate) type Labels<const N: usize> = [(&'static str, &'static str); N];
+type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 /// The metrics of a relay.
 #[derive(Debug)]
@@ -127,9 +127,9 @@ impl Metrics {
         self.certificate_expiry.get_or_create(&[]).set(time);
     }
 
-    pub(crate) fn set_room(&self, room: Room) {
-        set(&self.disk_bytes.get_or_create(&[("part", "free")]), room.free_bytes);
-        set(&self.disk_bytes.get_or_create(&[("part", "all")]), room.disk_bytes);
+    pub(crate) fn set_disk(&self, free_bytes: u64, all_bytes: u64) {
+        set(&self.disk_bytes.get_or_create(&[("part", "free")]), free_bytes);
+        set(&self.disk_bytes.get_or_create(&[("part", "all")]), all_bytes);
     }
 
     /// Counts a request to a mailbox by its kind, such as `list`. It is `unknown` if it was refused

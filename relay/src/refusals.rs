@@ -9,20 +9,20 @@ use std::{
 
 use prometheus_client::metrics::{counter::Counter, family::Family};
 
-use crate::metrics::Labels;
-
 /// Interval at which the refusals are logged, if there were any.
 pub(crate) const LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+type Totals = Family<[(&'static str, &'static str); 1], Counter>;
 
 /// The counters by the kind of refusal, such as `circuit` or `disk_full`.
 #[derive(Debug)]
 pub(crate) struct Refusals {
-    totals: Family<Labels<1>, Counter>,
+    totals: Totals,
     since_summary: Mutex<BTreeMap<&'static str, u64>>,
 }
 
 impl Refusals {
-    pub(crate) fn new(totals: Family<Labels<1>, Counter>) -> Self {
+    pub(crate) fn new(totals: Totals) -> Self {
         // Alerts watch these. Prometheus sees no increase in a series that begins with its first
         // event.
         for kind in ["admission", "disk_full", "relay_full"] {

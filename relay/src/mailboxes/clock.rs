@@ -39,6 +39,8 @@ pub(super) struct Clock(Mutex<Record>);
 pub(super) struct Now {
     pub(super) earliest: u64,
     pub(super) latest: u64,
+    /// Whether the clock has been steady for [`PROBATION`]. Only then a later stamp must be wrong.
+    pub(super) is_trusted: bool,
 }
 
 impl Clock {
@@ -61,8 +63,13 @@ impl Clock {
     }
 
     pub(super) fn at(&self, reading: u64) -> Now {
-        let confirmed = self.lock().confirmed;
+        let Record {
+            confirmed,
+            steady_since,
+            ..
+        } = *self.lock();
         Now {
+            is_trusted: confirmed.min(reading).saturating_sub(steady_since) >= PROBATION,
             earliest: confirmed.min(reading),
             latest: confirmed.max(reading),
         }

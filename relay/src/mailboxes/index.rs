@@ -76,7 +76,7 @@ pub(super) struct Index {
     /// The members that have sent requests. Empty with `has_unknown_members`.
     #[prost(message, repeated, tag = "14")]
     pub(super) members: Vec<Member>,
-    /// Whether a member has come without a token, or too many have come.
+    /// Whether a member has come without a token, too many have come, or an index was lost.
     #[prost(bool, tag = "15")]
     pub(super) has_unknown_members: bool,
     /// The ids of the objects that were unused at a time.
@@ -87,12 +87,16 @@ pub(super) struct Index {
     /// Whether the operator has deleted the mailbox for good.
     #[prost(bool, tag = "18")]
     pub(super) is_taken_down: bool,
+    /// When a member first offered another log in place of the damaged one.
+    #[prost(uint64, optional, tag = "19")]
+    pub(super) log_damaged_since: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Member {
     #[prost(bytes = "vec", tag = "1")]
     pub(super) id: Vec<u8>,
+    /// Empty after the operator has deleted it.
     #[prost(string, tag = "2")]
     pub(super) subject: String,
 }
@@ -155,8 +159,8 @@ pub(super) struct Shard {
     /// The earliest [`File::garbage_since`].
     #[prost(uint64, optional, tag = "4")]
     pub(super) garbage_since: Option<u64>,
-    /// The earlier tables that were damaged when a writer had to replace them, newest first. Their
-    /// files come back if the operator restores them.
+    /// The earlier tables that were found damaged, newest first. Their files come back if the
+    /// operator restores them.
     #[prost(message, repeated, tag = "5")]
     pub(super) damaged: Vec<DamagedTable>,
 }
@@ -165,6 +169,9 @@ pub(super) struct Shard {
 pub(super) struct DamagedTable {
     #[prost(message, repeated, tag = "1")]
     pub(super) table: Blob,
+    /// When the damage was found.
+    #[prost(uint64, tag = "2")]
+    pub(super) since: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]

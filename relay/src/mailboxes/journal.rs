@@ -36,6 +36,7 @@ pub(super) enum Cause {
     Upload,
     Replaced,
     Unused,
+    DamagedTable,
 }
 
 impl Journal {
@@ -82,6 +83,7 @@ impl Cause {
             Self::Garbage => ("file", "files that members no longer name"),
             Self::Upload => ("upload", "unfinished uploads"),
             Self::Replaced => ("replaced_pack", "packs that members have replaced"),
+            Self::DamagedTable => ("damaged_table", "damaged tables of files that nobody has restored"),
             Self::Unused => ("unused_object", "objects that no index refers to"),
         }
     }

@@ -58,6 +58,11 @@ impl Logs {
         Hash::from_slice(&mailbox.index().log_hash).is_ok_and(|hash| !is_cached(hash))
     }
 
+    /// Returns whether a log is the one that the index names.
+    pub(super) fn is_named(mailbox: &Mailbox, log: &Log) -> bool {
+        hash_of(mailbox, &log.encode(&[], Names::Included)) == mailbox.index().log_hash[..]
+    }
+
     pub(super) fn write(&self, mailbox: &mut Mailbox, log: &Arc<Log>) -> io::Result<()> {
         let bytes = log.encode(&[], Names::Included);
         let hash = hash_of(mailbox, &bytes);

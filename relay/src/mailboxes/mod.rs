@@ -56,6 +56,7 @@ use self::{
 pub use self::{options::MailboxOptions, simulated::SimulatedMailboxes};
 pub(crate) use self::{
     quota::Payer,
+    record::ClaimError,
     refusal::Refusal,
     removal::SubjectRemoval,
     reply::{Remainder, Reply},
@@ -64,7 +65,6 @@ pub(crate) use self::{
 use crate::{
     identity::Identity,
     metrics::Metrics,
-    options::StartError,
     site_buckets::SiteBuckets,
     storage::{Measured, Name, Objects},
 };
@@ -96,19 +96,14 @@ impl Mailboxes {
         identity: &Identity,
         metrics: &Arc<Metrics>,
         tasks: &mut JoinSet<()>,
-    ) -> Result<Arc<Self>, StartError> {
-        let storage = options.storage.clone();
+    ) -> Result<Arc<Self>, ClaimError> {
         let identity = identity.clone();
         let metrics = Arc::clone(metrics);
         let open = move || {
             let storage = options.storage.open()?;
             Self::new(options, storage, &identity, metrics, Threads::new(), seconds_now())
         };
-        let opened = tokio::task::spawn_blocking(open).await;
-        let mailboxes = opened
-            .map_err(io::Error::other)
-            .unwrap_or_else(|error| Err(error.into()));
-        let mailboxes = mailboxes.map_err(|error| error.at(storage))?;
+        let mailboxes = tokio::task::spawn_blocking(open).await.map_err(io::Error::other)??;
         tasks.spawn(Arc::clone(&mailboxes).sweep_regularly());
         tasks.spawn(Arc::clone(&mailboxes).watch_room());
         Ok(mailboxes)
@@ -179,7 +174,7 @@ impl Mailboxes {
         metrics: Arc<Metrics>,
         threads: Threads,
         now: u64,
-    ) -> Result<Arc<Self>, record::ClaimError> {
+    ) -> Result<Arc<Self>, ClaimError> {
         let storage: Arc<dyn Objects> = Arc::new(Measured::new(storage, Arc::clone(&metrics)));
         let clock = Clock::start(record::claim(&*storage, identity, now)?, now);
         clock.save(&*storage, &metrics);

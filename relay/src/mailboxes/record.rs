@@ -5,11 +5,7 @@ use std::io;
 use prost::Message;
 
 use super::index;
-use crate::{
-    identity::Identity,
-    options::StartError,
-    storage::{Objects, Storage},
-};
+use crate::{identity::Identity, storage::Objects};
 
 /// All times are seconds since 1970. `clock` explains them.
 #[derive(Clone, PartialEq, Message)]
@@ -30,7 +26,7 @@ pub(super) struct Record {
 
 /// The reason why a relay cannot use a storage.
 #[derive(Debug)]
-pub(super) enum ClaimError {
+pub(crate) enum ClaimError {
     Storage(io::Error),
     /// With the peer id of that key, if it is known.
     OtherKey(Option<String>),
@@ -51,7 +47,6 @@ pub(super) fn claim(storage: &dyn Objects, identity: &Identity, now: u64) -> Res
         has_mailboxes = has_mailboxes || !storage.list(first_byte)?.is_empty();
     }
     if has_mailboxes && (other.is_some() || identity.is_new()) {
-        identity.discard_if_new()?;
         return Err(ClaimError::OtherKey(other));
     }
     Ok(Record {
@@ -61,15 +56,6 @@ pub(super) fn claim(storage: &dyn Objects, identity: &Identity, now: u64) -> Res
         reading: now,
         steady_since: now,
     })
-}
-
-impl ClaimError {
-    pub(super) fn at(self, storage: Storage) -> StartError {
-        match self {
-            Self::Storage(error) => StartError::Mailboxes { storage, error },
-            Self::OtherKey(owner) => StartError::OtherKey { storage, owner },
-        }
-    }
 }
 
 impl From<io::Error> for ClaimError {

@@ -10,7 +10,7 @@ use gossipstore_relay_protocol::{
 use hyper::StatusCode;
 
 use super::blob::Outdated;
-use crate::admission::Denial;
+use crate::{admission::Denial, storage};
 
 /// The reason why a request was not carried out. The listed packs have not changed.
 #[derive(Debug)]
@@ -187,7 +187,7 @@ impl fmt::Display for Refusal {
             Self::Denied(denial) => denial.fmt(f),
             Self::Measuring => write!(f, "the relay is still measuring its mailboxes; try again later"),
             Self::Contended => write!(f, "too many members change the mailbox at once; try again"),
-            Self::Damaged => write!(f, "the mailbox is damaged"),
+            Self::Damaged => write!(f, "the mailbox is damaged; the operator of the relay has to restore it"),
             Self::TakenDown => write!(f, "the operator of the relay has taken this store down"),
             Self::Busy => write!(f, "too many requests from your address or account"),
             Self::OverQuota => write!(f, "your address or account has stored too much data today"),
@@ -201,10 +201,12 @@ impl fmt::Display for Refusal {
 
 impl From<io::Error> for Refusal {
     fn from(error: io::Error) -> Self {
-        match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::StorageFull,
-            _ if error.get_ref().is_some_and(|cause| cause.is::<Outdated>()) => Self::Contended,
-            _ => Self::Storage(error),
+        if storage::is_full(&error) {
+            Self::StorageFull
+        } else if error.get_ref().is_some_and(|cause| cause.is::<Outdated>()) {
+            Self::Contended
+        } else {
+            Self::Storage(error)
         }
     }
 }

@@ -46,13 +46,12 @@ impl Mailboxes {
     /// It reads each index, because `usage` lacks the mailboxes that other processes have created.
     pub(crate) async fn remove_subject(self: &Arc<Self>, subject: &str) -> Result<SubjectRemoval, Refusal> {
         let subject = Arc::<str>::from(subject);
-        let remove =
-            move |mailboxes: &Self, mailbox: &mut Mailbox, listed: &[ObjectId]| match has_contents(mailbox, listed)?
-                && mailbox.knows_subject(&subject)
-            {
-                true => mailboxes.remove_from(mailbox, &subject).map(Some),
-                false => Ok(None),
-            };
+        let remove = move |mailboxes: &Self, mailbox: &mut Mailbox, _: &[ObjectId]| match has_contents(mailbox)?
+            && mailbox.knows_subject(&subject)
+        {
+            true => mailboxes.remove_from(mailbox, &subject).map(Some),
+            false => Ok(None),
+        };
         let scan = self.scan(None, self.clock.at(seconds_now()).latest, remove).await?;
         let count = |wanted| scan.results.iter().filter(|outcome| **outcome == wanted).count();
         Ok(SubjectRemoval {

@@ -202,6 +202,7 @@ impl SimulatedMailboxes {
         let now = Now {
             earliest: now,
             latest: now,
+            is_trusted: true,
         };
         complete(self.processes[process].sweep(None, now)).expect("memory does not fail");
     }

@@ -1,7 +1,11 @@
 //! Visits all mailboxes after the start and then regularly: measures them, and deletes expired data
 //! and the objects of requests that have failed.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::{StreamExt as _, stream};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -16,7 +20,7 @@ use super::{
     refusal::Refusal,
     seconds_now,
 };
-use crate::storage::ObjectId;
+use crate::storage::{Name, ObjectId};
 
 /// The pause before the failed parts of a sweep are repeated. It doubles each time.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -115,14 +119,18 @@ impl Mailboxes {
         now: u64,
         work: impl ScanWork<T>,
     ) -> Result<Scan<T>, Refusal> {
+        let mut counted = self.quota.usage.names();
         let first_bytes = match first_bytes {
-            Some(first_bytes) => first_bytes,
+            Some(first_bytes) => BTreeSet::from_iter(first_bytes),
             None => {
-                self.run(Mode::Read, |mailboxes| Ok(mailboxes.storage.first_bytes()?))
-                    .await?
+                let stored = self.run(Mode::Read, |mailboxes| Ok(mailboxes.storage.first_bytes()?));
+                stored.await?.into_iter().chain(counted.keys().copied()).collect()
             }
         };
-        let parts = stream::iter(first_bytes).map(|first_byte| self.scan_part(first_byte, now, work.clone()));
+        let parts = stream::iter(first_bytes).map(|first_byte| {
+            let counted = counted.remove(&first_byte).unwrap_or_default();
+            self.scan_part(first_byte, counted, now, work.clone())
+        });
         let mut parts = parts.buffer_unordered(self.storage.sweep_plan().threads);
         let mut whole = Scan::default();
         while let Some(part) = parts.next().await.transpose()? {
@@ -136,6 +144,7 @@ impl Mailboxes {
     async fn scan_part<T: Send + 'static>(
         self: &Arc<Self>,
         first_byte: u8,
+        mut counted: HashSet<Name>,
         now: u64,
         work: impl ScanWork<T>,
     ) -> Result<Scan<T>, Refusal> {
@@ -149,7 +158,11 @@ impl Mailboxes {
                 return Ok(scan);
             }
         };
-        for (name, listed) in found {
+        // Another process may have deleted a mailbox that this one still counts. A visit corrects
+        // that.
+        found.iter().for_each(|(name, _)| _ = counted.remove(name));
+        let unlisted = counted.into_iter();
+        for (name, listed) in found.into_iter().chain(unlisted.map(|name| (name, Ok(Vec::new())))) {
             let (access, work) = (Access::of_operator(name, now), work.clone());
             let visit = async {
                 let listed = Arc::new(listed?);
@@ -167,13 +180,15 @@ impl Mailboxes {
 
     /// Deletes the expired data and the unused objects of one mailbox.
     fn clean(&self, mailbox: &mut Mailbox, listed: &[ObjectId], now: Now) -> Result<(), Refusal> {
-        if !has_contents(mailbox, listed)? {
-            return Ok(());
+        if !has_contents(mailbox)? {
+            return clean_remains(mailbox, listed, now);
         }
         if now.earliest.saturating_sub(mailbox.index().visited) > self.options.retention.as_secs() {
             return Ok(mailbox.delete(Cause::Expired)?);
         }
-        mailbox.correct_future_visit();
+        if now.is_trusted {
+            mailbox.correct_future_visit();
+        }
         mailbox.trim(self.options.mailbox_bytes, now.earliest);
         mailbox.collect_garbage(now.earliest.saturating_sub(GARBAGE_RETENTION))?;
         Ok(mailbox.collect_unused(listed, now.earliest)?)
@@ -189,18 +204,29 @@ impl<T> Default for Scan<T> {
     }
 }
 
-/// Returns whether a listed mailbox has any contents. Completes an interrupted deletion.
+/// Returns whether a listed mailbox has any contents.
 ///
 /// # Errors
 /// [`Refusal::Damaged`] if nothing says what its objects are. They stay, because the operator may
 /// have a backup of the index, or may be restoring it right now.
-pub(super) fn has_contents(mailbox: &mut Mailbox, listed: &[ObjectId]) -> Result<bool, Refusal> {
+pub(super) fn has_contents(mailbox: &Mailbox) -> Result<bool, Refusal> {
     match mailbox.blobs.stored {
         // It may have been deleted since the listing.
         StoredIndex::Missing if mailbox.blobs.list()?.is_empty() => Ok(false),
         StoredIndex::Missing | StoredIndex::Damaged(_) => Err(Refusal::Damaged),
-        StoredIndex::Intact(..) if mailbox.size() > 0 => Ok(true),
-        StoredIndex::Intact(..) if listed.is_empty() && mailbox.index().is_taken_down => Ok(false),
-        StoredIndex::Intact(..) => Ok(mailbox.delete(Cause::Unused).map(|()| false)?),
+        StoredIndex::Intact(..) => Ok(mailbox.size() > 0),
+    }
+}
+
+/// Removes the remains of a deleted mailbox. Its objects may be from an interrupted deletion, or
+/// from a backup whose index is still to come. So they are set aside like other unused ones.
+fn clean_remains(mailbox: &mut Mailbox, listed: &[ObjectId], now: Now) -> Result<(), Refusal> {
+    let is_taken_down = mailbox.index().is_taken_down;
+    if mailbox.blobs.stored.intact().is_none() || is_taken_down && listed.is_empty() {
+        Ok(())
+    } else if is_taken_down || mailbox.blobs.list()?.is_empty() {
+        Ok(mailbox.delete(Cause::Unused)?)
+    } else {
+        Ok(mailbox.collect_unused(listed, now.earliest)?)
     }
 }

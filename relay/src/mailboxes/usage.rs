@@ -7,7 +7,7 @@
 //! other processes count from the next sweep on.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -71,6 +71,15 @@ impl Usage {
 
     pub(super) fn subjects(&self) -> HashMap<Arc<str>, Stored> {
         self.lock().subjects.clone()
+    }
+
+    /// Returns the counted mailboxes, by the first bytes of their names.
+    pub(super) fn names(&self) -> BTreeMap<u8, HashSet<Name>> {
+        let mut names = BTreeMap::<_, HashSet<_>>::new();
+        for name in self.lock().mailboxes.keys() {
+            names.entry(name.as_bytes()[0]).or_default().insert(*name);
+        }
+        names
     }
 
     /// Returns how many mailboxes the figures may lack. `None` until the first sweep has ended.

@@ -11,6 +11,8 @@ use gossipstore_relay_protocol::{
 use super::{
     Mailboxes,
     blob::{self, BLOCK_BYTES, in_blocks},
+    index::Damaged,
+    logs::Logs,
     mailbox::Mailbox,
     quota::{Growth, Payer},
     refusal::Refusal,
@@ -51,7 +53,10 @@ impl Visit<'_> {
             return Err(Refusal::TakenDown);
         }
         let (action, quota) = (&self.request.action, &self.mailboxes.quota);
-        let log = self.read_log(mailbox)?;
+        let stored = self.read_log(mailbox)?;
+        let is_damaged = stored.is_err();
+        // A damaged log admits nobody, and members offer theirs.
+        let log = stored.unwrap_or_else(|_| Arc::new(Log::new(self.request.store)));
         // LIST may bring the signer's membership, so it checks the role after the merge.
         let role = (!matches!(action, Action::List(..)))
             .then(|| self.authenticate(mailbox, &log))
@@ -60,7 +65,7 @@ impl Visit<'_> {
             return Err(Refusal::NotAllowed(required));
         }
         match action {
-            Action::List(query, offer) => self.list(mailbox, log, query, offer.as_ref()),
+            Action::List(query, offer) => self.list(mailbox, log, is_damaged, query, offer.as_ref()),
             Action::Files {
                 all_of: Some(digest), ..
             }
@@ -197,11 +202,15 @@ impl Visit<'_> {
         &self,
         mailbox: &mut Mailbox,
         mut log: Arc<Log>,
+        is_damaged: bool,
         query: &ListQuery,
         offer: Option<&LogOffer<'_>>,
     ) -> Result<Content, Refusal> {
         let offered = offer.map_or(&[][..], |offer| offer.operations);
-        let lacks_room = !offered.is_empty() && !self.take_offer(mailbox, &mut log, offered)?;
+        let lacks_room = !offered.is_empty() && !self.take_offer(mailbox, &mut log, is_damaged, offered)?;
+        if lacks_room {
+            self.mailboxes.metrics.refusals.count("log_full");
+        }
         let is_member = self.authenticate(mailbox, &log).is_some();
         if is_member {
             mailbox.note_visit();
@@ -257,12 +266,23 @@ impl Visit<'_> {
 
     /// Merges and stores offered operations. Returns whether there was room for all. If not, the
     /// request is still answered, so that members can read.
-    fn take_offer(&self, mailbox: &mut Mailbox, log: &mut Arc<Log>, offered: &[u8]) -> Result<bool, Refusal> {
+    fn take_offer(
+        &self,
+        mailbox: &mut Mailbox,
+        log: &mut Arc<Log>,
+        is_damaged: bool,
+        offered: &[u8],
+    ) -> Result<bool, Refusal> {
         let mut offered = read_offer(offered).map_err(Refusal::MalformedLog)?;
         for is_complete in [true, false] {
             let Some(merged) = self.merge(log, &offered)?.map(Arc::new) else {
                 return Ok(is_complete);
             };
+            // Another log may be an old one, in which a removed admin may still erase everything.
+            let earliest = self.mailboxes.clock.at(self.now).earliest;
+            if is_damaged && !Logs::is_named(mailbox, &merged) && !mailbox.gives_up_log(earliest) {
+                return Err(Refusal::Damaged);
+            }
             match self.admit_log(mailbox, log, &merged) {
                 Ok(()) => {
                     self.mailboxes.logs.write(mailbox, &merged)?;
@@ -284,20 +304,18 @@ impl Visit<'_> {
 
     /// Returns the log of a mailbox. Anybody can ask for long logs that are not cached, so loading
     /// counts against the same time as merging.
-    fn read_log(&self, mailbox: &Mailbox) -> Result<Arc<Log>, Refusal> {
+    fn read_log(&self, mailbox: &Mailbox) -> Result<Result<Arc<Log>, Damaged>, Refusal> {
         let Mailboxes { logs, merge_time, .. } = self.mailboxes;
         let needs_loading = logs.needs_loading(mailbox);
         let now = Instant::now();
         if needs_loading && !merge_time.try_take(self.payer.source, 1, now) {
             return Err(Refusal::Busy);
         }
-        // A damaged log admits nobody, and members send theirs again.
         let log = logs.read(mailbox, self.request.store)?;
-        let log = log.unwrap_or_else(|_| Arc::new(Log::new(self.request.store)));
         if needs_loading {
             // The clock would also count the wait for a bucket. Evaluating takes about a
             // microsecond for 100 bytes.
-            merge_time.take(self.payer.source, log.bytes() as u64 / 100, now);
+            merge_time.take(self.payer.source, blob::length(&mailbox.index().log) / 100, now);
         }
         Ok(log)
     }

@@ -20,7 +20,7 @@ use crate::{
     http::{Http, HttpOptions},
     limits::Limits,
     listener::Listener,
-    mailboxes::Mailboxes,
+    mailboxes::{ClaimError, Mailboxes},
     metrics::Metrics,
     options::{Options, StartError},
     rendezvous::{self, Rendezvous},
@@ -40,6 +40,15 @@ impl Relay {
     /// # Errors
     /// Returns an error if an address, the storage, a key or the certificate cannot be used.
     pub async fn start(options: Options) -> Result<Self, StartError> {
+        let identity = options.identity.clone();
+        Self::try_start(options).await.inspect_err(|_| {
+            if let Err(error) = identity.discard_if_new() {
+                tracing::warn!(%error, "cannot remove the key that this start has generated");
+            }
+        })
+    }
+
+    async fn try_start(options: Options) -> Result<Self, StartError> {
         let metrics = Arc::<Metrics>::default();
         metrics.set_limit("connections", options.limits.connections());
         metrics.set_limit("reservations", options.limits.reservations);
@@ -49,7 +58,14 @@ impl Relay {
         let admission = Admission::start(&options.admission, &mut tasks).await;
         let admission = Arc::new(admission.map_err(|error| StartError::Tokens { error })?);
         let mailboxes = match options.mailboxes.clone() {
-            Some(mailboxes) => Some(Mailboxes::open(mailboxes, &options.identity, &metrics, &mut tasks).await?),
+            Some(mailboxes) => {
+                let storage = mailboxes.storage.clone();
+                let opened = Mailboxes::open(mailboxes, &options.identity, &metrics, &mut tasks).await;
+                Some(opened.map_err(|error| match error {
+                    ClaimError::Storage(error) => StartError::Mailboxes { storage, error },
+                    ClaimError::OtherKey(owner) => StartError::OtherKey { storage, owner },
+                })?)
+            }
             None => None,
         };
         let tls = options

@@ -10,7 +10,10 @@ use std::{
     time::Duration,
 };
 
-use super::{Found, INDEX, Name, ObjectId, Objects, RECORD, Room, SweepPlan, Version, parse_first_byte};
+use super::{
+    EMPTY_INDEX_BYTES_MAX, Found, INDEX, Name, ObjectId, Objects, RECORD, Room, SweepPlan, Version, is_full,
+    parse_first_byte,
+};
 use crate::folder;
 
 /// An index is written under this name first, so that a crash leaves the old one.
@@ -90,7 +93,20 @@ impl Objects for Folder {
     }
 
     fn swap_index(&self, name: Name, _: Option<&Version>, bytes: Vec<u8>) -> io::Result<bool> {
-        let mailbox = self.write(name, NEW_INDEX, &bytes)?;
+        let mailbox = match self.write(name, NEW_INDEX, &bytes) {
+            // A deletion has to work on a full disk. Its empty index fits the block of the old one.
+            // A crash can damage only a mailbox that was to be deleted.
+            Err(error) if is_full(&error) && bytes.len() as u64 <= EMPTY_INDEX_BYTES_MAX => {
+                let mut index = File::options()
+                    .write(true)
+                    .open(self.path(name).join(INDEX))
+                    .or(Err(error))?;
+                index.write_all(&bytes)?;
+                index.set_len(bytes.len() as u64)?;
+                return index.sync_all().map(|()| true);
+            }
+            written => written?,
+        };
         self.unsynced().insert(name);
         let swapped = fs::rename(mailbox.join(NEW_INDEX), mailbox.join(INDEX)).and_then(|()| folder::sync(&mailbox));
         self.unsynced().remove(&name);

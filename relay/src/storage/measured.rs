@@ -127,7 +127,8 @@ impl Objects for Measured {
     fn room(&self) -> io::Result<Option<Room>> {
         let room = self.storage.room();
         let room = room.inspect_err(|error| self.meter.report(Operation::Read, None, error))?;
-        room.into_iter().for_each(|room| self.meter.metrics.set_room(room));
+        room.into_iter()
+            .for_each(|room| self.meter.metrics.set_disk(room.free_bytes, room.disk_bytes));
         Ok(room)
     }
 

@@ -144,3 +144,8 @@ fn parse_first_byte(outer: &str) -> Option<u8> {
     let byte = u8::from_str_radix(outer, 16).ok()?;
     (format!("{byte:02x}") == outer).then_some(byte)
 }
+
+/// Returns whether an error says that the disk, or the user's share of it, is full.
+pub(crate) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}

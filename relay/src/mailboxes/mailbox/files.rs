@@ -30,6 +30,10 @@ const FILES_MAX: u64 = 2 * NAMED_FILES_MAX as u64;
 /// How many damaged tables a shard remembers, because each request tries to read them.
 const DAMAGED_TABLES_MAX: usize = 4;
 
+/// Seconds for which the operator can restore a damaged table. Until then, no unused object of its
+/// mailbox is deleted.
+const DAMAGED_RETENTION: u64 = 30 * 24 * 60 * 60;
+
 /// The files of a shard, as far as they can be read.
 ///
 /// The mailbox cannot deliver the files of a damaged table. So members are told that it lacks them,
@@ -194,6 +198,20 @@ impl Mailbox {
         Ok(())
     }
 
+    /// Records since when tables are damaged, and gives up those that nobody has restored in time.
+    pub(super) fn review_damaged_tables(&mut self, earliest: u64) -> io::Result<()> {
+        for at in 0..self.index.shards.len() {
+            let mut table = self.table(at)?;
+            let is_due = |damaged: &mut DamagedTable| earliest.saturating_sub(damaged.since) >= DAMAGED_RETENTION;
+            let given_up = table.damaged.extract_if(.., is_due).count();
+            self.record_deletion(Cause::DamagedTable, given_up, None);
+            if table.damaged != self.index.shards[at].damaged {
+                self.set_table(at, table)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Reads the table of a shard, and those that were damaged earlier.
     pub(super) fn table(&self, shard: usize) -> io::Result<Table> {
         let mut table = Table::default();
@@ -207,7 +225,11 @@ impl Mailbox {
                 None => {
                     let damage = "a table of its files cannot be read";
                     self.blobs.journal.report_damage(self.blobs.name, damage);
-                    table.damaged.push(DamagedTable { table: blob.clone() });
+                    let earlier = shard.damaged.iter().find(|earlier| earlier.table == *blob);
+                    table.damaged.push(DamagedTable {
+                        table: blob.clone(),
+                        since: earlier.map_or(self.now, |earlier| earlier.since),
+                    });
                 }
             }
         }

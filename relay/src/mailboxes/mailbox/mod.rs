@@ -15,12 +15,11 @@ use std::{io, mem};
 use gossipstore_relay_protocol::members::Identity;
 
 pub(super) use self::files::GARBAGE_RETENTION;
-#[cfg(test)]
 pub(super) use self::unused::UNUSED_RETENTION;
 use super::{
-    blob::{self, BLOCK_BYTES, Blobs, in_blocks},
+    blob::{self, BLOCK_BYTES, Blobs, Outdated, in_blocks},
     charges,
-    index::{Blob, Damaged, Index, Pack, Piece},
+    index::{Blob, Damaged, Index, Pack, Piece, StoredIndex},
     journal::{Cause, Deletion},
 };
 use crate::storage::ObjectId;
@@ -67,7 +66,8 @@ impl Mailbox {
     /// upload their data again. The objects of a lost index stay for a while; see [`unused`].
     pub(super) fn new(blobs: Blobs, mode: Mode, now: u64) -> Self {
         blobs.charge_read();
-        let index = blobs.stored.intact().cloned().unwrap_or_default();
+        let mut index = blobs.stored.intact().cloned().unwrap_or_default();
+        index.has_unknown_members |= matches!(blobs.stored, StoredIndex::Damaged(_));
         let inline = index.pieces().filter(|piece| piece.object().is_none());
         Self {
             inline_budget: INLINE_TOTAL_BYTES_MAX.saturating_sub(inline.map(|piece| piece.bytes.len()).sum()),
@@ -149,12 +149,45 @@ impl Mailbox {
     }
 
     pub(super) fn set_log(&mut self, store: Identity, bytes: &[u8], hash: blake3::Hash) -> io::Result<()> {
+        if let StoredIndex::Missing = self.blobs.stored {
+            self.begin(bytes.len() > INLINE_BYTES_MAX)?;
+        }
         let log = self.store(bytes)?;
         let old = mem::replace(&mut self.change().log, log);
+        self.index.log_damaged_since = None;
         self.index.store = store.0.into();
         self.index.log_hash = hash.as_bytes().into();
         self.drop_blob(&old);
         Ok(())
+    }
+
+    /// Returns whether the operator has had a week to restore the damaged log, counted from the
+    /// first call.
+    pub(super) fn gives_up_log(&mut self, earliest: u64) -> bool {
+        if self.index.log_damaged_since.is_none() {
+            self.change().log_damaged_since = Some(self.now);
+        }
+        let since = self.index.log_damaged_since.unwrap_or(self.now);
+        earliest.saturating_sub(since) >= UNUSED_RETENTION
+    }
+
+    /// Prepares the first index of a mailbox. An index is stored before any object, so objects
+    /// without one show that it was lost.
+    fn begin(&mut self, needs_object: bool) -> io::Result<()> {
+        let Blobs { storage, name, .. } = &self.blobs;
+        if !self.blobs.list()?.is_empty() && storage.read_index(*name)?.is_none() {
+            self.blobs.journal.report_damage(*name, "its index is missing");
+            self.index.has_unknown_members = true;
+        }
+        if !needs_object {
+            return Ok(());
+        }
+        self.blobs.swap_index(&Index {
+            revision: storage.new_id()?.0.into(),
+            has_unknown_members: self.index.has_unknown_members,
+            ..Index::default()
+        })?;
+        Err(io::Error::other(Outdated))
     }
 
     /// Notes a visit, without changing the index.
@@ -170,6 +203,8 @@ impl Mailbox {
     pub(super) fn record_visit(&mut self) {
         if self.is_visit_due() {
             self.change().visited = self.now;
+            // A member was admitted, so the log is back.
+            self.index.log_damaged_since = None;
         }
     }
 

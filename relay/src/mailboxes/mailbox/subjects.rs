@@ -15,7 +15,7 @@ const MEMBERS_MAX: usize = 128;
 impl Mailbox {
     /// Records that a member has sent a request under a subject, which is empty without tokens.
     pub(in crate::mailboxes) fn record_member(&mut self, id: Identity, subject: &str, log: &Log) {
-        let is_recorded = |member: &Member| member.id == id.0 && member.subject == subject;
+        let is_recorded = |member: &Member| member.id == id.0 && member.subject == subject && !subject.is_empty();
         if self.index.has_unknown_members || log.role(&id).is_none() || self.index.members.iter().any(is_recorded) {
             return;
         }
@@ -42,8 +42,14 @@ impl Mailbox {
     /// Returns whether a subject is the only one that writes here. Readers lose the store with its
     /// last writer. If no member is left, as after signing out everywhere, a former one counts.
     pub(in crate::mailboxes) fn is_only_for(&self, subject: &str, log: &Log) -> bool {
+        let is_recorded = |id: Identity| self.index.members.iter().any(|member| member.id == id.0);
+        let mut writers = log.members().iter().filter(|member| member.role >= Some(Role::Writer));
+        // It may have come before the index was lost, under any subject.
+        if writers.any(|writer| !is_recorded(writer.identity)) {
+            return false;
+        }
         let highest_role = |is_own: bool| {
-            let members = self.index.members.iter();
+            let members = self.index.members.iter().filter(|member| !member.subject.is_empty());
             let members = members.filter(|member| (member.subject == subject) == is_own);
             members.map(|member| member.role(log)).max()
         };
@@ -58,10 +64,12 @@ impl Mailbox {
     pub(in crate::mailboxes) fn release(&mut self, subject: &str, log: &Log) {
         let index = self.change();
         index.charges.retain(|charge| charge.subject != subject);
-        index.members.retain(|member| member.subject != subject);
+        let members = index.members.iter_mut().filter(|member| member.subject == subject);
+        members.for_each(|member| member.subject.clear());
         if index.creator == subject {
             // Without a creator, everybody would be a guest here, with half a quota.
-            let heir = index.members.iter().max_by_key(|member| member.role(log));
+            let heirs = index.members.iter().filter(|member| !member.subject.is_empty());
+            let heir = heirs.max_by_key(|member| member.role(log));
             let payer = index.charges.iter().max_by_key(|charge| charge.bytes);
             let heir = heir
                 .map(|member| &member.subject)

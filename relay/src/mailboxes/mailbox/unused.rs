@@ -20,7 +20,7 @@ impl Mailbox {
     pub(in crate::mailboxes) fn collect_unused(&mut self, listed: &[ObjectId], earliest: u64) -> io::Result<()> {
         // Reading the tables also finds their damage.
         let Ok::<_, Damaged>(used) = self.objects()? else {
-            return Ok(());
+            return self.review_damaged_tables(earliest);
         };
         let has_batch = !self.index.unused.is_empty();
         if has_batch && earliest.saturating_sub(self.index.unused_since) < UNUSED_RETENTION {

@@ -98,7 +98,8 @@ fn a_mailbox_that_is_made_under_a_wrong_clock_lives_as_long_as_any_other() {
         fixture.restart(fixture.now);
         fixture.run_days(86);
         assert!(exists(&fixture));
-        fixture.run_days(1);
+        // A stamp in the future is corrected once the clock has been steady for three days.
+        fixture.run_days(5);
         assert!(!exists(&fixture));
     }
 }
@@ -108,5 +109,15 @@ fn without_its_record_a_relay_trusts_no_clock() {
     let mut fixture = running_relay();
     std::fs::write(fixture.data.path().join("mailboxes/relay"), "damaged").unwrap();
     fixture.restart(fixture.now + 120 * DAY);
+    assert!(exists(&fixture));
+}
+
+#[test]
+fn a_start_with_a_clock_that_is_behind_takes_no_visit_back() {
+    let mut fixture = running_relay();
+    let today = fixture.now;
+    std::fs::remove_file(fixture.data.path().join("mailboxes/relay")).unwrap();
+    fixture.restart(today - 120 * DAY);
+    (0..6).for_each(|days| fixture.restart(today + days * DAY));
     assert!(exists(&fixture));
 }

@@ -103,12 +103,44 @@ fn the_objects_of_a_lost_index_stay_for_a_week_after_a_member_has_made_a_new_one
 }
 
 #[test]
-fn an_interrupted_deletion_is_completed() {
-    let fixture = Fixture::new();
+fn an_interrupted_deletion_is_completed_after_a_week() {
+    let mut fixture = Fixture::new();
     fixture.write(IDS[0], 0, b"x").unwrap();
+    let object = fixture.objects()[0];
     let mut mailbox = fixture.open();
     mailbox.delete(crate::mailboxes::journal::Cause::Subject).unwrap();
     mailbox.commit().unwrap();
     fixture.sweep();
+    // The same state arises while a backup is restored.
+    fixture.run_days(6);
+    assert!(fixture.path(object).exists());
+    fixture.run_days(2);
     assert!(!fixture.path("").exists());
+}
+
+#[test]
+fn a_table_that_nobody_restores_is_given_up_after_a_month() {
+    let mut fixture = Fixture::new();
+    write_files(&fixture, 0..FILES);
+    let shards = fixture.open().index().shards.clone();
+    let largest = shards.iter().max_by_key(|shard| shard.count).unwrap();
+    fs::remove_file(fixture.path(largest.table[0].object().unwrap())).unwrap();
+    let objects = fixture.objects().len();
+    fixture.run_days(37);
+    assert_eq!(fixture.objects().len(), objects + 1);
+    fixture.run_days(2);
+    assert_eq!(fixture.objects().len(), objects - largest.count as usize);
+    fixture.restart(fixture.now);
+    assert!(fixture.has_metric("damaged_mailboxes_total 0"));
+}
+
+#[test]
+fn a_mailbox_that_has_vanished_counts_no_more_after_a_sweep() {
+    let fixture = Fixture::new();
+    fixture.write(IDS[0], 0, b"x").unwrap();
+    fixture.sweep();
+    assert!(fixture.has_metric("mailboxes 1"));
+    fs::remove_dir_all(fixture.path("")).unwrap();
+    fixture.sweep();
+    assert!(fixture.has_metric("mailboxes 0"));
 }

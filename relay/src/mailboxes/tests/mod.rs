@@ -2,7 +2,7 @@
 
 mod clock;
 mod damage;
-mod processes;
+mod requests;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 

@@ -1,6 +1,8 @@
-//! Requests that meet: at several processes on one storage, and in the queues of one process.
+//! Whole requests: at several processes on one storage, in the queues of one process, and at a
+//! damaged mailbox.
 
 use std::{
+    fs,
     sync::{
         Arc, RwLock,
         atomic::{AtomicUsize, Ordering},
@@ -16,12 +18,12 @@ use gossipstore_core::{
 };
 use gossipstore_relay_protocol::mailbox::{AccessKey, Action, FileId, PackId, Part, Request};
 
-use super::{DAY, TODAY};
+use super::{DAY, Fixture, TODAY};
 use crate::{
     Identity, MailboxOptions, SimulatedMailboxes,
-    mailboxes::{Mailboxes, Payer, access::Threads},
+    mailboxes::{Mailboxes, Payer, Refusal, access::Threads, simulated::complete},
     source::Source,
-    storage::memory::Memory,
+    storage::{Name, memory::Memory},
 };
 
 const FILE: FileId = FileId([1; 16]);
@@ -215,4 +217,55 @@ async fn three_thousand_readers_share_their_fetches_and_hold_up_no_upload() {
     // Each reads the two objects of the pack.
     let index_calls = calls.load(Ordering::SeqCst) - before - 2 * READERS;
     assert!(index_calls < READERS / 10, "{index_calls}");
+}
+
+/// Returns a relay with the owner's mailbox, whose log is an object of its own.
+fn with_long_log(owner: &Owner) -> Fixture {
+    let mut fixture = Fixture::new();
+    fixture.name = Name::of(&AccessKey([1; 32]), owner.0.identity());
+    for request in [owner.create(), owner.extend_log(0)] {
+        respond(&fixture, request).unwrap();
+    }
+    fixture
+}
+
+fn respond(fixture: &Fixture, request: Vec<u8>) -> Result<(), Refusal> {
+    let payer = Payer {
+        source: Source::subject(""),
+        account: None,
+        is_guest: false,
+    };
+    complete(fixture.mailboxes.respond(request, payer, fixture.now)).map(drop)
+}
+
+#[test]
+fn only_the_same_log_replaces_a_damaged_one_until_a_week_has_passed() {
+    let owner = Owner::new();
+    let mut fixture = with_long_log(&owner);
+    let lose_log = |fixture: &mut Fixture| {
+        let path = fixture.path(fixture.objects()[0]);
+        let log = fs::read(&path).unwrap();
+        fs::remove_file(path).unwrap();
+        fixture.restart(fixture.now);
+        assert!(matches!(respond(fixture, owner.create()), Err(Refusal::Damaged)));
+        log
+    };
+    let log = lose_log(&mut fixture);
+    respond(&fixture, owner.offer(&log)).unwrap();
+    fixture.run_days(5);
+    lose_log(&mut fixture);
+    fixture.run_days(6);
+    assert!(respond(&fixture, owner.create()).is_err());
+    fixture.run_days(1);
+    respond(&fixture, owner.create()).unwrap();
+}
+
+#[test]
+fn a_lost_index_is_reported_when_a_member_makes_a_new_one() {
+    let owner = Owner::new();
+    let fixture = with_long_log(&owner);
+    assert!(fixture.has_metric("damaged_mailboxes_total 0"));
+    fs::remove_file(fixture.path("index")).unwrap();
+    respond(&fixture, owner.create()).unwrap();
+    assert!(fixture.has_metric("damaged_mailboxes_total 1"));
 }
