@@ -27,9 +27,9 @@ pub(crate) async fn run(link: &str, admin_secret: &str, arguments: &Arguments) -
     let mut failures = Vec::new();
     for relay in &arguments.relay {
         let take_down = async {
-            let report = NativeHttpClient::default()
-                .take_down(relay, &invitation, admin_secret, timeout)
-                .await;
+            let http = NativeHttpClient::default();
+            let report = tokio::time::timeout(timeout, http.take_down(relay, &invitation, admin_secret)).await;
+            let report = report.map_err(|_| "it does not answer within --timeout".to_owned())?;
             let report = report.map_err(|error| error.reason.trim().to_owned())?;
             serde_json::from_slice::<Map<_, _>>(&report).map_err(|_| "the answer is not that of a relay".to_owned())
         };

@@ -46,6 +46,7 @@ mod files;
 mod gossip;
 mod handle;
 mod limits;
+mod line;
 mod link;
 pub mod mailbox;
 mod member_list;
@@ -83,6 +84,7 @@ pub use members::{
 pub use node::Node;
 pub use open::{Opening, Summary, open, open_simulated, open_stored, summarize};
 pub use options::{FileLimit, IceServer, Options, Token};
+pub use replica::network::SocketWait;
 pub use replica::{
     Executed,
     events::{Events, NodeEvent, WatchedPrefixes, is_watched},

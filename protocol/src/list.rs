@@ -3,8 +3,9 @@
 //!
 //! ```text
 //! offer = count, count x id, length, operations
-//! head  = flags (1), time, digest of the log (16), [offer], [count, count x writer (16)], [length]
-//! flags   1 the mailbox has files   2 the request is denied   4 an offer follows
+//! head  = flags (1), time, digest of the log (16), tag (8), [digest of the files], [offer],
+//!         [count, count x writer (16)], [length]
+//! flags   1 a digest of the files follows   2 the request is denied   4 an offer follows
 //!         8 writers under notice follow   16 the relay has no room for the offered operations
 //!         32 the length of withheld operations follows
 //! ```
@@ -14,7 +15,7 @@ use alloc::vec::Vec;
 pub use crate::log_offer::LogOffer;
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
-    mailbox::{Request, RequestSignature},
+    mailbox::{FilesDigest, Request, RequestSignature},
     members::{Identity, LOG_BYTES_MAX, Log, LogBug, LogDigest, MEMBERS_MAX, OperationId, PublicKeys, Role},
 };
 
@@ -24,8 +25,11 @@ pub const CLOCK_TOLERANCE: u64 = 10 * 60;
 /// The beginning of the answer to [`Action::List`](crate::mailbox::Action::List).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ListHead<'a> {
-    /// Whether the mailbox has files.
-    pub has_files: bool,
+    /// The files that the mailbox keeps. A denied request sees none.
+    pub files: FilesDigest,
+    /// The name of the mailbox in a [`Wait`](crate::mailbox::Wait). It ends when the log changes,
+    /// so a removed member learns of no later upload.
+    pub tag: u64,
     /// Whether a quota has kept offered operations out of the relay's log.
     pub lacks_room: bool,
     /// The relay's time, in seconds since 1970.
@@ -48,7 +52,7 @@ impl<'a> ListHead<'a> {
     /// Encodes the head.
     pub fn encode(&self) -> Vec<u8> {
         let flags = [
-            self.has_files,
+            self.files.0 != 0,
             self.is_denied,
             self.offer.is_some(),
             !self.under_notice.is_empty(),
@@ -58,6 +62,10 @@ impl<'a> ListHead<'a> {
         let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
         out.varint(self.time);
         out.put(&self.log.0);
+        out.put(&self.tag.to_le_bytes());
+        if self.files.0 != 0 {
+            out.varint(self.files.0);
+        }
         self.offer.iter().for_each(|offer| offer.write(&mut out));
         if !self.under_notice.is_empty() {
             out.varint(self.under_notice.len() as u64);
@@ -78,11 +86,12 @@ impl<'a> ListHead<'a> {
         let mut reader = Reader::new(answer);
         let flags = reader.byte()?;
         let head = Self {
-            has_files: flags & 1 != 0,
             is_denied: flags & 2 != 0,
             lacks_room: flags & 16 != 0,
             time: reader.varint()?,
             log: LogDigest(reader.array()?),
+            tag: u64::from_le_bytes(reader.array()?),
+            files: FilesDigest(if flags & 1 != 0 { reader.varint()? } else { 0 }),
             offer: (flags & 4 != 0).then(|| LogOffer::read(&mut reader)).transpose()?,
             under_notice: match flags & 8 {
                 0 => Vec::new(),

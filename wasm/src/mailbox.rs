@@ -1,10 +1,10 @@
 //! Sends the requests to mailboxes with a function of the facade, which uses `fetch`.
 
-use std::time::Duration;
+use std::future::poll_fn;
 
 use futures::FutureExt as _;
 use gossipstore_net::{
-    mailbox::{FillError, HttpClient, HttpError, Mailboxes},
+    mailbox::{Download, FillError, HttpClient, HttpError, Mailboxes},
     storage::Pending,
 };
 use js_sys::{Array, Function, Promise, Reflect, Uint8Array};
@@ -21,13 +21,13 @@ use crate::{
 #[wasm_bindgen]
 impl WasmStore {
     /// Reads and updates the encrypted copies at the relays until the store is closed. `send` posts
-    /// bytes to a URL, or makes a GET without any, and resolves to the answer. It rejects with an
-    /// error that has the HTTP `status`, if there was an answer.
+    /// bytes to a URL, or makes a GET without any. Its `answer` rejects with an error that has the
+    /// HTTP `status`, if there was one. `received` counts the bytes of the answer.
     #[wasm_bindgen(js_name = syncMailboxes)]
     pub fn sync_mailboxes(
         &self,
         #[wasm_bindgen(
-            unchecked_param_type = "(url: string, body: Bytes | undefined, bytesMax: number, timeoutMs: number) => Promise<Uint8Array>"
+            unchecked_param_type = "(url: string, body: Bytes | undefined, bytesMax: number) => { answer: Promise<Uint8Array>; received: number; abort(): void }"
         )]
         send: Function,
     ) -> Result<(), Failure> {
@@ -36,6 +36,18 @@ impl WasmStore {
             spawn_local(mailboxes.run());
         }
         Ok(())
+    }
+
+    /// Reads all mailboxes. Resolves to the reason if one could not be read after this call.
+    #[wasm_bindgen(js_name = refreshMailboxes, unchecked_return_type = "Promise<string | undefined>")]
+    pub fn refresh_mailboxes(&self) -> Promise {
+        let mailboxes = self.mailboxes.get().cloned();
+        promise(async move {
+            match mailboxes {
+                Some(mailboxes) => Ok(mailboxes.refresh().await.err().into()),
+                None => Ok(JsValue::UNDEFINED),
+            }
+        })
     }
 
     /// Uploads at once. Resolves when each copy is complete or has failed, with the status in which
@@ -83,27 +95,48 @@ impl WasmStore {
     }
 }
 
+#[wasm_bindgen]
+extern "C" {
+    /// A request that is under way.
+    type Exchange;
+
+    #[wasm_bindgen(method, getter)]
+    fn answer(this: &Exchange) -> Promise;
+
+    #[wasm_bindgen(method, getter)]
+    fn received(this: &Exchange) -> usize;
+
+    #[wasm_bindgen(method)]
+    fn abort(this: &Exchange);
+}
+
+/// Aborts a request when it is dropped.
+struct AbortOnDrop(Exchange);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
 struct JsHttpClient(Function);
 
 impl HttpClient for JsHttpClient {
-    fn send(
-        &self,
-        url: &str,
-        body: Option<Vec<u8>>,
-        bytes_max: usize,
-        timeout: Duration,
-    ) -> Pending<Result<Vec<u8>, HttpError>> {
-        let body = body.map_or(JsValue::UNDEFINED, |body| Uint8Array::from(&body[..]).into());
-        let timeout_ms = (timeout.as_millis() as f64).into();
-        let arguments = Array::of4(&url.into(), &body, &bytes_max.into(), &timeout_ms);
-        let response = self.0.apply(&JsValue::UNDEFINED, &arguments);
-        async move {
-            let response = JsFuture::from(Promise::from(response.map_err(http_error)?)).await;
-            response
-                .map(|response| Uint8Array::new(&response).to_vec())
-                .map_err(http_error)
-        }
-        .boxed_local()
+    fn send(&self, url: &str, body: Option<&[u8]>, download: Download) -> Pending<Result<Vec<u8>, HttpError>> {
+        let body = body.map_or(JsValue::UNDEFINED, |body| Uint8Array::from(body).into());
+        let sent = self
+            .0
+            .call3(&JsValue::UNDEFINED, &url.into(), &body, &download.bytes_max.into());
+        let sent = sent.map(|exchange| AbortOnDrop(exchange.unchecked_into()));
+        Box::pin(async move {
+            let exchange = sent.map_err(http_error)?;
+            let mut answer = JsFuture::from(exchange.0.answer());
+            let answer = poll_fn(|cx| {
+                download.set_received(exchange.0.received());
+                answer.poll_unpin(cx)
+            });
+            Ok(Uint8Array::new(&answer.await.map_err(http_error)?).to_vec())
+        })
     }
 }
 

@@ -18,7 +18,7 @@ const ADMIN_JOINS_MAX: usize = 100;
 /// The state of a relay's log, as far as this device knows it.
 #[derive(Clone, Debug, Default)]
 pub struct RelayLog {
-    /// Its operations and its digest at the last answer.
+    /// Its digest at the last answer, and the operations that it has named under that digest.
     ids: Option<Vec<OperationId>>,
     digest: Option<LogDigest>,
     /// The own digest, the relay's digest and the length of the own application, after an exchange
@@ -133,6 +133,8 @@ impl RelayLog {
     /// If its operations cannot be merged.
     pub fn on_answer(&mut self, head: &ListHead<'_>, roster: &mut Roster, now: Timestamp) -> Result<(), LogError> {
         if self.digest.replace(head.log) != Some(head.log) {
+            // The relay may have lost operations that it had.
+            self.ids = None;
             self.tried.clear();
         }
         if core::mem::replace(&mut self.is_denied, head.is_denied) && !self.is_denied {

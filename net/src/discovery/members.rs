@@ -10,6 +10,9 @@
 //! then closes one of them at random, but never the newest. If the other member has too few links
 //! after that, it finds another.
 //!
+//! Two groups that were apart may each have enough links among themselves. So when a relay returns,
+//! and now and then, a node *explores*: it seeks one more link for a minute.
+//!
 //! Failed dials are retried with exponential backoff. After [`FAILURES_MAX`] failures the member is
 //! forgotten until it registers again, which a running node does every few minutes.
 
@@ -25,7 +28,10 @@ use rand::{
     seq::{IteratorRandom as _, SliceRandom as _},
 };
 
-use crate::{discovery::registrations::REGISTRATION_TTL_SECONDS, runtime::backoff::Backoff};
+use crate::{
+    discovery::registrations::REGISTRATION_TTL_SECONDS,
+    runtime::backoff::{Backoff, jitter},
+};
 
 /// How many links a node seeks. Gossip needs about six for a mesh that stays connected when a few
 /// links are lost.
@@ -37,6 +43,10 @@ pub(crate) const MEMBERS_MAX: usize = 12;
 
 /// How long a node does not dial a member after closing a surplus link to it.
 const PRUNE_BACKOFF: Duration = Duration::from_secs(60);
+
+/// How often a node explores, and for how long.
+const EXPLORATION_INTERVAL: Duration = Duration::from_secs(10 * 60);
+const EXPLORATION_TIME: Duration = Duration::from_secs(60);
 
 /// How many members are remembered. More than enough to choose from.
 const MEMBERS_KNOWN_MAX: usize = 512;
@@ -73,6 +83,8 @@ pub(crate) struct Members {
     link_count: u64,
     /// The number of members that were forgotten because they could not be reached.
     unreachable_count: u64,
+    /// When the next exploration begins, or the present one has. `None` without a relay.
+    explores_at: Option<Timestamp>,
 }
 
 #[derive(Debug)]
@@ -108,6 +120,7 @@ impl Members {
             members: HashMap::new(),
             link_count: 0,
             unreachable_count: 0,
+            explores_at: None,
         }
     }
 
@@ -118,6 +131,7 @@ impl Members {
 
     pub(crate) fn on_relay_connected(&mut self, relay: PeerId, now: Timestamp) {
         self.relays.insert(relay);
+        self.explores_at = Some(now);
         self.on_relay_ready(&relay, now);
     }
 
@@ -134,6 +148,7 @@ impl Members {
 
     pub(crate) fn on_relay_lost(&mut self, relay: &PeerId) {
         self.relays.remove(relay);
+        self.explores_at.take_if(|_| self.relays.is_empty());
     }
 
     /// Handles a relay's list of members, each with the number of seconds for which it has
@@ -168,6 +183,9 @@ impl Members {
         if entry.state != State::Connected {
             self.link_count += 1;
             entry.link_number = self.link_count;
+            if let Some(at) = self.explores_at.as_mut().filter(|at| **at <= now) {
+                *at = now + EXPLORATION_INTERVAL;
+            }
         }
         entry.state = State::Connected;
         entry.failures = 0;
@@ -231,12 +249,24 @@ impl Members {
         }
     }
 
+    /// Returns how many links the node seeks at present.
+    pub(crate) fn target(&self, now: Timestamp) -> usize {
+        let links = self.members.values().filter(|member| member.state == State::Connected);
+        match self.explores_at.is_some_and(|at| at <= now) {
+            true => MEMBERS_TARGET.max(links.count() + 1),
+            false => MEMBERS_TARGET,
+        }
+    }
+
     /// Returns the members to dial, and those to disconnect from.
     pub(crate) fn tick(&mut self, now: Timestamp, rng: &mut SmallRng) -> Vec<MemberAction> {
         self.members.retain(|_, member| {
             member.state != State::Idle || now < member.expires_at || !member.introducers.is_empty()
         });
-        let missing = MEMBERS_TARGET.saturating_sub(Self::active_count(&self.members));
+        if let Some(at) = self.explores_at.as_mut().filter(|at| **at + EXPLORATION_TIME <= now) {
+            *at = now + jitter(EXPLORATION_INTERVAL, 0.2, rng);
+        }
+        let missing = self.target(now).saturating_sub(Self::active_count(&self.members));
         let relays = &self.relays;
         let due = |member: &Member| member.is_reachable(relays) && member.not_before <= now;
         // Take one member from each source in turn. Otherwise a source that invents members could
@@ -289,13 +319,17 @@ impl Members {
     }
 
     /// Returns when [`Self::tick`] has to be called next, if no event comes before.
-    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
-        let needs_more = Self::active_count(&self.members) < MEMBERS_TARGET;
+    pub(crate) fn poll_timeout(&self, now: Timestamp) -> Option<Timestamp> {
+        let active = Self::active_count(&self.members);
+        let needs_more = active < self.target(now);
+        // A node with fewer links seeks more anyway.
+        let exploration = self.explores_at.filter(|_| active >= MEMBERS_TARGET);
+        let exploration = exploration.map(|at| if at <= now { at + EXPLORATION_TIME } else { at });
         let dials = self
             .members
             .values()
             .filter(|member| needs_more && member.is_reachable(&self.relays));
-        dials.map(|member| member.not_before).min()
+        dials.map(|member| member.not_before).chain(exploration).min()
     }
 
     fn active_count(members: &HashMap<PeerId, Member>) -> usize {

@@ -170,3 +170,29 @@ fn gossip_in_a_large_group_takes_logarithmic_time_at_a_constant_cost() {
     (0..5_000).for_each(|_| group.join());
     group.check(", half of them new");
 }
+
+#[test]
+fn two_full_meshes_meet_when_their_relay_returns_or_after_some_minutes() {
+    for relay_returns in [true, false] {
+        let mut group = Group::new();
+        (0..7).for_each(|_| group.join());
+        let first = std::mem::take(&mut group.registered);
+        (0..7).for_each(|_| group.join());
+        assert!(group.nodes.iter().all(|node| node.links.len() == 6));
+        group.registered.extend(first);
+        for index in 0..14 {
+            group.nodes[index]
+                .members
+                .tick(group.now + Duration::from_secs(61), &mut group.rng);
+        }
+        group.now = group.now + Duration::from_secs(61);
+        let members = &mut group.nodes[0].members;
+        match relay_returns {
+            true => members.on_relay_connected(group.relay, group.now),
+            false => group.now = members.poll_timeout(group.now).unwrap(),
+        }
+        assert!(group.now <= Timestamp(14 * 60 * 1_000));
+        group.discover(0);
+        assert_eq!(group.nodes[0].links.iter().filter(|other| **other >= 7).count(), 1);
+    }
+}

@@ -114,6 +114,9 @@ impl Endpoint {
         loop {
             let event = self.next_event().await;
             let now = self.clock.now();
+            if self.clock.take_jump() {
+                self.connections.relays.known().on_clock_jump();
+            }
             match event {
                 LoopEvent::Network(event) => self.connections.on_event(*event, now),
                 LoopEvent::Arrival(Some(arrival)) => self.add_driver(arrival),

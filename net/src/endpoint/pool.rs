@@ -8,7 +8,9 @@ use std::{
 use futures::channel::{mpsc, oneshot};
 use gossipstore_core::id::StoreId;
 
-use crate::{limits::STORES_MAX, options::IceServer, replica::SharedReplica, transport::address::RelayAddress};
+use crate::{
+    limits::STORES_MAX, line::Lines, options::IceServer, replica::SharedReplica, transport::address::RelayAddress,
+};
 
 /// The network endpoints that stores share; see [`Node::sharing`](crate::Node::sharing). Cheap to
 /// clone.
@@ -17,8 +19,13 @@ use crate::{limits::STORES_MAX, options::IceServer, replica::SharedReplica, tran
 /// Mostly one endpoint serves all stores. Another one is started for other relays or ICE servers,
 /// for the token of another user, for a second replica of a store, and after 256 stores. It ends
 /// with its last store.
+///
+/// The requests of all these stores to the mailboxes at one relay share one queue.
 #[derive(Clone, Debug, Default)]
-pub struct Endpoints(Arc<Mutex<Vec<Running>>>);
+pub struct Endpoints {
+    running: Arc<Mutex<Vec<Running>>>,
+    pub(crate) lines: Lines,
+}
 
 #[derive(Debug)]
 struct Running {
@@ -116,7 +123,7 @@ impl Endpoints {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Running>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,27 +1,31 @@
 //! Requests to the mailbox at one relay.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::Relaxed};
 
 use gossipstore_core::{
     files::FileId,
     mailbox::{
-        AccessKey, Action, AnswerHash, CLOCK_TOLERANCE, Descriptor, Keyring, KnownList, ListHead, ListQuery, PackId,
-        PackName, Packs, Request,
+        AccessKey, Action, AnswerHash, CLOCK_TOLERANCE, Descriptor, FilesDigest, Keyring, KnownList, ListDigest,
+        ListHead, ListQuery, PackId, PackName, Packs, Request, STATUS_OUTDATED,
     },
     membership::{Identity, LogDigest, PublicKey},
-    ordered::OrderedSet,
     roster::{RelayLog, Roster},
     time::Timestamp,
-    wire::WireError,
+    wire::{WireError, bytes::Reader},
 };
-use gossipstore_relay_protocol::admission;
 use libp2p::PeerId;
 
-use super::{HttpError, route::Route, sync_error::SyncError};
-use crate::{error::StoreError, options::Token, replica::SharedReplica};
+use super::{retry::Retry, route::Route, sync_error::SyncError};
+use crate::{
+    error::StoreError,
+    line::{HttpError, Lane},
+    replica::SharedReplica,
+};
 
-/// The HTTP status "Content Too Large".
-const STATUS_TOO_LONG: u16 = 413;
+/// A request that moves more bytes is a long one.
+const SHORT_BYTES_MAX: usize = 16 * 1024;
+
+const FOREIGN: &str = "the answer is damaged or not the relay's own; a proxy or a sign-in page may be in the way";
 
 /// How often an erasure is tried while other members add packs.
 const ERASE_ATTEMPTS_MAX: usize = 5;
@@ -54,10 +58,17 @@ pub(super) struct Visits {
     /// The list of packs after the last step. Tasks that run in parallel with the steps, such as
     /// file uploads, read it here.
     pub(super) packs: Option<Arc<Packs>>,
-    /// Whether the mailbox had files at the last list.
-    pub(super) has_files: bool,
-    /// The files of which it has sent damaged bytes since it was last asked about them.
-    pub(super) damaged_files: OrderedSet<FileId>,
+    /// The [`ListHead::tag`] of the last answer.
+    pub(super) tag: u64,
+    /// The digest of the files in the last list.
+    pub(super) listed_files: FilesDigest,
+    /// The digest that the files of the mailbox have if its answers about them still hold.
+    pub(super) files: FilesDigest,
+    /// Whether the mailbox has shown another digest, or damage, since it was last asked about them.
+    pub(super) are_files_outdated: bool,
+    pub(super) files_retry: Retry,
+    /// Whether the last upload of a pack has failed, and that of a file.
+    pub(super) has_failed_upload: [bool; 2],
     /// The packs that it was asked to verify.
     pub(super) suspects: Vec<PackId>,
     /// The packs that were searched for missing values, and the store's count of losses then.
@@ -125,7 +136,7 @@ impl Client {
     /// for its timestamp.
     pub(super) fn set_time(&self, time: u64) -> bool {
         self.store
-            .set_relay_time(&self.route.url, Timestamp(time.saturating_mul(1_000)));
+            .set_relay_time(&self.route.line.url, Timestamp(time.saturating_mul(1_000)));
         let ahead = time
             .cast_signed()
             .saturating_sub((self.store.now().0 / 1_000).cast_signed());
@@ -142,41 +153,29 @@ impl Client {
         self.visits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends bytes in one or more requests, and retries with shorter ones after status 413.
-    /// `action` builds a request from an offset in `bytes`, the slice at that offset, and whether
-    /// it is the last. `tail` is the length of further data that `action` adds to the last request.
-    pub(super) async fn send<'a>(
+    /// Notes that the answers about files may be outdated. The mailbox is not saved until new ones.
+    pub(super) fn doubt_files(&self) {
+        self.visits().are_files_outdated = true;
+        self.store.set_files_checked(&self.route.line.url, 0);
+        self.store.with_files(|files, _, _| files.notify());
+    }
+
+    /// Sends a FILES request. Returns the digest of all files, and how many bytes the mailbox has
+    /// of each of these.
+    pub(super) async fn name_files(
         &self,
-        bytes: &'a [u8],
-        tail: usize,
-        action: &(dyn Fn(u64, &'a [u8], bool) -> Action<'a> + Sync),
-    ) -> Result<(), SyncError> {
-        let mut rest = bytes;
-        loop {
-            let room = self.route.line.part_bytes();
-            let (share, is_last) = (
-                &rest[..rest.len().min(room)],
-                rest.is_empty() || rest.len() + tail <= room,
-            );
-            match self
-                .request(action((bytes.len() - rest.len()) as u64, share, is_last), 0)
-                .await
-            {
-                Err(error) if error.status == Some(STATUS_TOO_LONG) => {
-                    if share.is_empty()
-                        || !self
-                            .route
-                            .line
-                            .shrink_below(share.len() + if is_last { tail } else { 0 })
-                    {
-                        return Err(SyncError::TooLong);
-                    }
-                }
-                Ok(_) if is_last => return Ok(()),
-                Ok(_) => rest = &rest[share.len()..],
-                Err(error) => return Err(error.into()),
-            }
-        }
+        ids: &[FileId],
+        all_of: Option<ListDigest>,
+    ) -> Result<(FilesDigest, Vec<u64>), SyncError> {
+        let ids = Vec::from(ids);
+        let count = ids.len();
+        let answer = self.request(Action::Files { ids, all_of }, 4 * count).await?;
+        let mut reader = Reader::new(&answer);
+        let mut next = || reader.varint().map_err(WireError::from);
+        Ok((
+            FilesDigest(next()?),
+            (0..count).map(|_| next()).collect::<Result<_, _>>()?,
+        ))
     }
 
     /// Deletes the packs and the files. It reads none of them, because they may be junk.
@@ -191,7 +190,7 @@ impl Client {
             self.set_time(head.time);
             let list = KnownList::default().decode_next(items)?;
             let erase = Action::Erase(list.listed().iter().map(|listed| listed.id).collect());
-            match self.request(erase, 0).await.map_err(SyncError::from) {
+            match self.request(erase, 0).await {
                 Err(error) if error.is_conflict() => {}
                 erased => return erased.map(drop),
             }
@@ -199,20 +198,41 @@ impl Client {
         Err(SyncError::PacksKeepChanging)
     }
 
-    /// Sends a request. Returns the answer, if the relay has signed it.
-    /// `answer_bytes` is its expected length, if that is more than a few bytes.
-    pub(super) async fn request(&self, action: Action<'_>, answer_bytes: usize) -> Result<Vec<u8>, HttpError> {
-        let request = self.encode(action);
-        let hash = AnswerHash::new(&request);
-        let answer = self.route.send(Some(request), answer_bytes).await?;
-        let foreign = "the answer is damaged or not the relay's own; a proxy or a sign-in page may be in the way";
-        let answer = hash.verify(answer, &self.relay.key);
+    /// Sends a request. `answer_bytes` is the expected length of its answer, if that is more than a
+    /// few bytes. Only an answer or a refusal with the relay's signature counts as its word.
+    pub(super) async fn request(&self, action: Action<'_>, answer_bytes: usize) -> Result<Vec<u8>, SyncError> {
+        let (lane, bytes) = lane_of(&action, answer_bytes);
+        let mut hash = AnswerHash::new(&[]);
+        let mut encode = || {
+            let request = self.encode(action.clone());
+            hash = AnswerHash::new(&request);
+            Some(request)
+        };
+        let answer = match self.route.send(lane, bytes, &mut encode).await {
+            Ok(answer) => {
+                let bytes = bytes.max(answer.len());
+                let error = HttpError::no_response(FOREIGN);
+                Ok(hash
+                    .verify(answer, &self.relay.key)
+                    .ok_or(SyncError::Unanswered { error, bytes })?)
+            }
+            Err(SyncError::Unanswered { error, bytes }) => {
+                let status = error.status.unwrap_or_default();
+                let reason = match hash.verify_refusal(status, &error.reason, &self.relay.key) {
+                    Some(reason) => reason.into(),
+                    // HTTP allows it no body. It only makes the device read the list again.
+                    None if status == STATUS_OUTDATED => String::new(),
+                    None => return Err(SyncError::Unanswered { error, bytes }),
+                };
+                Err(SyncError::Declined { status, reason, bytes })
+            }
+            Err(error) => return Err(error),
+        };
+        self.route.has_answered.store(true, Relaxed);
         answer
-            .inspect(|_| self.route.line.on_answered())
-            .ok_or_else(|| HttpError::no_response(foreign))
     }
 
-    /// Encodes and signs a request, and adds the token.
+    /// Encodes and signs a request.
     pub(super) fn encode(&self, action: Action<'_>) -> Vec<u8> {
         let ahead = self.visits().ahead_seconds.unwrap_or(0);
         let (signer, key, store, now) = self.store.read_roster(|roster, now| {
@@ -227,15 +247,33 @@ impl Client {
             time,
             action,
         };
-        admission::with_token(
-            self.store.settings().token.as_ref().map(Token::text),
-            request.encode(&key),
-        )
+        request.encode(&key)
     }
 
     fn access_key(&self) -> AccessKey {
         let peer = self.relay.peer_id();
         self.store
             .read_roster(|roster, _| roster.membership().discovery.mailbox_access(&peer))
+    }
+}
+
+/// Returns the lane of a request, and the bytes that it moves there.
+fn lane_of(action: &Action<'_>, answer_bytes: usize) -> (Lane, usize) {
+    let (short, sent_bytes) = match action {
+        Action::Read { .. } => return (Lane::FileDownload, answer_bytes),
+        Action::Write { bytes, .. } => return (Lane::FileUpload, bytes.len()),
+        Action::Put(part) => {
+            let summary_bytes = part.listing.as_ref().map_or(0, |listing| listing.summary.len());
+            (Lane::Write, part.bytes.len() + summary_bytes)
+        }
+        Action::Prepare { listing, .. } => (Lane::Question, listing.summary.len()),
+        Action::Files { ids, .. } => (Lane::Question, size_of_val(&ids[..])),
+        Action::List(_, Some(offer)) => (Lane::Question, size_of_val(&offer.ids[..]) + offer.operations.len()),
+        _ => (Lane::Question, 0),
+    };
+    match sent_bytes.max(answer_bytes) {
+        ..=SHORT_BYTES_MAX => (short, 0),
+        bytes if bytes == sent_bytes => (Lane::PackUpload, bytes),
+        bytes => (Lane::PackDownload, bytes),
     }
 }

@@ -40,7 +40,11 @@ impl Client {
             let signer = self.signer();
             let Round { answer, is_last } = self.exchange(query).await?;
             let (head, list) = ListHead::split(&answer).map_err(WireError::from)?;
-            self.visits().has_files = head.has_files;
+            self.visits().tag = head.tag;
+            self.visits().listed_files = head.files;
+            if head.files != self.visits().files {
+                self.doubt_files();
+            }
             let is_denied = head.is_denied;
             let mut list = known.decode_next(list)?;
             // The logs still differ, or the request was denied for a reason that has just ended. A

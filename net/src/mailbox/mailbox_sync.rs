@@ -7,28 +7,23 @@ use std::{
 
 use gossipstore_core::{
     id::Dot,
-    membership::{LogDigest, Names, Role, Ticket},
+    membership::{LogDigest, Names, Ticket},
     replica::Input,
-    roster::{Access, Roster},
+    roster::Roster,
     time::Timestamp,
 };
 use rand::{SeedableRng as _, rngs::SmallRng};
 
-use super::{
-    HttpClient,
-    relay_copy::{RelayCopy, Socket},
-    remote::RemoteMailbox,
-    route::Route,
-    schedule::Step,
-};
+use super::{relay_copy::RelayCopy, remote::RemoteMailbox, route::Route, schedule::Step};
 use crate::{
+    line::HttpClient,
     replica::{
         SharedReplica,
         events::{Events, WatchedPrefixes},
         mailboxes::Mailbox,
         network::Settings,
     },
-    runtime::{pace::Pace, timer::Timer},
+    runtime::{signal::Signal, timer::Timer},
     status::RelayStatus,
     transport::address,
 };
@@ -51,6 +46,10 @@ pub(super) struct MailboxSync {
     /// The last value of [`Input::Mailbox`].
     is_reachable: bool,
     is_flush_requested: bool,
+    /// The number of calls to [`Self::request_refresh`].
+    refreshes: u64,
+    /// Notified when a step has ended, or the task has paused or ended.
+    pub(super) reported: Signal,
     erasure: Option<Erasure>,
     rng: SmallRng,
     timer: Timer,
@@ -112,6 +111,8 @@ impl MailboxSync {
             is_awaiting_relay: false,
             is_reachable: false,
             is_flush_requested: false,
+            refreshes: 0,
+            reported: Signal::default(),
             erasure: None,
             // Only the lengths of pauses depend on it.
             rng: SmallRng::from_seed(store.environment().random_bytes().unwrap_or_default()),
@@ -131,7 +132,8 @@ impl MailboxSync {
             while let Poll::Ready(Ok(_)) = self.events.poll_next(cx) {}
             self.events.take_unwatched();
             if self.store.is_closing() {
-                self.copies.clear();
+                self.copies.drain(..).for_each(|mut copy| copy.disconnect());
+                self.reported.notify();
                 return Poll::Ready(());
             }
             let now = self.store.now();
@@ -163,6 +165,36 @@ impl MailboxSync {
     pub(super) fn request_flush(&mut self) {
         self.is_flush_requested = true;
         self.waker.wake_by_ref();
+    }
+
+    /// Reads all mailboxes at once. Returns the argument for [`Self::poll_refresh`].
+    pub(super) fn request_refresh(&mut self) -> u64 {
+        let now = self.store.now();
+        // The store may just have been reconnected.
+        self.follow_network(now);
+        self.refreshes += 1;
+        self.copies
+            .iter_mut()
+            .for_each(|copy| copy.refresh(self.refreshes, now));
+        self.waker.wake_by_ref();
+        self.refreshes
+    }
+
+    /// Returns the result of that request, as soon as each mailbox has answered or has failed.
+    pub(super) fn poll_refresh(&self, number: u64) -> Poll<Result<(), String>> {
+        let mut copies = self
+            .copies
+            .iter()
+            .filter(|copy| self.erasure.is_none() && copy.mailbox.exists());
+        if self.settings.is_online() && copies.clone().any(|copy| copy.refreshes.ended < number) {
+            return Poll::Pending;
+        }
+        Poll::Ready(copies.find(|copy| copy.refreshes.read < number).map_or(Ok(()), |copy| {
+            let reason = copy
+                .error()
+                .map_or("the store is disconnected, or has no token", |error| error);
+            Err(format!("the mailbox at {} could not be read: {reason}", copy.relay))
+        }))
     }
 
     pub(super) fn last_requests(&mut self) -> Vec<(String, Vec<u8>)> {
@@ -224,8 +256,8 @@ impl MailboxSync {
             match (self.settings.is_online(), settings.is_online()) {
                 (true, false) => copy.disconnect(),
                 (false, true) => copy.restart(now),
-                _ if settings.network_changes != self.settings.network_changes => copy.retry(),
-                _ if settings.token != self.settings.token => copy.schedule.end_pause(),
+                _ if settings.network_changes != self.settings.network_changes => copy.on_network_changed(),
+                _ if settings.token != self.settings.token => copy.end_pauses(),
                 _ => {}
             }
             if let Some(socket) = sockets.iter().find(|socket| socket.address == copy.relay) {
@@ -258,10 +290,8 @@ impl MailboxSync {
 
     /// Tells each copy about changes of the log and of the own role.
     fn follow_roster(&mut self, now: Timestamp) {
-        let (rights, log, access, is_visitor) = self.store.read_roster(|roster, _| {
-            let log = roster.log().digest(Names::Included);
-            (Rights::of(roster), log, roster.access(), roster.is_visitor())
-        });
+        let of_roster = |roster: &Roster, _| (Rights::of(roster), roster.log().digest(Names::Included));
+        let (rights, log) = self.store.read_roster(of_roster);
         let before = std::mem::replace(&mut self.rights, rights);
         if self.rights.ticket != before.ticket || before.is_signed_out && !self.rights.is_signed_out {
             // The key packs and the refusals of earlier visits were for other keys.
@@ -271,25 +301,9 @@ impl MailboxSync {
             // The mailboxes accept uploads now.
             self.report();
         }
-        let has_no_links = is_visitor || self.copies.iter().all(|copy| copy.socket == Socket::Lost);
-        let awaits_writer = matches!(
-            access,
-            Access::Joining | Access::Waiting | Access::Granted(Role::Reader)
-        );
-        let polls_often = (has_no_links || awaits_writer) && !self.store.has_writers();
-        // A newcomer waits to be let in, however many stores are open.
-        let pace = if access == Access::Joining {
-            Pace::default()
-        } else {
-            self.store.pace()
-        };
         for copy in &mut self.copies {
-            copy.schedule.pace = pace;
             if self.rights.revocations != before.revocations {
                 copy.on_revocation(now);
-            }
-            if polls_often {
-                copy.schedule.poll_often();
             }
             copy.offer_log(log, now);
         }
@@ -329,7 +343,7 @@ impl MailboxSync {
     fn poll_steps(&mut self, cx: &mut Context<'_>, now: Timestamp) -> Poll<()> {
         for copy in &mut self.copies {
             copy.start_step(now);
-            if copy.poll(cx, now, &mut self.rng).is_ready() {
+            if copy.poll(cx, now).is_ready() {
                 self.report();
                 return Poll::Ready(());
             }
@@ -361,5 +375,6 @@ impl MailboxSync {
             .iter()
             .filter(|copy| self.erasure.is_none() && copy.mailbox.exists());
         self.store.set_mailbox_status(shown.map(RelayCopy::report).collect());
+        self.reported.notify();
     }
 }

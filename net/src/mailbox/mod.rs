@@ -8,24 +8,27 @@
 //! * A `relay_copy` runs one *step* at a time: a read or an upload. A read and the upload after it
 //!   are a *visit*. The `schedule` decides when each step is due.
 //! * `remote` asks the relay for its key and creates the `client`, which signs requests and
-//!   verifies answers. `route` sends them by HTTP.
-//! * `log_exchange`, `listing`, `reading` and `uploading` implement the steps. Merges and `files`
-//!   run beside the steps, so that no small write waits for them.
+//!   verifies answers. `parts` splits long ones, `pipeline` keeps several under way, and `route` puts
+//!   each on the `line` that all stores share.
+//! * `log_exchange`, `listing`, `reading` and `uploading` implement the steps. Merges, `files` and
+//!   `hints` run beside the steps, so that no small write waits for them.
+//! * `sync_error` classifies the failures of all of them, and `retry` has their pauses.
 
 mod client;
-mod downloads;
 mod files;
 mod fill;
-mod http_client;
-mod line;
+mod hints;
 mod listing;
 mod log_exchange;
 mod mailbox_sync;
 #[cfg(not(target_arch = "wasm32"))]
 mod native_http_client;
+mod parts;
+mod pipeline;
 mod reading;
 mod relay_copy;
 mod remote;
+mod retry;
 mod route;
 mod schedule;
 mod spool;
@@ -37,17 +40,16 @@ use std::{
     fmt,
     future::poll_fn,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    task::Poll,
 };
 
 use gossipstore_core::{membership::Role, ordered::OrderedSet, replica::Input, rows::unexpired_files};
 
+pub use self::fill::FillError;
 #[cfg(not(target_arch = "wasm32"))]
 pub use self::native_http_client::NativeHttpClient;
-pub use self::{
-    fill::FillError,
-    http_client::{HttpClient, HttpError},
-};
 use self::{mailbox_sync::MailboxSync, sync_error::SyncError};
+pub use crate::line::{Download, HttpClient, HttpError};
 use crate::{
     replica::{SharedReplica, events::WatchedPrefixes, mailboxes::Mailbox as _},
     status::{MailboxState, MailboxStatus, Status},
@@ -108,6 +110,29 @@ impl Mailboxes {
         poll_fn(|cx| self.lock().poll(cx)).await;
     }
 
+    /// Reads all mailboxes. Resolves when each has answered a request that was sent after this
+    /// call, or has failed. From then on, the status says nothing of a mailbox that is older than
+    /// the call. [`Self::run`] must be running.
+    ///
+    /// # Errors
+    /// Returns the reason if this device may lack writes that a mailbox had at the time of the
+    /// call.
+    pub fn refresh(&self) -> PendingFor<'_, Result<(), String>> {
+        Box::pin(async move {
+            let has_token = |_: &Status| !self.store.is_awaiting_token();
+            self.store.wait_until(&has_token, None).await;
+            let number = self.lock().request_refresh();
+            loop {
+                let reported = self.lock().reported.wait();
+                self.store.phase().check_open().or(Err("the store is closed"))?;
+                if let Poll::Ready(result) = self.lock().poll_refresh(number) {
+                    return result;
+                }
+                reported.await;
+            }
+        })
+    }
+
     /// Uploads without the usual delay. Returns the status when each copy is complete or has
     /// failed, or when the store is closed. [`Self::run`] must be running.
     ///
@@ -161,7 +186,7 @@ impl Mailboxes {
             for mailbox in mailboxes.iter().filter(|_| !discards) {
                 match mailbox.connect().await {
                     Ok(client) => drop(client.read_missing(client.last_packs()).await?),
-                    Err(error) if mailbox.exists() => return Err(EraseError::Unreachable(error)),
+                    Err(error) if mailbox.exists() => return Err(error.into()),
                     Err(_) => {}
                 }
             }
@@ -183,7 +208,7 @@ impl Mailboxes {
             for mailbox in &mailboxes {
                 let erased = match mailbox.connect().await {
                     Ok(client) => client.erase().await,
-                    Err(error) => Err(error.into()),
+                    Err(error) => Err(error),
                 };
                 if mailbox.exists() {
                     outcome = outcome.and(erased);

@@ -1,43 +1,55 @@
 //! The HTTP client of native processes.
 
-use std::{sync::Arc, time::Duration};
-
 use gossipstore_core::{
     mailbox::Descriptor,
     membership::{Invitation, OperationId},
 };
-use ureq::{Agent, Body, http::Response, tls::TlsConfig};
+use http_body_util::{BodyExt as _, Full};
+use hyper::{
+    Method, Request, StatusCode,
+    body::Bytes,
+    header::{AUTHORIZATION, CONTENT_TYPE},
+    http::request::Builder,
+};
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::{
+    client::legacy::{Client, connect::HttpConnector},
+    rt::{TokioExecutor, TokioTimer},
+};
 
-use super::{HttpClient, HttpError};
-use crate::{storage::Pending, transport::address};
+use crate::{
+    line::{Download, HttpClient, HttpError},
+    storage::Pending,
+    transport::{address, dial_error::root_cause},
+};
 
 /// The longest answer to an operator's request, which may name a thousand subjects.
 const REPORT_BYTES_MAX: usize = 1024 * 1024;
 
-/// Sends requests over HTTP and HTTPS, on the blocking threads of tokio.
+/// Sends requests over HTTP and HTTPS, on tokio. Like the WebSocket to the same relay, it uses no
+/// proxy.
 #[derive(Clone, Debug)]
-pub struct NativeHttpClient(Agent);
+pub struct NativeHttpClient(Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
 
 impl Default for NativeHttpClient {
     fn default() -> Self {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = Agent::config_builder()
-            .tls_config(
-                TlsConfig::builder()
-                    .unversioned_rustls_crypto_provider(provider)
-                    .build(),
-            )
-            .http_status_as_error(false)
-            .max_redirects(0)
-            // The WebSocket to the same relay uses no proxy either.
-            .proxy(None);
-        Self(config.build().into())
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        let tls = HttpsConnectorBuilder::new().with_provider_and_webpki_roots(rustls::crypto::ring::default_provider());
+        let tls = tls.expect("ring supports the default versions of TLS");
+        let connector = tls.https_or_http().enable_http1().wrap_connector(tcp);
+        Self(
+            Client::builder(TokioExecutor::new())
+                .pool_timer(TokioTimer::new())
+                .build(connector),
+        )
     }
 }
 
 impl NativeHttpClient {
     /// Asks a relay, as its operator, to delete the mailbox of an invitation's store for good.
-    /// Returns the relay's report, which is JSON.
+    /// Returns the relay's report, which is JSON. It has no timeout.
     ///
     /// # Errors
     /// If the address is invalid, or the relay does not answer or refuses the secret. Without an
@@ -47,67 +59,54 @@ impl NativeHttpClient {
         relay: &str,
         invitation: &Invitation,
         admin_secret: &str,
-        timeout: Duration,
     ) -> Result<Vec<u8>, HttpError> {
         address::parse(&[relay.into()]).map_err(HttpError::no_response)?;
         let url = address::mailbox_url(relay);
-        let descriptor = Descriptor::decode(&self.send(&url, None, REPORT_BYTES_MAX, timeout).await?);
+        let descriptor = Descriptor::decode(&self.send(&url, None, Download::new(REPORT_BYTES_MAX)).await?);
         let descriptor = descriptor.ok_or_else(|| HttpError::no_response("this is no relay of this version"))?;
         let access = invitation.discovery.mailbox_access(&descriptor.peer_id());
         let name = access.mailbox_name(OperationId(invitation.store.0));
-        let request = self
-            .0
-            .delete(format!("{}mailboxes?name={name}", url.trim_end_matches("mailbox")));
-        let request = request.header("Authorization", format!("Bearer {admin_secret}"));
-        read(REPORT_BYTES_MAX, move || {
-            request.config().timeout_global(Some(timeout)).build().call()
-        })
-        .await
+        let request = Request::delete(format!("{}mailboxes?name={name}", url.trim_end_matches("mailbox")));
+        let request = request.header(AUTHORIZATION, format!("Bearer {admin_secret}"));
+        self.clone()
+            .exchange(request, Vec::new(), Download::new(REPORT_BYTES_MAX))
+            .await
+    }
+
+    async fn exchange(self, request: Builder, body: Vec<u8>, download: Download) -> Result<Vec<u8>, HttpError> {
+        let request = request.body(body.into()).map_err(HttpError::no_response)?;
+        let response = self.0.request(request).await;
+        let (head, mut body) = response
+            .map_err(|error| HttpError::no_response(root_cause(&error)))?
+            .into_parts();
+        let mut bytes = Vec::new();
+        while let Some(frame) = body.frame().await.transpose().map_err(HttpError::no_response)? {
+            bytes.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+            download.set_received(bytes.len());
+            if bytes.len() > download.bytes_max {
+                return Err(HttpError::no_response("the response of the relay is too long"));
+            }
+        }
+        let kind = head.headers.get(CONTENT_TYPE);
+        let reason = match head.status {
+            StatusCode::OK => return Ok(bytes),
+            _ if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain")) => {
+                String::from_utf8_lossy(&bytes).into()
+            }
+            // A proxy answers with a whole page.
+            status => format!("the answer has status {}", status.as_u16()),
+        };
+        let status = Some(head.status.as_u16());
+        Err(HttpError { status, reason })
     }
 }
 
 impl HttpClient for NativeHttpClient {
-    fn send(
-        &self,
-        url: &str,
-        body: Option<Vec<u8>>,
-        bytes_max: usize,
-        timeout: Duration,
-    ) -> Pending<Result<Vec<u8>, HttpError>> {
-        let agent = self.0.clone();
-        let url = url.to_owned();
-        Box::pin(read(bytes_max, move || {
-            let timeout = Some(timeout);
-            match body {
-                Some(body) => agent.post(url).config().timeout_global(timeout).build().send(&body[..]),
-                None => agent.get(url).config().timeout_global(timeout).build().call(),
-            }
-        }))
+    fn send(&self, url: &str, body: Option<&[u8]>, download: Download) -> Pending<Result<Vec<u8>, HttpError>> {
+        let request = Request::builder().method(body.map_or(Method::GET, |_| Method::POST));
+        Box::pin(
+            self.clone()
+                .exchange(request.uri(url), body.unwrap_or_default().into(), download),
+        )
     }
-}
-
-/// Sends a request on a blocking thread, and returns the body of a successful answer.
-async fn read(
-    bytes_max: usize,
-    send: impl FnOnce() -> Result<Response<Body>, ureq::Error> + Send + 'static,
-) -> Result<Vec<u8>, HttpError> {
-    let exchange = move || {
-        let mut response = send().map_err(HttpError::no_response)?;
-        let body = response.body_mut().with_config().limit(bytes_max as u64).read_to_vec();
-        let body = body.map_err(HttpError::no_response)?;
-        match response.status().as_u16() {
-            200 => Ok(body),
-            status => Err(HttpError {
-                status: Some(status),
-                reason: match response.body().mime_type() {
-                    Some("text/plain") => String::from_utf8_lossy(&body).into(),
-                    // A proxy answers with a whole page.
-                    _ => format!("the answer has status {status}"),
-                },
-            }),
-        }
-    };
-    tokio::task::spawn_blocking(exchange)
-        .await
-        .map_err(HttpError::no_response)?
 }

@@ -1,32 +1,32 @@
 //! Reads packs: downloads the chunks that the replica lacks, and replays them.
 //!
-//! A *span* is a run of adjacent chunks that are downloaded together. The *window* is the spans
-//! that are being downloaded or stored. A *segment* is the chunks that become visible together.
+//! A *span* is a run of adjacent chunks that are downloaded together. The *window* is the four
+//! spans that are being downloaded. A *segment* is the chunks that become visible together.
 //!
-//! After an interruption, the window is downloaded again. So is the beginning of a segment of up to
-//! 2 bundles, because such a segment is not stored on the disk. On a slow line the window is 5
-//! bundles, so at most 896 KiB are repeated. On a fast one, it is the bytes of one second.
+//! After an interruption, the window and the span that was being stored are downloaded again. So is
+//! the beginning of a segment of up to 2 bundles, because such a segment is not stored on the disk.
+//! On a slow line a span is one bundle, so at most 896 KiB are repeated. On a fast one, the window
+//! is the line's.
 
-use std::{ops::Range, sync::Arc};
+use std::{collections::VecDeque, ops::Range, pin::pin, sync::Arc};
 
-use futures::future::OptionFuture;
+use futures::future::{Either, OptionFuture, select};
 use gossipstore_core::{
     mailbox::{Action, PART_BYTES_MAX, Pack, PackId, Packs},
     pack::{Chunk, PackReader, Span},
-    rate_meter::RateMeter,
     replica::{Input, Replay, Replica},
     sync::SessionError,
 };
 
-use super::{client::Client, downloads::Downloads, sync_error::SyncError};
-use crate::{replica::replays::Lease, runtime::yield_now::YieldNow};
+use super::{client::Client, pipeline::Pipeline, sync_error::SyncError};
+use crate::{
+    line::{Direction, LONG_REQUESTS_MAX},
+    replica::replays::{LEASE_TIME, Lease},
+    runtime::yield_now::YieldNow,
+};
 
 /// How often a pack is read whose stage is discarded before its end, as after a failed session.
 const ATTEMPTS_MAX: usize = 3;
-
-/// The largest window. It keeps four requests under way, and leaves two of a browser's six
-/// connections to uploads and files.
-const WINDOW_BYTES_MAX: u64 = 5 * PART_BYTES_MAX as u64;
 
 /// The reading of the packs of one list. Until this is dropped, a read of a deferred value waits,
 /// because a pack may bring the value.
@@ -36,8 +36,6 @@ struct Reading<'a> {
     lease: Option<Lease<'a>>,
     /// The `Roster::revocations` with which the packs are valid.
     revocations: u64,
-    /// The window at first, and on a slow line.
-    window_bytes_min: u64,
     /// The length of a segment whose bundles are not stored.
     short_bytes: u64,
 }
@@ -47,10 +45,9 @@ impl Client {
     pub(super) async fn read_missing(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
         let mut packs = self.list(previous).await?;
         let reading = Reading::begin(self, &packs)?;
-        let mut meter = RateMeter::default();
         self.store.stored_stage_settled().await;
         while let Some(pack) = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned()) {
-            match reading.read(&packs, &pack, &mut meter).await {
+            match reading.read(&packs, &pack).await {
                 // The relay has signed its answers, so the bytes were not changed in transit, and
                 // the fault is taken to be in the stored pack.
                 Err(SyncError::Invalid(_) | SyncError::Refused(_)) => packs.mark_damaged(pack.id),
@@ -66,7 +63,7 @@ impl Client {
         while !self.store.read(Replica::is_fetching)
             && let Some(pack) = self.next_to_search(&packs)
         {
-            match reading.read(&packs, &pack, &mut meter).await {
+            match reading.read(&packs, &pack).await {
                 Err(SyncError::Invalid(_) | SyncError::Refused(_)) => packs.mark_damaged(pack.id),
                 read => read?,
             }
@@ -105,16 +102,8 @@ impl Client {
         if let Some(bytes) = included.and_then(|pack| pack.get(range.start as usize..range.end as usize)) {
             return Ok(bytes.into());
         }
-        let mut bytes = Vec::new();
-        for offset in range.clone().step_by(PART_BYTES_MAX) {
-            let length = (range.end - offset).min(PART_BYTES_MAX as u64) as usize;
-            let part = self.request(Action::Get { id, offset, length }, length).await?;
-            if part.len() != length {
-                return Err(SyncError::WrongLength);
-            }
-            bytes.extend(part);
-        }
-        Ok(bytes)
+        let get = |offset, length| Action::Get { id, offset, length };
+        self.download_parts(range, &get).await?.ok_or(SyncError::WrongLength)
     }
 
     /// Returns a pack that may have values which the store misses, and was not searched for them.
@@ -147,16 +136,15 @@ impl<'a> Reading<'a> {
             client,
             lease: is_long.then(|| store.lease()),
             revocations: store.read_roster(|roster, _| roster.revocations()),
-            window_bytes_min: 5 * bundle_bytes,
             short_bytes: 2 * bundle_bytes,
         })
     }
 
-    async fn read(&self, packs: &Packs, pack: &Pack, meter: &mut RateMeter) -> Result<(), SyncError> {
+    async fn read(&self, packs: &Packs, pack: &Pack) -> Result<(), SyncError> {
         let mut reader = packs.reader(pack)?;
         reader.read_index(&self.download(pack, reader.index_range()).await?)?;
         for _ in 0..ATTEMPTS_MAX {
-            match self.read_spans(pack, reader.clone(), meter).await {
+            match self.read_spans(pack, reader.clone()).await {
                 Err(SyncError::Refused(SessionError::NotStaged)) => {}
                 read => return read,
             }
@@ -165,35 +153,41 @@ impl<'a> Reading<'a> {
     }
 
     /// Replays each span while the next ones are being downloaded.
-    async fn read_spans(&self, pack: &Pack, mut reader: PackReader, meter: &mut RateMeter) -> Result<(), SyncError> {
+    async fn read_spans(&self, pack: &Pack, mut reader: PackReader) -> Result<(), SyncError> {
         let store = &self.client.store;
-        let mut downloads = Downloads::new(store, meter);
+        let mut downloads = Pipeline::default();
+        let mut spans = VecDeque::new();
         let mut arrived: Option<(Span, Vec<u8>)> = None;
         loop {
-            // One span of the window is being stored, and the others are being downloaded.
-            let window = downloads.meter().window(self.window_bytes_min..=WINDOW_BYTES_MAX);
-            let span_bytes = (window / 2).min(PART_BYTES_MAX as u64);
-            while (downloads.len() as u64 + 2) * span_bytes <= window
+            // One span is being stored while the window is being downloaded. Each has at least one
+            // chunk.
+            let window = self.client.route.line.window(Direction::Down);
+            let span_bytes = (window / LONG_REQUESTS_MAX).min(PART_BYTES_MAX) as u64;
+            while downloads.len() < LONG_REQUESTS_MAX
                 && let Some(span) = store.read(|replica| reader.next_span(Some(replica), span_bytes))
             {
-                let bytes = Box::pin(self.download(pack, span.bytes.clone()));
-                downloads.push(span, bytes);
+                downloads.push(0, Box::pin(self.download(pack, span.bytes.clone())));
+                spans.push_back(span);
             }
             if let Some((span, bytes)) = arrived.take() {
                 downloads.during(self.replay(&reader, &span, &bytes)).await?;
             }
-            match downloads.next().await {
-                Some(next) => arrived = Some(next?),
+            match spans.pop_front().zip(downloads.next().await) {
+                Some((span, bytes)) => arrived = Some((span, bytes?)),
                 None => return Ok(()),
             }
         }
     }
 
+    /// Holds the lease for as long as the download makes progress, however slow it is.
     async fn download(&self, pack: &Pack, range: Range<u64>) -> Result<Vec<u8>, SyncError> {
-        if self.lease.as_ref().is_some_and(|lease| !lease.renew()) {
-            return Err(SyncError::Postponed);
+        let mut download = pin!(self.client.download(pack.id, pack.bytes.as_deref(), range));
+        while self.lease.as_ref().is_none_or(Lease::renew) {
+            if let Either::Left((bytes, _)) = select(&mut download, self.client.store.sleep(LEASE_TIME / 2)).await {
+                return bytes;
+            }
         }
-        self.client.download(pack.id, pack.bytes.as_deref(), range).await
+        Err(SyncError::Postponed)
     }
 
     async fn replay(&self, reader: &PackReader, span: &Span, bytes: &[u8]) -> Result<(), SyncError> {

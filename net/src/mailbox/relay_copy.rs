@@ -4,7 +4,7 @@
 //! an outage at once, while the next poll may be a minute away.
 
 use std::{
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
     task::{Context, Poll},
     time::Duration,
 };
@@ -13,25 +13,27 @@ use futures::FutureExt as _;
 use gossipstore_core::{
     causality::VersionVector,
     id::Digest,
-    mailbox::{Defect, Packs},
+    mailbox::{Defect, Packs, Watch},
     membership::{LogDigest, Names},
     replica::Input,
     time::Timestamp,
 };
 use gossipstore_relay_protocol::admission::STATUS_REFUSED;
-use rand::rngs::SmallRng;
 
 use super::{
-    HttpError,
     client::Client,
     files::FileSync,
+    hints,
     remote::RemoteMailbox,
+    retry::{LONG_PAUSE, Retry},
     schedule::{Schedule, Step},
     sync_error::{NO_ROOM_FOR_LOG, SyncError},
     uploading::Uploaded,
 };
 use crate::{
+    line::{Hint, Watcher},
     replica::mailboxes::{Mailbox as _, MailboxReport},
+    runtime::pace::Pace,
     status::{Reach, RelayState, RelayStatus},
     storage::Pending,
 };
@@ -47,11 +49,14 @@ const DISCONNECT_GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// confirms packs and does not list them would get them in an endless loop.
 const MERGE_READ_DELAY: Duration = Duration::from_secs(1);
 
-/// How long after a new pack all members that poll have it.
+/// How long after a new pack all members that are online have it, also without a hint.
 const BUSY_TIME: Duration = Duration::from_secs(90);
 
 /// How long new links wait for the log of a relay, which may have a removal.
 const LOG_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// After so many failures in a row, the stores on a line take turns in trying an unreachable relay.
+const OWN_ATTEMPTS_MAX: u32 = 3;
 
 pub(super) struct RelayCopy {
     /// The relay's address, as the status shows it.
@@ -69,6 +74,19 @@ pub(super) struct RelayCopy {
     awaited_until: Option<Timestamp>,
     /// The state of the replica at the last [`Self::last_request`].
     last_sent: Option<Digest>,
+    pub(super) refreshes: Refreshes,
+}
+
+/// The numbers of the calls that want an answer which is newer than they are.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Refreshes {
+    asked: u64,
+    /// The last one before the present read sends its LIST.
+    reading: u64,
+    /// The last one whose read has ended, or has failed.
+    pub(super) ended: u64,
+    /// The last one whose read has brought all events of the mailbox.
+    pub(super) read: u64,
 }
 
 /// The state of libp2p's connection to the same address.
@@ -89,6 +107,7 @@ struct Work {
     step: Option<(Step, Pending<Result<Packs, SyncError>>)>,
     /// The upload of a merged pack, which runs beside the steps.
     merge: Option<Pending<Result<Option<Uploaded>, SyncError>>>,
+    merge_retry: Retry,
     /// Whether the packs were checked for a merge since this member last added one.
     is_merged: bool,
     /// Whether a merge has ended during a step, so that the list may still have the merged packs.
@@ -97,12 +116,17 @@ struct Work {
     busy_until: Option<Timestamp>,
     /// Keeps the files up to date, from the first list on.
     files: Option<Pending<()>>,
+    watcher: Option<Watcher>,
+    /// Waits for the hints of all stores on the line, while the watcher is their leader.
+    hints: Option<Pending<()>>,
     /// The list, once all its packs have been read.
     packs: Option<Packs>,
     /// The digest of the own log when the relay last had all of it that it accepts, or last denied
     /// this device. Another digest makes an upload step due.
     log: Option<LogDigest>,
     error: Option<String>,
+    /// Whether the last list has had a [`Defect`].
+    has_defect: bool,
 }
 
 impl RelayCopy {
@@ -118,32 +142,55 @@ impl RelayCopy {
             stored: None,
             awaited_until: Some(now + LOG_TIMEOUT),
             last_sent: None,
+            refreshes: Refreshes::default(),
         }
     }
 
     /// Ends all work, because the application has switched the network off.
     pub(super) fn disconnect(&mut self) {
         self.stop();
+        self.mailbox.route.abort();
         self.reach = Reach::Connecting;
     }
 
     /// Ends all work, and begins like a new copy.
     pub(super) fn restart(&mut self, now: Timestamp) {
         self.stop();
-        self.mailbox.route.line.reset();
         *self = Self {
             socket: self.socket,
+            refreshes: self.refreshes,
             ..Self::new(std::mem::take(&mut self.relay), self.mailbox.clone(), now)
         };
     }
 
-    /// Tries an unreachable relay again at once, because the device may have another network.
-    pub(super) fn retry(&mut self) {
+    /// Handles a sign that the device may have another network. An unreachable relay is tried at
+    /// once.
+    pub(super) fn on_network_changed(&mut self) {
+        self.mailbox.route.line.doubt();
         if self.reach.error().is_some() {
             self.stop();
-            self.mailbox.route.line.reset();
-            self.schedule.end_pause();
+            self.end_pauses();
         }
+    }
+
+    /// Reads the mailbox at once, for the call with this number.
+    pub(super) fn refresh(&mut self, number: u64, now: Timestamp) {
+        self.refreshes.asked = number;
+        // A read that still waits for the relay's key has yet to ask for the list.
+        if self.work.step.is_some() && self.mailbox.client().is_none() {
+            self.refreshes.reading = number;
+        } else {
+            self.schedule.request(Step::Read, now);
+            self.end_pauses();
+        }
+    }
+
+    /// Lets the steps and the files try again, because the cause of their failure may be gone.
+    pub(super) fn end_pauses(&mut self) {
+        self.schedule.retry.end_pause();
+        self.mailbox
+            .client()
+            .inspect(|client| client.visits().files_retry.end_pause());
     }
 
     /// Takes the status of libp2p's connection.
@@ -153,33 +200,42 @@ impl RelayCopy {
             _ if self.socket == Socket::Connecting && status.error.is_none() => Socket::Connecting,
             _ => Socket::Lost,
         };
-        match (std::mem::replace(&mut self.socket, socket), socket) {
-            // The relay announces no mailboxes. HTTP may never tell that: another vendor's relay
-            // does not send the expected status, and a browser hides its errors from the page.
+        let before = std::mem::replace(&mut self.socket, socket);
+        if (before == Socket::Connected) != (socket == Socket::Connected) {
+            self.work.hints = None;
+        }
+        if before != socket && before != Socket::Connecting {
+            // Requests may hang on the former network. Those that make progress go on.
+            self.mailbox.route.line.doubt();
+        }
+        match (before, socket) {
+            // The relay announces no mailboxes. Another vendor's relay has no descriptor to tell
+            // that.
             (_, Socket::Connected) if status.services.is_some_and(|services| !services.has_mailboxes) => {
                 self.stop();
                 self.mailbox.set_missing();
             }
             // The relay may be gone, or only the socket. The next request tells which.
             (Socket::Connected, Socket::Lost) => {
-                self.mailbox.route.line.take_has_answered();
+                self.mailbox.route.take_has_answered();
                 if self.reach == Reach::Answering {
                     self.reach = Reach::Doubted;
                 }
-                self.schedule.end_pause();
+                self.schedule.retry.end_pause();
                 self.schedule.request(Step::Read, now);
             }
-            // HTTP has worked all the time. New links still wait for the relay's present log.
-            (Socket::Lost, Socket::Connected) if self.reach == Reach::Answering => {
+            // The relay is back.
+            (Socket::Lost, Socket::Connected) if !self.mailbox.exists() => self.restart(now),
+            (Socket::Lost | Socket::Connecting, Socket::Connected) if self.reach.error().is_some() => self.restart(now),
+            // HTTP may have worked all the time. New links still wait for the relay's present log.
+            (Socket::Lost, Socket::Connected) => {
                 self.mailbox
                     .client()
                     .inspect(|client| client.visits().has_merged_logs = false);
                 self.awaited_until = Some(now + LOG_TIMEOUT);
                 self.schedule.request(Step::Read, now);
+                self.end_pauses();
             }
-            // The relay is back. A request in progress may hang on the former network.
-            (Socket::Lost, Socket::Connected) => self.restart(now),
-            (Socket::Connecting, Socket::Connected) if self.reach.error().is_some() => self.restart(now),
             (Socket::Connecting, Socket::Connected) => self.awaited_until = Some(now + LOG_TIMEOUT),
             _ => {}
         }
@@ -187,7 +243,11 @@ impl RelayCopy {
 
     /// Returns whether the last visit has failed.
     pub(super) fn has_failed(&self) -> bool {
-        self.work.error.is_some() || self.reach.error().is_some()
+        self.error().is_some()
+    }
+
+    pub(super) fn error(&self) -> Option<&String> {
+        self.reach.error().or(self.work.error.as_ref())
     }
 
     /// Returns whether the mailbox works.
@@ -245,9 +305,20 @@ impl RelayCopy {
 
     /// Begins the next step, if one is due.
     pub(super) fn start_step(&mut self, now: Timestamp) {
-        let Some(step) = self.is_idle().then(|| self.schedule.take_due(now)).flatten() else {
+        if !self.is_idle() || now < self.schedule.poll_timeout() {
+            return;
+        }
+        let retry = &mut self.schedule.retry;
+        // A pause that somebody has ended has no time.
+        if self.reach.error().is_some() && retry.failures > OWN_ATTEMPTS_MAX && retry.not_before.0 > 0 {
+            retry.not_before = now + self.mailbox.route.line.take_probe();
+        }
+        let Some(step) = self.schedule.take_due(now) else {
             return;
         };
+        if step == Step::Read {
+            self.refreshes.reading = self.refreshes.asked;
+        }
         self.work.is_list_outdated &= step != Step::Read;
         let mailbox = self.mailbox.clone();
         let packs = self.work.packs.clone();
@@ -262,7 +333,8 @@ impl RelayCopy {
     }
 
     /// Continues the work. Ready when the report may have changed.
-    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: Timestamp, rng: &mut SmallRng) -> Poll<()> {
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, now: Timestamp) -> Poll<()> {
+        self.poll_hints(cx);
         if let Some(files) = &mut self.work.files {
             // It never ends.
             let _ = files.poll_unpin(cx);
@@ -283,12 +355,10 @@ impl RelayCopy {
         self.work.step = None;
         match (outcome, self.mailbox.client()) {
             (Ok(packs), Some(client)) => self.on_listed(&client, step, packs, now),
-            // Regardless of the status of the GET, nothing at this address has named a key.
-            (Err(SyncError::HttpClient(error)), None) => self.on_unreachable(error, now, rng),
+            (Err(error @ SyncError::Unanswered { .. }), _) => self.on_unreachable(&error, now),
+            (Err(error), Some(client)) => self.on_failed(&client, &error, now),
             // A step ends with its client, so it has no other result without one.
             (_, None) => {}
-            (Err(SyncError::HttpClient(error)), _) if error.is_unreachable() => self.on_unreachable(error, now, rng),
-            (Err(error), _) => self.on_failed(&error, now, rng),
         }
         Poll::Ready(())
     }
@@ -308,7 +378,7 @@ impl RelayCopy {
         self.last_sent = Some(digest);
         // The page may only be hidden, and go on.
         self.schedule.request(Step::Read, now + LAST_REQUEST_DELAY);
-        Some((client.route.url.clone(), request))
+        Some((client.route.line.url.clone(), request))
     }
 
     /// Returns the facts for the status.
@@ -317,12 +387,13 @@ impl RelayCopy {
         let has_stranded = |packs: &Packs| route.store.read(|replica| packs.has_stranded(replica.vector()));
         MailboxReport {
             relay: self.relay.clone(),
-            url: route.url.clone(),
+            url: route.line.url.clone(),
             reach: self.reach.clone(),
             stored: self.stored.clone(),
             valid_at_recovery: self.valid_at_recovery(),
             log: self.work.log,
             has_stranded_writes: self.work.packs.as_ref().is_some_and(has_stranded),
+            has_defect: self.work.has_defect,
             error: self.work.error.clone(),
         }
     }
@@ -339,6 +410,38 @@ impl RelayCopy {
         self.work.step.is_none() && self.mailbox.exists()
     }
 
+    /// Takes the hints for this mailbox, and waits for those of all if it is their leader.
+    fn poll_hints(&mut self, cx: &mut Context<'_>) {
+        let Some(watcher) = &self.work.watcher else { return };
+        // The hint for an own upload can arrive before its answer.
+        let (is_leader, hint) = watcher.poll(cx, self.work.step.is_none());
+        let route = &self.mailbox.route;
+        if hint.is_some_and(|hint| hint != Hint::State(self.work.state())) {
+            let has_writers = route.store.has_writers();
+            // A reader gets the news from its linked writers.
+            if !has_writers || self.accepts_uploads() || self.work.packs.is_none() {
+                self.schedule.on_hint(has_writers);
+            }
+        }
+        if is_leader {
+            let socket = (self.socket == Socket::Connected).then(|| self.relay.clone());
+            let run = || Box::pin(hints::run(Arc::clone(route), socket)) as Pending<()>;
+            // It never ends.
+            let _ = self.work.hints.get_or_insert_with(run).poll_unpin(cx);
+        }
+    }
+
+    /// Waits for hints under the tag of the last list.
+    fn watch(&mut self, client: &Client) {
+        let (tag, line) = (client.visits().tag, &client.route.line);
+        if self.work.watcher.as_ref().is_none_or(|watcher| watcher.tag() != tag) {
+            let state = self.work.state();
+            self.work.hints = None;
+            self.work.watcher = Some(Watcher::new(Arc::clone(line), Watch { tag, state }));
+        }
+        self.schedule.pace = Pace::of(line.watchers());
+    }
+
     /// Returns whether the relay has just named its key. Invitations need that key, and must not
     /// wait for the first read.
     fn notice_client(&mut self) -> bool {
@@ -349,20 +452,20 @@ impl RelayCopy {
 
     /// Returns whether the relay has just become reachable. Any task may have got its answer.
     fn notice_answer(&mut self) -> bool {
-        if self.reach == Reach::Answering || !self.mailbox.route.line.has_answered() {
+        if self.reach == Reach::Answering || !self.mailbox.route.has_answered.load(Relaxed) {
             return false;
         }
         let before = std::mem::replace(&mut self.reach, Reach::Answering);
         if before.error().is_some() && self.work.error.is_none() {
             // The outage has ended the work. The mailbox counts as unread until the next list.
             self.stored = None;
-            self.schedule.end_pause();
+            self.schedule.retry.end_pause();
         }
         true
     }
 
     /// Handles a request that has not reached the mailbox.
-    fn on_unreachable(&mut self, error: HttpError, now: Timestamp, rng: &mut SmallRng) {
+    fn on_unreachable(&mut self, error: &SyncError, now: Timestamp) {
         if !self.mailbox.exists() {
             return;
         }
@@ -372,37 +475,47 @@ impl RelayCopy {
         }
         // One timeout may be due to a long upload on a slow line, which must go on. So the work
         // ends only at the second sign of an outage without an answer in between.
-        match self.mailbox.route.line.take_has_answered() {
+        match self.mailbox.route.take_has_answered() {
             true => self.work.error = Some(error.to_string()),
             false => self.stop(),
         }
-        self.schedule.on_unreachable(now, rng);
+        self.pause_after(error, now);
         self.reach = Reach::Unreachable {
-            is_refused: error.status == Some(STATUS_REFUSED),
-            reason: error.reason,
+            is_refused: matches!(error, SyncError::Unanswered { error, .. } if error.status == Some(STATUS_REFUSED)),
+            reason: error.to_string(),
         };
     }
 
     /// Handles a step that has failed although the relay answers.
-    fn on_failed(&mut self, error: &SyncError, now: Timestamp, rng: &mut SmallRng) {
-        // A refusal has no signature, but it shows that something answers at this address.
-        self.mailbox.route.line.on_answered();
-        self.notice_answer();
+    fn on_failed(&mut self, client: &Client, error: &SyncError, now: Timestamp) {
         match error {
             SyncError::Postponed => return self.schedule.on_postponed(now),
             SyncError::Denied(_) => {
                 self.work.log = Some(self.own_log());
+                self.work.packs = None;
                 self.stored = None;
+                self.refreshes.ended = self.refreshes.ended.max(self.refreshes.reading);
                 self.schedule.on_denied();
+                self.watch(client);
             }
             _ if (error.is_conflict() || error.is_forbidden()) && self.schedule.on_conflict(now) => return,
             _ => {
                 tracing::info!(relay = self.relay, %error, "the copy at a relay was not updated");
-                self.schedule.on_failed(now, rng);
+                self.pause_after(error, now);
             }
         }
         self.work.error = Some(error.to_string());
         self.work.packs = None;
+    }
+
+    /// Begins the pause after a failed step. No call waits for its end: the status shows the
+    /// failure until a later read has succeeded.
+    fn pause_after(&mut self, error: &SyncError, now: Timestamp) {
+        self.refreshes.ended = self.refreshes.asked;
+        self.schedule
+            .retry
+            .on_failed(error.pause_max(), &self.mailbox.route.store);
+        self.schedule.on_failed(error.is_full(), now);
     }
 
     fn on_listed(&mut self, client: &Client, step: Step, packs: Packs, now: Timestamp) {
@@ -413,7 +526,16 @@ impl RelayCopy {
         let _ = client.store.try_feed(Input::Uploaded { vector: stored });
         let defect = client.store.read(|replica| packs.defect(replica.vector()));
         let own_log = self.own_log();
+        if step == Step::Upload && self.schedule.retry.failures > 0 {
+            self.end_pauses();
+        }
+        self.schedule.on_succeeded(step);
+        self.refreshes.ended = self.refreshes.ended.max(self.refreshes.reading);
+        if defect.is_none() {
+            self.refreshes.read = self.refreshes.reading;
+        }
         let work = &mut self.work;
+        work.has_defect = defect.is_some();
         if step == Step::Upload || defect.is_some() {
             let lack_of_room = client.visits().log.lacks_room().then_some(NO_ROOM_FOR_LOG);
             work.error = defect.map(explain).or(lack_of_room).map(Into::into);
@@ -435,17 +557,20 @@ impl RelayCopy {
             .get_or_insert_with(|| Box::pin(FileSync::new(client.clone()).run()));
         work.set_packs(client, packs);
         if step == Step::Upload {
-            self.schedule.on_succeeded();
             // Only a change in an upload step makes a merge due. Packs that a read step has found
             // are merged by the members that have added them.
             work.is_merged &= !is_changed;
-            work.start_merge(client);
+            work.start_merge(client, now);
         }
+        self.watch(client);
     }
 
     fn on_merged(&mut self, merged: Result<Option<Uploaded>, SyncError>, now: Timestamp) {
         let work = &mut self.work;
         work.merge = None;
+        if merged.is_ok() {
+            work.merge_retry = Retry::default();
+        }
         match (merged, self.mailbox.client().zip(work.packs.clone())) {
             (Ok(None), _) => {}
             (Ok(Some(uploaded)), Some((client, mut packs))) if work.step.is_none() => {
@@ -453,16 +578,18 @@ impl RelayCopy {
                 work.set_packs(&client, packs);
                 // It may have left packs behind that were added meanwhile.
                 work.is_merged = false;
-                work.start_merge(&client);
+                work.start_merge(&client, now);
             }
             (Ok(Some(_)), _) => {
                 work.is_merged = false;
                 work.is_list_outdated = true;
                 self.schedule.request(Step::Read, now + MERGE_READ_DELAY);
             }
-            // The next visit tries again. Nothing waits for it.
+            // The first visit after the pause tries again. Nothing waits for it.
             (Err(error), _) => {
                 tracing::info!(relay = self.relay, %error, "packs were not merged");
+                work.merge_retry
+                    .on_failed(error.pause_max().max(LONG_PAUSE), &self.mailbox.route.store);
                 work.is_merged = false;
             }
         }
@@ -481,8 +608,14 @@ impl Work {
         self.packs = Some(packs);
     }
 
-    fn start_merge(&mut self, client: &Client) {
+    /// Returns the [`Watch::state`] of the last list.
+    fn state(&self) -> u64 {
+        self.packs.as_ref().map_or(0, |packs| packs.digest().state())
+    }
+
+    fn start_merge(&mut self, client: &Client, now: Timestamp) {
         let is_due = self.merge.is_none() && !self.is_merged && !self.is_list_outdated && client.is_writer();
+        let is_due = is_due && self.merge_retry.not_before <= now;
         if let Some(packs) = self.packs.as_ref().filter(|_| is_due).cloned() {
             let client = client.clone();
             let is_busy = self.busy_until.is_some();

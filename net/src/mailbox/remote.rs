@@ -12,14 +12,15 @@ use futures::{
 };
 use gossipstore_core::{
     files::Reference,
-    mailbox::{Action, Descriptor, Packs, STATUS_NO_MAILBOXES},
+    mailbox::{Action, Descriptor, Packs},
     mutation::Mutation,
     roster::Change,
 };
 use libp2p::PeerId;
 
-use super::{HttpError, client::Client, route::Route, sync_error::SyncError};
+use super::{client::Client, route::Route, sync_error::SyncError};
 use crate::{
+    line::Lane,
     replica::mailboxes::{Mailbox, Question},
     storage::Pending,
 };
@@ -76,27 +77,26 @@ impl RemoteMailbox {
     }
 
     /// Returns the client. The first call asks the relay for its key.
-    pub(super) async fn connect(&self) -> Result<Client, HttpError> {
+    pub(super) async fn connect(&self) -> Result<Client, SyncError> {
         if let Some(client) = self.client() {
             return Ok(client);
         }
-        let answer = self.route.send(None, 0).await;
+        let answer = self.route.send(Lane::Question, 0, &mut || None).await;
         let mut relay = self.relay();
         // Another task may have been faster. All of them must use one key.
         if let Relay::Identified(client) = &*relay {
             return Ok(client.clone());
         }
-        let answer = answer.inspect_err(|error| {
-            if error.status == Some(STATUS_NO_MAILBOXES) {
-                *relay = Relay::WithoutMailboxes;
-            }
-        })?;
         let foreign = "the answer is not that of a relay of this version; a sign-in page may be in the way";
-        let descriptor = Descriptor::decode(&answer).ok_or_else(|| HttpError::no_response(foreign))?;
+        let descriptor = Descriptor::decode(&answer?).ok_or_else(|| SyncError::unanswered(foreign))?;
         let peer = PeerId::from_bytes(&descriptor.peer_id()).ok();
         let peer = peer
             .filter(|peer| self.pinned.is_none_or(|pinned| pinned == *peer))
-            .ok_or_else(|| HttpError::no_response("the relay has another peer id than its address names"))?;
+            .ok_or_else(|| SyncError::unanswered("the relay has another peer id than its address names"))?;
+        if !descriptor.has_mailboxes {
+            *relay = Relay::WithoutMailboxes;
+            return Err(SyncError::unanswered("this relay keeps no mailboxes"));
+        }
         let client = Client::new(Arc::clone(&self.route), descriptor, peer);
         *relay = Relay::Identified(client.clone());
         Ok(client)
@@ -104,7 +104,7 @@ impl RemoteMailbox {
 
     /// Drops the client, and with it all that its visits have found.
     pub(super) fn forget(&self) {
-        self.route.line.take_has_answered();
+        self.route.take_has_answered();
         *self.relay() = Relay::Unknown;
     }
 
@@ -120,7 +120,7 @@ impl RemoteMailbox {
 
 impl Mailbox for RemoteMailbox {
     fn url(&self) -> &str {
-        &self.route.url
+        &self.route.line.url
     }
 
     fn exists(&self) -> bool {
@@ -131,14 +131,15 @@ impl Mailbox for RemoteMailbox {
         let mailbox = self.clone();
         Box::pin(async move {
             let client = mailbox.connect().await.ok()?;
-            let range = file.sealed_range(part);
-            let (id, offset, length) = (file.id(), range.start, (range.end - range.start) as usize);
-            let sealed = client.request(Action::Read { id, offset, length }, length).await;
-            let bytes = file.key.open(part, sealed.ok().filter(|sealed| !sealed.is_empty())?);
+            let (id, range) = (file.id(), file.sealed_range(part));
+            let read = |offset, length| Action::Read { id, offset, length };
+            let bytes = file
+                .key
+                .open(part, client.download_parts(range.clone(), &read).await.ok()??);
             if bytes.is_none() && !client.store.mutated().is(Mutation::DamagedFileUnreported) {
+                let (offset, length) = (range.start, (range.end - range.start) as usize);
                 client.request(Action::Verify { id, offset, length }, 0).await.ok()?;
-                client.visits().damaged_files.insert(id);
-                client.store.with_files(|files, _, _| files.notify());
+                client.doubt_files();
             }
             bytes
         })

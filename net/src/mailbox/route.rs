@@ -1,53 +1,79 @@
-//! The way to one address of a relay, by HTTP.
+//! The way of one store to one address of a relay, over the line that all stores share.
 
-use std::sync::Arc;
+use std::{
+    pin::pin,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
 
 use futures::future::{Either, select};
-use gossipstore_core::membership::LOG_BYTES_MAX;
+use gossipstore_relay_protocol::admission;
 
-use super::{HttpClient, HttpError, line::Line};
-use crate::{replica::SharedReplica, transport::address::mailbox_url};
+use super::sync_error::SyncError;
+use crate::{
+    line::{HttpClient, HttpError, Lane, Line},
+    options::Token,
+    replica::SharedReplica,
+    runtime::signal::Signal,
+    storage::MaybeSend,
+    transport::address::mailbox_url,
+};
 
-/// The longest answer in bytes: a list with 32 summaries of the greatest length.
-const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// Makes the body of a POST. It is called when the request has its turn, so that its time is right.
+pub(super) trait Encode: FnMut() -> Option<Vec<u8>> + MaybeSend {}
 
-// The longest log fits an answer, and leaves room for the abridged list.
-const _: () = assert!(2 * LOG_BYTES_MAX < RESPONSE_BYTES_MAX);
+impl<F: FnMut() -> Option<Vec<u8>> + MaybeSend> Encode for F {}
 
-/// Sends the bytes of requests, and gives up on those that take too long.
 pub(super) struct Route {
     pub(super) store: Arc<SharedReplica>,
-    /// The URL of the relay's mailboxes.
-    pub(super) url: String,
-    pub(super) line: Line,
+    pub(super) line: Arc<Line>,
+    /// Whether the relay has signed an answer since this was last cleared.
+    pub(super) has_answered: AtomicBool,
     http: Arc<dyn HttpClient>,
+    aborted: Mutex<Signal>,
 }
 
 impl Route {
     /// `address` is a valid URL or multiaddress of a relay.
     pub(super) fn new(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>, address: &str) -> Self {
         Self {
+            line: store.lines().to(mailbox_url(address), store.environment()),
             store,
-            url: mailbox_url(address),
-            line: Line::default(),
+            has_answered: false.into(),
             http,
+            aborted: Mutex::default(),
         }
     }
 
-    /// Sends a POST, or without `body` a GET. `answer_bytes` is the expected length of the answer.
-    pub(super) async fn send(&self, body: Option<Vec<u8>>, answer_bytes: usize) -> Result<Vec<u8>, HttpError> {
-        if !self.store.is_online() {
-            return Err(HttpError::no_response("the store is disconnected, or has no token"));
-        }
-        let timeout = self.line.timeout(body.as_ref().map_or(0, Vec::len) + answer_bytes);
-        let started_at = self.store.environment().uptime();
-        let response = self.http.send(&self.url, body, RESPONSE_BYTES_MAX, timeout);
-        let response = select(response, self.store.sleep(timeout)).await;
-        let elapsed = self.store.environment().uptime().saturating_sub(started_at);
-        self.line.on_ended(elapsed, timeout);
-        match response {
-            Either::Left((response, _)) => response.map_err(HttpError::sanitized),
-            Either::Right(_) => Err(HttpError::no_response("the relay did not answer in time")),
-        }
+    /// Sends a request that moves so many bytes, with the token. Without a body, it is a GET.
+    pub(super) async fn send(&self, lane: Lane, bytes: usize, encode: &mut dyn Encode) -> Result<Vec<u8>, SyncError> {
+        let aborted = self.aborted.lock().unwrap_or_else(PoisonError::into_inner).wait();
+        let offline = || (HttpError::no_response("the store is disconnected, or has no token"), 0);
+        let send = async {
+            let turn = self.line.turn(lane, bytes).await;
+            let settings = self.store.settings();
+            if !settings.is_online() {
+                return Err(offline());
+            }
+            let body = encode().map(|body| admission::with_token(settings.token.as_ref().map(Token::text), body));
+            turn.send(&*self.http, body.as_deref()).await
+        };
+        let answer = match select(pin!(send), aborted).await {
+            Either::Left((answer, _)) => answer,
+            Either::Right(_) => Err(offline()),
+        };
+        answer.map_err(|(error, bytes)| SyncError::Unanswered { error, bytes })
+    }
+
+    /// Ends the requests of all tasks.
+    pub(super) fn abort(&self) {
+        self.aborted.lock().unwrap_or_else(PoisonError::into_inner).notify();
+    }
+
+    /// Returns [`Self::has_answered`], and clears it.
+    pub(super) fn take_has_answered(&self) -> bool {
+        self.has_answered.swap(false, Relaxed)
     }
 }

@@ -5,10 +5,8 @@ use std::time::Duration;
 use gossipstore_core::time::Timestamp;
 use rand::rngs::SmallRng;
 
-use crate::runtime::{
-    backoff::{Backoff, jitter},
-    pace::Pace,
-};
+use super::retry::{FIRST_PAUSE, Retry, SHORT_PAUSE};
+use crate::runtime::{backoff::jitter, pace::Pace};
 
 /// Own writes are uploaded after a second without another one, and at the latest after five. The
 /// upload of each single letter would cost more than the letters.
@@ -19,26 +17,12 @@ const UPLOAD_DELAY_MAX: Duration = Duration::from_secs(5);
 /// done so by then.
 const REMOTE_UPLOAD_DELAY: Duration = Duration::from_secs(15);
 
-/// How often to ask for new packs. Online members exchange data directly, so this matters only if
-/// one has left before it was linked.
-const READ_INTERVAL: Duration = Duration::from_secs(60);
+/// How often to ask for the list without a reason. Links and hints bring changes at once, so this
+/// only backs them up. A relay keeps an idle connection open for 75 seconds.
+const READ_INTERVAL: Duration = Duration::from_secs(65);
 
-/// How often to ask for new packs while no writer is linked: as a reader, as a newcomer that waits
-/// to be let in, and on a device that can make no links.
-const POLL_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The pause after a failed step.
-const BACKOFF: Backoff = Backoff {
-    base: Duration::from_secs(2),
-    cap: Duration::from_secs(5 * 60),
-};
-
-/// The pause while the relay cannot be reached. It is shorter, because a device without a WebSocket
-/// has no other way to notice that the relay is back.
-const UNREACHABLE_BACKOFF: Backoff = Backoff {
-    cap: Duration::from_secs(20),
-    ..BACKOFF
-};
+/// The shortest time from one read to the next that a hint causes.
+const HINT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often in a row a step is repeated at once because another member was faster.
 const CONFLICTS_MAX: u32 = 5;
@@ -62,9 +46,11 @@ pub(super) struct Schedule {
     last_read_at: Option<Timestamp>,
     /// When the first own write was made that is not uploaded.
     unsaved_since: Option<Timestamp>,
-    /// The end of the pause after a failure.
-    not_before: Timestamp,
-    failures: u32,
+    /// Whether a read has just ended. Its upload comes next, also if another read is due.
+    has_read: bool,
+    pub(super) retry: Retry,
+    /// When the last step has failed, if that was for lack of room.
+    full_at: Option<Timestamp>,
     conflicts: u32,
 }
 
@@ -73,7 +59,7 @@ impl Schedule {
     pub(super) fn take_due(&mut self, now: Timestamp) -> Option<Step> {
         if now < self.poll_timeout() {
             None
-        } else if self.next_read() <= now {
+        } else if !std::mem::take(&mut self.has_read) && self.next_read() <= now {
             self.last_read_at = Some(now);
             self.read_at = None;
             self.upload_at = Some(now);
@@ -88,12 +74,18 @@ impl Schedule {
     /// Returns when the next step is due.
     pub(super) fn poll_timeout(&self) -> Timestamp {
         let next = self.next_read();
-        self.upload_at.map_or(next, |at| at.min(next)).max(self.not_before)
+        self.upload_at
+            .map_or(next, |at| at.min(next))
+            .max(self.retry.not_before)
     }
 
     pub(super) fn on_local_write(&mut self, now: Timestamp) {
         let since = *self.unsaved_since.get_or_insert(now);
         self.upload_at = Some((now + UPLOAD_DEBOUNCE).min(since + UPLOAD_DELAY_MAX));
+        // The write may delete data, and so make room.
+        if let Some(at) = self.full_at {
+            self.retry.not_before = self.retry.not_before.min(at + SHORT_PAUSE);
+        }
     }
 
     /// Handles events of other members that the mailbox is not known to hold. A read comes first,
@@ -108,18 +100,18 @@ impl Schedule {
         self.request(Step::Read, now + delay);
     }
 
-    /// Reads more often, because nobody else brings new writes.
-    pub(super) fn poll_often(&mut self) {
-        self.request(
-            Step::Read,
-            self.last_read_at.unwrap_or_default() + self.pace.stretch(POLL_INTERVAL),
-        );
+    /// Handles the hint that the mailbox has changed. If the read for the writes of a linked writer
+    /// is planned already, the change is probably their upload.
+    pub(super) fn on_hint(&mut self, has_writers: bool) {
+        if self.read_at.is_none() || !has_writers {
+            self.request(Step::Read, self.last_read_at.unwrap_or_default() + HINT_INTERVAL);
+        }
     }
 
     /// Handles a relay that does not know this member. There is nothing to upload then.
     pub(super) fn on_denied(&mut self) {
         self.upload_at = None;
-        self.on_succeeded();
+        self.on_succeeded(Step::Upload);
     }
 
     /// Makes a step due by a time.
@@ -131,10 +123,13 @@ impl Schedule {
         *due = at.min(*due);
     }
 
-    /// Handles the successful end of a visit.
-    pub(super) fn on_succeeded(&mut self) {
-        self.failures = 0;
-        self.conflicts = 0;
+    /// Handles the successful end of a step.
+    pub(super) fn on_succeeded(&mut self, step: Step) {
+        self.has_read = step == Step::Read;
+        if step == Step::Upload {
+            self.retry.failures = 0;
+            self.conflicts = 0;
+        }
     }
 
     /// Handles an outdated list. Returns false if that happens too often, and so is a failure.
@@ -144,29 +139,16 @@ impl Schedule {
         self.conflicts <= CONFLICTS_MAX
     }
 
-    /// Ends the pause after a failure, because its cause may be gone.
-    pub(super) fn end_pause(&mut self) {
-        self.not_before = Timestamp::default();
-    }
-
     /// Starts the visit again after a short pause.
     pub(super) fn on_postponed(&mut self, now: Timestamp) {
         self.request(Step::Read, now);
-        self.not_before = now + BACKOFF.base;
+        self.retry.not_before = now + FIRST_PAUSE;
     }
 
-    /// Starts the visit again after a pause that grows with each failure.
-    pub(super) fn on_failed(&mut self, now: Timestamp, rng: &mut SmallRng) {
+    /// Starts the visit again after the pause of [`Self::retry`].
+    pub(super) fn on_failed(&mut self, is_full: bool, now: Timestamp) {
         self.request(Step::Read, now);
-        self.failures = self.failures.saturating_add(1);
-        self.not_before = now + BACKOFF.delay(self.failures, rng);
-    }
-
-    /// Like [`Self::on_failed`], for a relay that has not answered.
-    pub(super) fn on_unreachable(&mut self, now: Timestamp, rng: &mut SmallRng) {
-        self.request(Step::Read, now);
-        self.failures = self.failures.saturating_add(1);
-        self.not_before = now + UNREACHABLE_BACKOFF.delay(self.failures, rng);
+        self.full_at = is_full.then_some(now);
     }
 
     fn next_read(&self) -> Timestamp {
@@ -221,10 +203,22 @@ mod tests {
     }
 
     #[test]
-    fn writes_do_not_shorten_the_pause_after_failures() {
-        let mut schedule = after_first_sync();
-        (0..9).for_each(|_| schedule.on_failed(START, &mut SmallRng::seed_from_u64(1)));
-        schedule.on_local_write(START);
-        assert!(schedule.poll_timeout() >= START + BACKOFF.cap / 2);
+    fn uploads_after_a_read_that_was_so_slow_that_the_next_is_due() {
+        let mut schedule = Schedule::default();
+        assert_eq!(schedule.take_due(START), Some(Step::Read));
+        schedule.on_succeeded(Step::Read);
+        assert_eq!(schedule.take_due(START + 2 * READ_INTERVAL), Some(Step::Upload));
+    }
+
+    #[test]
+    fn a_write_shortens_only_the_pause_after_a_lack_of_room() {
+        let end = START + Duration::from_secs(300);
+        for (is_full, expected) in [(false, end), (true, START + SHORT_PAUSE)] {
+            let mut schedule = after_first_sync();
+            schedule.retry.not_before = end;
+            schedule.on_failed(is_full, START);
+            schedule.on_local_write(START);
+            assert_eq!(schedule.poll_timeout(), expected);
+        }
     }
 }

@@ -71,7 +71,7 @@ impl Client {
     }
 
     fn list_name(&self, record: usize) -> String {
-        format!("{record} {}", self.route.url)
+        format!("{record} {}", self.route.line.url)
     }
 }
 

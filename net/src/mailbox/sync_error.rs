@@ -1,24 +1,44 @@
-//! The reasons why a visit to a mailbox fails. The next visit tries again.
+//! The reasons why a visit to a mailbox fails, and how long to pause after each.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use gossipstore_core::{
     mailbox::STATUS_OUTDATED,
-    membership::LogError,
+    membership::{LogError, relay_url::printable},
     roster::{Access, MemberError},
     sync::SessionError,
     wire::WireError,
 };
 
-use super::HttpError;
-use crate::{error::StoreError, storage::StorageError};
+use super::retry::{LONG_PAUSE, SHORT_PAUSE};
+use crate::{error::StoreError, line::HttpError, storage::StorageError};
+
+/// A pause grows until it has so many milliseconds for each byte that the failed request has
+/// wasted. A failure that stays then costs less than 500 KB an hour.
+const PAUSE_MS_PER_BYTE: u64 = 10;
+
+/// The longest pause after a refusal for lack of room, unless the request was long.
+const FULL_PAUSE: Duration = Duration::from_secs(60);
 
 pub(super) const NO_ROOM_FOR_LOG: &str =
     "the relay or the quota is too full for the last changes of members; delete data, or ask its operator";
 
 #[derive(Debug)]
 pub(super) enum SyncError {
-    HttpClient(HttpError),
+    /// An outage: the relay has signed nothing. A status may be that of any proxy. `bytes` were
+    /// wasted.
+    Unanswered {
+        error: HttpError,
+        bytes: usize,
+    },
+    /// The relay has signed a refusal with an HTTP status.
+    Declined {
+        status: u16,
+        reason: String,
+        bytes: usize,
+    },
+    /// The relay has no room for a pack that is long to record.
+    NoRoomForPack(String),
     /// The relay has sent something else than a list or a pack.
     Invalid(WireError),
     /// The relay does not know this device as a member.
@@ -41,8 +61,8 @@ pub(super) enum SyncError {
     ValuesAwaited,
     /// The replica did not accept a pack.
     Refused(SessionError),
-    /// A proxy refuses even short requests as too long.
-    TooLong,
+    /// The shortest parts fail, and shorter requests pass.
+    TooLong(HttpError),
     /// Another source is sending the data that this visit needs. The status shows no error.
     Postponed,
     /// The vector of the store is too long for a mailbox.
@@ -59,6 +79,22 @@ pub(super) enum SyncError {
 }
 
 impl SyncError {
+    pub(super) fn unanswered(reason: &str) -> Self {
+        let error = HttpError::no_response(reason);
+        Self::Unanswered { error, bytes: 0 }
+    }
+
+    /// Returns the length to which the pause grows if this failure stays.
+    pub(super) fn pause_max(&self) -> Duration {
+        match self {
+            Self::Unanswered { bytes, .. } | Self::Declined { bytes, .. } => {
+                let least = if self.is_full() { FULL_PAUSE } else { SHORT_PAUSE };
+                Duration::from_millis(PAUSE_MS_PER_BYTE * *bytes as u64).max(least)
+            }
+            _ => LONG_PAUSE,
+        }
+    }
+
     /// Returns whether the plan of an upload is outdated, mostly because another member has changed
     /// the list of packs in the meantime.
     pub(super) fn is_conflict(&self) -> bool {
@@ -78,7 +114,7 @@ impl SyncError {
 
     /// Returns whether the mailbox or its relay has no room: the status "Insufficient Storage".
     pub(super) fn is_full(&self) -> bool {
-        self.has_status(507)
+        self.has_status(507) || matches!(self, Self::NoRoomForPack(_))
     }
 
     /// Returns whether an upload that has failed with this error can be continued later. The relay
@@ -88,15 +124,24 @@ impl SyncError {
     }
 
     fn has_status(&self, status: u16) -> bool {
-        matches!(self, Self::HttpClient(error) if error.status == Some(status))
+        matches!(self, Self::Declined { status: own, .. } if *own == status)
     }
 }
 
 impl fmt::Display for SyncError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::HttpClient(error) if !self.is_conflict() => error.fmt(f),
-            Self::HttpClient(_) | Self::PacksKeepChanging => f.write_str("the list of packs keeps changing"),
+            Self::Unanswered {
+                error: HttpError { reason, .. },
+                ..
+            }
+            | Self::Declined { reason, .. }
+            | Self::NoRoomForPack(reason)
+                if !self.is_conflict() =>
+            {
+                f.write_str(&printable(reason))
+            }
+            Self::Unanswered { .. } | Self::Declined { .. } | Self::NoRoomForPack(_) | Self::PacksKeepChanging => f.write_str("the list of packs keeps changing"),
             Self::Invalid(error) => write!(f, "the relay has sent invalid data: {error}"),
             Self::Denied(Access::Joining) => {
                 f.write_str("the relay does not know the invitation yet; the admin who made it has to be online once")
@@ -116,7 +161,7 @@ impl fmt::Display for SyncError {
             Self::WrongLength => f.write_str("the answer has the wrong length"),
             Self::ValuesAwaited => f.write_str("some values have yet to arrive from another member"),
             Self::Refused(error) => write!(f, "the copy cannot be merged: {error}"),
-            Self::TooLong => f.write_str("a proxy refuses uploads as too long; let it pass requests of 2 MiB"),
+            Self::TooLong(error) => write!(f, "only short requests pass, so let any proxy take 2 MiB: {}", printable(&error.reason)),
             Self::Postponed => f.write_str("a member or another mailbox is sending the same data"),
             Self::TooManyAuthors => f.write_str("the store has too many authors for a copy"),
             Self::ValueLost => f.write_str("the storage has lost a value"),
@@ -126,12 +171,6 @@ impl fmt::Display for SyncError {
             Self::FileUnreadable => f.write_str("it lacks a file that cannot be read from the other mailbox"),
             Self::NoRandomness => f.write_str("the system provides no random bytes"),
         }
-    }
-}
-
-impl From<HttpError> for SyncError {
-    fn from(error: HttpError) -> Self {
-        Self::HttpClient(error)
     }
 }
 

@@ -8,11 +8,16 @@ use gossipstore_core::{
     replica::{Input, Replica, ValueState},
     roster::Roster,
     time::Timestamp,
-    wire::{WireError, bytes::Reader},
 };
+use gossipstore_relay_protocol::admission;
 
-use super::{client::Client, sync_error::SyncError};
-use crate::{files::FileWriter, runtime::yield_now::YieldNow};
+use super::{
+    client::Client,
+    parts::{CHEAP_BYTES_MAX, read_stored},
+    pipeline::Pipeline,
+    sync_error::SyncError,
+};
+use crate::{files::FileWriter, options::Token, runtime::yield_now::YieldNow};
 
 /// How many events are recorded before yielding: a few milliseconds of work.
 const EVENTS_PER_STEP: usize = 4_000;
@@ -273,28 +278,31 @@ impl Client {
 
     async fn send_spooled(&self, packs: &Packs, spooled: &Spooled, upload: Upload) -> Result<Uploaded, SyncError> {
         let sent = async {
-            let (id, offset, listing) = (upload.id, 0, None);
-            let answer = self
-                .request(
-                    Action::Put(Part {
-                        id,
-                        offset,
-                        listing,
-                        bytes: &[],
-                    }),
-                    0,
-                )
-                .await?;
-            let mut offset = Reader::new(&answer).varint().map_err(WireError::from)?;
-            while offset < spooled.file.size {
-                let chunk = self
-                    .read_spool(&spooled.file, (offset / CHUNK_BYTES as u64) as u32)
-                    .await?;
-                let bytes = &chunk[(offset % CHUNK_BYTES as u64) as usize..];
-                self.put(id, offset, bytes, None).await?;
-                offset += bytes.len() as u64;
+            let (id, recorded) = (upload.id, &spooled.recorded);
+            let mut offset = match self.prepare(packs, &upload, recorded, spooled.is_merge).await {
+                Err(error) if error.is_full() => return Err(SyncError::NoRoomForPack(error.to_string())),
+                stored => stored?,
+            };
+            let mut parts = Pipeline::default();
+            loop {
+                let end = (offset + 1).next_multiple_of(CHUNK_BYTES as u64).min(spooled.file.size);
+                let bytes = end.saturating_sub(offset) as usize;
+                if bytes > 0 && parts.has_room(&self.route.line, bytes, true) {
+                    let send = async move {
+                        let chunk = self
+                            .read_spool(&spooled.file, (offset / CHUNK_BYTES as u64) as u32)
+                            .await?;
+                        self.put(id, offset, &chunk[chunk.len() - bytes..], None)
+                            .await
+                            .map(|()| Vec::new())
+                    };
+                    parts.push(bytes, Box::pin(send));
+                    offset = end;
+                } else if parts.next().await.transpose()?.is_none() {
+                    break;
+                }
             }
-            self.finish(packs, upload, spooled.recorded.clone(), spooled.is_merge, &[])
+            self.finish(packs, upload, recorded.clone(), spooled.is_merge, &[])
                 .await
         };
         let sent = sent.await;
@@ -313,6 +321,42 @@ impl Client {
         is_merge: bool,
         bytes: &[u8],
     ) -> Result<Uploaded, SyncError> {
+        let offset = recorded.root.length - bytes.len() as u64;
+        if self.visits().has_failed_upload[0] && bytes.len() > CHEAP_BYTES_MAX {
+            self.prepare(packs, &upload, &recorded, is_merge).await?;
+        }
+        let (sealed, key_pack) = self.seal(packs, &mut upload, recorded, is_merge)?;
+        let listing = listing(&upload, key_pack, &sealed.header);
+        self.put(upload.id, offset, bytes, Some(listing)).await?;
+        Ok(Uploaded { upload, sealed })
+    }
+
+    /// Asks whether the relay would list a pack. Returns how many of its bytes are there.
+    async fn prepare(
+        &self,
+        packs: &Packs,
+        upload: &Upload,
+        recorded: &Recorded,
+        is_merge: bool,
+    ) -> Result<u64, SyncError> {
+        let mut upload = upload.clone();
+        let (sealed, key_pack) = self.seal(packs, &mut upload, recorded.clone(), is_merge)?;
+        let action = Action::Prepare {
+            id: upload.id,
+            length: recorded.root.length,
+            listing: listing(&upload, key_pack, &sealed.header),
+        };
+        read_stored(&self.request(action, 0).await?)
+    }
+
+    /// Signs a pack for the latest list. Also returns its key pack.
+    fn seal(
+        &self,
+        packs: &Packs,
+        upload: &mut Upload,
+        recorded: Recorded,
+        is_merge: bool,
+    ) -> Result<(Sealed, Option<PackId>), SyncError> {
         // Packs may have been added during a merge.
         let latest = self
             .visits()
@@ -321,19 +365,13 @@ impl Client {
             .filter(|_| is_merge && upload.lost_values == 0);
         let latest = latest.as_deref().unwrap_or(packs);
         if is_merge {
-            latest.update_replaced(&mut upload, &recorded.vector);
+            latest.update_replaced(upload, &recorded.vector);
         }
-        let offset = recorded.root.length - bytes.len() as u64;
         let sealed = self
             .store
             .read_roster(|roster, _| upload.seal(recorded, roster.keys(), roster.log().store()));
-        let sealed = sealed.ok_or(SyncError::TooManyAuthors)?;
-        let listing = Listing {
-            key_pack: latest.key_pack_of(&upload).or(packs.key_pack_of(&upload)),
-            ..listing(&upload, &sealed.header)
-        };
-        self.put(upload.id, offset, bytes, Some(listing)).await?;
-        Ok(Uploaded { upload, sealed })
+        let key_pack = latest.key_pack_of(upload).or(packs.key_pack_of(upload));
+        Ok((sealed.ok_or(SyncError::TooManyAuthors)?, key_pack))
     }
 
     /// Waits until the calls of other tabs whose writes may be in the pack are durable. After a
@@ -358,7 +396,7 @@ impl Client {
                 bytes,
             })
         };
-        self.send(
+        self.upload_parts(
             bytes,
             listing.as_ref().map_or(0, |listing| listing.summary.len()),
             &action,
@@ -388,9 +426,10 @@ impl Client {
             let request = self.encode(Action::Put(Part {
                 id: upload.id,
                 offset: 0,
-                listing: Some(listing(&upload, &sealed.header)),
+                listing: Some(listing(&upload, None, &sealed.header)),
                 bytes: &bytes,
             }));
+            let request = admission::with_token(self.store.settings().token.as_ref().map(Token::text), request);
             (request.len() <= LAST_REQUEST_BYTES_MAX).then_some(request)
         })
     }
@@ -438,10 +477,10 @@ fn record_at_once(recorder: &mut Recorder, replica: &Replica) -> Option<Recorded
     }
 }
 
-fn listing<'a>(upload: &Upload, summary: &'a [u8]) -> Listing<'a> {
+fn listing<'a>(upload: &Upload, key_pack: Option<PackId>, summary: &'a [u8]) -> Listing<'a> {
     Listing {
         parent: upload.parent,
-        key_pack: None,
+        key_pack,
         replaces: upload.replaces.clone(),
         summary,
     }

@@ -116,6 +116,7 @@ impl Node {
     #[must_use]
     pub fn sharing(mut self, endpoints: &Endpoints) -> Self {
         self.attachment.endpoints = endpoints.clone();
+        self.replica.set_lines(endpoints.lines.clone());
         self
     }
 

@@ -60,6 +60,8 @@ pub(crate) struct MailboxReport {
     /// The last log that the mailbox has got, with a key for it.
     pub(crate) log: Option<LogDigest>,
     pub(crate) has_stranded_writes: bool,
+    /// Whether this device may lack events of the mailbox, because it cannot read their packs.
+    pub(crate) has_defect: bool,
     /// Why the last step has failed.
     pub(crate) error: Option<String>,
 }
@@ -70,6 +72,12 @@ pub(super) struct RelayView {
     status: Vec<RelayStatus>,
     mailboxes: Vec<MailboxReport>,
     handles: Vec<Arc<dyn Mailbox>>,
+}
+
+impl MailboxReport {
+    fn is_read(&self) -> bool {
+        self.stored.is_some() && !self.has_defect
+    }
 }
 
 impl RelayView {
@@ -288,13 +296,13 @@ impl State {
     pub(super) fn has_read_mailboxes(&self) -> bool {
         let mut mailboxes = self.relays.mailboxes.iter();
         let has_failed = |mailbox: &MailboxReport| mailbox.error.is_some() || mailbox.reach.error().is_some();
-        mailboxes.clone().any(|mailbox| mailbox.stored.is_some())
+        mailboxes.clone().any(MailboxReport::is_read)
             && mailboxes.all(|mailbox| mailbox.stored.is_some() || has_failed(mailbox))
     }
 
     /// Returns whether a mailbox has never been read, also because it has failed.
     pub(super) fn has_unread_mailbox(&self) -> bool {
-        self.relays.mailboxes.iter().any(|mailbox| mailbox.stored.is_none())
+        self.relays.mailboxes.iter().any(|mailbox| !mailbox.is_read())
     }
 
     /// Returns whether a reachable mailbox holds all events of this device.

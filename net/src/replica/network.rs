@@ -2,6 +2,7 @@
 
 use std::{sync::atomic::Ordering, task::Context, time::Duration};
 
+use futures::channel::oneshot;
 use gossipstore_core::{
     id::Peer,
     replica::Input,
@@ -12,9 +13,7 @@ use libp2p::PeerId;
 use web_time::Instant;
 
 use super::{Outgoing, Phase, SharedReplica, State, events::NodeEvent, peer_numbers::PeerNumbers};
-use crate::{
-    link::rate_limit::Cost, options::Token, runtime::pace::Pace, status::Refusals, transport::address::RELAYS_MAX,
-};
+use crate::{line::Lines, link::rate_limit::Cost, options::Token, status::Refusals, transport::address::RELAYS_MAX};
 
 /// A relay reports whole seconds, and its answer takes time. A smaller difference is no difference.
 const CLOCK_TOLERANCE_MS: u64 = 5_000;
@@ -49,7 +48,9 @@ pub(super) struct NetworkState {
     pub(super) peer_numbers: PeerNumbers,
     /// Whether the log has changed the own keys since the driver last ran.
     pub(super) has_news_for_driver: bool,
-    pace: Pace,
+    lines: Lines,
+    /// The requests for hints that the driver has yet to send.
+    waits: Vec<SocketWait>,
     /// The peer whose frame or message left the replica with unfinished work.
     work_source: Option<Peer>,
     /// The time of that work, until the driver has charged it to the peer's rate limit.
@@ -59,6 +60,21 @@ pub(super) struct NetworkState {
     relay_clocks: Vec<RelayClock>,
     /// The last value of [`Input::RelayClock`].
     relay_ahead_ms: Option<i64>,
+    /// Its value before the wall clock jumped ahead, if that was after the last reading. Either
+    /// somebody has set the clock, or the machine has slept and its uptime has stopped. So the
+    /// readings only show the earliest time that a relay can have, and this offset the latest.
+    ahead_before_jump_ms: Option<i64>,
+}
+
+/// A request for hints on the WebSocket to a relay.
+#[derive(Debug)]
+pub struct SocketWait {
+    /// The relay's address as it was given.
+    pub relay: String,
+    /// The encoded request.
+    pub request: Vec<u8>,
+    /// Takes the encoded answer. Dropping it is a failure.
+    pub reply: oneshot::Sender<Vec<u8>>,
 }
 
 /// The last reading of a relay's clock.
@@ -85,11 +101,6 @@ impl SharedReplica {
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
         self.wake_all();
-    }
-
-    /// See [`Settings::is_online`].
-    pub(crate) fn is_online(&self) -> bool {
-        self.lock().network.settings.is_online()
     }
 
     pub(crate) fn is_disconnected(&self) -> bool {
@@ -121,8 +132,25 @@ impl SharedReplica {
         }
     }
 
-    pub(crate) fn pace(&self) -> Pace {
-        self.lock().network.pace
+    pub(crate) fn lines(&self) -> Lines {
+        self.lock().network.lines.clone()
+    }
+
+    pub(crate) fn set_lines(&self, lines: Lines) {
+        self.lock().network.lines = lines;
+    }
+
+    /// Sends a request for hints on the WebSocket to a relay. It replaces the previous one.
+    pub(crate) fn wait_at_socket(&self, relay: &str, request: Vec<u8>) -> oneshot::Receiver<Vec<u8>> {
+        let (reply, answer) = oneshot::channel();
+        {
+            let waits = &mut self.lock().network.waits;
+            waits.retain(|wait| wait.relay != relay);
+            let relay = relay.into();
+            waits.push(SocketWait { relay, request, reply });
+        }
+        self.wake_driver();
+        answer
     }
 }
 
@@ -224,13 +252,18 @@ impl SharedReplica {
         self.lock().network.peer_numbers.get_or_assign(member)
     }
 
-    pub(crate) fn set_pace(&self, pace: Pace) {
-        self.lock().network.pace = pace;
+    pub(crate) fn take_socket_waits(&self) -> Vec<SocketWait> {
+        std::mem::take(&mut self.lock().network.waits)
     }
 
     /// Takes the present time of the relay whose mailboxes have the URL `source`.
     pub(crate) fn set_relay_time(&self, source: &str, time: Timestamp) {
         let mut state = self.lock();
+        state.follow_wall_clock();
+        if state.network.ahead_before_jump_ms.take().is_some() {
+            state.network.relay_clocks.clear();
+            state.network.relay_ahead_ms = None;
+        }
         let clocks = &mut state.network.relay_clocks;
         let uptime = self.environment.uptime();
         // A reading is late by its way here, and that of a mailbox also lacks the milliseconds. So
@@ -251,16 +284,17 @@ impl SharedReplica {
             time,
             read_at: uptime,
         });
-        state.follow_wall_clock();
-        if state.report_relay_clock() {
+        if state.report_relay_clock(false) {
             state.subscribers.notify(&NodeEvent::StatusChanged);
             self.node.wake();
         }
     }
 
-    /// Returns whether a relay has told its time since the opening.
+    /// Returns whether a relay has told its time since the opening, and since the last sleep.
     pub(crate) fn has_relay_clock(&self) -> bool {
-        self.lock().network.relay_ahead_ms.is_some()
+        let state = &mut *self.lock();
+        state.follow_wall_clock();
+        state.network.relay_ahead_ms.is_some() && state.network.ahead_before_jump_ms.is_none()
     }
 }
 
@@ -280,14 +314,14 @@ impl State {
             self.feed(Input::ClockSetBack {
                 by_ms: self.clock.set_back_ms(),
             });
-            self.report_relay_clock();
+            self.report_relay_clock(true);
         }
         has_jumped
     }
 
     /// Tells the replica the time of the relay whose clock is nearest to its own. Returns whether
     /// that is news.
-    fn report_relay_clock(&mut self) -> bool {
+    fn report_relay_clock(&mut self, has_jumped: bool) -> bool {
         let now = self.clock.environment().wall_time();
         let uptime = self.clock.environment().uptime();
         let ahead = |clock: &RelayClock| {
@@ -311,7 +345,17 @@ impl State {
         let has_changed = |last: i64| last.abs_diff(ahead_ms) > CLOCK_TOLERANCE_MS;
         let is_news = self.phase == Phase::Open && self.network.relay_ahead_ms.is_none_or(has_changed);
         if is_news {
-            self.network.relay_ahead_ms = Some(ahead_ms);
+            let before = self.network.relay_ahead_ms.replace(ahead_ms);
+            let before = before.filter(|before| has_jumped && *before > ahead_ms);
+            self.network.ahead_before_jump_ms = self.network.ahead_before_jump_ms.or(before);
+            // The replica deletes by the earliest time. Invitations need the likely one, which is
+            // the nearest to the own clock.
+            let likely_ms = self
+                .network
+                .ahead_before_jump_ms
+                .map_or(ahead_ms, |most| ahead_ms.max(most.min(0)));
+            let likely_ms = likely_ms.saturating_sub_unsigned(self.clock.set_back_ms());
+            self.roster.set_relay_clock(likely_ms, self.clock.now());
             self.feed(Input::RelayClock { ahead_ms });
         }
         is_news

@@ -16,7 +16,7 @@ use crate::error::{Ended, StoreError};
 use crate::storage::PendingFor;
 
 /// How long other sources wait for one that has stalled.
-const LEASE_TIME: Duration = Duration::from_secs(8);
+pub(crate) const LEASE_TIME: Duration = Duration::from_secs(8);
 
 /// Whether a replay has made events visible, or why it was refused.
 pub(crate) type Replayed = Result<bool, SessionError>;

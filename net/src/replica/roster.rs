@@ -151,10 +151,6 @@ impl State {
 
     /// Handles an input. Frames of links go through [`Self::receive`] instead.
     pub(super) fn feed(&mut self, input: Input) {
-        if let Input::RelayClock { ahead_ms } = input {
-            let ahead_ms = ahead_ms.saturating_sub_unsigned(self.clock.set_back_ms());
-            self.roster.set_relay_clock(ahead_ms, self.clock.now());
-        }
         self.feed_replica(input);
         self.drain_roster();
     }

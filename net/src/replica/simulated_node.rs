@@ -13,6 +13,7 @@ use gossipstore_core::{
 
 use super::{
     Phase, SharedReplica,
+    network::SocketWait,
     trace::{MessageDirection, TracedMessage},
 };
 use crate::{
@@ -84,6 +85,11 @@ impl SimulatedNode {
     /// Reports that the WebSocket to a relay has failed.
     pub fn disconnect_relay(&self, address: &str) {
         self.update_relay(address, |relay| relay.fail("the connection has failed"));
+    }
+
+    /// Takes the requests for hints that the store sends on its WebSockets.
+    pub fn take_socket_waits(&self) -> Vec<SocketWait> {
+        self.store.take_socket_waits()
     }
 
     /// Returns the data that another node needs for a link to this one.

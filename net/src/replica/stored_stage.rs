@@ -22,7 +22,8 @@ use gossipstore_core::{
     },
 };
 
-use super::{SharedReplica, State, waiters::Signal};
+use super::{SharedReplica, State};
+use crate::runtime::signal::Signal;
 use crate::{error::StoreError, runtime::yield_now::YieldNow, storage::Pending};
 
 /// Tells this note from those of other files.

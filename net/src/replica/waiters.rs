@@ -10,6 +10,7 @@ use gossipstore_core::{
 
 use super::{Executed, replays::Replays};
 use crate::error::{Ended, StoreError};
+use crate::runtime::signal::Signal;
 
 /// The answer to a call. Sending fails only if the caller has dropped its future.
 pub(super) type Reply = oneshot::Sender<Result<(), StoreError>>;
@@ -56,27 +57,6 @@ pub(super) enum Awaited {
     Some(Vec<Dot>),
     /// All values that are being fetched.
     All,
-}
-
-/// An event that any number of tasks can wait for.
-#[derive(Debug, Default)]
-pub(super) struct Signal(Vec<oneshot::Sender<()>>);
-
-impl Signal {
-    /// Resolves at the first [`Self::notify`] after this call, or when the signal is dropped.
-    pub(super) fn wait(&mut self) -> impl Future<Output = ()> + Unpin + use<> {
-        // Only before the list grows, so that many waiters do not cost quadratic time.
-        if self.0.len() == self.0.capacity() {
-            self.0.retain(|waiter| !waiter.is_canceled());
-        }
-        let (waiter, notified) = oneshot::channel();
-        self.0.push(waiter);
-        notified.map(drop)
-    }
-
-    pub(super) fn notify(&mut self) {
-        self.0.clear();
-    }
 }
 
 impl Waiters {

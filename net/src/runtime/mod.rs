@@ -5,6 +5,7 @@ pub(crate) mod backoff;
 pub(crate) mod clock;
 pub(crate) mod environment;
 pub(crate) mod pace;
+pub(crate) mod signal;
 pub(crate) mod simulated_system;
 pub(crate) mod timer;
 pub(crate) mod wake_gate;

@@ -5,10 +5,11 @@ use std::time::Duration;
 /// Up to so many stores poll at the normal rate. More share the requests of that many.
 const STORES_AT_FULL_RATE: usize = 6;
 
-/// The slowest pace: a mailbox is then read every ten minutes, and a registration lasts for 50.
+/// The slowest pace: a mailbox is then read every eleven minutes, and a registration lasts for 50.
 const FACTOR_MAX: usize = 10;
 
-/// The factor for the intervals of polls. They only back up the links, which bring changes at once.
+/// The factor for the intervals of polls. They only back up links and hints, which bring changes at
+/// once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Pace(u32);
 

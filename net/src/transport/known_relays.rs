@@ -50,6 +50,8 @@ struct Relay {
 struct Clock {
     /// The relay's time, and when it was read by the monotonic clock, which cannot be set.
     reading: Option<(Timestamp, Instant)>,
+    /// Whether the device's wall clock has jumped since. If it has slept, the reading is behind.
+    is_stale: bool,
     /// By how many milliseconds the clock was last reported to be ahead of this device's clock.
     reported_skew_ms: i64,
 }
@@ -135,7 +137,20 @@ impl KnownRelays {
 
     /// Stores the time that a relay has reported.
     pub(crate) fn set_time(&self, relay: &PeerId, time: Timestamp, at: Instant) {
-        self.with_clock(relay, |clock| clock.reading = Some((time, at)));
+        self.with_clock(relay, |clock| {
+            clock.reading = Some((time, at));
+            clock.is_stale = false;
+        });
+    }
+
+    /// Handles a jump of the device's wall clock.
+    pub(crate) fn on_clock_jump(&self) {
+        self.lock().iter_mut().for_each(|relay| relay.clock.is_stale = true);
+    }
+
+    /// Like [`Self::time`], but `None` if the device may have slept since the reading.
+    pub(crate) fn sure_time(&self, relay: &PeerId, at: Instant) -> Option<Timestamp> {
+        self.with_clock(relay, |clock| clock.time(at).filter(|_| !clock.is_stale))?
     }
 
     /// Returns the current time at a relay, or `None` if it has not reported any.
@@ -147,7 +162,8 @@ impl KnownRelays {
     /// behind). `None` if the difference is below 90 minutes.
     pub(crate) fn clock_skew_ms(&self, relay: &PeerId, wall: Timestamp, at: Instant) -> Option<i64> {
         self.with_clock(relay, |clock| {
-            let ahead = clock.time(at)?.0.cast_signed().saturating_sub(wall.0.cast_signed());
+            let time = clock.time(at).filter(|_| !clock.is_stale)?;
+            let ahead = time.0.cast_signed().saturating_sub(wall.0.cast_signed());
             if exceeds(ahead.saturating_sub(clock.reported_skew_ms), SKEW_STEP) {
                 clock.reported_skew_ms = ahead;
             }

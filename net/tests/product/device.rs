@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, mpsc},
-    time::Duration,
 };
 
 use futures::{
@@ -13,12 +12,12 @@ use futures::{
     task::LocalSpawnExt as _,
 };
 use gossipstore_core::{
-    mailbox::{self, Action},
+    mailbox::{self, Action, Wait},
     time::Timestamp,
 };
 use gossipstore_net::{
-    Handle, Options, SimulatedNode, SimulatedSystem,
-    mailbox::{HttpClient, HttpError, Mailboxes},
+    Endpoints, Handle, Options, SimulatedNode, SimulatedSystem,
+    mailbox::{Download, HttpClient, HttpError, Mailboxes},
     open_stored,
     storage::Pending,
 };
@@ -31,6 +30,10 @@ pub struct Device {
     pub disk: Disk,
     pub is_online: bool,
     pub line: Line,
+    /// Devices with the same one are stores of one page.
+    pub page: Endpoints,
+    /// Whether it sleeps: it runs nothing, and only its wall clock goes on.
+    pub is_asleep: bool,
     /// `None` while the app is closed. Dropping it is a crash.
     pub app: Option<App>,
 }
@@ -44,10 +47,14 @@ pub struct Line {
     pub from_members: usize,
     /// After so many further bytes, the device goes offline.
     pub bytes_left: Option<usize>,
-    /// The speed of downloads, if they take time.
+    /// The speed in each direction, if bytes take time.
     pub bytes_per_ms: Option<usize>,
-    /// Until when earlier downloads occupy the line, in microseconds since 1970.
-    pub busy_until: u64,
+    /// Until when earlier uploads and downloads occupy the line, in microseconds since 1970.
+    pub busy_until: [u64; 2],
+    /// The requests for hints by HTTP. They do not count as `requests`.
+    pub waits: usize,
+    /// Whether the requests for hints get no answer.
+    pub loses_hints: bool,
     /// Whether only members can be reached, and no mailbox.
     pub blocks_requests: bool,
     /// Whether only mailboxes can be reached, and no member.
@@ -68,12 +75,17 @@ pub struct Request {
     pub relay: usize,
     /// `None` for a GET.
     pub body: Option<Vec<u8>>,
+    pub download: Download,
     pub reply: oneshot::Sender<Result<Vec<u8>, HttpError>>,
 }
 
 impl Request {
     pub fn action(&self) -> Option<Action<'_>> {
-        Some(mailbox::Request::decode(self.body.as_ref()?).unwrap().0.action)
+        Some(mailbox::Request::decode(self.body.as_ref()?).ok()?.0.action)
+    }
+
+    pub fn wait(&self) -> Option<Wait> {
+        Wait::decode(self.body.as_ref()?)
     }
 }
 
@@ -89,13 +101,16 @@ impl Device {
             disk: Disk::default(),
             is_online: true,
             line: Line::default(),
+            page: Endpoints::default(),
+            is_asleep: false,
             app: None,
         }
     }
 
     pub fn open(&mut self, relays: &[usize]) {
         let options = self.options.clone().relays(relays.iter().copied().map(address_of));
-        let (mut node, store) = block_on(open_stored(options, self.disk.clone())).expect("the store opens");
+        let (node, store) = block_on(open_stored(options, self.disk.clone())).expect("the store opens");
+        let mut node = node.sharing(&self.page);
         let (sender, requests) = mpsc::channel();
         let app = App {
             tasks: LocalPool::new(),
@@ -123,10 +138,18 @@ pub fn number_of(address: &str) -> usize {
 struct Http(mpsc::Sender<Request>);
 
 impl HttpClient for Http {
-    fn send(&self, url: &str, body: Option<Vec<u8>>, _: usize, _: Duration) -> Pending<Result<Vec<u8>, HttpError>> {
+    fn send(&self, url: &str, body: Option<&[u8]>, download: Download) -> Pending<Result<Vec<u8>, HttpError>> {
         let relay = number_of(url);
         let (reply, answer) = oneshot::channel();
-        self.0.send(Request { relay, body, reply }).unwrap();
+        let body = body.map(Vec::from);
+        self.0
+            .send(Request {
+                relay,
+                body,
+                download,
+                reply,
+            })
+            .unwrap();
         Box::pin(answer.map(|answer| answer.map_err(HttpError::no_response)?))
     }
 }

@@ -11,6 +11,7 @@ mod device;
 mod disk;
 mod file_uploads;
 mod history;
+mod line;
 mod lost_values;
 mod members;
 mod network;

@@ -3,9 +3,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use futures::{FutureExt as _, task::LocalSpawnExt as _};
+use futures::{FutureExt as _, channel::oneshot, task::LocalSpawnExt as _};
 use gossipstore_core::{
     id::Peer,
+    mailbox::{Hints, WAIT_TIME, Wait},
     membership::{Invitation, Secret},
     sim::Random,
     time::Timestamp,
@@ -14,7 +15,7 @@ use gossipstore_net::{InviteOptions, Options, mailbox::HttpError};
 use gossipstore_relay::{MailboxOptions, SimulatedMailboxes};
 use libp2p::PeerId;
 
-use crate::device::{App, Device, Line, Request, address_of};
+use crate::device::{App, Device, Line, Request, address_of, number_of};
 
 pub const SECOND: u64 = 1_000;
 pub const MINUTE: u64 = 60 * SECOND;
@@ -44,6 +45,21 @@ pub struct Network {
     links: BTreeMap<(usize, usize), u64>,
     /// By their time of arrival.
     messages: Vec<(u64, Message)>,
+    waits: Vec<Waiting>,
+}
+
+/// A request for hints that a relay holds.
+struct Waiting {
+    device: usize,
+    relay: usize,
+    wait: Wait,
+    reply: HintsReply,
+}
+
+enum HintsReply {
+    /// With the time at which it gets no hints.
+    Http(Request, u64),
+    Socket(oneshot::Sender<Vec<u8>>),
 }
 
 /// Gets a request, all relays and the time in seconds. Returns `None` to let the request pass.
@@ -61,7 +77,13 @@ pub struct Relay {
 enum Message {
     Request(usize, Request),
     Answer(usize, Request, Result<Vec<u8>, HttpError>),
-    Frame { from: usize, to: usize, bytes: Vec<u8> },
+    Frame {
+        from: usize,
+        to: usize,
+        bytes: Vec<u8>,
+    },
+    /// An answer on a WebSocket, after its device and its relay.
+    Hints(usize, usize, oneshot::Sender<Vec<u8>>, Vec<u8>),
 }
 
 impl Relay {
@@ -99,6 +121,7 @@ impl Network {
             random: Random::new(seed),
             links: BTreeMap::new(),
             messages: Vec::new(),
+            waits: Vec::new(),
         }
     }
 
@@ -140,6 +163,25 @@ impl Network {
         self.update_connections();
     }
 
+    /// Suspends a device, or wakes it. It notices the loss of its connections only then.
+    pub fn set_asleep(&mut self, device: usize, is_asleep: bool) {
+        self.devices[device].is_asleep = is_asleep;
+        self.set_online(device, false);
+        self.set_online(device, !is_asleep);
+    }
+
+    /// Lets all open connections of a device fall silent, as after a change of its network. Returns
+    /// their requests, which fail when they are dropped.
+    pub fn silence(&mut self, device: usize) -> Vec<Request> {
+        let is_own = |(_, message): &mut (u64, Message)| matches!(message, Message::Request(own, _) | Message::Answer(own, ..) if *own == device);
+        let request = |(_, message)| match message {
+            Message::Request(_, request) | Message::Answer(_, request, _) => request,
+            _ => unreachable!(),
+        };
+        self.devices[device].line.busy_until = [0; 2];
+        self.messages.extract_if(.., is_own).map(request).collect()
+    }
+
     pub fn open_devices(&self) -> Vec<usize> {
         (0..self.devices.len())
             .filter(|device| self.devices[*device].app.is_some())
@@ -176,8 +218,12 @@ impl Network {
                 self.reaches(*device, request.relay)
             }
             Message::Frame { from, to, .. } => self.links.contains_key(&(*from, *to)),
+            Message::Hints(device, relay, ..) => self.reaches(*device, *relay),
         });
         self.messages = messages;
+        let mut waits = std::mem::take(&mut self.waits);
+        waits.retain(|waiting| self.reaches(waiting.device, waiting.relay));
+        self.waits = waits;
         self.run_tasks();
     }
 
@@ -205,8 +251,18 @@ impl Network {
         loop {
             let mut sent = Vec::new();
             for (from, device) in self.devices.iter_mut().enumerate() {
-                let Some(app) = &mut device.app else { continue };
+                let Some(app) = device.app.as_mut().filter(|_| !device.is_asleep) else {
+                    continue;
+                };
                 app.tasks.run_until_stalled();
+                for wait in app.node.take_socket_waits() {
+                    self.waits.push(Waiting {
+                        device: from,
+                        relay: number_of(&wait.relay),
+                        wait: Wait::decode(&wait.request).unwrap(),
+                        reply: HintsReply::Socket(wait.reply),
+                    });
+                }
                 for request in app.requests.try_iter() {
                     if device.is_online && !device.line.blocks_requests && self.relays[request.relay].is_up {
                         sent.push((
@@ -221,11 +277,40 @@ impl Network {
                     }
                 }
             }
+            sent.extend(self.answer_waits());
             if sent.is_empty() {
                 return;
             }
             sent.into_iter().for_each(|(delay, message)| self.send(delay, message));
         }
+    }
+
+    /// Returns the answers to the requests for hints that have to wait no longer.
+    fn answer_waits(&mut self) -> Vec<(u64, Message)> {
+        let mut answers = Vec::new();
+        for mut waiting in std::mem::take(&mut self.waits) {
+            let (is_dropped, is_over) = match &waiting.reply {
+                HintsReply::Http(request, until) => (request.reply.is_canceled(), *until <= self.now),
+                HintsReply::Socket(reply) => (reply.is_canceled(), false),
+            };
+            let hints = self.relays[waiting.relay]
+                .mailboxes
+                .hints(&waiting.wait, self.now / SECOND);
+            let hints = hints.filter(|_| !self.devices[waiting.device].line.loses_hints);
+            waiting.wait.age = 0;
+            match hints.or(is_over.then(Hints::default)).map(|hints| hints.encode()) {
+                _ if is_dropped => {}
+                None => self.waits.push(waiting),
+                Some(bytes) => answers.push((
+                    self.delay.unwrap_or_else(|| delay(&mut self.random)),
+                    match waiting.reply {
+                        HintsReply::Http(request, _) => Message::Answer(waiting.device, request, Ok(bytes)),
+                        HintsReply::Socket(reply) => Message::Hints(waiting.device, waiting.relay, reply, bytes),
+                    },
+                )),
+            }
+        }
+        answers
     }
 
     fn update_link(&mut self, from: usize, to: usize) {
@@ -253,22 +338,24 @@ impl Network {
     }
 
     fn send(&mut self, mut delay: u64, message: Message) {
-        let download = match &message {
-            Message::Answer(to, _, Ok(bytes)) | Message::Frame { to, bytes, .. } => Some((*to, bytes.len())),
-            Message::Answer(..) | Message::Request(..) => None,
+        let transfer = match &message {
+            Message::Request(from, request) => Some((*from, 0, request.body.as_ref().map_or(0, Vec::len))),
+            Message::Answer(to, _, Ok(bytes)) | Message::Frame { to, bytes, .. } => Some((*to, 1, bytes.len())),
+            Message::Answer(..) | Message::Hints(..) => None,
         };
-        // The downloads of a device pass its line one after the other. But an answer has a
-        // connection of its own, which gets its share of the line beside the longer ones.
-        if let Some((to, length)) = download
-            && let line = &mut self.devices[to].line
+        // The bytes of a device pass its line one after the other, in each direction. But a request
+        // has a connection of its own, which gets its share of the line beside the longer ones.
+        if let Some((device, direction, length)) = transfer
+            && let line = &mut self.devices[device].line
             && let Some(speed) = line.bytes_per_ms
         {
             let micros = (1_000 * length / speed) as u64;
-            line.busy_until = line.busy_until.max(1_000 * self.now) + micros;
-            let queued = line.busy_until / 1_000 - self.now;
+            let busy_until = &mut line.busy_until[direction];
+            *busy_until = (*busy_until).max(1_000 * self.now) + micros;
+            let queued = *busy_until / 1_000 - self.now;
             delay += match message {
-                Message::Answer(..) => queued.min(CONNECTIONS_MAX * micros / 1_000),
-                _ => queued,
+                Message::Frame { .. } => queued,
+                _ => queued.min(CONNECTIONS_MAX * micros / 1_000),
             };
         }
         let position = self.messages.partition_point(|(at, _)| *at <= self.now + delay);
@@ -277,18 +364,35 @@ impl Network {
 
     /// Goes on to the next timer or message, or else to `end`. Returns whether there was one.
     pub fn step(&mut self, end: u64) -> bool {
-        let timers = self.devices.iter().filter_map(|device| device.system.next_timer());
+        let awake = self.devices.iter().filter(|device| !device.is_asleep);
+        let timers = awake.filter_map(|device| device.system.next_timer());
+        let waits = self.waits.iter().filter_map(|waiting| match waiting.reply {
+            HintsReply::Http(_, until) => Some(until.max(self.now)),
+            HintsReply::Socket(_) => None,
+        });
         let arrival = self.messages.first().map(|(at, _)| *at);
         let next = timers
             .map(|left| self.now + left.as_millis() as u64)
+            .chain(waits)
             .chain(arrival)
             .min()
             .filter(|at| *at <= end);
         let elapsed = next.unwrap_or(end) - self.now;
         self.now += elapsed;
-        self.devices
-            .iter()
-            .for_each(|device| device.system.advance(Duration::from_millis(elapsed)));
+        for Device { system, is_asleep, .. } in &self.devices {
+            match is_asleep {
+                true => system.set_wall_time(system.wall_time() + Duration::from_millis(elapsed)),
+                false => system.advance(Duration::from_millis(elapsed)),
+            }
+        }
+        // On a slow line, the bytes of an answer arrive bit by bit.
+        for (_, message) in self.messages.iter().filter(|_| elapsed > 0) {
+            if let Message::Answer(device, Request { download, .. }, Ok(bytes)) = message
+                && self.devices[*device].line.bytes_per_ms.is_some()
+            {
+                download.set_received(bytes.len().min(download.received() + 1));
+            }
+        }
         if arrival == Some(self.now) {
             let (_, message) = self.messages.remove(0);
             match self.count(&message) {
@@ -309,6 +413,7 @@ impl Network {
             Message::Answer(device, _, answer) => {
                 (device, answer.as_ref().map_or(0, Vec::len), |line| &mut line.downloaded)
             }
+            Message::Hints(device, .., bytes) => (device, bytes.len(), |line| &mut line.downloaded),
             Message::Frame { to, bytes, .. } => (to, bytes.len(), |line| &mut line.from_members),
         };
         let Device { line, is_online, .. } = &mut self.devices[*device];
@@ -322,7 +427,7 @@ impl Network {
     /// Returns whether a request may be answered together with others that are on their way.
     fn meets_others(&self, device: usize, request: &Request) -> bool {
         let is_exact = self.delay.is_some() || self.devices[device].line.bytes_left.is_some();
-        request.body.is_some() && self.adversary.is_none() && !is_exact
+        request.body.is_some() && request.wait().is_none() && self.adversary.is_none() && !is_exact
     }
 
     /// Lets the next requests to the same relay arrive early, at its other processes. Their answers
@@ -354,6 +459,17 @@ impl Network {
 
     fn deliver(&mut self, message: Message) {
         match message {
+            Message::Request(device, request) if request.wait().is_some() => {
+                self.devices[device].line.waits += 1;
+                self.waits.push(Waiting {
+                    device,
+                    relay: request.relay,
+                    wait: request.wait().unwrap(),
+                    reply: HintsReply::Http(request, self.now + WAIT_TIME.as_millis() as u64),
+                });
+            }
+            // The node may have given up.
+            Message::Hints(.., reply, bytes) => drop(reply.send(bytes)),
             Message::Request(device, request) if self.meets_others(device, &request) => {
                 self.deliver_together(device, request);
             }

@@ -20,7 +20,7 @@ use gossipstore_net::{
 };
 
 use crate::{
-    device::{Device, address_of},
+    device::{Device, Line, address_of},
     history::History,
     network::{DAY, MINUTE, Network, Relay, SECOND},
     oracle::{Contents, Promise, accept_stranded_writes},
@@ -81,6 +81,9 @@ pub struct World {
     invitations_expire: bool,
     /// In every third schedule, a few writes make a long transfer.
     bundle_bytes: Option<usize>,
+    /// The lower half of the seed. It chooses the lines, and whether devices sleep and losses are
+    /// silent.
+    variant: u64,
     pub history: History,
     /// Each has one device at a time, at the same position.
     pub people: Vec<Person>,
@@ -137,6 +140,7 @@ impl World {
             ),
             invitations_expire: seed % 2 == 1,
             bundle_bytes: (seed % (1 << 32) % 3 == 1).then_some(40),
+            variant: seed % (1 << 32),
             history: History::default(),
             people: Vec::new(),
             relays: (0..=random.below(2)).collect(),
@@ -259,6 +263,12 @@ impl World {
             self.network
                 .devices
                 .push(Device::new(options, self.random.bytes(), START));
+            self.network.devices[device].line = Line {
+                bytes_per_ms: (self.variant % 5 == 3).then_some(100),
+                blocks_sockets: self.variant % 11 < 3 && device % 2 == 0,
+                loses_hints: self.variant % 13 == 5,
+                ..Line::default()
+            };
             self.people.push(Person::default());
             self.open(OWNER);
         }
@@ -464,9 +474,14 @@ impl World {
     fn replace_relay(&mut self, relay: usize, next: Relay, promised: Contents) {
         self.check_mailbox(relay);
         self.note(format!("relay {relay} loses data"));
-        self.network.relays[relay].is_up = false;
+        let is_silent = self.variant % 4 >= 2;
+        self.network.relays[relay].is_up &= is_silent;
         self.network.update_connections();
         self.network.relays[relay] = next;
+        if is_silent || self.network.devices.iter().any(|device| device.line.blocks_sockets) {
+            // No WebSocket breaks, so devices report the former contents until their next poll.
+            self.network.wait(70 * SECOND);
+        }
         self.promised[relay] = promised;
         self.has_missed_removal[relay] = self.has_rekeys || self.has_removal();
         self.calls_at_loss = self.history.calls.len();
@@ -484,9 +499,16 @@ impl World {
         self.close(device)
     }
 
-    fn pause(&mut self, _: usize) {
+    fn pause(&mut self, device: usize) {
         let minutes = self.random.pick(&[2, 2, 11]);
-        self.wait(minutes * MINUTE)
+        let sleeps = self.variant % 3 == 2 && self.network.devices[device].is_online;
+        if sleeps {
+            self.note(format!("{device} sleeps"));
+            self.network.set_asleep(device, true);
+            self.network.wait(minutes * MINUTE);
+            self.network.set_asleep(device, false);
+        }
+        self.wait(if sleeps { SECOND } else { minutes * MINUTE })
     }
 
     fn stay_away(&mut self, _: usize) {

@@ -30,7 +30,7 @@ export class StoragePane implements Pane {
       'Files without a copy elsewhere': files.pending && `${files.pending} (${bytes(files.pendingBytes)})`,
       'Values still to fetch': storage.missing ?? 0,
     };
-    const save = async () => download(await store.export(), `${store.name}.gossipstore`);
+    const save = async () => download(await store.export({ onStale: console.warn }), `${store.name}.gossipstore`);
     const openExport = ({ target }: Event) => {
       const [file] = (target as HTMLInputElement).files ?? [];
       if (file) run(async () => add(await Session.openExport(file), 'export'));

@@ -1,15 +1,19 @@
 //! The answers of a mailbox: the list of its packs, and the signature at the end of each answer.
 
-use alloc::vec::Vec;
+use alloc::{format, string::String, vec::Vec};
 
 use super::{CHECKSUM_BYTES, PACKS_MAX, PackId, SUMMARY_BYTES_MAX};
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
-    members::{Identity, PublicKey, Purpose, Signature, SigningKey},
+    members::{Identity, OperationId, PublicKey, Purpose, Signature, SigningKey},
 };
 
 /// The number with which the reference to the first known pack begins.
 const FIRST_KNOWN: usize = 2;
+
+/// Takes the place of the store in the signature of a refusal, so that it cannot pass for an
+/// answer.
+const REFUSAL: Identity = OperationId([0xff; 16]);
 
 /// An item in the response to [`Action::List`](super::Action::List).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -118,6 +122,35 @@ impl AnswerHash {
                 &signature,
             )
             .then_some(answer)
+    }
+
+    /// Returns the text of a refusal: its reason, and a line with the signature in hexadecimal
+    /// digits.
+    pub fn sign_refusal(self, status: u16, reason: &str, relay: &SigningKey) -> String {
+        let signature = relay.sign(Purpose::Answer, REFUSAL, self.of_refusal(status, reason).as_bytes());
+        let digits = String::from_iter(signature.0.iter().map(|byte| format!("{byte:02x}")));
+        format!("{reason}\n{digits}\n")
+    }
+
+    /// Returns the reason in the text of a refusal. `None` if this relay has not refused the
+    /// request with this status.
+    pub fn verify_refusal<'a>(self, status: u16, text: &'a str, relay: &PublicKey) -> Option<&'a str> {
+        let (reason, digits) = text.strip_suffix('\n')?.split_once('\n')?;
+        let mut signature = Signature([0; 64]);
+        for (at, byte) in signature.0.iter_mut().enumerate() {
+            *byte = u8::from_str_radix(digits.get(2 * at..2 * at + 2)?, 16).ok()?;
+        }
+        let hash = self.of_refusal(status, reason);
+        relay
+            .verify(Purpose::Answer, REFUSAL, hash.as_bytes(), &signature)
+            .then_some(reason)
+    }
+
+    fn of_refusal(mut self, status: u16, reason: &str) -> blake3::Hash {
+        self.0
+            .update(&status.to_be_bytes())
+            .update(reason.as_bytes())
+            .finalize()
     }
 }
 

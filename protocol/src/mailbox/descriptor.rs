@@ -5,16 +5,12 @@ use alloc::vec::Vec;
 use super::VERSION;
 use crate::members::PublicKey;
 
-/// The HTTP status of a relay that keeps no mailboxes: "Accepted". Each opening of a store asks,
-/// and a browser would log a status of 4xx as an error.
-pub const STATUS_NO_MAILBOXES: u16 = 202;
-
 /// The bytes in front of an Ed25519 key in a libp2p peer id: an identity multihash of 36 bytes, the
 /// key type, and the length of the key.
 const PEER_ID_PREFIX: [u8; 6] = [0, 36, 8, 1, 18, 32];
 
-/// No flag is defined. A reader ignores unknown flags.
-const FLAGS: u8 = 0;
+/// A reader ignores other flags.
+const FLAG_NO_MAILBOXES: u8 = 1;
 
 /// Describes the relay at an address. It has no signature, because anybody could copy one. The
 /// relay proves its key with each answer; see [`AnswerHash`](super::AnswerHash).
@@ -22,19 +18,23 @@ const FLAGS: u8 = 0;
 pub struct Descriptor {
     /// The key of the relay's peer id, which signs its answers.
     pub key: PublicKey,
+    /// Whether the relay keeps mailboxes.
+    pub has_mailboxes: bool,
 }
 
 impl Descriptor {
     /// Encodes the descriptor.
     pub fn encode(&self) -> Vec<u8> {
-        [&[VERSION, FLAGS][..], &self.key.0].concat()
+        let flags = if self.has_mailboxes { 0 } else { FLAG_NO_MAILBOXES };
+        [&[VERSION, flags][..], &self.key.0].concat()
     }
 
     /// Decodes a descriptor. `None` for one of another version, and for any other bytes.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (_flags, key) = bytes.strip_prefix(&[VERSION])?.split_first()?;
+        let (flags, key) = bytes.strip_prefix(&[VERSION])?.split_first()?;
         Some(Self {
             key: PublicKey(key.try_into().ok()?),
+            has_mailboxes: flags & FLAG_NO_MAILBOXES == 0,
         })
     }
 

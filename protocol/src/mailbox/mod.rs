@@ -10,6 +10,7 @@ mod answer;
 mod descriptor;
 mod list_query;
 mod listing;
+mod wait;
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -17,9 +18,10 @@ use core::fmt;
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 pub use self::answer::{AnswerHash, ListItem, Listed, read_list};
-pub use self::descriptor::{Descriptor, STATUS_NO_MAILBOXES};
+pub use self::descriptor::Descriptor;
 pub use self::list_query::{ABRIDGED_BYTES, ListQuery, PackName};
 pub use self::listing::Listing;
+pub use self::wait::{Hints, SOCKET_WAIT_TIME, WAIT_PROTOCOL, WAIT_TIME, WATCHES_MAX, Wait, Watch};
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
     log_offer::LogOffer,
@@ -37,7 +39,7 @@ const READ: u8 = 7;
 const WRITE: u8 = 8;
 const VERIFY: u8 = 9;
 const NOTICE: u8 = 10;
-const INVENTORY: u8 = 11;
+const PREPARE: u8 = 11;
 
 /// The HTTP status of a request that relies on an outdated list: "Reset Content". That is usual
 /// when several members write, and browsers would log each "409 Conflict" as an error.
@@ -55,6 +57,9 @@ pub const PACKS_KEPT_UNDER_NOTICE: usize = PACKS_MAX / 2;
 
 /// The most bytes of a pack in one request or response.
 pub const PART_BYTES_MAX: usize = 1024 * 1024;
+
+/// Parts may overtake each other. A part must then leave a gap of at least so many bytes before it.
+pub const GAP_BYTES_MIN: u64 = 64 * 1024;
 
 /// The most files in one [`Action::Files`]. The request then stays below 1 MiB.
 pub const NAMED_FILES_MAX: usize = 60_000;
@@ -128,13 +133,29 @@ impl FromIterator<PackId> for ListDigest {
     }
 }
 
-/// Returns the hash of files, each with its number of intact bytes. They are sorted by their ids.
-pub fn inventory_digest<'a>(files: impl Iterator<Item = (&'a [u8], u64)>) -> [u8; 16] {
-    let mut hasher = blake3::Hasher::new();
-    for (id, length) in files {
-        hasher.update(id).update(&length.to_le_bytes());
+impl ListDigest {
+    /// Returns the [`Watch::state`] of a mailbox with this list.
+    pub fn state(self) -> u64 {
+        u128::from_le_bytes(self.0) as u64
     }
-    truncated(hasher.finalize())
+}
+
+/// Stands for files and the number of intact bytes of each: their hashes, combined by XOR. A file
+/// without bytes counts as absent, and no files give 0.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct FilesDigest(pub u64);
+
+impl FilesDigest {
+    /// Adds a file, or removes it if it is included.
+    pub fn toggle(&mut self, id: &[u8], length: u64) {
+        if length > 0 {
+            let hash = blake3::Hasher::new()
+                .update(id)
+                .update(&length.to_le_bytes())
+                .finalize();
+            self.0 ^= u128::from_le_bytes(truncated(hash)) as u64;
+        }
+    }
 }
 
 /// A request to a mailbox.
@@ -175,20 +196,29 @@ pub enum Action<'a> {
         /// The number of bytes, up to [`PART_BYTES_MAX`].
         length: usize,
     },
-    /// Stores a part of a new pack.
+    /// Stores a part of a new pack. Returns the number of its bytes before the first gap.
     Put(Part<'a>),
     /// Deletes the packs and the files, if the mailbox has this list. So a replay of the request
     /// deletes no later pack. The membership log stays.
     Erase(ListDigest),
-    /// Returns how many bytes the mailbox has of each of these files, as varints. It keeps them.
+    /// Returns the [`FilesDigest`] of the mailbox, and then how many bytes it has of each of these
+    /// files, all as varints. It keeps them.
     Files {
         /// Up to [`NAMED_FILES_MAX`] files.
         ids: Vec<FileId>,
         /// Set if the packs of this list refer to no other files. Those are deleted later.
         all_of: Option<ListDigest>,
     },
-    /// Returns one byte: 1 if this is the [`inventory_digest`] of the files that the mailbox keeps.
-    Inventory([u8; 16]),
+    /// Returns how many bytes of a new pack are stored, and stores nothing. It is refused if the
+    /// last part would be, so a pack that cannot fit costs no traffic.
+    Prepare {
+        /// The new pack.
+        id: PackId,
+        /// Its whole length in bytes.
+        length: u64,
+        /// The listing of its last part.
+        listing: Listing<'a>,
+    },
     /// Returns bytes of a file: as many as asked for, or none.
     Read {
         /// The file.
@@ -210,11 +240,11 @@ pub enum Action<'a> {
         /// The number of bytes, up to [`PART_BYTES_MAX`].
         length: usize,
     },
-    /// Stores bytes of a file.
+    /// Stores bytes of a file. Returns the number of its bytes before the first gap or damage.
     Write {
         /// The file.
         id: FileId,
-        /// The position of the first byte. It must not be beyond the stored ones.
+        /// The position of the first byte; see [`GAP_BYTES_MIN`].
         offset: u64,
         /// The length of the whole file. A file that cannot fit is refused at its first byte.
         total: u64,
@@ -276,12 +306,10 @@ impl Action<'_> {
     pub fn required_role(&self) -> Option<Role> {
         match self {
             Self::List(..) => None,
-            Self::Get { .. }
-            | Self::Read { .. }
-            | Self::Verify { .. }
-            | Self::Inventory(_)
-            | Self::Files { all_of: None, .. } => Some(Role::Reader),
-            Self::Put(_) | Self::Write { .. } | Self::Files { .. } => Some(Role::Writer),
+            Self::Get { .. } | Self::Read { .. } | Self::Verify { .. } | Self::Files { all_of: None, .. } => {
+                Some(Role::Reader)
+            }
+            Self::Put(_) | Self::Prepare { .. } | Self::Write { .. } | Self::Files { .. } => Some(Role::Writer),
             Self::Erase(_) | Self::Notice(_) => Some(Role::Admin),
         }
     }
@@ -362,9 +390,11 @@ impl<'a> Request<'a> {
                 out.byte(NOTICE);
                 OperationId::write_all(writers, &mut out);
             }
-            Action::Inventory(digest) => {
-                out.byte(INVENTORY);
-                out.put(digest);
+            Action::Prepare { id, length, listing } => {
+                out.byte(PREPARE);
+                out.put(&id.0);
+                out.varint(*length);
+                listing.write(&mut out);
             }
             Action::Erase(digest) => {
                 out.byte(ERASE);
@@ -469,7 +499,11 @@ impl<'a> Action<'a> {
                 }));
             }
             NOTICE => Action::Notice(read_ids(&mut reader)?),
-            INVENTORY => Action::Inventory(reader.array()?),
+            PREPARE => Action::Prepare {
+                id: PackId::read_required(&mut reader)?,
+                length: reader.varint()?,
+                listing: Listing::read(&mut reader)?,
+            },
             ERASE => Action::Erase(ListDigest(reader.array()?)),
             other => return Err(RequestError::UnknownAction(other)),
         };

@@ -84,11 +84,15 @@ fn requests_round_trip() {
             length: 300,
         },
         part(None),
-        part(Some(listing)),
+        part(Some(listing.clone())),
         part(Some(snapshot)),
-        Action::Inventory([3; 16]),
+        Action::Prepare {
+            id,
+            length: 300,
+            listing,
+        },
         Action::Erase(ListDigest([4; 16])),
-        Action::Notice([request(Action::Inventory([3; 16])).signer].into()),
+        Action::Notice([OperationId([9; 16])].into()),
     ] {
         let encoded = request(action.clone()).encode(&key());
         let (decoded, signature) = Request::decode(&encoded).unwrap();
@@ -105,8 +109,11 @@ fn requests_round_trip() {
 
 #[test]
 fn only_the_intact_answer_of_the_same_relay_to_the_same_request_is_accepted() {
-    let [list, other] = [Action::List(ListQuery::default(), None), Action::Inventory([3; 16])]
-        .map(|action| request(action).encode(&key()));
+    let [list, other] = [
+        Action::List(ListQuery::default(), None),
+        Action::Erase(ListDigest([3; 16])),
+    ]
+    .map(|action| request(action).encode(&key()));
     let [answer, forged] = [2, 3].map(|relay| {
         let mut hash = AnswerHash::new(&list);
         hash.update(b"packs");
@@ -126,14 +133,49 @@ fn only_the_intact_answer_of_the_same_relay_to_the_same_request_is_accepted() {
 }
 
 #[test]
+fn a_refusal_counts_only_for_its_request_its_status_and_its_relay() {
+    let [list, other] = [0, 1].map(|byte| request(Action::Erase(ListDigest([byte; 16]))).encode(&key()));
+    let relay = SigningKey::new(&[2; 32]);
+    let text = AnswerHash::new(&list).sign_refusal(507, "full", &relay);
+    let verify = |request: &[u8], status, text| AnswerHash::new(request).verify_refusal(status, text, &relay.public());
+    assert_eq!(verify(&list, 507, &text), Some("full"));
+    let (changed, forged) = (
+        text.replace("full", "fall"),
+        AnswerHash::new(&list).sign_refusal(507, "full", &key()),
+    );
+    assert_eq!([verify(&other, 507, &text), verify(&list, 500, &text)], [None; 2]);
+    for text in [&changed, &forged, &text[..60], "full\n", "\néé\n", ""] {
+        assert_eq!(verify(&list, 507, text), None);
+    }
+}
+
+#[test]
+fn a_wait_and_its_hints_have_the_bytes_of_the_specification() {
+    let watches = vec![Watch { tag: 1, state: 2 }];
+    let bytes = [136, 1, 1, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0];
+    let hints = Hints {
+        is_unknown: true,
+        changed: watches.clone(),
+    };
+    let wait = Wait { age: 1, watches };
+    assert_eq!([wait.encode(), hints.encode()], [bytes; 2]);
+    assert_eq!((Wait::decode(&bytes), Hints::decode(&bytes)), (Some(wait), Some(hints)));
+    let too_long = [&bytes[..], &[0; 16 * WATCHES_MAX]].concat();
+    for other in [&bytes[..17], &bytes[1..], &too_long, b""] {
+        assert_eq!(Wait::decode(other), None);
+    }
+}
+
+#[test]
 fn a_descriptor_has_the_bytes_of_the_specification() {
     let descriptor = Descriptor {
         key: PublicKey([5; 32]),
+        has_mailboxes: true,
     };
     let bytes = [&[8, 0][..], &[5; 32]].concat();
     assert_eq!(descriptor.encode(), bytes);
     assert_eq!(Descriptor::decode(&bytes), Some(descriptor));
-    let with_unknown_flags = [&[8, 0xff][..], &[5; 32]].concat();
+    let with_unknown_flags = [&[8, 0xfe][..], &[5; 32]].concat();
     assert_eq!(Descriptor::decode(&with_unknown_flags), Some(descriptor));
     for other in [&bytes[..33], &bytes[1..], &bytes.repeat(2), b"<h1>Sign in</h1>"] {
         assert_eq!(Descriptor::decode(other), None);

@@ -65,7 +65,7 @@ impl Http {
             (&Method::DELETE, "mailboxes", [("name", name)]) => self.take_down(name).await,
             _ => Ok(response::text(StatusCode::BAD_REQUEST, USAGE)),
         };
-        result.unwrap_or_else(|refusal| self.refuse(&refusal))
+        result.unwrap_or_else(|refusal| self.refuse(&refusal, &refusal.to_string()))
     }
 
     /// Returns a row for each subject, or only for one. Those with most bytes come first.

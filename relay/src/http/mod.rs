@@ -17,7 +17,8 @@ use std::{
 
 use gossipstore_relay_protocol::{
     admission::{PREFIX_BYTES_MAX, split_token},
-    mailbox::{Action, Request as MailboxRequest},
+    mailbox::{Action, AnswerHash, Descriptor, Request as MailboxRequest, WAIT_TIME, Wait},
+    members::PublicKey,
 };
 use hyper::{
     Method, Request, Response, StatusCode,
@@ -28,7 +29,7 @@ use hyper::{
 use self::body::{BODY_BYTES_MAX, BodyReader, LARGE_BYTES};
 pub(crate) use self::response::Body;
 use crate::{
-    admission::{Admission, Denial},
+    admission::{Account, Admission, Denial},
     mailboxes::{Mailboxes, Payer, Refusal, seconds_now},
     metrics::Metrics,
     site_buckets::SiteBuckets,
@@ -68,6 +69,8 @@ To use it, pass its URL to a store, with ws:// instead of http://, or wss:// ins
 /// The state that all HTTP requests share.
 #[derive(Debug)]
 pub(crate) struct Http {
+    /// The key of the relay's peer id.
+    key: PublicKey,
     mailboxes: Option<Arc<Mailboxes>>,
     admission: Arc<Admission>,
     admin_secret: Option<blake3::Hash>,
@@ -93,6 +96,7 @@ pub(crate) struct Client<'a> {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HttpOptions {
+    pub(crate) key: PublicKey,
     /// The hash of the bearer token for `/subjects` and `/mailboxes`.
     pub(crate) admin_secret: Option<blake3::Hash>,
     pub(crate) has_public_metrics: bool,
@@ -110,6 +114,7 @@ impl Http {
         Self {
             mailboxes,
             admission,
+            key: options.key,
             admin_secret: options.admin_secret,
             metrics,
             has_public_metrics: options.has_public_metrics,
@@ -168,13 +173,13 @@ impl Http {
     }
 
     /// Counts a refusal, and returns its response.
-    fn refuse(&self, refusal: &Refusal) -> Response<Body> {
+    fn refuse(&self, refusal: &Refusal, text: &str) -> Response<Body> {
         let is_first = self.metrics.refusals.count(refusal.kind());
         match refusal.warning() {
             Some(warning) if is_first => tracing::warn!("{warning}"),
             _ => tracing::debug!(kind = refusal.kind(), "refused a request"),
         }
-        response::refusal(refusal)
+        response::refusal(refusal.status(), text)
     }
 
     fn readiness(&self) -> Response<Body> {
@@ -185,28 +190,38 @@ impl Http {
     }
 
     async fn mailbox(&self, request: Request<Incoming>, client: Client<'_>) -> Response<Body> {
-        let Some(mailboxes) = &self.mailboxes else {
-            // See `STATUS_NO_MAILBOXES`.
-            return response::text(StatusCode::ACCEPTED, "this relay keeps no mailboxes");
-        };
         if request.method() != Method::POST {
             // It needs no admission: a WebSocket's handshake shows the key to anybody, too.
             self.metrics.count_request("identify", StatusCode::OK.as_u16());
-            return response::bytes(mailboxes.descriptor().encode());
+            let descriptor = Descriptor {
+                key: self.key,
+                has_mailboxes: self.mailboxes.is_some(),
+            };
+            return response::bytes(descriptor.encode());
         }
-        let mut kind = "unknown";
-        let result = self.handle_mailbox(mailboxes, request, client, &mut kind).await;
-        let response = result.unwrap_or_else(|refusal| self.refuse(&refusal));
+        let Some(mailboxes) = &self.mailboxes else {
+            return response::text(StatusCode::NOT_FOUND, "this relay keeps no mailboxes");
+        };
+        let (mut kind, mut hash) = ("unknown", None);
+        let result = self
+            .handle_mailbox(mailboxes, request, client, &mut kind, &mut hash)
+            .await;
+        let response = result.unwrap_or_else(|refusal| match hash {
+            Some(hash) => self.refuse(&refusal, &mailboxes.sign_refusal(hash, &refusal)),
+            None => self.refuse(&refusal, &refusal.to_string()),
+        });
         self.metrics.count_request(kind, response.status().as_u16());
         response
     }
 
+    /// Sets `kind` and `hash` as soon as the whole request has arrived.
     async fn handle_mailbox(
         &self,
         mailboxes: &Arc<Mailboxes>,
         request: Request<Incoming>,
         client: Client<'_>,
         kind: &mut &'static str,
+        hash: &mut Option<AnswerHash>,
     ) -> Result<Response<Body>, Refusal> {
         // A proxy sends the requests of many clients through one connection.
         client.permit.try_move_to(client.source).map_err(|_| Refusal::Busy)?;
@@ -223,30 +238,33 @@ impl Http {
         if !self.requests.try_take(source, 1, Instant::now()) {
             return Err(Refusal::Busy);
         }
-        if account
-            .as_ref()
-            .is_some_and(|account| !account.has_traffic_left(Instant::now()))
-        {
+        let is_over = |account: &Arc<Account>| !account.has_traffic_left(Instant::now());
+        let is_over_traffic = account.as_ref().is_some_and(is_over);
+        let is_large = body.exceeds(LARGE_BYTES).await?;
+        if is_over_traffic && is_large {
             return Err(Refusal::OverTraffic);
         }
         // The slot is kept while the body is in memory.
-        let slot = body
-            .exceeds(LARGE_BYTES)
-            .await?
-            .then(|| client.permit.acquire_slot(&self.large_bodies, source));
+        let slot = is_large.then(|| client.permit.acquire_slot(&self.large_bodies, source));
         let slot = slot.transpose().map_err(|_| Refusal::Busy)?;
         let is_too_long = body.exceeds(BODY_BYTES_MAX).await;
-        account
-            .iter()
-            .for_each(|account| account.charge(body.bytes.len(), Instant::now()));
+        if let Some(account) = account.as_ref().filter(|_| !is_over_traffic) {
+            account.charge(body.bytes.len(), Instant::now());
+        }
         if is_too_long? {
             return Err(Refusal::TooLong);
         }
         let mut bytes = body.bytes;
         bytes.drain(..prefix);
+        if let Some(wait) = Wait::decode(&bytes) {
+            *kind = "wait";
+            return Ok(response::bytes(mailboxes.changes.wait(wait, WAIT_TIME).await.encode()));
+        }
+        *hash = Some(AnswerHash::new(&bytes));
         *kind = match MailboxRequest::decode(&bytes)?.0.action {
             Action::List(..) => "list",
-            Action::Files { .. } | Action::Inventory(_) => "files",
+            Action::Files { .. } => "files",
+            Action::Prepare { .. } => "prepare",
             Action::Read { .. } => "read",
             Action::Verify { .. } => "verify",
             Action::Write { .. } => "write",
@@ -255,6 +273,9 @@ impl Http {
             Action::Notice(_) => "notice",
             Action::Erase(_) => "erase",
         };
+        if is_over_traffic {
+            return Err(Refusal::OverTraffic);
+        }
         let payer = Payer {
             source,
             account: account.clone(),
@@ -290,6 +311,7 @@ mod tests {
 
     fn http() -> Http {
         let options = HttpOptions {
+            key: PublicKey([0; 32]),
             admin_secret: None,
             has_public_metrics: false,
             download_rate: REQUEST_RATE,

@@ -17,7 +17,7 @@ use hyper::{
 };
 
 use crate::{
-    mailboxes::{Refusal, Remainder, Reply},
+    mailboxes::{Remainder, Reply},
     metrics::Metrics,
     tasks::SlotGuard,
 };
@@ -43,11 +43,11 @@ pub(super) fn bytes(bytes: Vec<u8>) -> Response<Body> {
     respond(StatusCode::OK, BINARY, full_body(bytes.into()))
 }
 
-pub(super) fn refusal(refusal: &Refusal) -> Response<Body> {
-    if refusal.status().is_success() {
-        return empty(refusal.status());
+pub(super) fn refusal(status: StatusCode, reason: &str) -> Response<Body> {
+    match status {
+        StatusCode::RESET_CONTENT => empty(status),
+        _ => text(status, reason),
     }
-    text(refusal.status(), &refusal.to_string())
 }
 
 fn empty(status: StatusCode) -> Response<Body> {

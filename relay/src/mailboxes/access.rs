@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use super::{
     Mailboxes,
     blob::Blobs,
-    index::StoredIndex,
+    index::{Index, StoredIndex},
     mailbox::{Mailbox, Mode},
     refusal::Refusal,
 };
@@ -129,6 +129,13 @@ impl Mailboxes {
         let result = work(self, &mut mailbox);
         if mailbox.is_changed() && !result.as_ref().is_err_and(Refusal::is_failure) {
             mailbox.commit()?;
+            let before = mailbox.blobs.stored.intact();
+            self.changes.on_commit(
+                access.name,
+                before.unwrap_or(&Index::default()),
+                mailbox.index(),
+                access.now,
+            );
             measure(&mailbox);
             mailbox.delete_dropped()?;
         }

@@ -10,6 +10,8 @@ use std::{
     time::Instant,
 };
 
+use gossipstore_relay_protocol::mailbox::GAP_BYTES_MIN;
+
 use super::{
     index::{self, Index, Piece, StoredIndex},
     journal::Journal,
@@ -29,6 +31,16 @@ const WRITE_COST: usize = 64 * 1024;
 /// every limit counts whole blocks.
 pub(super) const BLOCK_BYTES: u64 = 4 * 1024;
 
+/// How far a part may be ahead of the first missing byte.
+const AHEAD_BYTES_MAX: u64 = 8 * 1024 * 1024;
+
+/// A part cannot be stored at its offset.
+#[derive(Debug)]
+pub(super) struct Gap {
+    /// The number of bytes before the first missing one.
+    pub(super) stored: u64,
+}
+
 /// Returns the room that so many bytes take in whole blocks.
 pub(super) fn in_blocks(length: u64) -> u64 {
     length.checked_next_multiple_of(BLOCK_BYTES).unwrap_or(u64::MAX)
@@ -46,6 +58,33 @@ pub(super) fn intact_length(blob: &[Piece]) -> u64 {
         .sum()
 }
 
+/// Checks that a write at this offset leaves no gap before it, or a permitted one. Many short gaps
+/// would make a blob of many pieces.
+pub(super) fn check_gap(blob: &[Piece], offset: u64) -> Result<(), Gap> {
+    let stored = intact_length(blob);
+    let mut start = 0;
+    let mut last_intact_end = 0;
+    for piece in blob {
+        if start <= offset && !piece.is_damaged {
+            last_intact_end = start + piece.length();
+        }
+        start += piece.length();
+    }
+    let gap = offset.saturating_sub(last_intact_end);
+    let is_allowed = gap == 0 || gap >= GAP_BYTES_MIN && offset <= stored + AHEAD_BYTES_MAX;
+    is_allowed.then_some(()).ok_or(Gap { stored })
+}
+
+/// Returns whether a range of a blob has bytes that were never written.
+pub(super) fn has_gap_in(blob: &[Piece], range: &Range<u64>) -> bool {
+    let mut end = 0;
+    range.end > length(blob)
+        || blob.iter().any(|piece| {
+            end += piece.length();
+            piece.is_gap() && range.start < end && end - piece.length() < range.end
+        })
+}
+
 pub(super) fn checksum(bytes: &[u8]) -> u64 {
     let mut first = [0; 8];
     blake3::Hasher::new().update(bytes).finalize_xof().fill(&mut first);
@@ -57,6 +96,19 @@ pub(super) fn objects(blob: &[Piece]) -> impl Iterator<Item = ObjectId> + '_ {
 }
 
 impl Piece {
+    /// Returns a gap of so many bytes, unless that is 0.
+    pub(super) fn gap(length: u64) -> Option<Self> {
+        (length > 0).then(|| Self {
+            object_length: length,
+            is_damaged: true,
+            ..Self::default()
+        })
+    }
+
+    fn is_gap(&self) -> bool {
+        self.is_damaged && self.object().is_none()
+    }
+
     pub(super) fn length(&self) -> u64 {
         match self.object_length {
             0 => self.bytes.len() as u64,

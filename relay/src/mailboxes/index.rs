@@ -10,6 +10,7 @@
 
 use std::{io, sync::Arc};
 
+use gossipstore_relay_protocol::mailbox::{FilesDigest, ListDigest, PackId};
 use prost::Message;
 
 use crate::storage::{Name, Objects, Version};
@@ -125,7 +126,8 @@ pub(super) struct Piece {
     #[prost(fixed64, tag = "3")]
     pub(super) checksum: u64,
     /// Whether the object was missing or had another checksum when it was last verified. VERIFY
-    /// updates this flag, and so does a READ that ends after the start of a damaged piece.
+    /// updates this flag, and so does a READ that ends after the start of a damaged piece. With
+    /// this flag and no object, the piece is a *gap*: its bytes have yet to be written.
     #[prost(bool, tag = "4")]
     pub(super) is_damaged: bool,
 }
@@ -163,6 +165,9 @@ pub(super) struct Shard {
     /// operator restores them.
     #[prost(message, repeated, tag = "5")]
     pub(super) damaged: Vec<DamagedTable>,
+    /// The [`FilesDigest`] of its files that are not garbage.
+    #[prost(fixed64, tag = "6")]
+    pub(super) digest: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -229,12 +234,26 @@ impl StoredIndex {
 }
 
 impl Index {
+    pub(super) fn digest(&self) -> ListDigest {
+        self.packs.iter().map(Pack::pack_id).collect()
+    }
+
+    pub(super) fn files_digest(&self) -> FilesDigest {
+        FilesDigest(self.shards.iter().fold(0, |all, shard| all ^ shard.digest))
+    }
+
     /// Iterates over all pieces except those of files, which the tables have.
     pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
         let packs = self.packs.iter().chain(&self.replaced).chain(&self.uploads);
         let packs = packs.flat_map(|pack| pack.data.iter().chain(&pack.summary));
         let tables = self.shards.iter().flat_map(Shard::tables).flatten();
         packs.chain(&self.log).chain(tables).chain(&self.unused)
+    }
+}
+
+impl Pack {
+    pub(super) fn pack_id(&self) -> PackId {
+        PackId(self.id[..].try_into().unwrap_or_default())
     }
 }
 

@@ -11,10 +11,11 @@
 //! limits new bytes, by the figures of `usage` and `charges`.
 //!
 //! `sweep` deletes expired data by the `clock`, and `removal` at the operator's request. `journal`
-//! reports deletions and damage.
+//! reports deletions and damage. `changes` tells waiting devices of each commit.
 
 mod access;
 mod blob;
+mod changes;
 mod charges;
 mod clock;
 mod index;
@@ -38,7 +39,7 @@ mod visit;
 use std::{collections::HashMap, io, sync::Arc, time::SystemTime};
 
 use gossipstore_relay_protocol::{
-    mailbox::{Descriptor, Request},
+    mailbox::{AnswerHash, Request},
     members::SigningKey,
 };
 use tokio::task::JoinSet;
@@ -53,8 +54,8 @@ use self::{
     slots::Slots,
     visit::{MERGE_TIME, Visit},
 };
-pub use self::{options::MailboxOptions, simulated::SimulatedMailboxes};
 pub(crate) use self::{
+    changes::Changes,
     quota::Payer,
     record::ClaimError,
     refusal::Refusal,
@@ -62,6 +63,7 @@ pub(crate) use self::{
     reply::{Remainder, Reply},
     usage::Stored,
 };
+pub use self::{options::MailboxOptions, simulated::SimulatedMailboxes};
 use crate::{
     identity::Identity,
     metrics::Metrics,
@@ -77,6 +79,7 @@ pub(crate) struct Mailboxes {
     key: Arc<SigningKey>,
     options: MailboxOptions,
     clock: Clock,
+    pub(crate) changes: Arc<Changes>,
     slots: Slots,
     threads: Threads,
     logs: Logs,
@@ -101,7 +104,7 @@ impl Mailboxes {
         let metrics = Arc::clone(metrics);
         let open = move || {
             let storage = options.storage.open()?;
-            Self::new(options, storage, &identity, metrics, Threads::new(), seconds_now())
+            Self::new(options, storage, &identity, metrics, Threads::new(), seconds_now()).map(Arc::new)
         };
         let mailboxes = tokio::task::spawn_blocking(open).await.map_err(io::Error::other)??;
         tasks.spawn(Arc::clone(&mailboxes).sweep_regularly());
@@ -109,9 +112,9 @@ impl Mailboxes {
         Ok(mailboxes)
     }
 
-    /// Returns the answer to a plain GET.
-    pub(crate) fn descriptor(&self) -> Descriptor {
-        Descriptor { key: self.key.public() }
+    /// Returns the text of the refusal of a request, with the signature.
+    pub(crate) fn sign_refusal(&self, request: AnswerHash, refusal: &Refusal) -> String {
+        request.sign_refusal(refusal.status().as_u16(), &refusal.to_string(), &self.key)
     }
 
     /// Answers a request. `now` is the time in seconds since 1970.
@@ -174,12 +177,13 @@ impl Mailboxes {
         metrics: Arc<Metrics>,
         threads: Threads,
         now: u64,
-    ) -> Result<Arc<Self>, ClaimError> {
+    ) -> Result<Self, ClaimError> {
         let storage: Arc<dyn Objects> = Arc::new(Measured::new(storage, Arc::clone(&metrics)));
         let clock = Clock::start(record::claim(&*storage, identity, now)?, now);
         clock.save(&*storage, &metrics);
         metrics.set_limit("mailbox_bytes", options.total_bytes);
-        Ok(Arc::new(Self {
+        Ok(Self {
+            changes: Changes::new(&identity.signing_key()).into(),
             quota: Quota::new(options.clone(), Arc::clone(&storage), Arc::clone(&metrics)),
             storage,
             key: identity.signing_key().into(),
@@ -191,7 +195,7 @@ impl Mailboxes {
             merge_time: SiteBuckets::new(MERGE_TIME),
             journal: Arc::new(Journal::new(Arc::clone(&metrics))),
             metrics,
-        }))
+        })
     }
 
     /// Stores the time of a visit, unless another request is doing that. So the many visitors of a

@@ -78,9 +78,15 @@ impl Quota {
         }
     }
 
-    /// Checks all limits for new bytes. Requests that run at the same time may together exceed
-    /// those of a subject and of the relay by a few MiB each.
+    /// Checks all limits for new bytes, and counts them as uploaded. Requests that run at the same
+    /// time may together exceed the limits of a subject and of the relay by a few MiB each.
     pub(super) fn admit(&self, growth: Growth, payer: &Payer) -> Result<(), Refusal> {
+        self.check(growth, payer)?;
+        self.charge(growth.added, payer)
+    }
+
+    /// Checks that there is room for bytes that may follow.
+    pub(super) fn check(&self, growth: Growth, payer: &Payer) -> Result<(), Refusal> {
         let MailboxOptions {
             mailbox_bytes: max,
             total_bytes,
@@ -93,7 +99,7 @@ impl Quota {
         if self.usage.total().saturating_add(growth.added) > total_bytes {
             return Err(Refusal::RelayFull);
         }
-        self.charge(growth.added, payer)
+        self.check_disk(growth.added)
     }
 
     /// Like [`Self::admit`], with a reserve: a full quota must not keep a removal out.
@@ -108,11 +114,11 @@ impl Quota {
         let max = self.options.total_bytes;
         match self.usage.total().saturating_add(added) > max.saturating_add(max / 64 + REVOCATION_RESERVE) {
             true => Err(Refusal::RelayFull),
-            false => self.charge(added, payer),
+            false => self.check_disk(added).and_then(|()| self.charge(added, payer)),
         }
     }
 
-    pub(super) fn check_subject(&self, growth: Growth, payer: &Payer) -> Result<(), Refusal> {
+    fn check_subject(&self, growth: Growth, payer: &Payer) -> Result<(), Refusal> {
         let max = self.options.subject_bytes;
         let stored = self.usage.of(payer.subject());
         let fits = |used: u64, max: u64| used.saturating_add(growth.added) <= max.saturating_add(growth.credit);
@@ -127,11 +133,15 @@ impl Quota {
         }
     }
 
-    /// Checks only that the storage has room, and the rate of the sender's uploads.
-    fn charge(&self, added: u64, payer: &Payer) -> Result<(), Refusal> {
-        if self.storage.room()?.is_some_and(|room| room.free_bytes < added.max(1)) {
-            return Err(Refusal::LowDisk);
+    fn check_disk(&self, added: u64) -> Result<(), Refusal> {
+        match self.storage.room()?.is_some_and(|room| room.free_bytes < added.max(1)) {
+            true => Err(Refusal::LowDisk),
+            false => Ok(()),
         }
+    }
+
+    /// Checks the rate of the sender's uploads.
+    fn charge(&self, added: u64, payer: &Payer) -> Result<(), Refusal> {
         match self.uploads.try_take(payer.source, added, Instant::now()) {
             true => Ok(()),
             false => Err(Refusal::OverQuota),

@@ -9,7 +9,7 @@ use gossipstore_relay_protocol::{
 };
 use hyper::StatusCode;
 
-use super::blob::Outdated;
+use super::blob::{Gap, Outdated};
 use crate::{admission::Denial, storage};
 
 /// The reason why a request was not carried out. The listed packs have not changed.
@@ -208,6 +208,12 @@ impl From<io::Error> for Refusal {
         } else {
             Self::Storage(error)
         }
+    }
+}
+
+impl From<Gap> for Refusal {
+    fn from(Gap { stored }: Gap) -> Self {
+        Self::Gap { stored }
     }
 }
 

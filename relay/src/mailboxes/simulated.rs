@@ -1,7 +1,7 @@
 //! The mailboxes of a relay in memory, without a server or a clock.
 //!
-//! Three processes share one storage, as they would share a bucket. Each request goes to one of
-//! them. Requests that arrive together take turns at each call of the storage.
+//! Three processes share one storage, as they would share a bucket, and their hints. Each request
+//! goes to one of them. Requests that arrive together take turns at each call of the storage.
 
 use std::{
     sync::{
@@ -13,12 +13,12 @@ use std::{
 
 use futures::FutureExt as _;
 use gossipstore_relay_protocol::{
-    mailbox::{AccessKey, Descriptor, FileId, PackId},
+    mailbox::{AccessKey, AnswerHash, Descriptor, FileId, Hints, PackId, Wait},
     members::{Identity, Log},
 };
 
 use super::{
-    MailboxOptions, Mailboxes, Payer, Refusal,
+    Changes, MailboxOptions, Mailboxes, Payer, Refusal,
     access::{Access, Threads, Work},
     blob,
     clock::Now,
@@ -75,7 +75,15 @@ impl SimulatedMailboxes {
 
     /// Returns the answer to a plain GET.
     pub fn descriptor(&self) -> Descriptor {
-        self.processes[0].descriptor()
+        Descriptor {
+            key: self.processes[0].key.public(),
+            has_mailboxes: true,
+        }
+    }
+
+    /// Returns the answer to a request for hints. `None` while it has to wait.
+    pub fn hints(&self, wait: &Wait, now: u64) -> Option<Hints> {
+        self.processes[0].changes.check(wait, now)
     }
 
     /// Answers the body of a request.
@@ -231,7 +239,10 @@ impl SimulatedMailboxes {
             }
             Ok(answer)
         };
-        let answer = respond().map_err(|refusal: Refusal| (refusal.status().as_u16(), refusal.to_string()));
+        let answer = respond().map_err(|refusal: Refusal| {
+            let text = self.processes[process].sign_refusal(AnswerHash::new(request), &refusal);
+            (refusal.status().as_u16(), text)
+        });
         let is_sound = self.metrics.damaged_mailboxes.get() == 0;
         assert!(
             is_sound || self.has_injected_damage.load(Ordering::Relaxed),
@@ -244,6 +255,7 @@ impl SimulatedMailboxes {
         let contents = Arc::new(Mutex::new(contents));
         let turns = Arc::<Turns>::default();
         let metrics = Arc::<Metrics>::default();
+        let changes = Arc::new(Changes::new(&identity.signing_key()));
         let processes = std::array::from_fn(|process| {
             let turns = Arc::clone(&turns);
             let storage = Arc::new(Memory {
@@ -251,7 +263,11 @@ impl SimulatedMailboxes {
                 before_call: Box::new(move || turns.pass(process)),
             });
             let metrics = Arc::clone(&metrics);
-            Mailboxes::new(options.clone(), storage, &identity, metrics, Threads::inline(), 0).expect("it has this key")
+            let mailboxes = Mailboxes::new(options.clone(), storage, &identity, metrics, Threads::inline(), 0);
+            Arc::new(Mailboxes {
+                changes: Arc::clone(&changes),
+                ..mailboxes.expect("it has this key")
+            })
         });
         Self {
             processes,

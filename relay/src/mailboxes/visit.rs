@@ -4,7 +4,7 @@ use std::{ops::Range, sync::Arc, time::Instant};
 
 use gossipstore_relay_protocol::{
     list::{ListHead, LogOffer},
-    mailbox::{Action, FileId, ListQuery, PackId, Request, RequestSignature},
+    mailbox::{Action, FileId, FilesDigest, ListQuery, PackId, Part, Request, RequestSignature},
     members::{Log, LogError, Names, Operation, PublicKey, Role, UNANNOUNCED_BYTES_MAX, read_offer},
 };
 
@@ -41,7 +41,7 @@ pub(super) struct Visit<'a> {
 pub(super) fn only_reads(action: &Action<'_>) -> bool {
     match action {
         Action::List(_, offer) => offer.as_ref().is_none_or(|offer| offer.operations.is_empty()),
-        Action::Get { .. } | Action::Read { .. } | Action::Inventory(_) | Action::Verify { .. } => true,
+        Action::Get { .. } | Action::Read { .. } | Action::Prepare { .. } | Action::Verify { .. } => true,
         Action::Files { all_of, .. } => all_of.is_none(),
         Action::Put(_) | Action::Write { .. } | Action::Notice(_) | Action::Erase(_) => false,
     }
@@ -70,7 +70,7 @@ impl Visit<'_> {
                 all_of: Some(digest), ..
             }
             | Action::Erase(digest)
-                if *digest != mailbox.digest() =>
+                if *digest != mailbox.index().digest() =>
             {
                 Err(Refusal::Conflict("the packs have changed"))
             }
@@ -79,12 +79,14 @@ impl Visit<'_> {
                     true => mailbox.name_files(ids, all_of.is_some())?,
                     false => mailbox.file_lengths(ids)?,
                 };
-                Ok(Content::numbers(stored))
+                Ok(Content::numbers(
+                    [mailbox.index().files_digest().0].into_iter().chain(stored),
+                ))
             }
-            Action::Inventory(digest) => Ok(Content::numbers([(mailbox.inventory()? == *digest).into()])),
             Action::Read { id, offset, length } => {
                 let (file, end) = (mailbox.file(*id)?, offset.saturating_add(*length as u64));
-                let range = if end <= blob::length(&file) { *offset..end } else { 0..0 };
+                let range = Some(*offset..end).filter(|range| !blob::has_gap_in(&file, range));
+                let range = range.unwrap_or(0..0);
                 // A piece before the end of the range is marked as damaged. The operator may have
                 // restored its object since, so the range is verified again to clear such marks.
                 if blob::intact_length(&file) < range.end {
@@ -103,10 +105,12 @@ impl Visit<'_> {
                 offset,
                 total,
                 bytes,
-            } => {
-                self.write_file(mailbox, *id, *offset..*total, bytes)?;
-                Ok(Content::default())
-            }
+            } => Ok(Content::numbers([self.write_file(
+                mailbox,
+                *id,
+                *offset..*total,
+                bytes,
+            )?])),
             Action::Get {
                 id,
                 offset,
@@ -122,19 +126,22 @@ impl Visit<'_> {
                 ))
             }
             Action::Put(part) => {
-                let mut part = part.clone();
-                // An admin may have announced this writer's removal (PROTOCOL.md, "Notices"). Its
-                // new packs will then become void, so they must not replace the older packs, which
-                // can be the only copy of other members' events. The writer may not know of the
-                // notice yet, so its pack is still added, and replaces nothing.
-                if let Some(listing) = &mut part.listing
-                    && !mailbox.may_replace(self.request.signer, &listing.replaces)
-                {
-                    listing.replaces.clear();
-                }
+                let part = self.permitted(mailbox, part.clone());
                 let stored = mailbox.put(&part, |growth| quota.admit(growth, self.payer));
                 mailbox.trim(self.mailboxes.options.mailbox_bytes, self.now);
                 Ok(Content::numbers([stored?]))
+            }
+            Action::Prepare { id, length, listing } => {
+                let last = Part {
+                    id: *id,
+                    offset: *length,
+                    listing: Some(listing.clone()),
+                    bytes: &[],
+                };
+                let last = self.permitted(mailbox, last);
+                Ok(Content::numbers([
+                    mailbox.prepare(&last, |growth| quota.check(growth, self.payer))?
+                ]))
             }
             Action::Notice(writers) => {
                 mailbox.give_notice(writers, &log);
@@ -147,6 +154,21 @@ impl Visit<'_> {
         }
     }
 
+    /// Returns a part without the replacements that its signer may not make.
+    ///
+    /// An admin may have announced this writer's removal (PROTOCOL.md, "Notices"). Its new packs
+    /// will then become void, so they must not replace the older packs, which can be the only copy
+    /// of other members' events. The writer may not know of the notice yet, so its pack is still
+    /// added.
+    fn permitted<'a>(&self, mailbox: &Mailbox, mut part: Part<'a>) -> Part<'a> {
+        if let Some(listing) = &mut part.listing
+            && !mailbox.may_replace(self.request.signer, &listing.replaces)
+        {
+            listing.replaces.clear();
+        }
+        part
+    }
+
     /// Verifies the signature, and returns the role of the signer. Records its subject.
     fn authenticate(&self, mailbox: &mut Mailbox, log: &Log) -> Option<Role> {
         let role = log.role_for(self.request, self.signature, self.now)?;
@@ -157,7 +179,7 @@ impl Visit<'_> {
     /// Stores `bytes` of a file. `rest` runs from their offset to the end of the whole file, and
     /// all of it must fit. If it does not, all garbage of the mailbox is deleted at once, and the
     /// write is tried again.
-    fn write_file(&self, mailbox: &mut Mailbox, id: FileId, rest: Range<u64>, bytes: &[u8]) -> Result<(), Refusal> {
+    fn write_file(&self, mailbox: &mut Mailbox, id: FileId, rest: Range<u64>, bytes: &[u8]) -> Result<u64, Refusal> {
         let size_before = mailbox.files_size();
         let admit = |size: u64, added: u64| {
             let needed = if added > 0 {
@@ -194,7 +216,7 @@ impl Visit<'_> {
             credit,
             ..Growth::of(needed)
         };
-        self.mailboxes.quota.check_subject(growth, self.payer)
+        self.mailboxes.quota.check(growth, self.payer)
     }
 
     /// Merges the membership logs, and shows the packs to members.
@@ -232,7 +254,15 @@ impl Visit<'_> {
             .filter(|operations| query.refuses_long_log && operations.len() > UNANNOUNCED_BYTES_MAX);
         let withheld_bytes = withheld.map_or(0, |operations| std::mem::take(operations).len());
         let head = ListHead {
-            has_files: is_member && mailbox.files_size() > 0,
+            files: if is_member {
+                mailbox.index().files_digest()
+            } else {
+                FilesDigest::default()
+            },
+            tag: self
+                .mailboxes
+                .changes
+                .tag(mailbox.blobs.name, mailbox.index(), is_member, self.now),
             under_notice: if is_member {
                 mailbox.writers_under_notice()
             } else {

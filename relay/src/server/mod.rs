@@ -2,6 +2,7 @@
 
 mod requests;
 mod start;
+mod waits;
 
 use std::{
     fmt, io,
@@ -16,7 +17,7 @@ use libp2p::{
 };
 use tokio::task::JoinSet;
 
-use self::requests::Request;
+use self::{requests::Request, waits::Waits};
 use crate::{
     admission::{self, Gate},
     circuits::Circuits,
@@ -46,6 +47,7 @@ struct Behaviour {
     admission: admission::Behaviour,
     circuits: Circuits,
     rendezvous: rendezvous::Behaviour,
+    waits: waits::Behaviour,
     identify: identify::Behaviour,
     ping: ping::Behaviour,
 }
@@ -64,6 +66,7 @@ pub struct Relay {
     /// Holds back the requests of each connection until the connection is admitted.
     gate: Gate<Request>,
     rendezvous: Rendezvous,
+    waits: Waits,
     metrics: Arc<Metrics>,
     http: Arc<Http>,
     /// The address that most members can reach, without the peer id.
@@ -117,6 +120,10 @@ impl Relay {
                 event = self.swarm.select_next_some() => {
                     self.on_event(event);
                     self.update_metrics();
+                }
+                (channel, hints) = self.waits.next() => {
+                    // This fails if the member has disconnected in the meantime.
+                    let _ = self.swarm.behaviour_mut().waits.send_response(channel, hints);
                 }
                 _ = log_timer.tick() => self.metrics.refusals.log_summary(),
                 _ = expiry_timer.tick() => {
@@ -216,6 +223,7 @@ impl Relay {
                 ..
             } => {
                 self.gate.on_closed(connection_id);
+                self.waits.end(connection_id);
                 if num_established == 0 {
                     self.rendezvous.on_disconnected(&peer_id);
                 }
@@ -230,6 +238,11 @@ impl Relay {
                 connection_id,
                 message: request_response::Message::Request { request, channel, .. },
             })) => self.on_request(connection_id, Request::Rendezvous(peer, request, channel)),
+            SwarmEvent::Behaviour(BehaviourEvent::Waits(request_response::Event::Message {
+                connection_id,
+                message: request_response::Message::Request { request, channel, .. },
+                ..
+            })) => self.on_request(connection_id, Request::Wait(request, channel)),
             SwarmEvent::Behaviour(BehaviourEvent::Circuits(request)) => {
                 self.on_request(request.connection, Request::Circuit(request))
             }

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Instant};
 
+use gossipstore_relay_protocol::mailbox::{Hints, Wait};
 use libp2p::{PeerId, request_response::ResponseChannel, swarm::ConnectionId};
 
 use super::{Relay, with_identity};
@@ -15,6 +16,7 @@ use crate::{
 pub(super) enum Request {
     Rendezvous(PeerId, rendezvous::Request, ResponseChannel<rendezvous::Response>),
     Circuit(circuits::Request),
+    Wait(Wait, ResponseChannel<Hints>),
 }
 
 impl Relay {
@@ -73,6 +75,7 @@ impl Relay {
                 }
             }
             Some(Request::Circuit(request)) => self.on_circuit_request(request),
+            Some(Request::Wait(wait, channel)) => self.waits.begin(connection, wait, channel),
             None => {}
         }
     }

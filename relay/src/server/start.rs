@@ -12,7 +12,10 @@ use libp2p::{
 use tokio::{net::UdpSocket, task::JoinSet};
 use tokio_rustls::TlsAcceptor;
 
-use super::{Behaviour, Relay};
+use super::{
+    Behaviour, Relay,
+    waits::{self, Waits},
+};
 use crate::{
     admission::{self, Admission, AdmissionOptions, Gate},
     circuits::{Circuits, Services},
@@ -78,11 +81,13 @@ impl Relay {
             stun_port: start_stun(options.stun, &metrics, &mut tasks).await?.into(),
             has_mailboxes: mailboxes.is_some(),
         };
+        let waits = Waits::new(mailboxes.as_ref().map(|mailboxes| Arc::clone(&mailboxes.changes)));
         let http = Arc::new(Http::new(
             mailboxes,
             Arc::clone(&admission),
             Arc::clone(&metrics),
             HttpOptions {
+                key: options.identity.signing_key().public(),
                 admin_secret: options.admission.admin_secret,
                 has_public_metrics: options.public_metrics,
                 download_rate: options.limits.address_rate(),
@@ -100,6 +105,7 @@ impl Relay {
                 options.limits.registrations(),
                 options.limits.registrations_per_address(),
             ),
+            waits,
             metrics,
             http,
             public: Multiaddr::empty(),
@@ -220,6 +226,7 @@ fn build(
         admission: admission::behaviour(),
         circuits: Circuits::new(limits.clone(), services),
         rendezvous: rendezvous::behaviour(),
+        waits: waits::behaviour(),
         identify: identify::Behaviour::new(identify),
         ping: ping::Behaviour::new(
             ping::Config::new()

@@ -8,11 +8,14 @@ import { inLaboratory, lossyLines, requireNamespaces, TIMEOUT_MS, WARMUP_MS } fr
 
 export const title = 'Long transfers';
 export const description = `A new device gets 2,000 random values of 10,000 bytes, at 6 MB a second with a round trip of
-100 ms. *HTTP* fetches them as one file, and neither decrypts nor stores it. The member is in another home of
+100 ms, unless the row names another. *HTTP* moves them as one file, and neither encrypts nor stores it. The upload is one file. The
+gallery reads 120 photos of 60 KB at once, at 1 Mbit/s. The member is in another home of
 [the laboratory](#real-networks), and its time counts from the first contact.`;
 export const parts = ['package', 'relay'];
 
 const VALUE_BYTES = 10_000;
+const PHOTO_BYTES = 60_000;
+const STORES = 20;
 
 export async function measure(harness) {
   requireNamespaces();
@@ -22,22 +25,39 @@ export async function measure(harness) {
   const relays = [`ws://127.0.0.1:${line.port}`];
   const invitation = await harness.callOnce(site, 'publish', { args: [count, VALUE_BYTES, relays] });
   const file = `http://127.0.0.1:${await line.addPort(await serveBytes(harness, count * VALUE_BYTES))}`;
-  Object.assign(line, { bitsPerSecond: 48e6, roundTripMs: 100 });
+  const photos = harness.scale(120, 4);
+  const gallery = await harness.callOnce(site, 'publishPhotos', { args: [photos, PHOTO_BYTES, relays] });
+  const call = (roundTripMs, bitsPerSecond, name, ...args) => {
+    Object.assign(line, { bitsPerSecond, roundTripMs });
+    return harness.callOnce(site, name, { args });
+  };
 
   const ways = {
-    HTTP: () => harness.callOnce(site, 'download', { args: [file] }),
-    mailbox: () => harness.callOnce(site, 'join', { args: [invitation, count, relays] }),
+    post: () => call(100, 48e6, 'post', file, count * VALUE_BYTES),
+    upload: () => call(100, 48e6, 'upload', count, VALUE_BYTES, relays),
+    gallery: () => call(100, 1e6, 'writeBesidePhotos', gallery, photos, relays),
+    change: () => call(100, 48e6, 'changeWithoutSockets', STORES, relays),
     member: () => fromMember(harness, count, 0),
     lossy: () => fromMember(harness, count, 1),
   };
+  for (const ms of [100, 300, 500]) {
+    ways[`HTTP ${ms}`] = () => call(ms, 48e6, 'download', file);
+    ways[`mailbox ${ms}`] = () => call(ms, 48e6, 'join', invitation, count, relays);
+  }
   const { seconds } = await harness.rounds('20 MB', 3, Object.keys(ways), async (way) => ({
     seconds: (await ways[way]()) ?? Number.POSITIVE_INFINITY,
   }));
-  const besideHttp = (way) => ({ [OURS]: seconds[way], HTTP: seconds.HTTP });
+  const besideHttp = (name, way, http) =>
+    lower(name, 's', { [OURS]: seconds[way], HTTP: seconds[http] }, { rival: 'HTTP' });
   return [
-    lower('20 MB from a mailbox', 's', besideHttp('mailbox'), { rival: 'HTTP' }),
-    lower('20 MB from a member', 's', besideHttp('member'), { rival: 'HTTP' }),
+    besideHttp('20 MB from a mailbox', 'mailbox 100', 'HTTP 100'),
+    besideHttp('the same at 300 ms', 'mailbox 300', 'HTTP 300'),
+    besideHttp('the same at 500 ms', 'mailbox 500', 'HTTP 500'),
+    besideHttp('20 MB to a mailbox', 'upload', 'post'),
+    besideHttp('20 MB from a member', 'member', 'HTTP 100'),
     lower('the same at 1 % loss', 's', seconds.lossy, { limit: 20 }),
+    lower('a small write beside a gallery', 's', seconds.gallery, { limit: 2 }),
+    lower('a change without WebSockets, in one of 20 stores', 's', seconds.change, { limit: 3 }),
   ];
 }
 
@@ -51,12 +71,14 @@ function fromMember(harness, count, lossPercent) {
   });
 }
 
-/** Serves so many random bytes. Returns the port. */
+/** Serves so many random bytes, and reads any upload. Returns the port. */
 async function serveBytes(harness, length) {
   const body = randomBytes(length);
-  const server = createServer((_, response) =>
-    response.writeHead(200, { 'access-control-allow-origin': '*' }).end(body),
-  );
+  const server = createServer((request, response) => {
+    const answer = () =>
+      response.writeHead(200, { 'access-control-allow-origin': '*' }).end(request.method === 'GET' ? body : '');
+    request.resume().on('end', answer);
+  });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   harness.defer(() => server.close());
   return server.address().port;

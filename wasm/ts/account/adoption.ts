@@ -49,7 +49,8 @@ export async function adopt(session: Session, tabs: Tabs, name: string, signal?:
     const needed = await vectorOf(old);
     await withStore(session.openEntry(entry), async (copy) => {
       await untilRead(copy, signal);
-      if (isStranded && copy.status.access !== 'reader') await copy.import(await old.export({ onMissingFile() {} }));
+      if (isStranded && copy.status.access !== 'reader')
+        await copy.import(await old.export({ onMissingFile() {}, onStale() {} }));
       const vector = await vectorOf(copy);
       if ([...(isStranded ? await vectorOf(old) : needed)].some(([author, last]) => (vector.get(author) ?? 0) < last)) {
         throw notAdopted('its mailboxes do not give this member all of its data');

@@ -267,6 +267,8 @@ export class LocalHost implements StoreHost {
         if (!request.disconnected) running.relays.tokens?.refresh();
         // Not throttled: the next leader takes it from the status of its tab.
         return running.status.reportNow();
+      case 'refreshMailboxes':
+        return store.refreshMailboxes();
       case 'flushMailboxes':
         return store.flushMailboxes();
       case 'fillMailboxes':

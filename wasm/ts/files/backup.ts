@@ -9,8 +9,17 @@ import { checkRead, type ReadOptions, StoredFile } from '../values/stored-file.j
 import type { Files } from './files.js';
 
 export interface ExportOptions extends ReadOptions {
-  /** Whether to go on during the first sync. Default: it rejects with `StorePartial`. */
+  /**
+   * Whether to export the present state at once, also during the first sync. Default: it reads the
+   * mailboxes first, and rejects with `StorePartial` unless the store has then arrived in full.
+   */
   allowPartial?: boolean | undefined;
+  /**
+   * Called with the reason if a mailbox cannot be read, as when the device is offline. The backup
+   * is then made without the writes that only that mailbox has. Default: it rejects with
+   * `MailboxUnreachable`.
+   */
+  onStale?: ((reason: string) => void) | undefined;
   /** Whether the backup has the bytes of files, and not only their references. Default: `true`. */
   files?: boolean | undefined;
   /**
@@ -56,19 +65,22 @@ const MAGIC = 'GossipStore full';
 const HEADER_BYTES = MAGIC.length + 4 + 8;
 
 export function checkExport(options: ExportOptions | undefined): ExportOptions {
-  const { files, onMissingFile, allowPartial, ...rest } = checkOptions('export', options, [
+  const { files, onMissingFile, onStale, allowPartial, ...rest } = checkOptions('export', options, [
     'files',
     'onMissingFile',
+    'onStale',
     'allowPartial',
     'signal',
     'onProgress',
   ]);
   if (onMissingFile !== undefined) checkFunction('export', 'onMissingFile', onMissingFile);
+  if (onStale !== undefined) checkFunction('export', 'onStale', onStale);
   return {
     ...checkRead('export', rest),
     allowPartial: checkFlag('export', 'allowPartial', allowPartial),
     files: checkFlag('export', 'files', files ?? true),
     onMissingFile,
+    onStale,
   };
 }
 
@@ -91,6 +103,13 @@ export function checkComplete(
 ): void {
   if (arrived && !partial) return;
   throw new GossipStoreError('StorePartial', `${method}: the store has not arrived in full; ${remedy}`);
+}
+
+/** Tells the caller of `export` why the backup may lack the latest writes. */
+export function reportStale(reason: string, { onStale }: ExportOptions): void {
+  const remedy = 'try again when online, or pass `onStale` to export the data of this device';
+  if (!onStale) throw new GossipStoreError('MailboxUnreachable', `export: ${reason}; ${remedy}`);
+  onStale(reason);
 }
 
 /** Fetches the files of a snapshot, and returns the backup. */

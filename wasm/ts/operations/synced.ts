@@ -1,8 +1,15 @@
 /** Waiting until other replicas hold the same data. */
+import { unlessAborted } from '../abort.js';
 import { checkOptions, checkSignal, invalidOptions } from '../check.js';
 import type { StoreHost } from '../requests/host.js';
 import type { Status } from '../requests/status.js';
 import { accessErrors, isShutOut } from './access.js';
+
+/**
+ * How long a linked writer waits for the mailboxes before it counts, in milliseconds. After a
+ * sleep, its link may be dead. A ping shows that within this time.
+ */
+const MAILBOX_TIMEOUT_MS = 2_000;
 
 export interface SyncedOptions {
   /** How many other writers must hold the same data. Default: one writer, or else a mailbox. */
@@ -26,7 +33,27 @@ export type StatusSource = Pick<StoreHost, 'call' | 'subscribe'>;
  */
 export async function untilSynced({ peers, signal }: SyncedOptions, host: StatusSource): Promise<void> {
   signal?.throwIfAborted();
+  const { mailboxes } = await unlessAborted(host.call({ call: 'status' }), signal);
+  // A mailbox counts only by an answer that is newer than this call.
+  if (peers === undefined && mailboxes.length > 0) {
+    const refreshed = unlessAborted(host.call({ call: 'refreshMailboxes' }), signal);
+    const ended = new AbortController();
+    const isEnded = ended.signal;
+    const byWriter = sleep(MAILBOX_TIMEOUT_MS, isEnded).then(() =>
+      untilStatus(host, (status) => isEnded.aborted || isSynced(status, 1), isEnded),
+    );
+    const byMailbox = refreshed.then(() => undefined);
+    if (await Promise.race([byMailbox, byWriter]).finally(() => ended.abort())) return;
+  }
   await untilStatus(host, (status) => signal?.throwIfAborted() ?? isSynced(status, peers), signal);
+}
+
+/** Never resolves if the signal aborts first. */
+function sleep(milliseconds: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, milliseconds);
+    signal.addEventListener('abort', () => clearTimeout(timer));
+  });
 }
 
 /**
@@ -74,7 +101,7 @@ function isSynced(status: Status, minPeers: number | undefined): boolean {
   const peers = status.peers.filter(({ role }) => role !== 'reader');
   // Members fetch a file only when they read it, so its copy is the mailbox's.
   if (files.pending > 0 && mailboxes.length > 0) return false;
-  if (peers.filter(({ inSync }) => inSync).length >= (minPeers ?? 1)) return true;
+  if (peers.filter(({ inSync, unresponsive }) => inSync && !unresponsive).length >= (minPeers ?? 1)) return true;
   // A linked member may have newer data than a mailbox, and so may a mailbox that is not read yet.
   if (minPeers !== undefined || peers.length > 0 || (access === 'reader' && pending > 0)) return false;
   // A mailbox with `missingFiles` has all writes, and the files of others are no reason to wait.

@@ -9,8 +9,12 @@ const CLOSE_TIMEOUT_MS = 2_000;
 /** How much of a refusal is read. The engine shows only its beginning. */
 const REASON_BYTES_MAX = 1_024;
 
-/** Without headers of its own, so that the browser need not ask the relay for permission first. */
-const REQUEST_INIT = { method: 'POST', credentials: 'omit', referrerPolicy: 'no-referrer', redirect: 'error' } as const;
+/**
+ * Without headers of its own, so that the browser need not ask the relay for permission first.
+ * Cookies go only to the page's own origin, where a proxy may want a login. A redirect fails by its
+ * status: Cloudflare Workers lack the mode `error`.
+ */
+const REQUEST_INIT = { method: 'POST', referrerPolicy: 'no-referrer', redirect: 'manual' } as const;
 
 /** How long a page uses the descriptor of a relay for further stores, in milliseconds. */
 const DESCRIPTOR_LIFETIME_MS = 60_000;
@@ -22,6 +26,15 @@ const DESCRIPTOR_TIMEOUT_MS = 30_000;
 /** The recent answers to a GET, which name the key of a relay, by the URL of its mailboxes. */
 const descriptors = new Map<string, Promise<Uint8Array>>();
 
+/** A request that is under way. */
+interface Exchange {
+  /** Rejects with an error that has the HTTP `status`, if there was an answer. */
+  answer: Promise<Uint8Array>;
+  /** How many bytes of the answer have arrived. */
+  received: number;
+  abort(): void;
+}
+
 /** Asks a relay for its descriptor before the engine does. That also opens the connection. */
 export function prefetchDescriptor(relay: string): void {
   void fetchDescriptor(`http${relay.slice(2).replace(/\/+$/, '')}/mailbox`);
@@ -30,69 +43,68 @@ export function prefetchDescriptor(relay: string): void {
 /** Returns the function by which the engine sends the requests of one store. */
 export function createSender(): typeof send {
   const asked = new Set<string>();
-  return (url, body, bytesMax, timeoutMs) => {
-    // A process has no download to wait for.
-    if (body || isServer()) return send(url, body, bytesMax, timeoutMs);
-    // A store asks again after a failure, whose cause may be a new key.
-    const recent = asked.has(url) ? undefined : descriptors.get(url);
+  return (url, body, bytesMax) => {
+    // A process has no download to wait for. A store asks again after a failure, whose cause may be
+    // a new key.
+    if (body || isServer() || asked.has(url)) return send(url, body, bytesMax);
     asked.add(url);
-    return recent ?? fetchDescriptor(url);
+    // Other stores may wait for the same answer.
+    return { answer: descriptors.get(url) ?? fetchDescriptor(url), received: 0, abort() {} };
   };
 }
 
 function fetchDescriptor(url: string): Promise<Uint8Array> {
-  const descriptor = send(url, undefined, DESCRIPTOR_BYTES_MAX, DESCRIPTOR_TIMEOUT_MS);
-  const forget = () => descriptors.get(url) === descriptor && descriptors.delete(url);
-  descriptors.set(url, descriptor);
-  descriptor.then(() => setTimeout(forget, DESCRIPTOR_LIFETIME_MS), forget);
-  return descriptor;
+  const { answer, abort } = send(url, undefined, DESCRIPTOR_BYTES_MAX);
+  const forget = () => descriptors.get(url) === answer && descriptors.delete(url);
+  setTimeout(abort, DESCRIPTOR_TIMEOUT_MS);
+  descriptors.set(url, answer);
+  answer.then(() => setTimeout(forget, DESCRIPTOR_LIFETIME_MS), forget);
+  return answer;
 }
 
-/**
- * Posts bytes to a URL, or makes a GET without any, and resolves to the answer. Rejects with an
- * error that has the HTTP `status`, if there was an answer.
- */
-async function send(
-  url: string,
-  body: Uint8Array<ArrayBuffer> | undefined,
-  bytesMax: number,
-  timeoutMs: number,
-): Promise<Uint8Array> {
-  // Without `no-store`, Chromium lets a GET wait for an earlier one to the same URL.
-  const init = body ? { body } : ({ method: 'GET', cache: 'no-store' } as const);
-  const response = await fetch(url, { ...REQUEST_INIT, ...init, signal: AbortSignal.timeout(timeoutMs) }).catch(
-    (error) => {
-      const mayBeBlocked = !isServer() && error?.name !== 'TimeoutError';
-      const remedy = mayBeBlocked ? '; a Content Security Policy must allow it in connect-src' : '';
+/** Posts bytes to a URL, or makes a GET without any. */
+function send(url: string, body: Uint8Array<ArrayBuffer> | undefined, bytesMax: number): Exchange {
+  const controller = new AbortController();
+  const { signal } = controller;
+  const ask = async () => {
+    // Without `no-store`, Chromium lets a GET wait for an earlier one to the same URL.
+    const init = body ? { body } : ({ method: 'GET', cache: 'no-store' } as const);
+    const response = await fetch(url, { ...REQUEST_INIT, ...init, signal }).catch((error) => {
+      const remedy = isServer() || signal.aborted ? '' : '; a Content Security Policy must allow it in connect-src';
       throw new Error(`the request to ${url} failed (${error})${remedy}`);
-    },
-  );
-  if (response.status === 200) {
-    const content = await readBody(response, bytesMax);
-    if (content.length > bytesMax) throw new Error('the response of the relay is too long');
-    return content;
-  }
-  const content = (await readBody(response, REASON_BYTES_MAX)).subarray(0, REASON_BYTES_MAX);
-  // A proxy answers with a whole page.
-  const isText = response.headers.get('content-type')?.startsWith('text/plain');
-  const reason = isText ? new TextDecoder().decode(content) : `${url} answered with status ${response.status}`;
-  throw Object.assign(new Error(reason), { status: response.status });
+    });
+    if (response.status === 200) {
+      const content = await readBody(response, bytesMax, exchange);
+      if (content.length > bytesMax) throw new Error('the response of the relay is too long');
+      return content;
+    }
+    const content = (await readBody(response, REASON_BYTES_MAX, exchange)).subarray(0, REASON_BYTES_MAX);
+    // A proxy answers with a whole page. A browser hides the status of a redirect.
+    const isText = response.headers.get('content-type')?.startsWith('text/plain');
+    const answer = response.type === 'opaqueredirect' ? 'a redirect' : `status ${response.status}`;
+    const reason = isText ? new TextDecoder().decode(content) : `${url} answered with ${answer}`;
+    throw Object.assign(new Error(reason), { status: response.status });
+  };
+  let hasEnded = false;
+  const exchange: Exchange = { answer: ask(), received: 0, abort: () => hasEnded || controller.abort() };
+  const end = () => (hasEnded = true);
+  exchange.answer.then(end, end);
+  return exchange;
 }
 
 /** Reads a body, or a little more than `bytesMax` of it. */
-async function readBody({ body }: Response, bytesMax: number): Promise<Uint8Array> {
+async function readBody({ body }: Response, bytesMax: number, exchange: Exchange): Promise<Uint8Array> {
   const reader = body?.getReader();
   const chunks: [chunk: Uint8Array, offset: number][] = [];
-  let length = 0;
   for (let next = await reader?.read(); next?.value; next = await reader?.read()) {
-    chunks.push([next.value, length]);
-    length += next.value.length;
-    if (length > bytesMax) {
+    chunks.push([next.value, exchange.received]);
+    exchange.received += next.value.length;
+    if (exchange.received > bytesMax) {
       await reader?.cancel();
       break;
     }
   }
-  const bytes = new Uint8Array(length);
+  const bytes = new Uint8Array(exchange.received);
   for (const [chunk, offset] of chunks) bytes.set(chunk, offset);
   return bytes;
 }

@@ -42,7 +42,7 @@ import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWrite, type Scop
  * with different versions cannot share a store, so the newer one takes it over.
  * `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
  */
-export const TABS_VERSION = 29;
+export const TABS_VERSION = 30;
 
 import type { Place } from '../directory/place.js';
 
@@ -183,6 +183,8 @@ export interface Calls {
   introduce: { request: Pick<StoreOptions, 'invitation' | 'memberName'>; reply: undefined };
   /** Switches the network off or on again. */
   setDisconnected: { request: { disconnected: boolean }; reply: undefined };
+  /** Reads all mailboxes. The reply is the reason if one could not be read after this call. */
+  refreshMailboxes: { request: object; reply: string | undefined };
   /** Uploads at once. The status in the reply ignores the writes that others make meanwhile. */
   flushMailboxes: { request: object; reply: Status | undefined };
   /** Completes the copies at `relays`, by default at all. It may be repeated. */
@@ -263,6 +265,7 @@ const CALLS = {
   account: { kind: 'control' },
   introduce: { kind: 'control' },
   setDisconnected: { kind: 'control' },
+  refreshMailboxes: { kind: 'control' },
   flushMailboxes: { kind: 'control' },
   fillMailboxes: { kind: 'control' },
   eraseMailbox: { kind: 'control' },
@@ -291,7 +294,7 @@ export function scopeOf(request: Request): Scope {
 
 /** Returns whether a request may wait long for the network. `close` does not wait for it. */
 export function isSlow({ call }: Request): boolean {
-  return call === 'readChunk' || call === 'account' || call === 'flushMailboxes' || call === 'fillMailboxes';
+  return call === 'readChunk' || call === 'account' || call.endsWith('Mailboxes');
 }
 
 export function isNotice(request: Request): boolean {

@@ -1,5 +1,6 @@
 /** Deletes a store from this device, and from no other. */
 
+import { unlessAborted } from '../abort.js';
 import { invalidOptions } from '../check.js';
 import { removeDirectory } from '../directory/directory.js';
 import { type Place, placeOf } from '../directory/place.js';
@@ -64,6 +65,10 @@ async function untilSettled(host: StoreHost, wasOpen: boolean): Promise<boolean>
   // A file that is still being added has no copy, and the status does not count it yet.
   if (await host.call({ call: 'addingFiles' })) return false;
   const signal = AbortSignal.timeout(SAVING_TIMEOUT_MS);
+  // A mailbox may have lost what it has confirmed. If it does not answer, its last word counts.
+  await unlessAborted(host.call({ call: 'refreshMailboxes' }), signal).catch((error) => {
+    if (!signal.aborted) throw error;
+  });
   // If the store was not open here and this tab is its leader, no other tab runs it. It is then
   // open only for this check, which stays offline.
   const isSettled = (status: Status) => signal.aborted || !isBusy(status) || (!wasOpen && status.tab === 'leader');

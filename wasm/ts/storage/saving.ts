@@ -29,6 +29,8 @@ export async function whyUnsaved(
   const isUploading = ({ mailboxes }: Status) => mailboxes.some(({ state }) => state === 'saving');
   const isNews = (status: Status) =>
     signal?.throwIfAborted() ?? (isSaved(status) || isUploading(status) || !isBusy(status));
+  // A mailbox may have lost what it has confirmed. The status shows if it cannot be read.
+  await unlessAborted(host.call({ call: 'refreshMailboxes' }), signal);
   for (;;) {
     let status = await untilStatus(host, isNews, signal);
     // While another member keeps writing, the usual status never shows a mailbox as `saved`.

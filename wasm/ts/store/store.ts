@@ -4,6 +4,7 @@
  * bytes, pages and messages. The rules of data and network are in the engine.
  */
 
+import { unlessAborted } from '../abort.js';
 import { asyncDispose } from '../built-in.js';
 import { checkFile, checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../check.js';
 import { seedOrderKeys } from '../collections/between.js';
@@ -19,6 +20,7 @@ import {
   type Restored,
   type RestoreOptions,
   readBackup,
+  reportStale,
   writeBackup,
 } from '../files/backup.js';
 import type { MemberChange } from '../gossipstore.js';
@@ -43,6 +45,7 @@ import { type LinkPreview, withPreview } from '../membership/link-preview.js';
 import { Members } from '../membership/members.js';
 import { textOf } from '../membership/metadata.js';
 import { type AcquiredStore, acquire, acquireSimulated } from '../openings/open-stores.js';
+import { isShutOut } from '../operations/access.js';
 import { type Change, type ChangesOptions, checkChanges } from '../operations/changes.js';
 import { checkSynced, type SyncedOptions, untilSynced } from '../operations/synced.js';
 import {
@@ -391,16 +394,21 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
 
   /**
    * Exports the whole replica, including conflicts and files, as a backup for `restore` or
-   * `import`. Files that this device lacks are fetched; progress counts their bytes. Rejects with
-   * `StorePartial` until the store has arrived in full, as does `restore`.
+   * `import`. It first fetches the news of the mailboxes, and rejects with `MailboxUnreachable` if
+   * it cannot, unless `onStale` is set. Files that this device lacks are fetched; progress counts
+   * their bytes. Rejects with `StorePartial` until the store has arrived in full, as does
+   * `restore`.
    */
   async export(options?: ExportOptions): Promise<Blob> {
     const { pending, scheduler, files } = this.internals;
     const checked = checkExport(options);
     checked.signal?.throwIfAborted();
     pending.flush();
+    const asks = !checked.allowPartial && this.status.mailboxes.length > 0 && !isShutOut(this.status.access);
+    const stale = asks && (await unlessAborted(scheduler.call({ call: 'refreshMailboxes' }), checked.signal));
     const exported = await scheduler.exclusive(async () => {
       if (!checked.allowPartial) checkComplete('export', await scheduler.callNow({ call: 'status' }));
+      if (stale) reportStale(stale, checked);
       return scheduler.callNow({ call: 'export' });
     });
     this.internals.documents.onExported();
@@ -476,10 +484,11 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   /**
    * Waits until another writer holds everything that is here, and this one holds everything that it
    * has. While no writer is linked, a mailbox counts, unless `peers` asks for a number of writers.
-   * That includes the writes of all earlier calls, awaited or not. If there are mailboxes, one
-   * must also have the files of this device. Views then show the data that has arrived.
-   * Rejects if this member was removed, waits for an admin, or its invitation was refused; and
-   * with the error of an edit to a document that cannot be stored.
+   * It reads the mailboxes first, so it also fetches their news, and uploads without the usual
+   * delay. That includes the writes of all earlier calls, awaited or not. If there are mailboxes,
+   * one must also have the files of this device. Views then show the data that has arrived. Rejects
+   * if this member was removed, waits for an admin, or its invitation was refused; and with the
+   * error of an edit to a document that cannot be stored.
    */
   async synced(options?: SyncedOptions): Promise<void> {
     const { pending, simulation, scheduler, statusSource, views, writer, documents } = this.internals;

@@ -98,7 +98,8 @@ fn exchange(device: &mut Roster, known: &mut RelayLog, relay: &mut Log) -> usize
     let head = ListHead {
         withheld_bytes: 0,
         under_notice: Vec::new(),
-        has_files: false,
+        files: Default::default(),
+        tag: 0,
         lacks_room: false,
         time: 0,
         log: relay.digest(Names::Included),
@@ -356,7 +357,8 @@ fn a_malformed_log_of_a_relay_is_not_called_a_wrong_signature() {
     let head = ListHead {
         withheld_bytes: 0,
         under_notice: Vec::new(),
-        has_files: false,
+        files: Default::default(),
+        tag: 0,
         lacks_room: false,
         time: 0,
         log: Default::default(),

@@ -39,7 +39,11 @@ impl Fixture {
     /// Advances the time to the next deadline. Returns how long that was, and the actions due
     /// then.
     fn wait(&mut self) -> (Duration, Vec<MemberAction>) {
-        let until = self.members.poll_timeout().expect("something is due").max(self.now);
+        let until = self
+            .members
+            .poll_timeout(self.now)
+            .expect("something is due")
+            .max(self.now);
         let waited = Duration::from_millis(until.0 - self.now.0);
         self.now = until;
         (waited, self.tick())
@@ -122,7 +126,7 @@ fn dials_neither_itself_nor_through_a_lost_relay() {
     fixture.report(&[fixture.local]);
     fixture.members.on_relay_lost(&fixture.relay);
     assert_eq!(fixture.tick(), []);
-    assert_eq!(fixture.members.poll_timeout(), None);
+    assert_eq!(fixture.members.poll_timeout(fixture.now), None);
     fixture.members.on_relay_ready(&fixture.relay, fixture.now);
     assert_eq!(fixture.tick(), []);
     fixture.members.on_relay_connected(fixture.relay, fixture.now);
@@ -173,11 +177,11 @@ fn dials_introduced_members_through_their_introducer_when_no_relay_works() {
     // A new list of introductions replaces the previous one, and ends with the link to the
     // introducer.
     fixture.members.on_introduced(&introducer, vec![other], fixture.now);
-    assert_eq!(fixture.members.poll_timeout(), None);
+    assert_eq!(fixture.members.poll_timeout(fixture.now), None);
     fixture.members.on_introduced(&introducer, vec![member], fixture.now);
-    assert!(fixture.members.poll_timeout().is_some());
+    assert!(fixture.members.poll_timeout(fixture.now).is_some());
     fixture.on_disconnected(&introducer);
-    assert_eq!(fixture.members.poll_timeout(), None);
+    assert_eq!(fixture.members.poll_timeout(fixture.now), None);
 }
 
 #[test]
@@ -206,7 +210,10 @@ fn forgets_a_device_that_does_not_have_the_store_open() {
         (vec![device], true)
     );
     fixture.members.on_refused(&device);
-    assert_eq!((fixture.tick(), fixture.members.poll_timeout()), (vec![], None));
+    assert_eq!(
+        (fixture.tick(), fixture.members.poll_timeout(fixture.now)),
+        (vec![], None)
+    );
 }
 
 #[test]
@@ -241,7 +248,10 @@ fn backs_off_from_an_unreachable_member_then_forgets_it_until_it_registers_again
     }
     assert!(waits[0] <= 500 && waits[waits.len() - 1] >= 4_000, "{waits:?}");
     fixture.on_disconnected(&member);
-    assert_eq!((fixture.tick(), fixture.members.poll_timeout()), (vec![], None));
+    assert_eq!(
+        (fixture.tick(), fixture.members.poll_timeout(fixture.now)),
+        (vec![], None)
+    );
     fixture.report(&[member]);
     assert_eq!(dialled(&fixture.tick()), [member]);
 }

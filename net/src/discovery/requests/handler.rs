@@ -9,6 +9,7 @@ use std::{
 };
 
 use futures::{AsyncWriteExt as _, FutureExt as _, future::BoxFuture};
+use gossipstore_relay_protocol::mailbox::SOCKET_WAIT_TIME;
 use libp2p::{
     Stream,
     core::{
@@ -82,13 +83,16 @@ impl ConnectionHandler for Handler {
             protocol: request.protocol(),
             request: request.encode(),
         };
-        let protocol = SubstreamProtocol::new(exchange, request);
+        let mut protocol = SubstreamProtocol::new(exchange, request);
+        if let Request::Wait(..) = protocol.info() {
+            protocol = protocol.with_timeout(2 * SOCKET_WAIT_TIME);
+        }
         Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol })
     }
 }
 
 /// Sends an encoded request and yields the answer, which is empty if none came. It is an upgrade,
-/// so the swarm ends it after ten seconds.
+/// so the swarm ends it at its timeout, which is ten seconds by default.
 pub(crate) struct Exchange {
     protocol: &'static str,
     request: Vec<u8>,

@@ -1,5 +1,5 @@
 //! Requests to relays: the clients of `/rendezvous/1.0.0` (libp2p specification
-//! `rendezvous/README.md`) and of admission.
+//! `rendezvous/README.md`), of admission and of hints.
 //!
 //! It only carries requests and answers; [`registrations`](super::registrations) decides when.
 //! libp2p's client is not used: it panics if a relay answers with a request, and its address book,

@@ -1,8 +1,10 @@
 //! The client's codec: builds requests and reads their answers.
 
+use futures::channel::oneshot;
 use gossipstore_core::wire::bytes::Writer as _;
 use gossipstore_relay_protocol::{
     admission,
+    mailbox::WAIT_PROTOCOL,
     rendezvous::{
         self, Discover, DiscoverResponse, MessageType, Refusal, Register, RegisterResponse, RequestMessage,
         ResponseMessage, STATUS_OK, Unregister,
@@ -25,6 +27,8 @@ pub(crate) enum Request {
     Rendezvous(StoreKey, Box<RequestMessage>),
     /// Shows a token, or that there is none.
     Admission(Option<Token>),
+    /// An encoded request for hints, and the receiver of its answer.
+    Wait(Vec<u8>, oneshot::Sender<Vec<u8>>),
 }
 
 /// The outcome of a request. A request to unregister has none, nor has an accepted token. A missing
@@ -98,25 +102,29 @@ impl Request {
         match self {
             Self::Rendezvous(..) => rendezvous::PROTOCOL,
             Self::Admission(_) => admission::PROTOCOL,
+            Self::Wait(..) => WAIT_PROTOCOL,
         }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        match self {
-            Self::Rendezvous(_, message) => message.encode_length_delimited_to_vec(),
-            Self::Admission(token) => {
-                let (token, mut bytes) = (token.as_ref().map_or("", Token::text), Vec::new());
-                bytes.varint(token.len() as u64);
-                bytes.put(token.as_bytes());
-                bytes
-            }
-        }
+        let content = match self {
+            Self::Rendezvous(_, message) => return message.encode_length_delimited_to_vec(),
+            Self::Admission(token) => token.as_ref().map_or("", Token::text).as_bytes(),
+            Self::Wait(request, _) => request,
+        };
+        let mut bytes = Vec::new();
+        bytes.varint(content.len() as u64);
+        bytes.put(content);
+        bytes
     }
 
     /// Decodes the answer to this request, without its length prefix.
     pub(super) fn read_answer(self, bytes: &[u8]) -> Option<Answer> {
-        let Self::Rendezvous(store, request) = self else {
-            return admission::read_refusal(bytes).map(Answer::NotAdmitted);
+        let (store, request) = match self {
+            Self::Rendezvous(store, request) => (store, request),
+            Self::Admission(_) => return admission::read_refusal(bytes).map(Answer::NotAdmitted),
+            // An error means that a later request has replaced this one.
+            Self::Wait(_, reply) => return reply.send(bytes.into()).ok().and(None),
         };
         let message = ResponseMessage::decode(bytes).unwrap_or_default();
         if request.register.is_some() {

@@ -7,7 +7,7 @@ use web_time::Instant;
 use super::Driver;
 use crate::{
     discovery::{
-        members::{MEMBERS_TARGET, MemberAction},
+        members::MemberAction,
         namespaces::{Namespaces, Registration},
         registrations::{DISCOVER_LIMIT, RegistrationAction},
         requests::{Discovered, Refusal, Request},
@@ -21,7 +21,7 @@ impl Driver {
     pub(super) fn discover(&mut self, connections: &mut Connections, now: Timestamp) {
         self.follow_relays(connections, now);
         self.registrations
-            .set_enough_members(self.peers.iter().len() >= MEMBERS_TARGET, now);
+            .set_enough_members(self.peers.iter().len() >= self.members.target(now), now);
         for action in self.registrations.tick(now) {
             self.execute_registration_action(action, connections, now);
         }
@@ -33,7 +33,7 @@ impl Driver {
             }
         }
         self.update_status(connections);
-        self.discover_at = [self.registrations.poll_timeout(), self.members.poll_timeout()]
+        self.discover_at = [self.registrations.poll_timeout(), self.members.poll_timeout(now)]
             .into_iter()
             .flatten()
             .min();
@@ -168,7 +168,7 @@ impl Driver {
         for relay in &relays {
             if let Some(time) = relay
                 .peer
-                .and_then(|peer| connections.relays.known().time(&peer, instant))
+                .and_then(|peer| connections.relays.known().sure_time(&peer, instant))
             {
                 self.replica.set_relay_time(&mailbox_url(&relay.address), time);
             }

@@ -16,10 +16,14 @@ use super::{
     swarm::BROADCASTS_PER_TURN,
 };
 use crate::{
-    discovery::{members::Members, namespaces::Namespaces, registrations::Registrations},
+    discovery::{members::Members, namespaces::Namespaces, registrations::Registrations, requests::Request},
     gossip::{Gossip, payload_of},
     link::{channels::StoreKey, peers::Peers},
-    replica::{Outgoing, Phase, SharedReplica, network::Settings, trace::MessageDirection},
+    replica::{
+        Outgoing, Phase, SharedReplica,
+        network::{Settings, SocketWait},
+        trace::MessageDirection,
+    },
     runtime::pace::Pace,
     transport::address::RelayAddress,
 };
@@ -110,7 +114,6 @@ impl Driver {
 
     pub(super) fn set_pace(&mut self, pace: Pace) {
         self.registrations.pace = pace;
-        self.replica.set_pace(pace);
     }
 
     /// Adds the store's relays to those of other stores.
@@ -183,6 +186,12 @@ impl Driver {
         if self.replica.take_news() {
             self.identify_again(connections);
             self.is_woken = true;
+        }
+        for SocketWait { relay, request, reply } in self.replica.take_socket_waits() {
+            let address = self.relays.iter().find(|address| address.text == relay);
+            if let Some(relay) = address.and_then(|address| connections.relays.connected_at(address)) {
+                connections.requests().send(relay, Request::Wait(request, reply));
+            }
         }
         for peer in self.replica.take_violations() {
             self.replica.count_refusals(|refused| refused.frames += 1);

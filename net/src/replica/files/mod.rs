@@ -19,12 +19,11 @@ use gossipstore_core::{
 
 use self::{copies::Copies, exchange::Exchange};
 use super::waiters::reply_channel;
-use super::{
-    Phase, SharedReplica, State, events::NodeEvent, mailboxes::Mailbox, stored_stage::StoredStage, waiters::Signal,
-};
+use super::{Phase, SharedReplica, State, events::NodeEvent, mailboxes::Mailbox, stored_stage::StoredStage};
 use crate::{
     error::{Ended, StoreError},
     options::FileLimit,
+    runtime::signal::Signal,
     status::PeerPath,
     storage::{Pending, StorageError},
 };

@@ -15,7 +15,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{
     MailboxState, Options, Secret,
-    mailbox::{HttpClient, HttpError, Mailboxes, NativeHttpClient},
+    mailbox::{Download, HttpClient, HttpError, Mailboxes, NativeHttpClient},
     storage::Pending,
 };
 
@@ -101,7 +101,7 @@ async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_
     let [(url, request)] = mailboxes.last_requests().try_into().unwrap();
     assert!(mailboxes.last_requests().is_empty(), "only once");
     NativeHttpClient::default()
-        .send(&url, Some(request), 100, TIMEOUT)
+        .send(&url, Some(&request), Download::new(100))
         .await
         .unwrap();
     first.kill().await;
@@ -232,16 +232,10 @@ struct Withholding {
 }
 
 impl HttpClient for Withholding {
-    fn send(
-        &self,
-        url: &str,
-        body: Option<Vec<u8>>,
-        bytes_max: usize,
-        timeout: Duration,
-    ) -> Pending<Result<Vec<u8>, HttpError>> {
-        let action = body.as_ref().map(|body| Request::decode(body).unwrap().0.action);
+    fn send(&self, url: &str, body: Option<&[u8]>, download: Download) -> Pending<Result<Vec<u8>, HttpError>> {
+        let action = body.and_then(|body| Some(Request::decode(body).ok()?.0.action));
         if !matches!(action, Some(Action::Get { .. })) {
-            return NativeHttpClient::default().send(url, body, bytes_max, timeout);
+            return NativeHttpClient::default().send(url, body, download);
         }
         self.attempts.fetch_add(1, Ordering::Relaxed);
         Box::pin(std::future::ready(self.response.clone()))
@@ -254,7 +248,8 @@ async fn withheld_data_costs_few_requests_and_arrives_when_members_meet() {
         status: Some(STATUS_OUTDATED),
         reason: "gone".into(),
     };
-    for (response, expected) in [(Err(gone), 6), (Ok(Vec::new()), 1), (Ok("<h1>Log in</h1>".into()), 1)] {
+    // An answer without a signature makes the part shorter three times.
+    for (response, expected) in [(Err(gone), 6), (Ok(Vec::new()), 4), (Ok("<h1>Log in</h1>".into()), 4)] {
         let relay = start().await;
         let author = Member::open("mailbox", &[&relay]);
         author.put("large", &random_text(100_000)).await;

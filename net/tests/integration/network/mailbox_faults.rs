@@ -15,7 +15,8 @@ use gossipstore_core::{
     causality::VersionVector,
     id::AuthorId,
     mailbox::{
-        Action, AnswerHash, Keyring, ListHead, ListQuery, Listing, LogOffer, PackId, Packs, Part, Request, read_list,
+        Action, AnswerHash, Keyring, ListHead, ListQuery, Listing, LogOffer, PackId, Packs, Part, Request, Wait,
+        read_list,
     },
     membership::{Membership, Names, PublicKey},
     mutation::Mutated,
@@ -27,7 +28,7 @@ use gossipstore_core::{
 use gossipstore_net::{
     MailboxState::Waiting,
     Secret, Status, SyncState,
-    mailbox::{HttpClient, HttpError, NativeHttpClient},
+    mailbox::{Download, HttpClient, HttpError, NativeHttpClient},
     storage::Pending,
 };
 use libp2p::PeerId;
@@ -65,16 +66,17 @@ impl Proxy {
 }
 
 impl HttpClient for Proxy {
-    fn send(&self, url: &str, mut body: Option<Vec<u8>>, bytes_max: usize, timeout: Duration) -> Pending<Answer> {
+    fn send(&self, url: &str, body: Option<&[u8]>, download: Download) -> Pending<Answer> {
         let is_faulty = self.is_faulty.load(Relaxed);
+        let mut body = body.map(Vec::from);
         if let Some(answer) = body
             .as_mut()
-            .filter(|_| is_faulty)
+            .filter(|body| is_faulty && Wait::decode(body).is_none())
             .and_then(|body| (self.on_request)(body))
         {
             return Box::pin(std::future::ready(answer));
         }
-        let answer = NativeHttpClient::default().send(url, body, bytes_max, timeout);
+        let answer = NativeHttpClient::default().send(url, body.as_deref(), download);
         let on_answer = self.on_answer;
         Box::pin(async move {
             let mut answer = answer.await?;
@@ -371,7 +373,7 @@ pub(super) async fn request(relay: &RunningRelay, member: &Membership, action: A
     let request = request.encode(&keys.pair.signing);
     let hash = AnswerHash::new(&request);
     let answer = NativeHttpClient::default()
-        .send(&url, Some(request), 1 << 24, TIMEOUT)
+        .send(&url, Some(&request), Download::new(1 << 24))
         .await;
     let key = PublicKey(*peer.to_bytes().last_chunk().unwrap());
     Ok(hash
@@ -400,10 +402,10 @@ async fn a_false_pack_does_not_block_the_writes_of_others() {
 async fn an_address_that_passes_the_connection_on_does_not_switch_the_other_off() {
     struct Withholding(&'static str);
     impl HttpClient for Withholding {
-        fn send(&self, url: &str, body: Option<Vec<u8>>, bytes_max: usize, timeout: Duration) -> Pending<Answer> {
+        fn send(&self, url: &str, body: Option<&[u8]>, download: Download) -> Pending<Answer> {
             match url.contains(self.0) {
                 true => Box::pin(std::future::pending()),
-                false => NativeHttpClient::default().send(url, body, bytes_max, timeout),
+                false => NativeHttpClient::default().send(url, body, download),
             }
         }
     }

@@ -236,7 +236,8 @@ impl World {
             answer = ListHead {
                 withheld_bytes: 0,
                 under_notice: Vec::new(),
-                has_files: false,
+                files: Default::default(),
+                tag: 0,
                 lacks_room: false,
                 time: self.seconds(),
                 log: LogDigest::default(),

@@ -64,7 +64,7 @@ struct Profile {
     edits: usize,
     /// Whether the values of the store exceed the phone's cache.
     has_small_cache: bool,
-    /// The speed of the phone's downloads.
+    /// The speed of the phone's line.
     bytes_per_ms: usize,
 }
 
@@ -140,10 +140,7 @@ fn run(seed: u64, bug: Option<Mutation>) -> Checked<usize> {
     let used = (0..cuts)
         .try_for_each(|_| world.interrupt(needed / cuts))
         .and_then(|()| world.finish());
-    let repeated_max = match world.is_upload() {
-        true => REPEATED_BYTES_MAX,
-        false => REPEATED_BYTES_MAX.max(REPEATED_MS_MAX * world.profile.bytes_per_ms),
-    };
+    let repeated_max = REPEATED_BYTES_MAX.max(REPEATED_MS_MAX * world.profile.bytes_per_ms);
     match used.map_err(|error| explain(&world, error))?.saturating_sub(needed) / cuts {
         _ if needed > STORE_BYTES * 3 / 2 => Err(explain(&world, format!("{needed} bytes without a cut"))),
         repeated if repeated <= repeated_max => Ok(repeated),

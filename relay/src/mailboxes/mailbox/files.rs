@@ -9,12 +9,12 @@
 
 use std::{collections::HashSet, io, mem, ops::Range};
 
-use gossipstore_relay_protocol::mailbox::{FileId, NAMED_FILES_MAX, inventory_digest};
+use gossipstore_relay_protocol::mailbox::{FileId, FilesDigest, NAMED_FILES_MAX};
 
 use super::Mailbox;
 use crate::mailboxes::{
     blob::{self, in_blocks},
-    index::{self, Blob, Damaged, DamagedTable, File, FileTable, Piece, Shard},
+    index::{self, Blob, Damaged, DamagedTable, File, FileTable, Shard},
     journal::Cause,
     refusal::Refusal,
 };
@@ -73,21 +73,6 @@ impl Mailbox {
         Ok(lengths)
     }
 
-    /// Returns the digest of all files that are not garbage.
-    pub(in crate::mailboxes) fn inventory(&self) -> io::Result<[u8; 16]> {
-        let mut files = Vec::new();
-        for shard in 0..SHARDS {
-            let kept = self
-                .table(shard)?
-                .files
-                .into_iter()
-                .filter(|file| file.garbage_since.is_none());
-            files.extend(kept.map(|file| (file.id, blob::intact_length(&file.data))));
-        }
-        files.sort_unstable();
-        Ok(inventory_digest(files.iter().map(|(id, length)| (&id[..], *length))))
-    }
-
     /// Keeps these files, and returns the length of each. With `is_complete`, all others become
     /// garbage.
     pub(in crate::mailboxes) fn name_files(&mut self, ids: &[FileId], is_complete: bool) -> io::Result<Vec<u64>> {
@@ -98,7 +83,13 @@ impl Mailbox {
                 continue;
             }
             let mut table = self.table(shard)?;
-            let mut is_changed = false;
+            // The digest must not go on counting the files of a table that has just been found
+            // damaged.
+            let mut is_changed = self
+                .index
+                .shards
+                .get(shard)
+                .is_some_and(|shard| shard.damaged != table.damaged);
             for file in &mut table.files {
                 let since = file.garbage_since.or(is_complete.then_some(self.now));
                 let since = since.filter(|_| !named.contains(&file.id[..]));
@@ -124,8 +115,8 @@ impl Mailbox {
         }
     }
 
-    /// Writes `bytes` at `offset` of a file. Bytes beyond its end are appended, and damaged bytes
-    /// are replaced. Intact bytes are never overwritten. A file that was garbage is kept again.
+    /// Writes `bytes` at `offset` of a file, and returns its length up to the first missing or
+    /// damaged byte. A file that was garbage is kept again.
     ///
     /// `admit` gets the present size of all files and the room that the bytes add, and may refuse
     /// them.
@@ -135,44 +126,37 @@ impl Mailbox {
         offset: u64,
         bytes: &[u8],
         admit: impl FnOnce(u64, u64) -> Result<(), Refusal>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<u64, Refusal> {
         if self.index.shards.is_empty() {
             self.index.salt = self.blobs.storage.new_id()?.0.into();
         }
         let shard = self.shard_of(id);
         let Table { mut files, damaged } = self.table(shard)?;
         let position = find(&files, id);
-        let stored = position.map_or(0, |at| blob::length(&files[at].data));
-        let known = stored.checked_sub(offset).ok_or(Refusal::Gap { stored })?;
-        let new = usize::try_from(known)
-            .ok()
-            .and_then(|known| bytes.get(known..))
-            .unwrap_or_default();
-        let is_repair = |file: &File| (offset..offset + bytes.len() as u64).contains(&blob::intact_length(&file.data));
-        if new.is_empty() && !position.is_ok_and(|at| files[at].garbage_since.is_some() || is_repair(&files[at])) {
-            return Ok(());
+        let mut data = position.map(|at| files[at].data.clone()).unwrap_or_default();
+        let (stored, end) = (blob::intact_length(&data), offset.saturating_add(bytes.len() as u64));
+        blob::check_gap(&data, offset)?;
+        if bytes.is_empty() || end <= stored && position.is_ok_and(|at| files[at].garbage_since.is_none()) {
+            return Ok(stored);
         }
         if position.is_err() && self.index.shards.iter().map(|shard| shard.count).sum::<u64>() >= FILES_MAX {
             return Err(Refusal::TooManyFiles { max: FILES_MAX });
         }
-        admit(
-            self.files_size(),
-            in_blocks(stored + new.len() as u64) - in_blocks(stored),
-        )?;
-        let at = position.unwrap_or_else(|at| {
-            files.insert(
-                at,
-                File {
-                    id: id.0.into(),
-                    ..File::default()
-                },
-            );
-            at
-        });
-        self.repair(&mut files[at].data, offset, bytes)?;
-        files[at].data = self.append(&files[at].data, new)?;
-        files[at].garbage_since = None;
-        Ok(self.set_table(shard, Table { files, damaged })?)
+        let length = blob::length(&data);
+        admit(self.files_size(), in_blocks(end.max(length)) - in_blocks(length))?;
+        self.write_at(&mut data, offset, bytes)?;
+        let stored = blob::intact_length(&data);
+        let file = File {
+            id: id.0.into(),
+            data,
+            garbage_since: None,
+        };
+        match position {
+            Ok(at) => files[at] = file,
+            Err(at) => files.insert(at, file),
+        }
+        self.set_table(shard, Table { files, damaged })?;
+        Ok(stored)
     }
 
     /// Deletes the files that have been garbage since a time, or longer. Adopts the files of
@@ -236,30 +220,13 @@ impl Mailbox {
         Ok(table)
     }
 
-    /// Replaces the first damaged bytes of a file, as far as these bytes reach. Later pieces stay,
-    /// because the writer may lack them.
-    fn repair(&mut self, data: &mut Blob, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        while let Some(at) = data.iter().position(|piece| piece.is_damaged)
-            && let Some(skipped) = blob::length(&data[..at]).checked_sub(offset)
-            && skipped < bytes.len() as u64
-        {
-            let count = data[at].length().min(bytes.len() as u64 - skipped);
-            let repaired = self.append(&data[..at], &bytes[skipped as usize..][..count as usize])?;
-            // If the bytes end inside the damaged piece, its rest becomes a piece with no object.
-            // That piece reads as zeros, and keeps the later pieces at their offsets.
-            let hole = (count < data[at].length()).then(|| Piece {
-                object_length: data[at].length() - count,
-                is_damaged: true,
-                ..Piece::default()
-            });
-            self.drop_blob(&data[at..=at]);
-            data.splice(..=at, repaired.into_iter().chain(hole));
-        }
-        Ok(())
-    }
-
     fn set_table(&mut self, at: usize, Table { files, damaged }: Table) -> io::Result<()> {
+        let mut digest = FilesDigest::default();
+        for file in files.iter().filter(|file| file.garbage_since.is_none()) {
+            digest.toggle(&file.id, blob::intact_length(&file.data));
+        }
         let shard = Shard {
+            digest: digest.0,
             size: files.iter().map(|file| in_blocks(blob::length(&file.data))).sum(),
             count: files.len() as u64,
             garbage_since: files.iter().filter_map(|file| file.garbage_since).min(),

@@ -320,6 +320,31 @@ impl Mailbox {
         Ok([kept, &[piece]].concat())
     }
 
+    /// Writes bytes at any offset of a blob. They extend it, and replace gaps and damaged pieces.
+    /// Intact bytes are never overwritten.
+    fn write_at(&mut self, blob: &mut Blob, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let end = offset + bytes.len() as u64;
+        let extension = Piece::gap(end.saturating_sub(blob::length(blob)));
+        let mut piece_end = 0;
+        for piece in mem::take(blob).into_iter().chain(extension) {
+            let piece_start = piece_end;
+            piece_end += piece.length();
+            let filled = offset.max(piece_start)..end.min(piece_end);
+            if !piece.is_damaged || filled.is_empty() {
+                blob.push(piece);
+                continue;
+            }
+            self.drop_blob(&[piece]);
+            blob.extend(Piece::gap(filled.start - piece_start));
+            *blob = self.append(
+                blob,
+                &bytes[(filled.start - offset) as usize..(filled.end - offset) as usize],
+            )?;
+            blob.extend(Piece::gap(piece_end - filled.end));
+        }
+        Ok(())
+    }
+
     fn drop_blob(&mut self, blob: &[Piece]) {
         self.dropped.extend(blob::objects(blob));
     }

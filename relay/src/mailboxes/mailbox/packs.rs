@@ -2,12 +2,12 @@
 
 use std::{collections::HashSet, io, mem, ops::Range};
 
-use gossipstore_relay_protocol::mailbox::{ListDigest, Listing, PACKS_MAX, PackId, Part};
+use gossipstore_relay_protocol::mailbox::{Listing, PACKS_MAX, PackId, Part};
 
 use super::Mailbox;
 use crate::mailboxes::{
     blob::{self, in_blocks},
-    index::Pack,
+    index::{Pack, Piece},
     journal::Cause,
     quota::Growth,
     refusal::Refusal,
@@ -34,10 +34,6 @@ const UPLOAD_IDLE_AFTER: u64 = 60;
 const UPLOADS_MAX: usize = 16;
 
 impl Pack {
-    pub(in crate::mailboxes) fn pack_id(&self) -> PackId {
-        PackId(self.id[..].try_into().unwrap_or_default())
-    }
-
     pub(in crate::mailboxes) fn parent_id(&self) -> Option<PackId> {
         self.parent[..].try_into().ok().map(PackId)
     }
@@ -66,10 +62,6 @@ impl Mailbox {
         Ok(())
     }
 
-    pub(in crate::mailboxes) fn digest(&self) -> ListDigest {
-        self.index.packs.iter().map(Pack::pack_id).collect()
-    }
-
     /// Returns a pack that is listed, or was until a few minutes ago.
     pub(in crate::mailboxes) fn pack(&self, id: PackId) -> Option<&Pack> {
         self.index
@@ -96,24 +88,24 @@ impl Mailbox {
             // The client repeats a request whose answer was lost.
             return Ok(blob::length(&pack.data));
         }
-        let upload = self.index.uploads.iter().find(|upload| upload.id == part.id.0);
-        let before = upload.map(|upload| upload.data.clone()).unwrap_or_default();
-        let stored = blob::length(&before);
+        let mut data = self.upload(part.id).to_vec();
+        let stored = blob::intact_length(&data);
         let end = part.offset.saturating_add(part.bytes.len() as u64);
         let replaced = match &part.listing {
+            Some(_) if part.offset > stored || end < blob::length(&data) => return Err(Refusal::Gap { stored }),
             Some(listing) => self.check(listing)?,
-            None if end <= stored => return Ok(stored),
+            None if end <= stored || part.bytes.is_empty() => return Ok(stored),
             None => HashSet::new(),
         };
-        let new = match part.bytes {
-            _ if end == stored => &[],
-            bytes if part.offset == stored => bytes,
-            _ => return Err(Refusal::Gap { stored }),
-        };
-        if let Err(refusal) = admit(self.growth(part, stored, &replaced)) {
+        blob::check_gap(&data, part.offset)?;
+        if let Err(refusal) = admit(self.growth(part, blob::length(&data), &replaced)) {
             return Err(self.release_uploads(part, refusal));
         }
-        let is_whole = stored == 0 && part.listing.is_some();
+        match data.is_empty() && part.listing.is_some() {
+            true => data = self.store(part.bytes)?,
+            false => self.write_at(&mut data, part.offset, part.bytes)?,
+        }
+        let stored = blob::intact_length(&data);
         let pack = Pack {
             id: part.id.0.into(),
             parent: part
@@ -122,11 +114,7 @@ impl Mailbox {
                 .flat_map(|listing| listing.parent)
                 .flat_map(|id| id.0)
                 .collect(),
-            data: if is_whole {
-                self.store(new)?
-            } else {
-                self.append(&before, new)?
-            },
+            data,
             summary: self.store(part.listing.as_ref().map_or(&[], |listing| listing.summary))?,
             modified: self.now,
         };
@@ -141,7 +129,31 @@ impl Mailbox {
             Some(_) => index.packs.push(pack),
             None => index.uploads.push(pack),
         }
-        Ok(end)
+        Ok(stored)
+    }
+
+    /// Refuses a pack as [`Self::put`] would refuse its last part, which is empty. `check` may
+    /// refuse the missing bytes. Returns how many bytes of the pack are stored.
+    pub(in crate::mailboxes) fn prepare(
+        &mut self,
+        last: &Part<'_>,
+        check: impl FnOnce(Growth) -> Result<(), Refusal>,
+    ) -> Result<u64, Refusal> {
+        if let Some(pack) = self.pack(last.id) {
+            return Ok(blob::length(&pack.data));
+        }
+        let replaced = last.listing.as_ref().map(|listing| self.check(listing)).transpose()?;
+        let data = self.upload(last.id);
+        match check(self.growth(last, blob::length(data), &replaced.unwrap_or_default())) {
+            Ok(()) => Ok(blob::intact_length(data)),
+            Err(refusal) => Err(self.release_uploads(last, refusal)),
+        }
+    }
+
+    /// Returns the bytes of an unfinished upload. A new one has none.
+    fn upload(&self, id: PackId) -> &[Piece] {
+        let upload = self.index.uploads.iter().find(|upload| upload.id == id.0);
+        upload.map_or(&[], |upload| &upload.data)
     }
 
     /// Frees room after a part was refused for lack of it, and returns the refusal to send.
@@ -213,7 +225,9 @@ impl Mailbox {
     /// already.
     fn growth(&self, part: &Part<'_>, stored: u64, replaced: &HashSet<PackId>) -> Growth {
         let summary = part.listing.as_ref().map_or(0, |listing| listing.summary.len());
-        let size = in_blocks(part.offset + (part.bytes.len() + summary) as u64);
+        let end = part.offset.saturating_add(part.bytes.len() as u64);
+        // No disk has more, and the sums below cannot overflow.
+        let size = in_blocks(end.max(stored).min(1 << 60) + summary as u64);
         let sum = |packs: &[Pack], counts: &dyn Fn(PackId) -> bool| -> u64 {
             packs.iter().filter(|pack| counts(pack.pack_id())).map(Pack::size).sum()
         };

@@ -6,7 +6,7 @@ mod requests;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use gossipstore_relay_protocol::mailbox::{AccessKey, FileId, PackId, Part};
+use gossipstore_relay_protocol::mailbox::{AccessKey, FileId, GAP_BYTES_MIN, PackId, Part};
 use tempfile::TempDir;
 
 use super::{
@@ -41,7 +41,9 @@ fn start(data: &TempDir, now: u64) -> Arc<Mailboxes> {
     let options = MailboxOptions::new(data.path().into());
     let storage = options.storage.open().unwrap();
     let identity = Identity::from_seed([1; 32]);
-    Mailboxes::new(options, storage, &identity, Arc::default(), Threads::inline(), now).unwrap()
+    Mailboxes::new(options, storage, &identity, Arc::default(), Threads::inline(), now)
+        .unwrap()
+        .into()
 }
 
 impl Fixture {
@@ -101,6 +103,7 @@ impl Fixture {
 
     fn write(&self, id: FileId, offset: u64, bytes: &[u8]) -> Result<(), Refusal> {
         self.update(|mailbox| mailbox.write_file(id, offset, bytes, |_, _| Ok(())))
+            .map(drop)
     }
 
     /// Sends a byte of a pack, which the quota answers with `admitted`. Returns the stored length.
@@ -159,7 +162,7 @@ impl Fixture {
 }
 
 #[test]
-fn a_file_grows_without_gaps() {
+fn a_file_grows_without_short_gaps() {
     let fixture = Fixture::new();
     fixture.write(IDS[0], 0, b"abc").unwrap();
     assert!(matches!(
@@ -170,6 +173,46 @@ fn a_file_grows_without_gaps() {
     assert_eq!(fixture.read(IDS[0]), b"abcde");
     assert_eq!(fixture.open().file_lengths(&IDS).unwrap(), [5, 0, 0]);
     assert_eq!(fixture.objects().len(), 1);
+}
+
+#[test]
+fn parts_may_overtake_each_other_and_count_only_up_to_the_first_gap() {
+    const PART: usize = GAP_BYTES_MIN as usize;
+    let bytes = Vec::from_iter((0..4 * PART).map(|at| (at % 251) as u8));
+    for (order, counts) in [
+        ([3, 1, 2, 0], [0, 0, 0, 4]),
+        ([0, 2, 3, 1], [1, 1, 1, 4]),
+        ([1, 0, 3, 2], [0, 2, 2, 4]),
+    ] {
+        let fixture = Fixture::new();
+        for (number, count) in order.into_iter().zip(counts) {
+            let (offset, part) = ((number * PART) as u64, &bytes[number * PART..][..PART]);
+            let (id, listing) = (PackId([1; 16]), None);
+            let stored = fixture.update(|mailbox| {
+                let of_pack = mailbox.put(
+                    &Part {
+                        id,
+                        offset,
+                        listing,
+                        bytes: part,
+                    },
+                    |_| Ok(()),
+                );
+                [of_pack, mailbox.write_file(IDS[0], offset, part, |_, _| Ok(()))].map(Result::unwrap)
+            });
+            assert_eq!(stored, [(count * PART) as u64; 2]);
+        }
+        let mailbox = fixture.open();
+        assert!(
+            fixture.read(IDS[0]) == bytes && mailbox.blobs.read(&mailbox.index().uploads[0].data).unwrap() == bytes
+        );
+    }
+    for offset in [GAP_BYTES_MIN - 1, 9 << 20, u64::MAX] {
+        assert!(matches!(
+            Fixture::new().write(IDS[0], offset, b"x"),
+            Err(Refusal::Gap { stored: 0 })
+        ));
+    }
 }
 
 #[test]

@@ -187,7 +187,9 @@ async fn three_thousand_readers_share_their_fetches_and_hold_up_no_upload() {
         before_call: Box::new(before_call),
     });
     let (options, identity) = (MailboxOptions::new("".into()), Identity::from_seed([1; 32]));
-    let mailboxes = Mailboxes::new(options, storage, &identity, Arc::default(), Threads::new(), TODAY).unwrap();
+    let mailboxes = Mailboxes::new(options, storage, &identity, Arc::default(), Threads::new(), TODAY)
+        .map(Arc::new)
+        .unwrap();
     let respond = |request, now| {
         let payer = Payer {
             source: Source::subject(""),

@@ -17,7 +17,7 @@ use gossipstore_core::{
         Body, Draft, Enrollment, Keys, LoggedInvitation, OperationId, Role, Secret, Statement, Table, Terms, Value,
     },
 };
-use gossipstore_net::mailbox::{HttpClient as _, NativeHttpClient};
+use gossipstore_net::mailbox::{Download, HttpClient as _, NativeHttpClient};
 use gossipstore_relay_protocol::admission::with_token;
 
 use super::RelayProcess;
@@ -56,7 +56,7 @@ impl Mailbox {
         let token = token.map(str::to_owned);
         let http = NativeHttpClient::default();
         let url = format!("http://127.0.0.1:{}/mailbox", relay.port());
-        let descriptor = http.send(&url, None, 100, Duration::from_secs(60)).await;
+        let descriptor = http.send(&url, None, Download::new(100)).await;
         let mailbox = Self {
             keys: owner(),
             relay: Descriptor::decode(&descriptor.map_err(|error| error.status)?).unwrap(),
@@ -91,10 +91,7 @@ impl Mailbox {
     async fn post(&self, request: Vec<u8>) -> Result<Vec<u8>, Refused> {
         let hash = AnswerHash::new(&request);
         let body = with_token(self.token.as_deref(), request);
-        let answer = self
-            .http
-            .send(&self.url, Some(body), 1 << 24, Duration::from_secs(60))
-            .await;
+        let answer = self.http.send(&self.url, Some(&body), Download::new(1 << 24)).await;
         Ok(hash
             .verify(answer.map_err(|error| error.status)?, &self.relay.key)
             .unwrap())

@@ -14,6 +14,12 @@ interface Props {
 
 export function SettingsButton({ account, notebook, entry: { title, hidden } }: Props) {
   const isEditable = canEdit(useStatus(notebook));
+  const exportAll = async () => {
+    let name = title ?? 'Notebook';
+    // Without a network, the file may lack the latest notes of other devices. Its name says so.
+    const backup = await notebook.export({ onStale: () => (name += ' (offline copy)') });
+    download(backup, name);
+  };
   return (
     <DialogButton className="icon" aria-label="Notebook settings" label={<Ellipsis />} heading="Notebook settings">
       {(close) => (
@@ -30,7 +36,7 @@ export function SettingsButton({ account, notebook, entry: { title, hidden } }: 
           >
             <p>The archive tidies up your own list. It changes nothing for other members.</p>
           </Form>
-          <Form submit="Export" tone="plain" onSubmit={async () => download(await notebook.export(), title)}>
+          <Form submit="Export" tone="plain" onSubmit={exportAll}>
             <p>An export has all notes and photos, without encryption. A new notebook can start from it.</p>
           </Form>
           <Leave notebook={notebook} />
@@ -72,7 +78,7 @@ function Leave({ notebook }: { notebook: Notebook }) {
   );
 }
 
-function download(backup: Blob, title = 'Notebook') {
+function download(backup: Blob, title: string) {
   const href = URL.createObjectURL(backup);
   Object.assign(document.createElement('a'), { href, download: `${title}.gossipstore` }).click();
   // Safari reads the file only after the click has returned.

@@ -1,0 +1,70 @@
+//! Waits for changes in all mailboxes on a line (PROTOCOL.md, "Hints").
+
+use std::{pin::pin, sync::Arc, time::Duration};
+
+use futures::future::{Either, select};
+use gossipstore_core::mailbox::{Hints, Wait};
+
+use super::{
+    retry::{Retry, SHORT_PAUSE},
+    route::Route,
+};
+use crate::line::Lane;
+
+/// The pause before a request with new mailboxes, so that stores which open together share one.
+const DEBOUNCE: Duration = Duration::from_secs(1);
+
+/// The pause after an answer. It bounds the requests that a busy store causes.
+const THROTTLE: Duration = Duration::from_millis(500);
+
+/// A request that ends sooner without a hint has failed. One that a proxy ends later has done its
+/// work.
+const WAIT_TIME_MIN: Duration = Duration::from_secs(5);
+
+/// Sends one request after the other, until it is dropped. `socket` is the address of the relay, if
+/// its WebSocket is connected.
+pub(super) async fn run(route: Arc<Route>, socket: Option<String>) {
+    let Route { store, line, .. } = &*route;
+    let mut retry = Retry::default();
+    let mut has_failed = false;
+    let mut known_at = store.now();
+    let mut pause = DEBOUNCE;
+    loop {
+        store.sleep(pause).await;
+        let (watches, outdated) = line.watches();
+        let sent_at = store.now();
+        // A relay that restarts ends the WebSocket, and then all stores read their mailboxes
+        // anyway.
+        let age = socket.as_ref().map_or((sent_at.0 - known_at.0) / 1_000, |_| 0);
+        let wait = Wait { age, watches }.encode();
+        let ask = async {
+            match &socket {
+                Some(relay) => store.wait_at_socket(relay, wait).await.ok(),
+                None => route.send(Lane::Hints, 0, &mut || Some(wait.clone())).await.ok(),
+            }
+        };
+        let Either::Left((answer, _)) = select(pin!(ask), outdated).await else {
+            pause = DEBOUNCE;
+            continue;
+        };
+        let hints = answer.as_deref().and_then(Hints::decode);
+        let has_waited = sent_at + WAIT_TIME_MIN <= store.now();
+        match has_waited || hints.as_ref().is_some_and(|hints| *hints != Hints::default()) {
+            true => retry = Retry::default(),
+            false => retry.on_failed(SHORT_PAUSE, store),
+        }
+        pause = retry.left(store.now()).max(THROTTLE);
+        // Without a WebSocket, this is the first sign of an outage. A read shows it in each status.
+        let is_first_failure = !std::mem::replace(&mut has_failed, hints.is_none()) && has_failed;
+        if is_first_failure && socket.is_none() {
+            line.on_hints(&Hints {
+                is_unknown: true,
+                ..Hints::default()
+            });
+        }
+        if let Some(hints) = hints {
+            known_at = store.now();
+            line.on_hints(&hints);
+        }
+    }
+}

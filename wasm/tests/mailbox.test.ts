@@ -1,0 +1,107 @@
+/** Calls that rely on a mailbox ask it first. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { GossipStore, type StoredFile } from '@gossipstore/core';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { Relay } from './accounts.js';
+import { failure, imported, open } from './store.js';
+
+/** The first byte of a request that waits for hints. */
+const WAIT = 136;
+
+/** Returns a relay, and the closed store of Ada with an invitation. Hints do not arrive. */
+async function start() {
+  const relay = await new Relay().start();
+  onTestFinished(() => relay.destroy());
+  vi.stubGlobal(
+    'WebSocket',
+    class {
+      constructor() {
+        throw new Error('no WebSocket passes');
+      }
+    },
+  );
+  const { fetch } = globalThis;
+  const requests: RequestInit[] = [];
+  vi.stubGlobal('fetch', (url: string, init: RequestInit) => {
+    requests.push(init);
+    return (init.body as Uint8Array | undefined)?.[0] === WAIT ? new Promise(() => {}) : fetch(url, init);
+  });
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const device = relay.device();
+  const ada = await open(device, 'list');
+  const link = await ada.link();
+  await ada.synced();
+  const write = async (key: string) => {
+    const ben = await GossipStore.join(link, relay.device());
+    await ben.set(key, 1);
+    await ben.synced();
+    await ben.close();
+  };
+  return { relay, device, ada, link, write, requests };
+}
+
+it('`synced` fetches the news', async () => {
+  const { ada, write } = await start();
+  for (const key of ['one', 'two']) {
+    await write(key);
+    await Promise.all([ada.synced(), ada.synced()]);
+    expect(await ada.has(key)).toBe(true);
+  }
+});
+
+it('`synced` does not resolve by an earlier answer while the relay is down', async () => {
+  const { relay, ada } = await start();
+  await relay.stop();
+  const resolved = vi.fn();
+  const synced = ada.synced().then(resolved);
+  await expect.poll(() => ada.status.mailboxes[0]?.state).toBe('waiting');
+  expect(resolved).not.toHaveBeenCalled();
+  await relay.start();
+  await synced;
+});
+
+it('the nightly `export` of a script has the news', async () => {
+  const { device, ada, write } = await start();
+  await ada.close();
+  for (const night of [1, 2, 3]) {
+    await write(`night ${night}`);
+    const script = await GossipStore.open('list', device);
+    const backup = await script.export();
+    await script.close();
+    expect((await imported(backup)).size).toBe(night);
+  }
+});
+
+it('`export` tells the caller if it cannot fetch the news', async () => {
+  const { relay, ada } = await start();
+  await ada.set('key', 1);
+  await relay.stop();
+  expect((await failure('MailboxUnreachable', () => ada.export())).message).toContain('onStale');
+  await ada.disconnect();
+  const onStale = vi.fn();
+  expect((await imported(await ada.export({ onStale }))).size).toBe(1);
+  expect(onStale.mock.calls).toEqual([[expect.stringContaining(relay.url)]]);
+});
+
+it('`forget` first gives a lost mailbox its file again', async () => {
+  const { relay, ada, link } = await start();
+  await ada.set('photo', new Blob(['bytes']));
+  await ada.synced();
+  const ben = await GossipStore.join(link, relay.device());
+  onTestFinished(() => ben.close());
+  await ben.synced();
+  rmSync(join(relay.folder, 'data', 'mailboxes'), { recursive: true });
+  await ben.synced();
+  await ada.forget();
+  expect(await (await ben.get<StoredFile>('photo'))?.text()).toBe('bytes');
+});
+
+it('sends requests that pass a login and work in a Cloudflare Worker, and aborts them at `disconnect`', async () => {
+  const { ada, requests } = await start();
+  const isWait = ({ body }: RequestInit) => (body as Uint8Array | undefined)?.[0] === WAIT;
+  await expect.poll(() => requests.some(isWait), { timeout: 10_000 }).toBe(true);
+  expect(requests.filter(({ credentials, redirect }) => credentials || redirect !== 'manual')).toEqual([]);
+  await ada.disconnect();
+  await expect.poll(() => requests.filter(isWait).every(({ signal }) => signal?.aborted)).toBe(true);
+});
