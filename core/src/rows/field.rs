@@ -6,7 +6,7 @@ use alloc::{borrow::Cow, vec::Vec};
 use super::{
     Candidate, Item, Part, Place, Register, RowKey, Subtotal, Total, Unreadable,
     cbor::{self, Pair},
-    digest, is_marker, is_pin_or_reminder, siblings_in,
+    digest, is_marker, is_of_pin, siblings_in,
 };
 use crate::{
     causality::{Entry, counter, first_occurrences},
@@ -267,7 +267,7 @@ impl<'a> Field<'a> {
     /// Returns the first container with its items, or nothing if these make no difference. If
     /// properties are in conflict, the second result has the second value of each, and so on.
     fn merge_items(&self, kind: Item, wholes: &[Candidate<'a>]) -> Result<Vec<Shown<'a>>, Unreadable> {
-        let is_item = |entry: &&'a Entry| self.part(entry).is_of_items() && !is_pin_or_reminder(entry);
+        let is_item = |entry: &&'a Entry| self.part(entry).is_of_items() && !is_of_pin(entry);
         let Some(first_item) = self.parts().iter().find(is_item) else {
             return Ok(Vec::new());
         };

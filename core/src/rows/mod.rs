@@ -36,8 +36,8 @@ pub use lifetime::unexpired_files;
 pub(crate) use lifetime::{expired_dots, take_expired};
 pub use query::{Column, Page, Query, Selection};
 pub(crate) use register::{
-    Candidate, DIGEST_BYTES_MAX, PIN, REMINDER, Register, TRACE, digest, holds, is_inert, is_marker,
-    is_pin_or_reminder, outranks,
+    Candidate, DIGEST_BYTES_MAX, PIN, REMINDER, RENEWAL, Register, TRACE, digest, holds, is_inert, is_marker,
+    is_of_pin, outranks,
 };
 pub use row::{Conflict, FieldAuthor, FieldValue, Row, Unreadable};
 pub use sort_key::write_sort_key;

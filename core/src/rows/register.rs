@@ -36,6 +36,10 @@ pub(crate) const PIN: &[u8] = &[0xd8, 131, 0xf6];
 /// lacks that value, so that a later object with the value gets a pin.
 pub(crate) const REMINDER: &[u8] = &[0xd8, 132, 0xf6];
 
+/// The value of a *renewal*: `null` with the tag 133. It counts as a pin while its key has one. An
+/// object gets it if it only keeps a pinned property of its predecessor.
+pub(crate) const RENEWAL: &[u8] = &[0xd8, 133, 0xf6];
+
 /// An encoded value, and the entry that holds it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate<'a> {
@@ -111,15 +115,19 @@ impl<'a> Register<'a> {
         let mut embedded = self.embedded.clone();
         if !embedded.is_empty() && self.latest().is_some() {
             let (mut named, mut pinned) = (Vec::new(), Vec::new());
-            for entry in self
-                .entries
-                .iter()
-                .filter(|entry| holds(entry, PIN) || !is_inert(entry))
-            {
+            let mut pin_keys = Vec::from_iter(
+                self.entries
+                    .iter()
+                    .filter(|entry| holds(entry, PIN))
+                    .map(|entry| &*entry.key),
+            );
+            ordered::sort(&mut pin_keys);
+            for entry in &self.entries {
                 let (_, digest) = self.row.split_digest(&entry.key);
-                match holds(entry, PIN) {
-                    true => pinned.push((digest, entry.hlc)),
-                    false => named.push(digest),
+                if holds(entry, PIN) || holds(entry, RENEWAL) && pin_keys.binary_search(&&*entry.key).is_ok() {
+                    pinned.push((digest, entry.hlc));
+                } else if !is_inert(entry) {
+                    named.push(digest);
                 }
             }
             ordered::sort(&mut named);
@@ -172,13 +180,15 @@ pub(crate) fn is_marker(entry: &Entry) -> bool {
     holds(entry, cbor::UNDEFINED) || is_inert(entry) || Total::of_marker(&entry.value).is_some()
 }
 
-/// Returns whether an entry is a trace, a pin or a reminder. None replaces an embedded value.
+/// Returns whether an entry is a trace, a pin, a reminder or a renewal. None replaces an embedded
+/// value.
 pub(crate) fn is_inert(entry: &Entry) -> bool {
-    holds(entry, TRACE) || is_pin_or_reminder(entry)
+    holds(entry, TRACE) || is_of_pin(entry)
 }
 
-pub(crate) fn is_pin_or_reminder(entry: &Entry) -> bool {
-    holds(entry, PIN) || holds(entry, REMINDER)
+/// Returns whether an entry is a pin, a reminder or a renewal.
+pub(crate) fn is_of_pin(entry: &Entry) -> bool {
+    holds(entry, PIN) || holds(entry, REMINDER) || holds(entry, RENEWAL)
 }
 
 /// Returns whether an entry has this value in memory.

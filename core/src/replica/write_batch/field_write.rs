@@ -13,8 +13,8 @@ use crate::{
     mutation::Mutation,
     ordered,
     rows::{
-        self, Candidate, DIGEST_BYTES_MAX, Field, Item, PIN, Part, REMINDER, Register, RowKey, Subtotal, TRACE, Total,
-        Unreadable,
+        self, Candidate, DIGEST_BYTES_MAX, Field, Item, PIN, Part, REMINDER, RENEWAL, Register, RowKey, Subtotal,
+        TRACE, Total, Unreadable,
         cbor::{self, Pair, UNDEFINED},
         holds, integer_of,
     },
@@ -106,25 +106,32 @@ impl FieldWriter<'_> {
     /// blue. His key inherits the digest of the first black, which must not replace the second.
     fn replace_items(&self, value: &[u8], changes: &mut Changes) {
         let is_confirmed = matches!(self.change.operation, FieldOperation::Confirm(_));
-        // The keys by which a concurrent item would replace a property of the new value.
-        let properties = cbor::pairs(value).unwrap_or_default().into_iter();
-        let mut own_keys = Vec::from_iter(properties.filter_map(|(name, property)| {
-            let key = self.row.item(&self.change.field, Item::Property, name)?;
-            Some(self.row.with_digest(&key, &rows::digest(property)))
-        }));
-        ordered::sort(&mut own_keys);
-        let mut pins = Vec::new();
+        let own_keys = self.property_keys(value);
+        let is_seen = |entry: &Entry| {
+            self.has_seen(entry) || self.change.seen.includes_winners() && self.writer.could_see(&entry.dot)
+        };
+        let wholes = self.field.whole.entries.iter().filter(|entry| is_seen(entry));
+        let mut earlier_keys = Vec::from_iter(
+            wholes
+                .filter_map(|entry| entry.value.loaded())
+                .flat_map(|whole| self.property_keys(whole)),
+        );
+        ordered::sort(&mut earlier_keys);
+        let (mut pins, mut renewed) = (Vec::new(), Vec::new());
         for entry in self.field.parts() {
-            let is_seen =
-                self.has_seen(entry) || self.change.seen.includes_winners() && self.writer.could_see(&entry.dot);
-            if !is_seen || !self.field.part(entry).is_of_items() || self.is(Mutation::AssignmentKeepsItems) {
+            if !is_seen(entry) || !self.field.part(entry).is_of_items() || self.is(Mutation::AssignmentKeepsItems) {
                 continue;
             }
-            // A pin protects only the object that it was written with, so the new one needs its
-            // own.
-            let stays = rows::is_pin_or_reminder(entry) && own_keys.binary_search(&entry.key).is_err();
+            // A pin protects only the object that it was written with. If the new one merely keeps
+            // the property, it renews that pin, so that an item which has seen the pin still ends
+            // both.
+            let is_own = own_keys.binary_search(&entry.key).is_ok();
+            let is_renewed =
+                is_own && !is_confirmed && holds(entry, PIN) && earlier_keys.binary_search(&entry.key).is_ok();
+            renewed.extend(is_renewed.then(|| entry.key.clone()));
+            let stays = is_renewed || rows::is_of_pin(entry) && !is_own;
             changes.remove(Some(entry).filter(|_| !stays || is_confirmed));
-            if !stays && !self.row.split_digest(&entry.key).1.is_empty() {
+            if (is_renewed || !stays) && !self.row.split_digest(&entry.key).1.is_empty() {
                 pins.push(entry.key.clone());
             }
         }
@@ -132,12 +139,28 @@ impl FieldWriter<'_> {
         if is_confirmed && had_value {
             pins.extend_from_slice(&own_keys);
         }
+        ordered::sort(&mut renewed);
         ordered::sort(&mut pins);
         pins.dedup();
         for key in pins {
-            let is_own = own_keys.binary_search(&key).is_ok();
-            changes.put(key, if is_own { PIN } else { REMINDER });
+            let value = match own_keys.binary_search(&key) {
+                Ok(_) if renewed.binary_search(&key).is_ok() => RENEWAL,
+                Ok(_) => PIN,
+                Err(_) => REMINDER,
+            };
+            changes.put(key, value);
         }
+    }
+
+    /// Returns the keys by which an item would replace the properties of a value, sorted.
+    fn property_keys(&self, value: &[u8]) -> Vec<Key> {
+        let properties = cbor::pairs(value).unwrap_or_default().into_iter();
+        let mut keys = Vec::from_iter(properties.filter_map(|(name, property)| {
+            let key = self.row.item(&self.change.field, Item::Property, name)?;
+            Some(self.row.with_digest(&key, &rows::digest(property)))
+        }));
+        ordered::sort(&mut keys);
+        keys
     }
 
     /// Like [`Self::replace`] for the whole values. Their bases go with them.
@@ -329,7 +352,7 @@ impl FieldWriter<'_> {
             if self.has_seen(entry) || is_blind && is_shown(entry) {
                 changes.remove([*entry]);
                 // The embedded value that the entry has replaced must not return.
-                keys.extend((entry.key != key && !rows::is_pin_or_reminder(entry)).then(|| entry.key.clone()));
+                keys.extend((entry.key != key && !rows::is_of_pin(entry)).then(|| entry.key.clone()));
             }
         }
         let is_replaced = |one: &&Candidate<'_>| self.has_seen(one.entry) || is_blind && Some(one.value) == shown;

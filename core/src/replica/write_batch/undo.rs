@@ -200,7 +200,7 @@ impl Undo<'_, '_> {
             let entries = Register::find(self.row, &self.draft.entries, register).entries;
             entries.iter().any(|entry| {
                 let is_undone = self.may_remove(entry) && self.was_added(entry);
-                let replaces = counts_values || rows::is_marker(entry) && !rows::is_pin_or_reminder(entry);
+                let replaces = counts_values || rows::is_marker(entry) && !rows::is_of_pin(entry);
                 replaces && entry.hlc > removed.hlc && !is_undone && !was_there(self.differences, register, entry)
             })
         };
