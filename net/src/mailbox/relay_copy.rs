@@ -105,6 +105,9 @@ struct Work {
     /// Whether [`RelayCopy::poll`] has reported the client.
     is_identified: bool,
     step: Option<(Step, Pending<Result<Packs, SyncError>>)>,
+    /// Whether the WebSocket has returned during that step. If the step gets no answer, that may be
+    /// due to the outage that has just ended.
+    has_relay_returned: bool,
     /// The upload of a merged pack, which runs beside the steps.
     merge: Option<Pending<Result<Option<Uploaded>, SyncError>>>,
     merge_retry: Retry,
@@ -233,6 +236,7 @@ impl RelayCopy {
                     .client()
                     .inspect(|client| client.visits().has_merged_logs = false);
                 self.awaited_until = Some(now + LOG_TIMEOUT);
+                self.work.has_relay_returned = self.work.step.is_some();
                 self.schedule.request(Step::Read, now);
                 self.end_pauses();
             }
@@ -353,7 +357,10 @@ impl RelayCopy {
             return if has_news { Poll::Ready(()) } else { Poll::Pending };
         };
         self.work.step = None;
+        let has_relay_returned = std::mem::take(&mut self.work.has_relay_returned);
         match (outcome, self.mailbox.client()) {
+            // A read is due already.
+            (Err(SyncError::Unanswered { .. }), _) if has_relay_returned => {}
             (Ok(packs), Some(client)) => self.on_listed(&client, step, packs, now),
             (Err(error @ SyncError::Unanswered { .. }), _) => self.on_unreachable(&error, now),
             (Err(error), Some(client)) => self.on_failed(&client, &error, now),
