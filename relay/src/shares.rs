@@ -114,6 +114,10 @@ impl<K: Copy + Eq + Hash> Shares<K> {
     }
 
     /// Returns the number of items in use.
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.in_use.len() > self.capacity / 4 * 3
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.in_use.len()
     }

@@ -109,6 +109,11 @@ impl Permit {
         })
     }
 
+    /// Returns whether three quarters of the tasks' capacity are in use.
+    pub(crate) fn is_crowded(&self) -> bool {
+        lock(&self.0).shares.is_crowded()
+    }
+
     /// Takes a slot for the calling task.
     pub(crate) fn acquire_slot(&self, pool: &SlotPool, source: Source) -> Result<SlotGuard, Full> {
         let id = tokio::task::id();

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 
 use futures::FutureExt as _;
 use gossipstore_net::{
-    mailbox::{Download, FillError, HttpClient, HttpError, Mailboxes},
+    mailbox::{Download, FillError, HttpClient, HttpError, Mailboxes, RefreshScope},
     storage::Pending,
 };
 use js_sys::{Array, Function, Promise, Reflect, Uint8Array};
@@ -40,11 +40,16 @@ impl WasmStore {
 
     /// Reads all mailboxes. Resolves to the reason if one could not be read after this call.
     #[wasm_bindgen(js_name = refreshMailboxes, unchecked_return_type = "Promise<string | undefined>")]
-    pub fn refresh_mailboxes(&self) -> Promise {
+    pub fn refresh_mailboxes(&self, needs_all: bool) -> Promise {
+        let scope = if needs_all {
+            RefreshScope::All
+        } else {
+            RefreshScope::Reachable
+        };
         let mailboxes = self.mailboxes.get().cloned();
         promise(async move {
             match mailboxes {
-                Some(mailboxes) => Ok(mailboxes.refresh().await.err().into()),
+                Some(mailboxes) => Ok(mailboxes.refresh(scope).await.err().into()),
                 None => Ok(JsValue::UNDEFINED),
             }
         })

@@ -23,13 +23,14 @@ export class Relay {
     return `ws://127.0.0.1:${this.#port}`;
   }
 
-  async start(): Promise<this> {
+  /** `options` are further arguments for this start. */
+  async start(options: string[] = []): Promise<this> {
     this.#port ||= await freePort();
     this.#running ??= await startRelay({
       binary: join(programsFolder('dev'), 'gossipstore-relay'),
       port: this.#port,
       identity: join(this.folder, 'identity'),
-      options: ['--data', join(this.folder, 'data'), '--no-stun', ...this.#options],
+      options: ['--data', join(this.folder, 'data'), '--no-stun', ...this.#options, ...options],
     });
     return this;
   }

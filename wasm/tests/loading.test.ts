@@ -30,7 +30,7 @@ const STATUS: Status = {
   storage: { kind: 'indexeddb', persisted: false, usedBytes: 7 },
   relays: [],
   mailboxes: [],
-  files: { bytes: 0, pending: 0, pendingBytes: 0 },
+  files: { bytes: 0, pending: 0, pendingBytes: 0, checking: false },
   pending: 0,
   sync: 'saved',
   refused: NOTHING_REFUSED,

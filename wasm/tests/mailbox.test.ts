@@ -1,5 +1,6 @@
 /** Calls that rely on a mailbox ask it first. */
-import { rmSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { GossipStore, type StoredFile } from '@gossipstore/core';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -9,18 +10,20 @@ import { failure, imported, open } from './store.js';
 /** The first byte of a request that waits for hints. */
 const WAIT = 136;
 
-/** Returns a relay, and the closed store of Ada with an invitation. Hints do not arrive. */
+// The package takes this class when it is loaded.
+vi.hoisted(() => {
+  class RefusedSocket {
+    constructor() {
+      throw new Error('no WebSocket passes');
+    }
+  }
+  Object.assign(globalThis, { WebSocket: RefusedSocket });
+});
+
+/** Returns a relay, and the store of Ada with an invitation. Hints do not arrive. */
 async function start() {
   const relay = await new Relay().start();
   onTestFinished(() => relay.destroy());
-  vi.stubGlobal(
-    'WebSocket',
-    class {
-      constructor() {
-        throw new Error('no WebSocket passes');
-      }
-    },
-  );
   const { fetch } = globalThis;
   const requests: RequestInit[] = [];
   vi.stubGlobal('fetch', (url: string, init: RequestInit) => {
@@ -39,6 +42,11 @@ async function start() {
     await ben.close();
   };
   return { relay, device, ada, link, write, requests };
+}
+
+function loseMailboxes(relay: Relay): void {
+  const folder = join(relay.folder, 'data', 'mailboxes');
+  for (const name of readdirSync(folder)) rmSync(join(folder, name), { recursive: true });
 }
 
 it('`synced` fetches the news', async () => {
@@ -69,7 +77,7 @@ it('the nightly `export` of a script has the news', async () => {
     const script = await GossipStore.open('list', device);
     const backup = await script.export();
     await script.close();
-    expect((await imported(backup)).size).toBe(night);
+    expect((await imported(`night ${night}`, backup)).size).toBe(night);
   }
 });
 
@@ -80,8 +88,24 @@ it('`export` tells the caller if it cannot fetch the news', async () => {
   expect((await failure('MailboxUnreachable', () => ada.export())).message).toContain('onStale');
   await ada.disconnect();
   const onStale = vi.fn();
-  expect((await imported(await ada.export({ onStale }))).size).toBe(1);
+  expect((await imported('stale', await ada.export({ onStale }))).size).toBe(1);
   expect(onStale.mock.calls).toEqual([[expect.stringContaining(relay.url)]]);
+});
+
+it('`export` of a removed member does not pass for current', async () => {
+  const { relay, ada, link } = await start();
+  const device = relay.device();
+  const bot = await GossipStore.join(link, device);
+  await bot.synced();
+  await bot.close();
+  await ada.synced();
+  await ada.members.remove(bot.me);
+  await ada.synced();
+  for (const _night of [1, 2]) {
+    const script = await open(device, bot.name);
+    expect((await failure('MailboxUnreachable', () => script.export())).message).toContain('removed');
+    await script.close();
+  }
 });
 
 it('`forget` first gives a lost mailbox its file again', async () => {
@@ -91,10 +115,21 @@ it('`forget` first gives a lost mailbox its file again', async () => {
   const ben = await GossipStore.join(link, relay.device());
   onTestFinished(() => ben.close());
   await ben.synced();
-  rmSync(join(relay.folder, 'data', 'mailboxes'), { recursive: true });
+  loseMailboxes(relay);
   await ben.synced();
   await ada.forget();
   expect(await (await ben.get<StoredFile>('photo'))?.text()).toBe('bytes');
+});
+
+it('`forget` keeps a store that the relay has lost, and does not take again', async () => {
+  const { relay, ada } = await start();
+  await ada.set('key', new Uint8Array(randomBytes(600_000)));
+  await ada.set('other', new Uint8Array(randomBytes(600_000)));
+  await ada.synced();
+  await relay.stop();
+  loseMailboxes(relay);
+  await relay.start(['--max-mailbox-mib', '1']);
+  await failure('UnsavedWrites', () => ada.forget());
 });
 
 it('sends requests that pass a login and work in a Cloudflare Worker, and aborts them at `disconnect`', async () => {

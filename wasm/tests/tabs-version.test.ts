@@ -24,7 +24,7 @@ const HASHES: Record<number, string> = {
   27: '471b6c672e204db9',
   28: 'ca1dd6ffecd97c71',
   29: '7002e957497e5a55',
-  30: '9bed89b50f38ff9d',
+  30: 'b80cb6dd58e6a8d6',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -11,7 +11,8 @@
 //! after that, it finds another.
 //!
 //! Two groups that were apart may each have enough links among themselves. So when a relay returns,
-//! and now and then, a node *explores*: it seeks one more link for a minute.
+//! and now and then, a node *explores* for a minute: it asks the relay again, and exchanges one of
+//! its links for one to a member that none of its neighbours knows.
 //!
 //! Failed dials are retried with exponential backoff. After [`FAILURES_MAX`] failures the member is
 //! forgotten until it registers again, which a running node does every few minutes.
@@ -85,6 +86,10 @@ pub(crate) struct Members {
     unreachable_count: u64,
     /// When the next exploration begins, or the present one has. `None` without a relay.
     explores_at: Option<Timestamp>,
+    /// When a relay has last sent its members.
+    discovered_at: Timestamp,
+    /// Whether an exploration has found its link, for which an older one has to go.
+    is_rotating: bool,
 }
 
 #[derive(Debug)]
@@ -121,6 +126,8 @@ impl Members {
             link_count: 0,
             unreachable_count: 0,
             explores_at: None,
+            discovered_at: Timestamp::default(),
+            is_rotating: false,
         }
     }
 
@@ -162,6 +169,7 @@ impl Members {
         if !self.relays.contains(relay) {
             return;
         }
+        self.discovered_at = now;
         // Each relay may fill only its share of the remembered members, so that one relay cannot
         // displace the members of others.
         let share = MEMBERS_KNOWN_MAX / self.relays.len();
@@ -179,12 +187,14 @@ impl Members {
     /// Handles a new link to a member, through `relay` or else directly. The member may be unknown
     /// until then.
     pub(crate) fn on_connected(&mut self, member: PeerId, relay: Option<PeerId>, now: Timestamp) {
+        let is_explored = self.is_exploring(now) && self.connected_count() >= MEMBERS_TARGET;
         let entry = self.members.entry(member).or_insert_with(|| Member::new(now));
         if entry.state != State::Connected {
             self.link_count += 1;
             entry.link_number = self.link_count;
-            if let Some(at) = self.explores_at.as_mut().filter(|at| **at <= now) {
-                *at = now + EXPLORATION_INTERVAL;
+            if is_explored && entry.state == State::Connecting {
+                self.explores_at = Some(now + EXPLORATION_INTERVAL);
+                self.is_rotating = true;
             }
         }
         entry.state = State::Connected;
@@ -251,11 +261,29 @@ impl Members {
 
     /// Returns how many links the node seeks at present.
     pub(crate) fn target(&self, now: Timestamp) -> usize {
-        let links = self.members.values().filter(|member| member.state == State::Connected);
-        match self.explores_at.is_some_and(|at| at <= now) {
-            true => MEMBERS_TARGET.max(links.count() + 1),
+        match self.is_exploring(now) {
+            true => MEMBERS_TARGET.max(self.connected_count() + 1),
             false => MEMBERS_TARGET,
         }
+    }
+
+    fn is_exploring(&self, now: Timestamp) -> bool {
+        self.explores_at.is_some_and(|at| at <= now)
+    }
+
+    fn connected_count(&self) -> usize {
+        let links = self.members.values().filter(|member| member.state == State::Connected);
+        links.count()
+    }
+
+    /// Iterates over the members that may be dialled after their pause.
+    fn candidates(&self, now: Timestamp) -> impl Iterator<Item = (&PeerId, &Member)> {
+        let active = Self::active_count(&self.members);
+        let has_new_list = self.explores_at.is_some_and(|at| at <= self.discovered_at);
+        let explores = has_new_list && active < self.target(now);
+        self.members.iter().filter(move |(_, member)| {
+            member.is_reachable(&self.relays) && (active < MEMBERS_TARGET || explores && member.introducers.is_empty())
+        })
     }
 
     /// Returns the members to dial, and those to disconnect from.
@@ -268,11 +296,10 @@ impl Members {
         }
         let missing = self.target(now).saturating_sub(Self::active_count(&self.members));
         let relays = &self.relays;
-        let due = |member: &Member| member.is_reachable(relays) && member.not_before <= now;
         // Take one member from each source in turn. Otherwise a source that invents members could
         // keep those of the others from being dialled.
         let mut by_source = OrderedMap::<_, Vec<_>>::new();
-        for (id, member) in self.members.iter().filter(|(_, member)| due(member)) {
+        for (id, member) in self.candidates(now).filter(|(_, member)| member.not_before <= now) {
             by_source.entry(member.source(relays, rng)).or_default().push(*id);
         }
         let mut by_source: Vec<_> = by_source.into_values().collect();
@@ -307,7 +334,9 @@ impl Members {
                 older.push((*id, member));
             }
         }
-        let surplus = older.into_iter().sample(rng, usize::saturating_sub(count, MEMBERS_MAX));
+        let rotated = usize::from(std::mem::take(&mut self.is_rotating) && count > MEMBERS_TARGET);
+        let surplus = usize::saturating_sub(count, MEMBERS_MAX).max(rotated);
+        let surplus = older.into_iter().sample(rng, surplus);
         surplus
             .into_iter()
             .map(|(id, member)| {
@@ -321,15 +350,11 @@ impl Members {
     /// Returns when [`Self::tick`] has to be called next, if no event comes before.
     pub(crate) fn poll_timeout(&self, now: Timestamp) -> Option<Timestamp> {
         let active = Self::active_count(&self.members);
-        let needs_more = active < self.target(now);
         // A node with fewer links seeks more anyway.
         let exploration = self.explores_at.filter(|_| active >= MEMBERS_TARGET);
         let exploration = exploration.map(|at| if at <= now { at + EXPLORATION_TIME } else { at });
-        let dials = self
-            .members
-            .values()
-            .filter(|member| needs_more && member.is_reachable(&self.relays));
-        dials.map(|member| member.not_before).chain(exploration).min()
+        let dials = self.candidates(now).map(|(_, member)| member.not_before);
+        dials.chain(exploration).min()
     }
 
     fn active_count(members: &HashMap<PeerId, Member>) -> usize {

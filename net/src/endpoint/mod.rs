@@ -116,6 +116,8 @@ impl Endpoint {
             let now = self.clock.now();
             if self.clock.take_jump() {
                 self.connections.relays.known().on_clock_jump();
+                // An invitation in this event is judged by the clock.
+                self.drivers.iter().for_each(Driver::on_clock_jump);
             }
             match event {
                 LoopEvent::Network(event) => self.connections.on_event(*event, now),

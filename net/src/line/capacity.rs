@@ -83,7 +83,9 @@ impl Capacity {
 
     pub(super) fn shrink_below(&mut self, direction: Direction, bytes: usize, now: Duration) -> bool {
         let half = bytes.div_ceil(2).min(self.part_bytes(direction, now));
-        self.shrunk[direction as usize] = Some((half.max(PART_BYTES_MIN), now));
+        if bytes > PART_BYTES_MIN {
+            self.shrunk[direction as usize] = Some((half.max(PART_BYTES_MIN), now));
+        }
         bytes > PART_BYTES_MIN
     }
 

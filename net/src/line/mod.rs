@@ -19,6 +19,8 @@ use std::{
     time::Duration,
 };
 
+use gossipstore_core::mailbox::Hints;
+
 pub use self::http_client::{Download, HttpClient, HttpError};
 use self::{capacity::Capacity, queue::Queue, watcher::Watchers};
 pub(crate) use self::{
@@ -50,6 +52,8 @@ struct State {
     doubted: Signal,
     /// Set while requests fail. Before this uptime, no further store tries the relay.
     next_probe: Option<Duration>,
+    /// The uptime at the last answer.
+    answered_at: Duration,
 }
 
 impl Lines {
@@ -96,6 +100,13 @@ impl Line {
         let state = &mut *self.lock();
         state.doubted.notify();
         state.watchers.outdated.notify();
+    }
+
+    /// Handles a timeout during which no other request was answered. The waiting requests fail,
+    /// too, because each would wait for a timeout of its own. The stores check their mailboxes.
+    fn on_silence(&self) {
+        self.lock().queue.give_up_waiting();
+        self.on_hints(&Hints::UNKNOWN);
     }
 
     /// Lets one store try a relay that has long been unreachable. Returns the time that others have

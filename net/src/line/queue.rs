@@ -17,7 +17,8 @@ const REQUESTS_MAX: usize = 6;
 /// This leaves one connection to the request for hints, and one to short requests.
 pub(crate) const LONG_REQUESTS_MAX: usize = 4;
 
-/// The kind of a request. Of two lanes with as many requests under way, the earlier one goes first.
+/// The kind of a request. Of two lanes with as many requests under way, `Write` goes first, and
+/// else the one whose last turn is longer ago.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Lane {
     /// A short upload of a pack.
@@ -40,11 +41,13 @@ pub(crate) enum Direction {
 
 #[derive(Default)]
 pub(super) struct Queue {
-    /// By lane. Dropping a sender lets its request start.
+    /// By lane. Dropping a sender lets its request start, and sending gives it up.
     waiting: [VecDeque<(Request, oneshot::Sender<()>)>; 7],
     /// The requests under way, oldest first.
     sent: Vec<Request>,
     next_number: u64,
+    /// By lane: the number of its last turn.
+    turns: [u64; 7],
 }
 
 #[derive(Clone, Copy)]
@@ -87,6 +90,13 @@ impl Queue {
         self.start_next(capacity);
     }
 
+    /// Gives up the requests that have not been sent.
+    pub(super) fn give_up_waiting(&mut self) {
+        for lane in &mut self.waiting {
+            lane.drain(..).for_each(|(_, give_up)| _ = give_up.send(()));
+        }
+    }
+
     /// Returns the bytes of the long requests that are under way in a direction.
     pub(super) fn bytes_under_way(&self, direction: Direction) -> usize {
         let sent = self.sent.iter().filter(|sent| sent.lane.direction() == Some(direction));
@@ -102,11 +112,19 @@ impl Queue {
         while self.sent.len() < REQUESTS_MAX {
             let first_of_lanes = self.waiting.iter().filter_map(|lane| Some(lane.front()?.0));
             let allowed = first_of_lanes.filter(|request| self.has_room_for(request, capacity));
-            let Some(next) = allowed.min_by_key(|request| self.count(request.lane)) else {
+            let rank = |next: &Request| {
+                (
+                    self.count(next.lane),
+                    next.lane != Lane::Write,
+                    self.turns[next.lane as usize],
+                )
+            };
+            let Some(next) = allowed.min_by_key(rank) else {
                 return;
             };
             self.waiting[next.lane as usize].pop_front();
             self.sent.push(next);
+            self.turns[next.lane as usize] = self.turns.iter().max().map_or(0, |last| last + 1);
         }
     }
 
@@ -145,13 +163,21 @@ mod tests {
     #[test]
     fn no_lane_starves() {
         use Lane::*;
-        let all = [Write, Question, PackUpload, PackDownload, FileUpload, FileDownload];
+        let all = [
+            Write,
+            Question,
+            Hints,
+            PackUpload,
+            PackDownload,
+            FileUpload,
+            FileDownload,
+        ];
         let (mut queue, capacity) = (Queue::default(), Capacity::default());
         for lane in all {
             (0..100).for_each(|_| drop(queue.push(lane, 1 << 20, &capacity)));
         }
         (0..60).for_each(|_| queue.remove(queue.sent[0], &capacity));
-        assert!(all.iter().all(|lane| queue.waiting[*lane as usize].len() <= 90));
+        assert!(all.iter().all(|lane| queue.waiting[*lane as usize].len() <= 93));
     }
 
     #[test]

@@ -23,6 +23,8 @@ const _: () = assert!(2 * LOG_BYTES_MAX < ANSWER_BYTES_MAX);
 /// How long a doubted request may be silent, beside two round trips.
 const DOUBT_TIMEOUT: Duration = Duration::from_secs(1);
 
+const TIMED_OUT: &str = "the relay did not answer in time";
+
 /// The place of a request in the queue, and then its connection. Dropping it frees that.
 pub(crate) struct Turn<'a> {
     line: &'a Line,
@@ -40,15 +42,18 @@ struct Timeouts {
 }
 
 impl Line {
-    /// Waits until a request that moves so many bytes may be sent.
-    pub(crate) async fn turn(&self, lane: Lane, bytes: usize) -> Turn<'_> {
+    /// Waits until a request that moves so many bytes may be sent. Fails if the line falls silent
+    /// meanwhile.
+    pub(crate) async fn turn(&self, lane: Lane, bytes: usize) -> Result<Turn<'_>, HttpError> {
         let (request, started) = {
             let state = &mut *self.lock();
             state.queue.push(lane, bytes, &state.capacity)
         };
         let turn = Turn { line: self, request };
-        let _ = started.await;
-        turn
+        match started.await {
+            Ok(()) => Err(HttpError::no_response(TIMED_OUT)),
+            Err(_) => Ok(turn),
+        }
     }
 }
 
@@ -98,6 +103,7 @@ impl Turn<'_> {
                         let state = &mut *line.lock();
                         state.capacity.on_answered(moved, was_idle, sent_at, now);
                         state.next_probe = None;
+                        state.answered_at = now;
                     }
                     return Some(answer);
                 }
@@ -117,7 +123,10 @@ impl Turn<'_> {
                 Either::Right(_) => {
                     line.lock().capacity.on_timed_out(timeouts.between);
                     line.doubt();
-                    return Some(Err(HttpError::no_response("the relay did not answer in time")));
+                    if line.lock().answered_at <= sent_at {
+                        line.on_silence();
+                    }
+                    return Some(Err(HttpError::no_response(TIMED_OUT)));
                 }
             };
             received = download.received();

@@ -156,8 +156,7 @@ impl Client {
     /// Notes that the answers about files may be outdated. The mailbox is not saved until new ones.
     pub(super) fn doubt_files(&self) {
         self.visits().are_files_outdated = true;
-        self.store.set_files_checked(&self.route.line.url, 0);
-        self.store.with_files(|files, _, _| files.notify());
+        self.store.doubt_file_copies(&self.route.line.url);
     }
 
     /// Sends a FILES request. Returns the digest of all files, and how many bytes the mailbox has
@@ -211,10 +210,8 @@ impl Client {
         let answer = match self.route.send(lane, bytes, &mut encode).await {
             Ok(answer) => {
                 let bytes = bytes.max(answer.len());
-                let error = HttpError::no_response(FOREIGN);
-                Ok(hash
-                    .verify(answer, &self.relay.key)
-                    .ok_or(SyncError::Unanswered { error, bytes })?)
+                let verified = hash.verify(answer, &self.relay.key);
+                Ok(verified.ok_or_else(|| SyncError::foreign(FOREIGN, bytes))?)
             }
             Err(SyncError::Unanswered { error, bytes }) => {
                 let status = error.status.unwrap_or_default();

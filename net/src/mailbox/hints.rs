@@ -5,10 +5,7 @@ use std::{pin::pin, sync::Arc, time::Duration};
 use futures::future::{Either, select};
 use gossipstore_core::mailbox::{Hints, Wait};
 
-use super::{
-    retry::{Retry, SHORT_PAUSE},
-    route::Route,
-};
+use super::{retry::Retry, route::Route, sync_error::SyncError};
 use crate::line::Lane;
 
 /// The pause before a request with new mailboxes, so that stores which open together share one.
@@ -51,16 +48,16 @@ pub(super) async fn run(route: Arc<Route>, socket: Option<String>) {
         let has_waited = sent_at + WAIT_TIME_MIN <= store.now();
         match has_waited || hints.as_ref().is_some_and(|hints| *hints != Hints::default()) {
             true => retry = Retry::default(),
-            false => retry.on_failed(SHORT_PAUSE, store),
+            false => retry.on_failed(
+                SyncError::foreign("", answer.map_or(0, |page| page.len())).pause_max(),
+                store,
+            ),
         }
         pause = retry.left(store.now()).max(THROTTLE);
         // Without a WebSocket, this is the first sign of an outage. A read shows it in each status.
         let is_first_failure = !std::mem::replace(&mut has_failed, hints.is_none()) && has_failed;
         if is_first_failure && socket.is_none() {
-            line.on_hints(&Hints {
-                is_unknown: true,
-                ..Hints::default()
-            });
+            line.on_hints(&Hints::UNKNOWN);
         }
         if let Some(hints) = hints {
             known_at = store.now();

@@ -14,7 +14,7 @@ use gossipstore_core::{
 };
 use rand::{SeedableRng as _, rngs::SmallRng};
 
-use super::{relay_copy::RelayCopy, remote::RemoteMailbox, route::Route, schedule::Step};
+use super::{RefreshScope, relay_copy::RelayCopy, remote::RemoteMailbox, route::Route, schedule::Step};
 use crate::{
     line::HttpClient,
     replica::{
@@ -181,12 +181,15 @@ impl MailboxSync {
     }
 
     /// Returns the result of that request, as soon as each mailbox has answered or has failed.
-    pub(super) fn poll_refresh(&self, number: u64) -> Poll<Result<(), String>> {
+    pub(super) fn poll_refresh(&self, number: u64, scope: RefreshScope) -> Poll<Result<(), String>> {
         let mut copies = self
             .copies
             .iter()
             .filter(|copy| self.erasure.is_none() && copy.mailbox.exists());
-        if self.settings.is_online() && copies.clone().any(|copy| copy.refreshes.ended < number) {
+        let is_enough = scope == RefreshScope::Reachable && copies.clone().any(|copy| copy.refreshes.read >= number);
+        let is_awaited =
+            |copy: &RelayCopy| copy.refreshes.ended < number && !(is_enough && copy.reach.error().is_some());
+        if self.settings.is_online() && copies.clone().any(is_awaited) {
             return Poll::Pending;
         }
         Poll::Ready(copies.find(|copy| copy.refreshes.read < number).map_or(Ok(()), |copy| {

@@ -63,6 +63,15 @@ pub struct Mailboxes {
     sync: Arc<Mutex<MailboxSync>>,
 }
 
+/// The mailboxes for which [`Mailboxes::refresh`] waits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RefreshScope {
+    /// Each one, until its request times out.
+    All,
+    /// Once one has been read, only those that the status does not show as unreachable.
+    Reachable,
+}
+
 /// Why the copies were not all deleted.
 #[derive(Clone, Debug)]
 pub enum EraseError {
@@ -117,7 +126,7 @@ impl Mailboxes {
     /// # Errors
     /// Returns the reason if this device may lack writes that a mailbox had at the time of the
     /// call.
-    pub fn refresh(&self) -> PendingFor<'_, Result<(), String>> {
+    pub fn refresh(&self, scope: RefreshScope) -> PendingFor<'_, Result<(), String>> {
         Box::pin(async move {
             let has_token = |_: &Status| !self.store.is_awaiting_token();
             self.store.wait_until(&has_token, None).await;
@@ -125,7 +134,7 @@ impl Mailboxes {
             loop {
                 let reported = self.lock().reported.wait();
                 self.store.phase().check_open().or(Err("the store is closed"))?;
-                if let Poll::Ready(result) = self.lock().poll_refresh(number) {
+                if let Poll::Ready(result) = self.lock().poll_refresh(number, scope) {
                     return result;
                 }
                 reported.await;

@@ -83,15 +83,19 @@ impl Client {
         length: usize,
     ) -> Result<Option<Vec<u8>>, SyncError> {
         let answer_bytes = if direction == Direction::Down { length } else { 0 };
-        match self.request(action, answer_bytes).await {
-            Err(SyncError::Unanswered { error, .. }) if length > CHEAP_BYTES_MAX => {
-                self.name_files(&[], None).await?;
-                match self.route.line.shrink_below(direction, length) {
-                    true => Ok(None),
-                    false => Err(SyncError::TooLong(error)),
-                }
+        // One failure of a short part must not slow down all later transfers.
+        let mut may_repeat = length < self.route.line.part_bytes(direction) / 2;
+        loop {
+            let error = match self.request(action.clone(), answer_bytes).await {
+                // Without any bytes, it was not sent.
+                Err(SyncError::Unanswered { error, bytes: 1.. }) if length > CHEAP_BYTES_MAX => error,
+                answer => return answer.map(Some),
+            };
+            self.name_files(&[], None).await?;
+            if !std::mem::take(&mut may_repeat) {
+                let has_shrunk = self.route.line.shrink_below(direction, length);
+                return has_shrunk.then_some(None).ok_or(SyncError::TooLong(error));
             }
-            answer => answer.map(Some),
         }
     }
 }

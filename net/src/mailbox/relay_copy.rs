@@ -18,7 +18,6 @@ use gossipstore_core::{
     replica::Input,
     time::Timestamp,
 };
-use gossipstore_relay_protocol::admission::STATUS_REFUSED;
 
 use super::{
     client::Client,
@@ -488,7 +487,10 @@ impl RelayCopy {
         }
         self.pause_after(error, now);
         self.reach = Reach::Unreachable {
-            is_refused: matches!(error, SyncError::Unanswered { error, .. } if error.status == Some(STATUS_REFUSED)),
+            status: match error {
+                SyncError::Unanswered { error, .. } => error.status,
+                _ => None,
+            },
             reason: error.to_string(),
         };
     }
@@ -515,13 +517,15 @@ impl RelayCopy {
         self.work.packs = None;
     }
 
-    /// Begins the pause after a failed step. No call waits for its end: the status shows the
-    /// failure until a later read has succeeded.
+    /// Begins the pause after a failed step. No call waits for its end: a call that is newer than
+    /// the step gets a read of its own.
     fn pause_after(&mut self, error: &SyncError, now: Timestamp) {
-        self.refreshes.ended = self.refreshes.asked;
-        self.schedule
-            .retry
-            .on_failed(error.pause_max(), &self.mailbox.route.store);
+        self.refreshes.ended = self.refreshes.ended.max(self.refreshes.reading);
+        let retry = &mut self.schedule.retry;
+        retry.on_failed(error.pause_max(), &self.mailbox.route.store);
+        if self.refreshes.asked > self.refreshes.ended {
+            retry.end_pause();
+        }
         self.schedule.on_failed(error.is_full(), now);
     }
 

@@ -88,14 +88,15 @@ impl RemoteMailbox {
             return Ok(client.clone());
         }
         let foreign = "the answer is not that of a relay of this version; a sign-in page may be in the way";
-        let descriptor = Descriptor::decode(&answer?).ok_or_else(|| SyncError::unanswered(foreign))?;
+        let answer = answer?;
+        let descriptor = Descriptor::decode(&answer).ok_or_else(|| SyncError::foreign(foreign, answer.len()))?;
         let peer = PeerId::from_bytes(&descriptor.peer_id()).ok();
         let peer = peer
             .filter(|peer| self.pinned.is_none_or(|pinned| pinned == *peer))
-            .ok_or_else(|| SyncError::unanswered("the relay has another peer id than its address names"))?;
+            .ok_or_else(|| SyncError::foreign("the relay has another peer id than its address names", 0))?;
         if !descriptor.has_mailboxes {
             *relay = Relay::WithoutMailboxes;
-            return Err(SyncError::unanswered("this relay keeps no mailboxes"));
+            return Err(SyncError::foreign("this relay keeps no mailboxes", 0));
         }
         let client = Client::new(Arc::clone(&self.route), descriptor, peer);
         *relay = Relay::Identified(client.clone());

@@ -52,7 +52,7 @@ impl Route {
         let aborted = self.aborted.lock().unwrap_or_else(PoisonError::into_inner).wait();
         let offline = || (HttpError::no_response("the store is disconnected, or has no token"), 0);
         let send = async {
-            let turn = self.line.turn(lane, bytes).await;
+            let turn = self.line.turn(lane, bytes).await.map_err(|error| (error, 0))?;
             let settings = self.store.settings();
             if !settings.is_online() {
                 return Err(offline());

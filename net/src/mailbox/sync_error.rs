@@ -79,9 +79,10 @@ pub(super) enum SyncError {
 }
 
 impl SyncError {
-    pub(super) fn unanswered(reason: &str) -> Self {
+    /// Returns the error for an answer that is not the relay's.
+    pub(super) fn foreign(reason: &str, bytes: usize) -> Self {
         let error = HttpError::no_response(reason);
-        Self::Unanswered { error, bytes: 0 }
+        Self::Unanswered { error, bytes }
     }
 
     /// Returns the length to which the pause grows if this failure stays.

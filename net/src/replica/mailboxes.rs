@@ -10,6 +10,7 @@ use gossipstore_core::{
     membership::{LogDigest, Names, OperationId},
     roster::Change,
 };
+use gossipstore_relay_protocol::admission::STATUS_REFUSED;
 
 use super::{Phase, SharedReplica, State, events::NodeEvent};
 use crate::{
@@ -234,7 +235,7 @@ impl State {
             let error = match &mailbox.reach {
                 _ if !self.network.settings.is_online() => of_socket,
                 // A browser tells more about a failed WebSocket than about a failed request.
-                Reach::Unreachable { reason, is_refused } => of_socket.filter(|_| !is_refused).or(Some(reason)),
+                Reach::Unreachable { reason, status } => of_socket.filter(|_| status.is_none()).or(Some(reason)),
                 Reach::Connecting => None,
                 Reach::Answering | Reach::Doubted => mailbox.error.as_ref(),
             };
@@ -275,11 +276,11 @@ impl State {
                 .find(|mailbox| mailbox.relay == relay.address);
             match mailbox.map(|mailbox| &mailbox.reach) {
                 // A refusal makes the application renew its token.
-                Some(Reach::Unreachable { reason, is_refused })
-                    if is_visitor || *is_refused && relay.state != RelayState::Connected =>
+                Some(Reach::Unreachable { reason, status })
+                    if is_visitor || *status == Some(STATUS_REFUSED) && relay.state != RelayState::Connected =>
                 {
                     relay.fail(reason);
-                    relay.refused = *is_refused;
+                    relay.refused = *status == Some(STATUS_REFUSED);
                 }
                 Some(Reach::Answering) if is_visitor => {
                     relay.state = RelayState::Connected;

@@ -290,6 +290,12 @@ impl SharedReplica {
         }
     }
 
+    pub(crate) fn on_clock_jump(&self) {
+        if self.lock().follow_wall_clock() {
+            self.node.wake();
+        }
+    }
+
     /// Returns whether a relay has told its time since the opening, and since the last sleep.
     pub(crate) fn has_relay_clock(&self) -> bool {
         let state = &mut *self.lock();

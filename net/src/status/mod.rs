@@ -325,6 +325,9 @@ pub struct FilesStatus {
     pub pending: usize,
     /// The size of these files in bytes.
     pub pending_bytes: u64,
+    /// Whether the files of a mailbox have changed, and it has yet to confirm those of this device
+    /// again. If it has lost some, they become `pending`.
+    pub checking: bool,
     /// Why they get no copy, although the network works.
     #[cfg_attr(target_arch = "wasm32", tsify(optional))]
     pub problem: Option<String>,
@@ -338,6 +341,7 @@ impl FilesStatus {
             bytes: catalog.bytes(),
             pending: catalog.unsent().count(),
             pending_bytes: catalog.unsent().map(|(_, size)| size).sum(),
+            checking: false,
             problem: None,
         }
     }

@@ -11,8 +11,8 @@ pub(crate) enum Reach {
     /// The last one has failed. Another follows after a pause.
     Unreachable {
         reason: String,
-        /// Whether the relay does not admit this device.
-        is_refused: bool,
+        /// The HTTP status, if anybody has answered.
+        status: Option<u16>,
     },
 }
 

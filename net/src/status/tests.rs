@@ -49,7 +49,7 @@ fn reports_a_mailbox_that_answers_while_no_socket_does() {
     let relays = [relay(RelayState::Waiting, Some("refused"))];
     let down = Reach::Unreachable {
         reason: "down".into(),
-        is_refused: false,
+        status: None,
     };
     for (reach, expected) in [
         (Reach::Connecting, Network::Connecting),
@@ -128,7 +128,7 @@ fn serializes_with_the_names_of_the_typescript_api() {
             "storage": { "kind": "memory", "persisted": false, "usedBytes": 3, "problem": null, "quotaBytes": null },
             "relays": [{ "address": "a", "state": "waiting", "error": "refused", "clockAheadMs": null }],
             "mailboxes": [],
-            "files": { "bytes": 0, "pending": 0, "pendingBytes": 0, "problem": null },
+            "files": { "bytes": 0, "pending": 0, "pendingBytes": 0, "checking": false, "problem": null },
             "pending": 0,
             "refused": {
                 "connections": 0, "unauthenticated": 4, "streams": 0, "frames": 0,

@@ -11,7 +11,8 @@ use gossipstore_core::{
     testing::noise,
 };
 use gossipstore_net::{
-    FileWriter, InviteOptions, MailboxState, Network as Path, Options, Status, SyncState, mailbox::HttpError,
+    FileWriter, InviteOptions, MailboxState, Network as Path, Options, Status, SyncState,
+    mailbox::{HttpError, RefreshScope},
 };
 use gossipstore_relay::{Identity, MailboxOptions, SimulatedMailboxes};
 
@@ -154,7 +155,9 @@ fn len(network: &Network, device: usize) -> usize {
 
 fn refresh(network: &mut Network, device: usize) -> Result<(), String> {
     let mailboxes = network.app(device).mailboxes.clone();
-    network.call(device, async move { mailboxes.refresh().await }).unwrap()
+    network
+        .call(device, async move { mailboxes.refresh(RefreshScope::All).await })
+        .unwrap()
 }
 
 /// Returns the bytes that a device has moved, with the headers of HTTP.
@@ -202,13 +205,18 @@ fn wipe(network: &mut Network) {
 #[test]
 fn a_failure_that_stays_costs_at_most_a_megabyte_an_hour() {
     type Case = (&'static str, fn(&mut MailboxOptions), fn(&mut Network));
-    let cases: [Case; 10] = [
+    let cases: [Case; 11] = [
         ("no room for files", |options| options.files_bytes = 100_000, |_| {}),
         ("no room for packs", |options| options.mailbox_bytes = 100_000, |_| {}),
         ("a full relay", |options| options.total_bytes = 300_000, |_| {}),
         ("no storage", |_| {}, |network| break_storage(network, |_| true)),
         ("no writes", |_| {}, |network| break_storage(network, is_upload)),
         ("no relay", |_| {}, |network| fail(network, Some(521), |_| true)),
+        (
+            "a sign-in page",
+            |_| {},
+            |network| network.adversary = Some(Box::new(|_, _, _| Some(Ok(vec![b' '; 100_000])))),
+        ),
         (
             "no POST",
             |_| {},
@@ -526,6 +534,8 @@ fn a_file_is_uploaded_again_if_another_member_refills_a_lost_mailbox_without_it(
     });
     refresh(&mut network, ADA).unwrap();
     assert_ne!(status(&network, ADA).mailboxes[0].state, MailboxState::Saved);
+    let files_of_ada = status(&network, ADA).files;
+    assert!(files_of_ada.checking || files_of_ada.pending == 1);
     time_until(&mut network, |network| {
         status(network, ADA).mailboxes[0].state == MailboxState::Saved
     });
@@ -620,6 +630,52 @@ fn a_newcomer_has_not_arrived_while_it_cannot_read_the_packs() {
     network.open(ADA);
     time_until(&mut network, |network| status(network, 2).arrived);
     assert_eq!(len(&network, 2), 1);
+}
+
+#[test]
+fn a_silent_relay_holds_up_neither_a_gallery_nor_a_refresh_at_another() {
+    for silent in [0, 1] {
+        let mut network = start_at(vec![Relay::new(0), Relay::new(1)]);
+        let photos = add_files(&mut network, 60, 5_000);
+        network.wait(MINUTE);
+        network.devices[BEN].open(&[0, 1]);
+        network.update_connections();
+        network.wait(10 * SECOND);
+        network.relays[silent].lag = HOUR;
+        let read = read_files(&network, BEN, &photos);
+        // The four under way are sent again, in case only their connections were dead.
+        assert!(time_until(&mut network, |_| read.get() >= 56) < 12 * SECOND);
+        assert!(time_until(&mut network, |_| read.get() == 60) < MINUTE);
+        network.wait(3 * MINUTE);
+        let (mailboxes, started_at) = (network.app(BEN).mailboxes.clone(), network.now);
+        let refresh = async move { mailboxes.refresh(RefreshScope::Reachable).await };
+        network.call(BEN, refresh).unwrap().unwrap_err();
+        assert!(network.now - started_at < SECOND);
+    }
+}
+
+#[test]
+fn one_failure_of_a_short_write_does_not_slow_down_a_file() {
+    let mut network = start();
+    let has_failed = Cell::new(false);
+    fail(&mut network, Some(502), move |request| {
+        length(request) > 20_000 && !has_failed.replace(true)
+    });
+    put(&mut network, ADA, "key", 20_000);
+    time_to_save(&mut network, ADA);
+    let before = network.devices[ADA].line.requests;
+    add_files(&mut network, 1, 4 * MB);
+    time_to_save(&mut network, ADA);
+    assert!(network.devices[ADA].line.requests - before < 15);
+}
+
+#[test]
+fn a_full_mailbox_is_read_by_each_refresh() {
+    let mut network = start_at(vec![relay_with(|options| options.mailbox_bytes = 100_000)]);
+    put_values(&mut network, 300_000);
+    for _ in 0..4 {
+        refresh(&mut network, ADA).unwrap();
+    }
 }
 
 const STORES: usize = 20;

@@ -72,6 +72,12 @@ impl Wait {
 }
 
 impl Hints {
+    /// Any mailbox may have changed.
+    pub const UNKNOWN: Self = Self {
+        is_unknown: true,
+        changed: Vec::new(),
+    };
+
     /// Encodes the answer.
     pub fn encode(&self) -> Vec<u8> {
         encode(self.is_unknown.into(), &self.changed)

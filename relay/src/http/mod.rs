@@ -79,6 +79,8 @@ pub(crate) struct Http {
     is_stopping: AtomicBool,
     large_bodies: SlotPool,
     huge_replies: SlotPool,
+    /// Each wait holds a connection. They get half of those, so that uploads find one.
+    waits: SlotPool,
     requests: SiteBuckets,
     /// The bytes of replies from mailboxes.
     downloads: Arc<SiteBuckets>,
@@ -102,6 +104,9 @@ pub(crate) struct HttpOptions {
     pub(crate) has_public_metrics: bool,
     /// The bytes that one address or subject may get from mailboxes.
     pub(crate) download_rate: Rate,
+    /// The most connections for HTTP requests.
+    pub(crate) connections: usize,
+    pub(crate) connections_per_address: usize,
 }
 
 impl Http {
@@ -121,6 +126,7 @@ impl Http {
             is_stopping: AtomicBool::new(false),
             large_bodies: SlotPool::new(LARGE_BODIES_MAX, LARGE_BODIES_PER_ADDRESS),
             huge_replies: SlotPool::new(HUGE_REPLIES_MAX, HUGE_REPLIES_PER_ADDRESS),
+            waits: SlotPool::new(options.connections / 2, options.connections_per_address.div_ceil(2)),
             requests: SiteBuckets::new(REQUEST_RATE),
             downloads: Arc::new(SiteBuckets::new(options.download_rate)),
         }
@@ -146,7 +152,7 @@ impl Http {
     pub(crate) async fn respond(&self, request: Request<Incoming>, client: Client<'_>) -> Response<Body> {
         let path = request.uri().path();
         let is_get = matches!(*request.method(), Method::GET | Method::HEAD);
-        match path.rsplit('/').next().unwrap_or_default() {
+        let response = match path.rsplit('/').next().unwrap_or_default() {
             _ if request.method() == Method::OPTIONS => response::preflight(),
             "mailbox" if is_get || request.method() == Method::POST => self.mailbox(request, client).await,
             "mailbox" => response::text(StatusCode::METHOD_NOT_ALLOWED, "send requests to mailboxes with POST"),
@@ -163,6 +169,11 @@ impl Http {
             "subjects" | "mailboxes" => self.admin(&request.into_parts().0).await,
             "" if is_get => response::text(StatusCode::OK, ABOUT),
             _ => response::text(StatusCode::NOT_FOUND, "a GossipStore relay has no such page"),
+        };
+        // Idle connections must not keep new clients out.
+        match client.permit.is_crowded() {
+            true => response::closing(response),
+            false => response,
         }
     }
 
@@ -258,10 +269,13 @@ impl Http {
         bytes.drain(..prefix);
         if let Some(wait) = Wait::decode(&bytes) {
             *kind = "wait";
+            let slot = client.permit.acquire_slot(&self.waits, source);
+            let _slot = slot.map_err(|_| Refusal::Busy)?;
             return Ok(response::bytes(mailboxes.changes.wait(wait, WAIT_TIME).await.encode()));
         }
+        let action = MailboxRequest::decode(&bytes)?.0.action;
         *hash = Some(AnswerHash::new(&bytes));
-        *kind = match MailboxRequest::decode(&bytes)?.0.action {
+        *kind = match action {
             Action::List(..) => "list",
             Action::Files { .. } => "files",
             Action::Prepare { .. } => "prepare",
@@ -315,6 +329,8 @@ mod tests {
             admin_secret: None,
             has_public_metrics: false,
             download_rate: REQUEST_RATE,
+            connections: 40,
+            connections_per_address: 40,
         };
         Http::new(None, Arc::default(), Arc::default(), options)
     }

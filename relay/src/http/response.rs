@@ -55,10 +55,12 @@ fn empty(status: StatusCode) -> Response<Body> {
 }
 
 pub(super) fn invalid_websocket(error: &dyn fmt::Display) -> Response<Body> {
-    let mut response = text(
-        StatusCode::BAD_REQUEST,
-        &format!("invalid request for a WebSocket: {error}"),
-    );
+    let reason = format!("invalid request for a WebSocket: {error}");
+    closing(text(StatusCode::BAD_REQUEST, &reason))
+}
+
+/// Lets the connection end after a response.
+pub(super) fn closing(mut response: Response<Body>) -> Response<Body> {
     let headers = response.headers_mut();
     headers.insert(CONNECTION, HeaderValue::from_static("close"));
     response

@@ -47,8 +47,9 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(75);
 /// lose a request if the relay closes such a connection first.
 const PROXY_KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(150);
 
-/// Maximum size of a request without its body, and of the buffers of a connection, in bytes.
-const HEAD_BYTES_MAX: usize = 8 * 1024;
+/// Maximum size of a request without its body, and of the buffers of a connection, in bytes. A
+/// relay on the origin of a page gets its cookies.
+const HEAD_BYTES_MAX: usize = 16 * 1024;
 
 /// The socket below HTTP, with or without TLS.
 pub(super) type Socket = tokio_util::either::Either<Plain, Box<tokio_rustls::server::TlsStream<Plain>>>;

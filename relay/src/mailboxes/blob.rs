@@ -58,9 +58,9 @@ pub(super) fn intact_length(blob: &[Piece]) -> u64 {
         .sum()
 }
 
-/// Checks that a write at this offset leaves no gap before it, or a permitted one. Many short gaps
-/// would make a blob of many pieces.
-pub(super) fn check_gap(blob: &[Piece], offset: u64) -> Result<(), Gap> {
+/// Checks that a write at this offset leaves no gap before it, or a permitted one. Many short gaps,
+/// or short writes inside a gap, would make a blob of many pieces.
+pub(super) fn check_gap(blob: &[Piece], offset: u64, bytes: &[u8]) -> Result<(), Gap> {
     let stored = intact_length(blob);
     let mut start = 0;
     let mut last_intact_end = 0;
@@ -71,7 +71,8 @@ pub(super) fn check_gap(blob: &[Piece], offset: u64) -> Result<(), Gap> {
         start += piece.length();
     }
     let gap = offset.saturating_sub(last_intact_end);
-    let is_allowed = gap == 0 || gap >= GAP_BYTES_MIN && offset <= stored + AHEAD_BYTES_MAX;
+    let is_long_or_last = bytes.len() as u64 >= BLOCK_BYTES || offset >= start;
+    let is_allowed = gap == 0 || gap >= GAP_BYTES_MIN && is_long_or_last && offset <= stored + AHEAD_BYTES_MAX;
     is_allowed.then_some(()).ok_or(Gap { stored })
 }
 

@@ -91,6 +91,8 @@ impl Relay {
                 admin_secret: options.admission.admin_secret,
                 has_public_metrics: options.public_metrics,
                 download_rate: options.limits.address_rate(),
+                connections: options.limits.connections(),
+                connections_per_address: options.limits.connections_per_address,
             },
         ));
         let mut relay = Self {

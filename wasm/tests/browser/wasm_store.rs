@@ -327,7 +327,7 @@ fn returns_the_status_as_a_plain_object_with_the_names_of_the_api() {
     let expected = concat!(
         r#"{"sync":"saved","arrived":true,"outdated":false,"tab":"leader","access":"admin","network":"offline","peers":[],"#,
         r#""storage":{"kind":"memory","persisted":false,"usedBytes":0},"relays":[],"mailboxes":[],"#,
-        r#""files":{"bytes":0,"pending":0,"pendingBytes":0},"pending":0,"#,
+        r#""files":{"bytes":0,"pending":0,"pendingBytes":0,"checking":false},"pending":0,"#,
         r#""refused":{"connections":0,"unauthenticated":0,"streams":0,"frames":0,"throttled":0,"messages":0,"rateLimited":0,"presences":0,"transactions":0,"members":0}}"#
     );
     assert_eq!(json(&status), expected);

@@ -268,7 +268,7 @@ export class LocalHost implements StoreHost {
         // Not throttled: the next leader takes it from the status of its tab.
         return running.status.reportNow();
       case 'refreshMailboxes':
-        return store.refreshMailboxes();
+        return store.refreshMailboxes(request.needsAll === true);
       case 'flushMailboxes':
         return store.flushMailboxes();
       case 'fillMailboxes':

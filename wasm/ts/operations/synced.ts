@@ -85,8 +85,8 @@ export async function untilStatus(
 }
 
 /** Returns whether all writes of this device exist elsewhere, also before the store has arrived. */
-export function hasCopy({ sync, pending }: Status): boolean {
-  return sync === 'saved' || pending === 0;
+export function hasCopy({ sync, pending, files }: Status): boolean {
+  return (sync === 'saved' || pending === 0) && !files.checking;
 }
 
 function isSynced(status: Status, minPeers: number | undefined): boolean {
@@ -100,7 +100,7 @@ function isSynced(status: Status, minPeers: number | undefined): boolean {
   }
   const peers = status.peers.filter(({ role }) => role !== 'reader');
   // Members fetch a file only when they read it, so its copy is the mailbox's.
-  if (files.pending > 0 && mailboxes.length > 0) return false;
+  if ((files.pending > 0 || files.checking) && mailboxes.length > 0) return false;
   if (peers.filter(({ inSync, unresponsive }) => inSync && !unresponsive).length >= (minPeers ?? 1)) return true;
   // A linked member may have newer data than a mailbox, and so may a mailbox that is not read yet.
   if (minPeers !== undefined || peers.length > 0 || (access === 'reader' && pending > 0)) return false;

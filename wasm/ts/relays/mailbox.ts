@@ -82,7 +82,8 @@ function send(url: string, body: Uint8Array<ArrayBuffer> | undefined, bytesMax: 
     // A proxy answers with a whole page. A browser hides the status of a redirect.
     const isText = response.headers.get('content-type')?.startsWith('text/plain');
     const answer = response.type === 'opaqueredirect' ? 'a redirect' : `status ${response.status}`;
-    const reason = isText ? new TextDecoder().decode(content) : `${url} answered with ${answer}`;
+    const text = isText && new TextDecoder().decode(content);
+    const reason = text || `${url} answered with ${answer}`;
     throw Object.assign(new Error(reason), { status: response.status });
   };
   let hasEnded = false;

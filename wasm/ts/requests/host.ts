@@ -183,8 +183,11 @@ export interface Calls {
   introduce: { request: Pick<StoreOptions, 'invitation' | 'memberName'>; reply: undefined };
   /** Switches the network off or on again. */
   setDisconnected: { request: { disconnected: boolean }; reply: undefined };
-  /** Reads all mailboxes. The reply is the reason if one could not be read after this call. */
-  refreshMailboxes: { request: object; reply: string | undefined };
+  /**
+   * Reads all mailboxes. The reply is the reason if one could not be read after this call. Only
+   * with `needsAll` does it wait for an unreachable relay when another one has answered.
+   */
+  refreshMailboxes: { request: { needsAll?: boolean }; reply: string | undefined };
   /** Uploads at once. The status in the reply ignores the writes that others make meanwhile. */
   flushMailboxes: { request: object; reply: Status | undefined };
   /** Completes the copies at `relays`, by default at all. It may be repeated. */

@@ -65,14 +65,27 @@ async function untilSettled(host: StoreHost, wasOpen: boolean): Promise<boolean>
   // A file that is still being added has no copy, and the status does not count it yet.
   if (await host.call({ call: 'addingFiles' })) return false;
   const signal = AbortSignal.timeout(SAVING_TIMEOUT_MS);
-  // A mailbox may have lost what it has confirmed. If it does not answer, its last word counts.
-  await unlessAborted(host.call({ call: 'refreshMailboxes' }), signal).catch((error) => {
+  // A mailbox may have lost data that it has confirmed. The status of a flush ignores the writes
+  // that others make meanwhile.
+  const flush = host.call({ call: 'refreshMailboxes' }).then(() => host.call({ call: 'flushMailboxes' }));
+  const flushed = await unlessAborted(flush, signal).catch((error) => {
     if (!signal.aborted) throw error;
   });
+  if (flushed && isKept(flushed)) return true;
   // If the store was not open here and this tab is its leader, no other tab runs it. It is then
   // open only for this check, which stays offline.
   const isSettled = (status: Status) => signal.aborted || !isBusy(status) || (!wasOpen && status.tab === 'leader');
-  return hasCopy(await untilStatus(host, isSettled, signal));
+  return isKept(await untilStatus(host, isSettled, signal));
+}
+
+/** While relays answer, a writer needs a present confirmation. Otherwise the last one counts. */
+function isKept(status: Status): boolean {
+  const { access, network, mailboxes, peers } = status;
+  const isOnline = network !== 'offline' && network !== 'connecting';
+  const canAsk = isOnline && mailboxes.length > 0 && (access === 'writer' || access === 'admin');
+  const isConfirmed =
+    mailboxes.some(({ state }) => state === 'saved') || peers.some(({ role, inSync }) => inSync && role !== 'reader');
+  return hasCopy(status) && (isConfirmed || !canAsk);
 }
 
 /**

@@ -65,7 +65,8 @@ export function isInMailbox({ pending, access, mailboxes, relays, storage }: Sta
 /** Returns whether writes are on their way, or a mailbox is about to tell what it has. */
 export function isBusy(status: Status): boolean {
   const { sync, network, mailboxes } = status;
-  if (!hasCopy(status)) return sync === 'saving' || sync === 'checking';
+  const isAsking = status.files.checking && mailboxes.some(({ state }) => state !== 'waiting');
+  if (!hasCopy(status)) return sync === 'saving' || sync === 'checking' || isAsking;
   return network === 'connecting' || mailboxes.some(({ state }) => state === 'reading' || state === 'saving');
 }
 

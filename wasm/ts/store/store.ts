@@ -45,7 +45,6 @@ import { type LinkPreview, withPreview } from '../membership/link-preview.js';
 import { Members } from '../membership/members.js';
 import { textOf } from '../membership/metadata.js';
 import { type AcquiredStore, acquire, acquireSimulated } from '../openings/open-stores.js';
-import { isShutOut } from '../operations/access.js';
 import { type Change, type ChangesOptions, checkChanges } from '../operations/changes.js';
 import { checkSynced, type SyncedOptions, untilSynced } from '../operations/synced.js';
 import {
@@ -404,11 +403,14 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     const checked = checkExport(options);
     checked.signal?.throwIfAborted();
     pending.flush();
-    const asks = !checked.allowPartial && this.status.mailboxes.length > 0 && !isShutOut(this.status.access);
-    const stale = asks && (await unlessAborted(scheduler.call({ call: 'refreshMailboxes' }), checked.signal));
+    // Later calls wait, also for the mailboxes, so that the backup has none of their writes.
     const exported = await scheduler.exclusive(async () => {
-      if (!checked.allowPartial) checkComplete('export', await scheduler.callNow({ call: 'status' }));
-      if (stale) reportStale(stale, checked);
+      if (!checked.allowPartial) {
+        const refreshed = scheduler.callNow({ call: 'refreshMailboxes', needsAll: true });
+        const stale = await unlessAborted(refreshed, checked.signal);
+        checkComplete('export', await scheduler.callNow({ call: 'status' }));
+        if (stale) reportStale(stale, checked);
+      }
       return scheduler.callNow({ call: 'export' });
     });
     this.internals.documents.onExported();

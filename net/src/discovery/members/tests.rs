@@ -82,6 +82,10 @@ fn dials_a_bounded_random_set_of_members_and_refills_it() {
         .members
         .on_connected(PeerId::random(), Some(fixture.relay), fixture.now);
     fixture.on_disconnected(&chosen[1]);
+    // The first minute with a relay is an exploration, which exchanges a link.
+    let explored = dialled(&fixture.tick());
+    fixture.members.on_connected(explored[0], None, fixture.now);
+    assert!(matches!(fixture.tick()[..], [MemberAction::Disconnect { member }] if member != explored[0]));
     assert_eq!(fixture.tick(), []);
 
     let again = Fixture::with_reported(&members)

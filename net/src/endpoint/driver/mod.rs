@@ -112,6 +112,10 @@ impl Driver {
         std::mem::take(&mut self.wants_yield)
     }
 
+    pub(super) fn on_clock_jump(&self) {
+        self.replica.on_clock_jump();
+    }
+
     pub(super) fn set_pace(&mut self, pace: Pace) {
         self.registrations.pace = pace;
     }

@@ -23,6 +23,8 @@ pub(crate) struct Copies(OrderedMap<String, Inventory>);
 struct Inventory {
     /// The last `Store::files_version` of which the mailbox was asked for all files.
     version: u64,
+    /// Whether its files have changed since, so that it may have lost some.
+    is_doubted: bool,
     whole: OrderedSet<FileId>,
     missing: OrderedMap<FileId, Reference>,
     /// Why the last visit has failed.
@@ -80,9 +82,20 @@ impl SharedReplica {
     /// Notes that a mailbox has answered for all references of a `Store::files_version`.
     pub(crate) fn set_files_checked(&self, url: &str, version: u64) {
         let mut state = self.lock();
-        if std::mem::replace(&mut state.files.copies.of(url).version, version) != version {
+        let inventory = state.files.copies.of(url);
+        if std::mem::take(&mut inventory.is_doubted) | (std::mem::replace(&mut inventory.version, version) != version) {
             state.subscribers.notify(&NodeEvent::StatusChanged);
         }
+    }
+
+    /// Notes that the answers of a mailbox may be outdated.
+    pub(crate) fn doubt_file_copies(&self, url: &str) {
+        let mut state = self.lock();
+        let inventory = state.files.copies.of(url);
+        inventory.version = 0;
+        inventory.is_doubted = true;
+        state.subscribers.notify(&NodeEvent::StatusChanged);
+        state.files.notify();
     }
 
     /// Sets why a mailbox does not take files.
@@ -143,7 +156,12 @@ impl State {
             None => (!self.relays.has_mailboxes() && !self.links.peers().is_empty()).then_some(NO_MAILBOX),
             Some(refusal) => refusal.or(pending.iter().all(is_lost).then_some(NO_BYTES)),
         };
+        let known = || self.files.copies.0.values();
+        let has_all = |inventory: &Inventory| inventory.version > 0 && inventory.missing.is_empty();
+        let may_be_needed =
+            catalog.bytes() > 0 && self.roster.is_writer() && self.replica.store().files().next().is_some();
         FilesStatus {
+            checking: may_be_needed && known().any(|inventory| inventory.is_doubted) && !known().any(has_all),
             bytes: catalog.bytes(),
             pending: pending.len(),
             pending_bytes: pending.iter().map(|file| file.size).sum(),

@@ -248,8 +248,8 @@ async fn withheld_data_costs_few_requests_and_arrives_when_members_meet() {
         status: Some(STATUS_OUTDATED),
         reason: "gone".into(),
     };
-    // An answer without a signature makes the part shorter three times.
-    for (response, expected) in [(Err(gone), 6), (Ok(Vec::new()), 4), (Ok("<h1>Log in</h1>".into()), 4)] {
+    // After an answer without a signature, the part is repeated once and shortened three times.
+    for (response, expected) in [(Err(gone), 6), (Ok(Vec::new()), 5), (Ok("<h1>Log in</h1>".into()), 5)] {
         let relay = start().await;
         let author = Member::open("mailbox", &[&relay]);
         author.put("large", &random_text(100_000)).await;

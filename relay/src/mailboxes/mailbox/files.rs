@@ -135,7 +135,7 @@ impl Mailbox {
         let position = find(&files, id);
         let mut data = position.map(|at| files[at].data.clone()).unwrap_or_default();
         let (stored, end) = (blob::intact_length(&data), offset.saturating_add(bytes.len() as u64));
-        blob::check_gap(&data, offset)?;
+        blob::check_gap(&data, offset, bytes)?;
         if bytes.is_empty() || end <= stored && position.is_ok_and(|at| files[at].garbage_since.is_none()) {
             return Ok(stored);
         }

@@ -97,7 +97,7 @@ impl Mailbox {
             None if end <= stored || part.bytes.is_empty() => return Ok(stored),
             None => HashSet::new(),
         };
-        blob::check_gap(&data, part.offset)?;
+        blob::check_gap(&data, part.offset, part.bytes)?;
         if let Err(refusal) = admit(self.growth(part, blob::length(&data), &replaced)) {
             return Err(self.release_uploads(part, refusal));
         }

@@ -213,6 +213,9 @@ fn parts_may_overtake_each_other_and_count_only_up_to_the_first_gap() {
             Err(Refusal::Gap { stored: 0 })
         ));
     }
+    let fixture = Fixture::new();
+    fixture.write(IDS[0], 80_000, b"x").unwrap();
+    assert!(matches!(fixture.write(IDS[0], 79_999, b"x"), Err(Refusal::Gap { .. })));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use std::{
 use gossipstore_core::{
     mailbox::{
         AccessKey, Action, AnswerHash, CLOCK_TOLERANCE, Descriptor, FileId, ListHead, ListQuery, Listed, Listing,
-        LogOffer, PART_BYTES_MAX, PackId, Part, Request, STATUS_OUTDATED, read_list,
+        LogOffer, PART_BYTES_MAX, PackId, Part, Request, STATUS_OUTDATED, Wait, read_list,
     },
     membership::{
         Body, Draft, Enrollment, Keys, LoggedInvitation, OperationId, Role, Secret, Statement, Table, Terms, Value,
@@ -403,6 +403,19 @@ async fn refusals_and_deletions_are_counted_and_logged() {
     ] {
         assert_eq!(log.matches(text).count(), 1, "{text} in {log}");
     }
+}
+
+#[tokio::test]
+async fn waits_leave_connections_for_uploads() {
+    let data = tempfile::tempdir().unwrap();
+    let relay = RelayProcess::with_data(data.path(), &["--max-reservations=4"]);
+    let mailbox = Mailbox::at(&relay, 1).await;
+    let watches = Vec::new();
+    let wait = Wait { age: 0, watches }.encode();
+    let send = || mailbox.http.send(&mailbox.url, Some(&wait), Download::new(100));
+    let (refused, _, _held) = futures::future::select_all([(); 5].map(|()| send())).await;
+    assert_eq!(refused.unwrap_err().status, Some(429));
+    mailbox.put(1, None, &[]).await.unwrap();
 }
 
 #[tokio::test]
