@@ -29,6 +29,9 @@ export const STATE = join(ROOT, '.gossipstore');
 /** Both licences demand that their text is distributed with the code. */
 export const LICENCES = ['LICENSE-MIT', 'LICENSE-APACHE'];
 
+/** The file with the licences of others. Only a release has it. */
+export const THIRD_PARTY_LICENCES = 'LICENSE-THIRD-PARTY';
+
 export const PACKAGE_DIST = join(ROOT, 'wasm', 'dist');
 export const DEMO_DIST = join(ROOT, 'web-demo', 'dist');
 export const DOCS_DIST = join(ROOT, 'docs', 'dist');

@@ -3,14 +3,25 @@
 //
 // `npm run release -- linux-x64 win32-x64` chooses platforms. The default is all on macOS, and all
 // but macOS elsewhere, because only a Mac has Apple's SDK.
-import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packDebian } from '../relay/deploy/debian.mjs';
 import { packRelay } from '../relay/npm/build.mjs';
 import { build } from './build.mjs';
 import { Failure, heading, main, run } from './console.mjs';
-import { LICENCES, PACKAGE_DIST, programNames, RELEASE_DIST, ROOT, TARGET, withFolder } from './paths.mjs';
+import {
+  LICENCES,
+  PACKAGE_DIST,
+  programNames,
+  RELEASE_DIST,
+  ROOT,
+  TARGET,
+  THIRD_PARTY_LICENCES,
+  withFolder,
+} from './paths.mjs';
 import { setup } from './setup.mjs';
+import { thirdPartyLicences } from './third-party.mjs';
 
 const PROGRAMS = join(RELEASE_DIST, 'programs');
 const TARBALLS = join(RELEASE_DIST, 'npm');
@@ -49,6 +60,13 @@ function readVersion() {
   return version;
 }
 
+/** Writes the file that `sha256sum --check` reads. */
+function writeChecksums() {
+  const hashOf = (path) => createHash('sha256').update(readFileSync(path)).digest('hex');
+  const linesOf = (folder) => readdirSync(folder).map((name) => `${hashOf(join(folder, name))}  ${name}\n`);
+  writeFileSync(join(PROGRAMS, 'SHA256SUMS'), [PROGRAMS, TARBALLS].flatMap(linesOf).join(''));
+}
+
 await main(async (args) => {
   const supported = Object.keys(PLATFORMS).filter((platform) => !isApple(platform) || isApple(process.platform));
   const platforms = args.length > 0 ? args : supported;
@@ -60,18 +78,25 @@ await main(async (args) => {
   await build({ profile: 'release', parts: ['package', 'inspector'] });
   rmSync(RELEASE_DIST, { recursive: true, force: true });
   for (const folder of [PROGRAMS, TARBALLS]) mkdirSync(folder, { recursive: true });
+  const licences = thirdPartyLicences();
+  const addLicences = (folder) => writeFileSync(join(folder, THIRD_PARTY_LICENCES), licences);
+  addLicences(PROGRAMS);
   const folders = {};
   for (const platform of platforms) {
     const programs = await compile(platform);
     folders[platform] = programs;
     const files = ['-C', programs, ...programNames(platform.split('-')[0]), '-C', ROOT, ...LICENCES];
+    files.push('-C', PROGRAMS, THIRD_PARTY_LICENCES);
     await run('archive', 'tar', ['-czf', join(PROGRAMS, `gossipstore-${version}-${platform}.tar.gz`), ...files]);
     const architecture = PLATFORMS[platform].debian;
     if (architecture) await packDebian({ programs, version, architecture, into: PROGRAMS });
   }
   await withFolder((folder) => {
-    const packages = [...packRelay(folders, folder), PACKAGE_DIST, './packages/inspector', './packages/create'];
+    const compiled = [...packRelay(folders, folder), PACKAGE_DIST];
+    compiled.forEach(addLicences);
+    const packages = [...compiled, './packages/inspector', './packages/create'];
     return run('tarballs', 'npm', ['pack', '--pack-destination', TARBALLS, ...packages]);
   });
+  writeChecksums();
   console.log(`  ${RELEASE_DIST}`);
 });

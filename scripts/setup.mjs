@@ -129,7 +129,7 @@ async function needNpmPackages() {
     return here === undefined ? !entry.optional : here.version !== entry.version;
   });
   if (Object.keys(wanted).length > 0 && missing.length === 0) return;
-  await run('npm packages', 'npm', ['ci', '--no-audit', '--no-fund'], {
+  await run('npm packages', 'npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], {
     // The tests use the system's browsers.
     env: { PLAYWRIGHT_SKIP_BROWSER_DOWNLOAD: '1' },
     remedy: RETRY,

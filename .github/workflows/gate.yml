@@ -13,8 +13,8 @@ jobs:
     outputs:
       kinds: ${{ steps.list.outputs.kinds }}
     steps:
-      - uses: actions/checkout@v6
-      - uses: actions/setup-node@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+      - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
         with:
           node-version: 24
       # The rehearsal needs the files of `release`, so the two share a job.
@@ -37,13 +37,13 @@ jobs:
       options: --privileged --init --shm-size=2g
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
       - uses: ./.github/actions/prepare
         with:
           cache: ${{ matrix.kind }}
       # It installs the S3 server.
       - if: matrix.kind == 's3' || matrix.kind == 'release rehearsal'
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       - if: matrix.kind == 'release rehearsal'
         run: apt-get update && apt-get install -y python3-pip && pip install --break-system-packages cargo-zigbuild ziglang
       - run: npm run gate -- ${{ matrix.kind }}

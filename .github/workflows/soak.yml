@@ -17,7 +17,7 @@ jobs:
       options: --init --shm-size=2g
     timeout-minutes: 330
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           # A test builds the package of an earlier commit.
           fetch-depth: 0

@@ -65,7 +65,7 @@ pub mod storage;
 mod transport;
 mod validated_options;
 
-pub use account::{Account, AccountError, AccountStore, FirstSignIn, NewMember, Sighting};
+pub use account::{Account, AccountError, AccountList, AccountStore, FirstSignIn, NewMember, Sighting};
 pub use endpoint::Endpoints;
 pub use error::{Ended, ImportError, OpenError, StoreError};
 pub use files::{FileWriter, Files};
@@ -78,12 +78,13 @@ pub use gossipstore_core::{
 pub use handle::{Exported, Handle, RestoreOptions};
 pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole, WaitingInfo};
 pub use members::{
-    ChangeOptions, InviteOptions, LeaveOptions, ListedMember, LockOutOptions, Members, MembersError, RemoveOptions,
-    RevokeOptions,
+    ChangeOptions, InviteOptions, LeaveOptions, ListedMember, LockOutOptions, LockedOut, Members, MembersError,
+    RemoveOptions, RevokeOptions,
 };
 pub use node::Node;
 pub use open::{Opening, Summary, open, open_simulated, open_stored, summarize};
 pub use options::{FileLimit, IceServer, Options, Token};
+pub use replica::hint_cache::Hints;
 pub use replica::network::SocketWait;
 pub use replica::{
     Executed,

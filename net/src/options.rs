@@ -28,6 +28,9 @@ pub struct Options {
     pub membership: Option<Membership>,
     /// Whether this device has just created `membership`, so that no data can be missing.
     pub is_new_store: bool,
+    /// Whether the store has no links and reads no packs. It still answers the calls of
+    /// [`Members`](crate::Members), whatever its writers have uploaded.
+    pub is_log_only: bool,
     /// The key with which all stored records are encrypted. It has to be the same at each opening.
     pub storage_key: Option<Secret>,
     /// The invitation by which this member joins a store, or gets a higher role in it.

@@ -24,6 +24,7 @@ pub(crate) struct ValidatedOptions {
     pub(crate) files: FileLimit,
     pub(crate) is_disconnected: bool,
     pub(crate) needs_token: bool,
+    pub(crate) is_log_only: bool,
     mutated: Mutated,
     bundle_bytes: Option<usize>,
     seed: [u8; 32],
@@ -36,6 +37,11 @@ const SESSION_VALUE_BYTES_MIN: usize = 1024 * 1024;
 /// The most bytes of values from the bundles of packs that the stage keeps in memory. Further
 /// values are deferred: their keys are staged without them, and they are loaded afterwards.
 const BUNDLED_VALUE_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// The most bytes and authors that a device takes into the store of an account, which a thief may
+/// fill. The hints of a full list have less than half of these bytes.
+const ACCOUNT_BYTES_MAX: usize = 4 * 1024 * 1024;
+const ACCOUNT_AUTHORS_MAX: usize = 100_000;
 
 impl ValidatedOptions {
     pub(crate) fn new(options: Options, stored: StoredMembership, now: Timestamp) -> Result<Self, OpenError> {
@@ -59,6 +65,7 @@ impl ValidatedOptions {
             files: options.files,
             is_disconnected: options.is_disconnected,
             needs_token: options.needs_token,
+            is_log_only: options.is_log_only,
             mutated: options.mutated,
             bundle_bytes: options.bundle_bytes,
             seed: options
@@ -77,7 +84,14 @@ impl ValidatedOptions {
         let config = Config::new(self.roster.membership().store, self.seed);
         // The values that a session brings are in memory in addition to the cache.
         let cache_bytes = usize::try_from(self.cache.max_bytes()).unwrap_or(usize::MAX);
+        let is_account = self.roster.is_account();
         Config {
+            capacity: is_account.then_some(ACCOUNT_BYTES_MAX),
+            authors_max: if is_account {
+                ACCOUNT_AUTHORS_MAX
+            } else {
+                config.authors_max
+            },
             member: self.roster.me(),
             values: self.cache,
             mutated: self.mutated,

@@ -2,7 +2,7 @@
 // platform. `scripts/release.mjs` compiles them.
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { LICENCES, programNames, ROOT } from '../../scripts/paths.mjs';
+import { LICENCES, programNames, ROOT, THIRD_PARTY_LICENCES } from '../../scripts/paths.mjs';
 
 const HERE = join(ROOT, 'relay', 'npm');
 
@@ -11,7 +11,7 @@ function pack(path, manifest, files) {
   mkdirSync(path, { recursive: true });
   for (const licence of LICENCES) copyFileSync(join(ROOT, licence), join(path, licence));
   for (const [name, source] of Object.entries(files)) copyFileSync(source, join(path, name));
-  const withLicences = { ...manifest, files: [...manifest.files, ...LICENCES] };
+  const withLicences = { ...manifest, files: [...manifest.files, ...LICENCES, THIRD_PARTY_LICENCES] };
   writeFileSync(join(path, 'package.json'), `${JSON.stringify(withLicences, undefined, 2)}\n`);
   return path;
 }

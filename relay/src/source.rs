@@ -1,5 +1,5 @@
-//! The source of a connection or a request, to which limits apply: the subject of its token, or
-//! else its address.
+//! The source of a connection or a request, to which limits apply: its address, and the subject of
+//! its token if it has one.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -59,6 +59,12 @@ impl Source {
     pub(crate) fn subject(name: &str) -> Self {
         let hash = blake3::hash(name.as_bytes());
         Self(Kind::Subject(std::array::from_fn(|at| hash.as_bytes()[at])))
+    }
+
+    /// Returns the source of a subject's token at this address. Slots and rates count by that, so
+    /// that a stolen token cannot use up those of its owner.
+    pub(crate) fn holder_of(self, subject: &str) -> Self {
+        Self::subject(&format!("{:?} {subject}", self.site()))
     }
 
     pub(crate) fn site(self) -> Site {

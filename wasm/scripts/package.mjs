@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { run } from '../../scripts/console.mjs';
-import { LICENCES, npmBin, PACKAGE_DIST, ROOT } from '../../scripts/paths.mjs';
+import { LICENCES, npmBin, PACKAGE_DIST, ROOT, THIRD_PARTY_LICENCES } from '../../scripts/paths.mjs';
 import { fingerprint, lastBuilt, unlessBuilt } from '../../scripts/stamp.mjs';
 import { printDownload } from './download.mjs';
 import { buildEngine, engineSources } from './engine.mjs';
@@ -117,7 +117,7 @@ function external(filter) {
 function manifest(profile) {
   const text = readFileSync(join(HERE, 'package.json'), 'utf8').replaceAll('"./dist/', '"./');
   const { scripts, devDependencies, ...published } = JSON.parse(text);
-  const files = ['*.js', 'adapters/*.js', '**/*.d.ts', '*.wasm', '*.symbols', ...LICENCES];
+  const files = ['*.js', 'adapters/*.js', '**/*.d.ts', '*.wasm', '*.symbols', ...LICENCES, THIRD_PARTY_LICENCES];
   // npm refuses to publish a private package.
   return { ...published, files, ...(profile === 'dev' && { private: true }) };
 }

@@ -222,6 +222,7 @@ impl From<AccountError> for Failure {
             AccountError::NoSuchAccount | AccountError::WrongRoot => "NoSuchAccount",
             AccountError::Unreachable(_) => "MailboxUnreachable",
             AccountError::NoSuchEntry => "NoSuchStore",
+            AccountError::ListFull => "LimitReached",
             AccountError::AlreadyAdopted => "NotAllowed",
             AccountError::Members(error) => return error.into(),
             _ => return Self::internal(error),

@@ -30,6 +30,9 @@ struct StoreOptions {
     /// Whether this device has just created that member's store.
     #[tsify(optional, type = "boolean | undefined")]
     is_new_store: Option<bool>,
+    /// Whether the store has no links and reads no packs.
+    #[tsify(optional, type = "boolean | undefined")]
+    is_log_only: Option<bool>,
     /// Encrypts the stored records.
     #[tsify(optional, type = "Uint8Array | undefined")]
     storage_key: Option<Vec<u8>>,
@@ -101,6 +104,7 @@ pub(crate) fn read(options: JsValue) -> Result<(Options, Endpoints), Failure> {
         secret,
         membership: options.membership.as_deref().map(membership_of).transpose()?,
         is_new_store: options.is_new_store.unwrap_or_default(),
+        is_log_only: options.is_log_only.unwrap_or_default(),
         storage_key: options.storage_key.as_deref().map(secret_of).transpose()?,
         invitation: options.invitation.as_deref().map(Invitation::decode).transpose()?,
         member_name: options.member_name,

@@ -1,5 +1,4 @@
 /** Accounts in ordinary life: weeks away, colleagues who type or leave. */
-import { randomBytes } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { GossipStore } from '@gossipstore/core';
 import { Account, type SignInOptions } from '@gossipstore/core/account';
@@ -131,22 +130,6 @@ it('names the narrow remedy when a removed member signs out', async () => {
   await (await open({ account }, joined.name)).forget({ discard: true });
   await account.signOut();
 }, 40_000);
-
-it('rejects a lock-out that leaves entries of a flooded list on this device alone', async () => {
-  const small = await new Relay({ options: ['--max-mailbox-mib', '1'] }).start();
-  onTestFinished(() => small.destroy());
-  const { account, phrase } = await Account.create(small.device());
-  // The calls of a modified client.
-  const { session } = closing(account) as unknown as {
-    session: { store: GossipStore; call(request: unknown): Promise<unknown> };
-  };
-  await session.store.set('junk', new Uint8Array(randomBytes(2 << 20)));
-  for (let n = 0; n < 32; n += 1) await session.call({ add: [`${n}`.padEnd(9_000), [], undefined, undefined] });
-  const { message } = await failure('MailboxUnreachable', () => account.signOutOthers({ phrase }));
-  expect(message).toMatch(/only this device lists some stores .*full/);
-  // Stores without relays have nothing to wait for.
-  await failure('UnsavedWrites', () => account.upload());
-}, 30_000);
 
 it('calls a full disk by its name', async () => {
   const { phrase } = await create();

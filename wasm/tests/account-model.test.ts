@@ -38,8 +38,8 @@ const BUGS: [name: string, code: RegExp, replacement: string, steps: Step[], vio
   ],
   [
     'a lock-out leaves the stores out',
-    /forEach\(exposed,/,
-    'forEach([],',
+    /const exposed = session\.entries\./,
+    'const exposed = [].',
     on(0, 'write', 'steal', 'lockOut'),
     /the thief reads/,
   ],

@@ -339,7 +339,10 @@ it('joins a store under a name with a part of its id, and finds it there again',
     const { GossipStore } = (globalThis as unknown as { core: typeof Core }).core;
     const invitations: string[] = [];
     for (const byte of [1, 2, 1]) {
-      const other = await GossipStore.open('list', { secret: new Uint8Array(32).fill(byte), storage: 'memory' });
+      const other = await GossipStore.open('list', {
+        secret: Uint8Array.from({ length: 32 }, (_, at) => at ** 3 + byte),
+        storage: 'memory',
+      });
       invitations.push(await other.link({ withoutRelays: true }));
       await other.close();
     }
@@ -395,7 +398,7 @@ it('accepts arguments from another frame', async () => {
     const { GossipStore } = (globalThis as unknown as { core: typeof Core }).core;
     const other = document.body.appendChild(document.createElement('iframe')).contentWindow as Window &
       typeof globalThis;
-    const secret = other.Uint8Array.from({ length: 32 }, (_, n) => n);
+    const secret = other.Uint8Array.from({ length: 32 }, (_, n) => n ** 3);
     const wasm = await other.fetch('/elsewhere/engine');
     const store = await GossipStore.open('x', { relays: [], secret, wasm });
     const value = new other.Map([['at', new other.Date(5)]]);

@@ -1,7 +1,7 @@
 /** Opens replicas of one store under any names. All are devices of its owner. */
 import { GossipStore, type OpenOptions, type Schema } from '@gossipstore/core';
 
-const OPTIONS = { secret: new Uint8Array(32).fill(7), relays: [] };
+const OPTIONS = { secret: Uint8Array.from({ length: 32 }, (_, at) => at ** 3 + 7), relays: [] };
 
 let invitation: Promise<string> | undefined;
 

@@ -63,7 +63,7 @@ test('a store without relays creates invitations only on explicit request', asyn
 });
 
 test('a secret opens another store for each name', async () => {
-  const secret = Uint8Array.from({ length: 32 }, (_, n) => n);
+  const secret = Uint8Array.from({ length: 32 }, (_, n) => n ** 3);
   const [ann, ben] = [
     await kept(GossipStore.open('list', { ...memory, secret })),
     await kept(GossipStore.open('ben', { ...memory, secret })),

@@ -185,10 +185,12 @@ it('reports to each handle of a store the changes that it watches', async () => 
 it('rejects another store under the name of an open one', async () => {
   const name = 'taken';
   const store = await open({}, name);
-  await failure('NameTaken', () => GossipStore.open(name, { secret: new Uint8Array(32) }));
+  await failure('NameTaken', () =>
+    GossipStore.open(name, { secret: Uint8Array.from({ length: 32 }, (_, at) => at ** 3) }),
+  );
   await store.set('k', 1);
   await store.close();
-  const other = await open({ secret: new Uint8Array(32) }, name);
+  const other = await open({ secret: Uint8Array.from({ length: 32 }, (_, at) => at ** 3) }, name);
   expect(other.id).not.toBe(store.id);
 });
 

@@ -26,7 +26,7 @@ function foreign<T extends object>(object: T): T {
   return Object.create(null, members);
 }
 
-const secret = runInNewContext('Uint8Array.from({ length: 32 }, (_, n) => n)');
+const secret = runInNewContext('Uint8Array.from({ length: 32 }, (_, n) => n ** 3)');
 
 it('copies a secret into its own array', () => {
   expect(secret).not.toBeInstanceOf(Uint8Array);

@@ -13,7 +13,11 @@ it.each([
   ['the start of its slot', entry('list', '5f0c21d7bb')],
 ])('gives a name with a suffix to no entry that copies %s', (_, forged) => {
   const holders = (hidden: [string, string][]) => {
-    const naming = { generation: '1', hidden: new Map(hidden), parts: new Set([`${forged.slot}-contested`]) };
+    const naming = {
+      generation: '1',
+      hiddenIn: (slot: string) => new Map(hidden).get(slot),
+      parts: new Set([`${forged.slot}-contested`]),
+    };
     const listed = nameEntries([forged, entry('list', '11111111cc'), REAL], naming);
     expect(new Set(listed.map(({ name }) => name)).size).toBe(3);
     return listed.filter(({ names }) => names.includes(SUFFIXED)).map(({ slot }) => slot);
@@ -24,7 +28,7 @@ it.each([
 
 it('always opens an entry by its whole slot', () => {
   const long = `list (${REAL.slot})`;
-  const naming = { generation: '1', hidden: new Map(), parts: new Set<string>() };
+  const naming = { generation: '1', hiddenIn: () => undefined, parts: new Set<string>() };
   const listed = nameEntries([entry(long, '00000000bb'), REAL], naming);
   expect(listed.map(({ names }) => names.includes(long))).toEqual([false, true]);
 });

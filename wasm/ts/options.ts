@@ -5,6 +5,7 @@ import { checkLimits } from './lru/limits.js';
 import { locateWasm, type WasmSource } from './platform/wasm-source.js';
 import { ACCOUNT_PREFIX } from './values/account-names.js';
 import { isLabel, LABEL_BYTES_MAX } from './values/label.js';
+import { isPlainlyNotRandom } from './values/randomness.js';
 import type { Schema } from './values/schema-types.js';
 
 /**
@@ -184,6 +185,8 @@ interface EngineSettings {
   /** For a store of an account: its member, whether that is new, and the key for the disk. */
   readonly membership?: string | undefined;
   readonly isNewStore?: boolean | undefined;
+  /** Whether it has no links and reads no packs. It serves the calls that need only its log. */
+  readonly isLogOnly?: boolean | undefined;
   readonly storageKey?: Uint8Array | undefined;
   readonly relays: readonly string[] | undefined;
   readonly ice: readonly CheckedIceServer[] | undefined;
@@ -230,6 +233,9 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
   const secretBytes = bytesOf(secret);
   if (secret !== undefined && secretBytes?.length !== SECRET_BYTES) {
     throw invalidOptions('open', `\`secret\` must be a Uint8Array of ${SECRET_BYTES} bytes`);
+  }
+  if (secretBytes && isPlainlyNotRandom(secretBytes)) {
+    throw invalidOptions('open', '`secret` is easy to guess; draw its bytes with `crypto.getRandomValues`');
   }
   if (relays !== undefined && !Array.isArray(relays)) {
     throw invalidOptions('open', "`relays` must be an array of URLs, such as ['ws://localhost:9091']");

@@ -14,11 +14,11 @@ runs:
       run: |
         chown root "$HOME"
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
-    - uses: actions/setup-node@v6
+    - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
       with:
         node-version: 24
     # Not Cargo's target folder, which would fill the repository's whole cache.
-    - uses: actions/cache@v4
+    - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
       with:
         path: |
           /usr/local/cargo/registry

@@ -72,7 +72,7 @@ impl<'a> Device<'a> {
         if let Some(root) = &root {
             let signed_in = match is_first {
                 true => own.store.account().sign_in_first(FirstSignIn::Root(root)).await,
-                false => own.store.account().catch_up(root).await,
+                false => own.store.account().sign_in(root).await,
             };
             if let Err(error) = signed_in {
                 own.store.close().await;
@@ -161,7 +161,7 @@ impl<'a> Device<'a> {
         if self.own.store.status().access == Access::SignedOut {
             return Err(MemberError::SignedOut.into());
         }
-        let mut stores = self.own.store.account().stores().await?;
+        let mut stores = self.own.store.account().list().await.stores;
         let left_out = stores.drain(stores.len().min(STORES_MAX)..).count();
         if left_out > 0 && self.stores.len() < STORES_MAX {
             eprintln!("gossipstore: stores after the first {STORES_MAX} are left out");

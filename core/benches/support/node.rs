@@ -161,7 +161,11 @@ fn name(input: &Input) -> &'static str {
         Input::Replay { .. } | Input::Backlog { .. } | Input::DeclineBacklogs { .. } => "replay",
         Input::Mailbox { .. } | Input::Uploaded { .. } | Input::CopiesLost => "mailbox",
         Input::AwaitValues { .. } => "await",
-        Input::SetRights(_) | Input::WriterRemoved | Input::MailboxRead { .. } | Input::StoreRoster(_) => "roster",
+        Input::SetRights(_)
+        | Input::WriterRemoved
+        | Input::Reset
+        | Input::MailboxRead { .. }
+        | Input::StoreRoster(_) => "roster",
         Input::Tick | Input::BundleSaved | Input::Expire | Input::RelayClock { .. } | Input::ClockSetBack { .. } => {
             "tick"
         }

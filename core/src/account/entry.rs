@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn the_root_detects_an_entry_that_a_device_has_renamed() {
         let root = Root::new(&[1; 16]);
-        let account = root.sign_in(&Log::default(), [].into_iter()).keys();
+        let account = root.sign_in(&Log::default()).keys();
         let membership = Membership::of_owner(Secret::new([2; 32]), "real");
         let head = EntryHead {
             name: "real".into(),

@@ -62,11 +62,10 @@ impl Root {
 
     /// Returns the membership of a device that signs in. It has the device seed of the present
     /// generation. It also has that of each generation that has sealed an authentic note, so that
-    /// the device can open all notes. `rows` are the notes that are stored as values, because the
-    /// log had no room for them.
-    pub fn sign_in<'a>(&self, log: &'a Log, rows: impl Iterator<Item = &'a [u8]>) -> Membership {
+    /// the device can open all notes.
+    pub fn sign_in(&self, log: &Log) -> Membership {
         let mut delegation = self.keys.delegation().clone();
-        let notes = log.notes().chain(rows).filter_map(|note| Note::open(note, &self.keys));
+        let notes = log.notes().filter_map(|note| Note::open(note, &self.keys));
         let present = log.member(&self.keys.identity());
         for generation in notes
             .map(|note| note.generation)

@@ -18,8 +18,9 @@ use crate::{
     id::Peer,
     mutation::Mutation,
     ordered::OrderedMap,
-    sync::{Delta, SessionError},
+    sync::{Delta, STAGED_EVENT_BYTES, SessionError},
     time::Timestamp,
+    wire::EventRecord,
 };
 
 /// One peer may use one in this many of the free author slots per [`PERIOD`].
@@ -84,6 +85,7 @@ impl Replica {
     /// # Errors
     /// The first bound that they exceed. The caller must then apply none of them.
     pub(super) fn accept(&mut self, arrival: Arrival<'_>, now: Timestamp) -> Result<(), SessionError> {
+        self.accept_size(arrival)?;
         match arrival {
             Arrival::Gossip(txn) => self.accept_txn(txn, now),
             Arrival::Session(peer, delta) => {
@@ -96,6 +98,29 @@ impl Replica {
                 self.accept_frontier(delta)?;
                 self.accept_authors(Some(peer), new, now)
             }
+        }
+    }
+
+    /// Checks [`Config::capacity`](super::Config::capacity). Deferred values count, too.
+    fn accept_size(&self, arrival: Arrival<'_>) -> Result<(), SessionError> {
+        let Some(capacity) = self.config.capacity else {
+            return Ok(());
+        };
+        let added = match arrival {
+            Arrival::Gossip(txn) => txn.memory_bytes(),
+            Arrival::Session(_, delta) => {
+                let frames = delta.events.iter().chain(delta.resumed.iter().map(|frame| &**frame));
+                frames.flatten().fold(0_usize, |sum, event| match event {
+                    EventRecord::Live(entry) => {
+                        sum.saturating_add(STAGED_EVENT_BYTES + entry.key.len() + entry.value.len())
+                    }
+                    _ => sum,
+                })
+            }
+        };
+        match added.saturating_add(self.store.size() as usize) {
+            bytes if bytes > capacity && added > 0 => Err(SessionError::StageFull { bytes }),
+            _ => Ok(()),
         }
     }
 

@@ -22,7 +22,7 @@ impl Replica {
             (
                 "bytes of a stage",
                 receiving.map(|incoming| incoming.staged_bytes()).max().unwrap_or(0),
-                STAGE_BYTES_MAX,
+                self.config.capacity.unwrap_or(STAGE_BYTES_MAX),
             ),
             ("bytes of inputs", self.inbox.bytes(), INPUT_BYTES_MAX + FRAME_BYTES_MAX),
             ("presences", self.presences.len(), PRESENCES_MAX),

@@ -85,6 +85,9 @@ pub struct Config {
     /// number, also for [`Self::tips_max`]. Only simulations use less, to reach the limits with few
     /// events.
     pub authors_max: usize,
+    /// The most bytes of entries that the store takes from others, and that a session may stage.
+    /// `None` for the usual bounds.
+    pub capacity: Option<usize>,
     /// The most tips in the frontier ([`FRONTIER_MAX`]).
     pub tips_max: usize,
     /// The limits of the values held in memory. Values that are not on the disk yet count towards
@@ -126,6 +129,7 @@ impl Config {
             saves_stage: false,
             siblings_max: 16,
             authors_max: AUTHORS_MAX,
+            capacity: None,
             tips_max: FRONTIER_MAX,
             values: Limits::default(),
             mutated: Mutated::default(),

@@ -85,6 +85,8 @@ pub enum Input {
     /// A member has lost the right to write. All events that have arrived and are not applied yet
     /// are dropped, because it may have sent them.
     WriterRemoved,
+    /// Deletes all data, also own writes that have no copy, and begins as a new replica.
+    Reset,
     /// Reports the events of a mailbox that is complete and was read just now. A reader compares
     /// itself with it as with a writer.
     MailboxRead {

@@ -293,6 +293,7 @@ impl Replica {
                     is_writer,
                 } => self.on_peer_up(peer, PeerKind::of_member(is_writer), member, now),
                 Input::WriterRemoved => self.on_writer_removed(now),
+                Input::Reset => self.reset(now),
                 Input::MailboxRead { vector } => self.on_mailbox_read(&vector, now),
                 Input::PeerDown { peer } => self.on_peer_down(peer, false, now),
                 Input::PeerLeft { peer } => self.on_peer_down(peer, true, now),

@@ -149,6 +149,11 @@ impl Replica {
         let backoff = &mut self.upkeep.reload_backoff;
         backoff.until = now + GRACE_PERIOD * (1 << backoff.doublings);
         backoff.doublings = DOUBLINGS_MAX.min(backoff.doublings + 1);
+        self.reset(now);
+    }
+
+    /// Handles [`Input::Reset`](super::Input::Reset).
+    pub(super) fn reset(&mut self, now: Timestamp) {
         let dots: Vec<Dot> = self.live_dots().collect();
         let mut edit = self.store.edit();
         dots.iter().for_each(|dot| edit.remove(dot));

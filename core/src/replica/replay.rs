@@ -76,6 +76,7 @@ impl Replica {
             lacks_value: &|dot| self.store.is_missing(dot),
         };
         let kept = self.sessions.stages.kept_mut(now);
+        kept.limit(self.config.capacity);
         let values = kept.add_bundle(bundle, applied, self.config.bundled_value_bytes_max);
         let values = values.inspect_err(|_| self.discard_stage())?;
         self.store_fetched(peer, values, now);
@@ -83,7 +84,9 @@ impl Replica {
     }
 
     fn replay_session(&mut self, recording: Recording) -> Result<Option<Delta>, SessionError> {
-        let replayed = recording.replay(self.sessions.stages.kept().clone(), &self.store, self.config.mutated);
+        let mut staged = self.sessions.stages.kept().clone();
+        staged.limit(self.config.capacity);
+        let replayed = recording.replay(staged, &self.store, self.config.mutated);
         // Another source may have staged an invented event.
         if matches!(replayed, Err(SessionError::UnexpectedEvent(_))) {
             self.discard_stage();

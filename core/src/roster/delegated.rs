@@ -5,13 +5,12 @@ use alloc::{sync::Arc, vec, vec::Vec};
 use super::{MemberError, Roster, RosterOutput};
 use crate::{
     account::Note,
-    membership::{Authority, Delegation, KeySource, Log, Member, Operation, PackHash, Role, keys::device_seed},
+    membership::{Authority, Delegation, KeySource, Member, Operation, PackHash, Role, Table, keys::device_seed},
     mutation::Mutation,
     time::Timestamp,
 };
 
-/// The most notes that a device keeps beside the log: the entries in the policies that one key has
-/// room for, and those that it has added to a full log.
+/// The most notes that a device keeps beside the log: the entries of nine full logs.
 const LOST_NOTES_MAX: usize = 8_192;
 
 /// No note with an entry is shorter. Of the shorter notes, a device keeps only sentinels. Otherwise
@@ -67,6 +66,11 @@ impl Roster {
         }
     }
 
+    /// Returns whether this is the own store of an account.
+    pub fn is_account(&self) -> bool {
+        self.keys.delegation().is_of_account()
+    }
+
     /// Returns whether the member has newer keys than this device.
     pub fn is_signed_out(&self) -> bool {
         self.last_generation() != self.keys.generation()
@@ -95,40 +99,44 @@ impl Roster {
         Ok(high | unless(Mutation::GenerationNotRandom, random.into()))
     }
 
-    /// Returns the notes that a rekey has dropped from the log, or for which that had no room.
+    /// Returns the notes that a rekey has dropped from the log, or that a relay has and the log has
+    /// no room for.
     pub fn lost_notes(&self) -> &[Vec<u8>] {
         &self.record.lost_notes
     }
 
-    /// Keeps an entry for which the log has no room. Its other copy is a key of the account's
-    /// store, which a thief can delete.
-    pub fn keep_note(&mut self, note: &[u8]) {
-        let notes = &self.record.lost_notes;
-        if note.len() >= ENTRY_NOTE_BYTES_MIN && notes.len() < LOST_NOTES_MAX && notes.iter().all(|other| other != note)
-        {
-            self.update_record(&|record| record.lost_notes.push(note.into()));
+    /// Forgets a lost note, because it was written again or is forged. The next record stores that.
+    pub fn forget_lost_note(&mut self, note: &[u8]) {
+        self.record.lost_notes.retain(|lost| lost != note);
+        if self.record.lost_notes.is_empty() {
+            self.store();
+            self.outputs.push_back(RosterOutput::Changed);
         }
     }
 
-    /// Returns whether a lost note has to stay after it was written again: it is an entry of the
-    /// present generation, and the log lacks it.
-    pub fn is_kept_note(&self, note: &[u8]) -> bool {
-        note.len() >= ENTRY_NOTE_BYTES_MIN
-            && note.starts_with(&self.keys.generation().to_be_bytes())
-            && !self.log.has_note(note)
+    /// Keeps the notes in the policies of an account that its log has not taken. Otherwise a thief
+    /// could fill this log, and so hide the stores in a relay's from a lock-out.
+    pub(super) fn keep_refused_notes(&mut self, offered: &[Arc<Operation>]) {
+        let (log, before) = (Arc::clone(&self.log), self.record.lost_notes.len());
+        let refused = offered
+            .iter()
+            .filter(|policy| log.is_account() && !log.contains(&policy.id));
+        for policy in refused.filter_map(|policy| log.open_owners_policy(policy)) {
+            self.keep_lost_notes(policy.table());
+        }
+        if self.record.lost_notes.len() > before {
+            self.store();
+            self.outputs.push_back(RosterOutput::Changed);
+        }
     }
 
-    /// Forgets lost notes, because they were written again or are forged.
-    pub fn forget_lost_notes(&mut self, notes: &[Vec<u8>]) {
-        self.update_record(&|record| record.lost_notes.retain(|note| !notes.contains(note)));
-    }
-
-    /// Keeps the notes of an account that its log had before and lacks now.
-    pub(super) fn keep_lost_notes(&mut self, before: &Log) {
-        if !self.keys.delegation().is_of_account() || self.mutated.is(Mutation::NoteNotRepeated) {
+    /// Keeps those notes of an account that its log lacks.
+    pub(super) fn keep_lost_notes(&mut self, before: &Table) {
+        if !self.is_account() || self.mutated.is(Mutation::NoteNotRepeated) {
             return;
         }
-        let mut lost: Vec<_> = before.notes().filter(|note| !self.log.has_note(note)).collect();
+        let is_kept = |note: &[u8]| self.log.has_note(note) || self.lost_notes().iter().any(|lost| lost == note);
+        let mut lost: Vec<_> = before.notes().filter(|note| !is_kept(note)).collect();
         if lost.is_empty() {
             return;
         }

@@ -78,7 +78,7 @@ impl fmt::Display for MemberError {
             Self::Overruled => "an admin with modified software has blocked this change; the owner has to remove that admin",
             Self::NeedsRoot => "this needs the phrase of the account; call its `handOver`, or its `signOutOthers`, which also compacts",
             Self::LaterKeys => "the store has newer keys than this call would give it; sign others out once more",
-            Self::KeysFromFuture => "a device whose clock was ahead has dated the keys of the store in the future; sign others out again after that time, or copy the data into a new store",
+            Self::KeysFromFuture => "a thief who has the secret of this adopted store, or a device whose clock was ahead, has dated the keys of the store in the future; sign others out again after that time, or copy the data into a new store",
             Self::SignedOut => "another device has signed this one out; sign in again",
             Self::RemovalPending => "another admin has removed this member, so it stays only while it is an admin; remove it, and invite it again",
         })

@@ -257,7 +257,9 @@ impl Roster {
 
     /// Sends a LOG if its contents have changed, and authorizes the link or ends that.
     fn advance(&mut self, peer: Peer, now: Timestamp) {
-        let (own, state) = (self.role(), self.log_state());
+        // A newer log may have removed the peer in a way that this version does not know.
+        let own = self.role().filter(|_| !self.log.needs_newer_version());
+        let state = self.log_state();
         let Some(link) = self.links.get_mut(&peer) else { return };
         link.is_merged |= link
             .received

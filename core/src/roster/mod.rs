@@ -154,6 +154,8 @@ impl Roster {
         };
         roster.update_claim();
         roster.follow_log();
+        // The stored data are those of the stored log's keys.
+        roster.outputs.clear();
         roster.update_access(now);
         roster.take_first_name(now);
         // `None` means that the store has no mailboxes, and makes writers the witnesses of this
@@ -224,7 +226,7 @@ impl Roster {
 
     /// Returns whether an own change of a role or an invitation, or a note, has no copy elsewhere.
     pub fn has_unsent_change(&self) -> bool {
-        self.record.has_unsent_change || self.lost_notes().iter().any(|note| !self.is_kept_note(note))
+        self.record.has_unsent_change || !self.lost_notes().is_empty()
     }
 
     /// Returns whether a relay or a peer has shown another owner since this roster was opened.
@@ -278,7 +280,9 @@ impl Roster {
     /// # Errors
     /// If a signature is wrong, or they name another owner. Nothing has changed then.
     pub fn merge(&mut self, operations: &[Arc<Operation>], now: Timestamp) -> Result<(), LogError> {
-        self.merge_from(operations, None, now)
+        self.merge_from(operations, None, now)?;
+        self.keep_refused_notes(operations);
+        Ok(())
     }
 
     /// Notes that a relay or a writer has all decisions of this log.
@@ -351,7 +355,7 @@ impl Roster {
         self.record.has_unsent_change |= is_own;
         let is_writer_removed = self.log.has_taken(Role::Writer, &before);
         self.record.writer_removals = self.record.writer_removals.wrapping_add(is_writer_removed.into());
-        self.revocations += u64::from(self.log.has_revoked(&before));
+        self.revocations += u64::from(self.log.has_revoked(&before) || self.log.needs_newer_version());
         self.version = self.version.wrapping_add(1);
         let me = self.keys.identity();
         if let Some(last) = before.member(&me).filter(|_| self.log.member(&me).is_none()) {
@@ -370,7 +374,7 @@ impl Roster {
                 .as_ref()
                 .is_some_and(|claim| self.log.table().removes(claim.join.enrollment()));
         }
-        self.keep_lost_notes(&before);
+        self.keep_lost_notes(before.table());
         self.follow_log();
         self.update_access(now);
         self.record.may_need_reload |= is_writer_removed && self.rights() != Rights::Write;
@@ -412,6 +416,10 @@ impl Roster {
         let rekey = self.last_rekey().filter(|_| self.is_signed_out());
         if let Some(keys) = rekey.and_then(|rekey| self.keys.after(rekey)) {
             self.keys = keys;
+            if self.is_account() {
+                // Nothing that the former keys have written may outlast a lock-out.
+                self.feed(Input::Reset);
+            }
             self.outputs
                 .extend(self.links.keys().map(|peer| RosterOutput::Identify(*peer)));
         }

@@ -40,7 +40,7 @@ pub enum SessionError {
     /// A frame that is not valid at this point of the session. The text names the violation.
     Protocol(&'static str),
     /// The staged events would exceed the limit of [`STAGE_BYTES_MAX`](super::STAGE_BYTES_MAX) (1
-    /// GiB).
+    /// GiB), or the store its [`capacity`](crate::replica::Config::capacity).
     StageFull {
         /// The number of bytes that were staged.
         bytes: usize,

@@ -36,7 +36,10 @@ impl Recording {
         // The answer does not say which other staged events are dead, and sends values whole.
         let staged = match self.bundled.block_count() {
             _ if mutated.is(Mutation::UnbundledEventsResumed) => staged,
-            0 => Staged::default(),
+            0 => Staged {
+                bytes_max: staged.bytes_max,
+                ..Staged::default()
+            },
             _ => Staged {
                 live: self.bundled,
                 partial_values: OrderedMap::new(),

@@ -380,17 +380,14 @@ impl Stage {
             mentioned: self.mentioned,
             partial_values: begun.map(|awaited| (awaited.entry.dot, awaited.value.into())).collect(),
             bytes: self.bytes - self.resumed.bytes,
+            bytes_max: None,
             value_bytes: self.value_bytes - self.resumed.value_bytes,
         }
     }
 
     pub(super) fn charge(&mut self, bytes: usize) -> Result<(), SessionError> {
         self.bytes += bytes;
-        if self.bytes > STAGE_BYTES_MAX {
-            Err(SessionError::StageFull { bytes: self.bytes })
-        } else {
-            Ok(())
-        }
+        self.resumed.check_size(self.bytes)
     }
 }
 

@@ -27,6 +27,8 @@ pub struct Staged {
     pub(super) mentioned: VersionVector,
     pub(super) partial_values: OrderedMap<Dot, Arc<PartialValue>>,
     pub(super) bytes: usize,
+    /// See [`Self::limit`].
+    pub(super) bytes_max: Option<usize>,
     /// How many of these bytes belong to values that could have been deferred.
     pub(super) value_bytes: usize,
 }
@@ -56,6 +58,19 @@ impl Staged {
     /// Returns the number of blocks of 256 dots that contain staged live events.
     pub fn blocks(&self) -> usize {
         self.live.block_count()
+    }
+
+    /// Lets this stage, and a session that resumes it, hold only so many bytes.
+    pub fn limit(&mut self, bytes_max: Option<usize>) {
+        self.bytes_max = bytes_max;
+    }
+
+    /// Fails if a stage of so many bytes is too large.
+    pub(super) fn check_size(&self, bytes: usize) -> Result<(), SessionError> {
+        match bytes <= self.bytes_max.unwrap_or(STAGE_BYTES_MAX) {
+            true => Ok(()),
+            false => Err(SessionError::StageFull { bytes }),
+        }
     }
 
     /// Returns the approximate number of bytes.
@@ -119,10 +134,7 @@ impl Staged {
             events.push(event);
         }
         self.events.extend((!events.is_empty()).then(|| Arc::new(events)));
-        match self.bytes {
-            0..=STAGE_BYTES_MAX => Ok(values),
-            bytes => Err(SessionError::StageFull { bytes }),
-        }
+        self.check_size(self.bytes).map(|()| values)
     }
 
     /// Adds the events of another stage, frame by frame. A frame that adds no complete live event

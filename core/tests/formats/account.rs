@@ -32,7 +32,7 @@ struct Story {
 impl Story {
     fn new() -> Self {
         let root = Root::new(&Vec::from_iter(0..16));
-        let mut list = Roster::open(root.sign_in(&Log::default(), [].into_iter()), &[], None, NOW).unwrap();
+        let mut list = Roster::open(root.sign_in(&Log::default()), &[], None, NOW).unwrap();
         let owner = Membership {
             relays: ["wss://relay.example.org".into()].into(),
             ..Membership::of_owner(Secret::new([1; 32]), "list")
@@ -75,10 +75,7 @@ fn derived_values_match_the_golden_vectors() {
     let actual = [
         ("account id of a phrase", root.id().to_string()),
         ("account id of a secret", Root::new(&[4; 32]).id().to_string()),
-        (
-            "membership in the account",
-            root.sign_in(&Log::default(), [].into_iter()).to_text(),
-        ),
+        ("membership in the account", root.sign_in(&Log::default()).to_text()),
         ("sentinel", hex(&Note::sentinel(&story.account))),
         ("note with an entry", hex(&story.note)),
         ("slot", story.entry.slot.to_string()),
@@ -148,7 +145,7 @@ fn damaged(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
 fn two_devices_that_sign_one_lock_out_follow_the_rekey_that_the_logs_keep() {
     let root = Story::new().root;
     let [mut one, mut other] = [1, 2].map(|pack| {
-        let mut list = Roster::open(root.sign_in(&Log::default(), [].into_iter()), &[], None, NOW).unwrap();
+        let mut list = Roster::open(root.sign_in(&Log::default()), &[], None, NOW).unwrap();
         let lock_out = Change::LockOut(root.own_authority(GENERATION));
         list.apply(&lock_out, &[[pack; 16]], NOW).unwrap();
         list

@@ -20,6 +20,8 @@ pub enum AccountError {
     NoSuchEntry,
     /// The member belongs to an account already. Nothing was changed.
     AlreadyAdopted,
+    /// The list of stores has no room for another one. Nothing was changed.
+    ListFull,
     /// The account's own store has refused a change, or its mailboxes do not answer.
     Members(MembersError),
 }
@@ -33,6 +35,7 @@ impl fmt::Display for AccountError {
             Self::WrongRoot => "the phrase, passkey or secret is not that of this account; check it",
             Self::NoSuchEntry => "the account has no such store, or a thief has forged its entry; hide it",
             Self::AlreadyAdopted => "the store belongs to an account already; open it with that account",
+            Self::ListFull => "the account lists as many stores as it may; open further ones without it",
             Self::Unreachable(reason) => {
                 return write!(f, "a relay cannot be used ({reason}); mend that, and try again");
             }

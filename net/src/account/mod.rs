@@ -3,17 +3,11 @@
 //! and the simulator all call it.
 //!
 //! The person's stores are listed as notes in the membership log of that store. A stolen device can
-//! delete any key-value pair of the store, but cannot take a note out of the log. So the key-value
-//! pairs, called *keys* here, hold only data that the devices can write again:
-//!
-//! ```text
-//! rekey/<slot>/<generation>   the rekey of a listed member, once its mailboxes have it
-//! note/<generation>/<nonce>   a note for which the log had no room
-//! relays/<slot>               further relays that have had the store, one in each line
-//! shared/<slot>               present once the store has had other members
-//! ```
+//! add notes, but cannot take one out of the log. So the log alone decides which stores there are.
+//! The keys of the store are only `hints`.
 
 mod error;
+mod hints;
 mod relays;
 mod sign_in;
 
@@ -21,31 +15,37 @@ use std::sync::Arc;
 
 use gossipstore_core::{
     account::{Entry, EntryHead, Note, Root, Slot},
-    membership::{Invitation, Keys, Membership, Operation, OperationId, Secret, read_operations},
+    membership::{Invitation, Keys, Membership, Operation, Secret, read_offer},
     ordered::OrderedMap,
-    replica::{Scan, Value, Write},
     roster::{Change, MemberError},
 };
 
 pub use self::{error::AccountError, relays::Sighting, sign_in::FirstSignIn};
+use self::{
+    hints::{REKEY, SHARED, key_of},
+    relays::follows,
+};
 use crate::{
     handle::Handle,
     members::{ListedMember, LockOutOptions, MembersError},
-    replica::SharedReplica,
+    replica::{SharedReplica, hint_cache::Hints, mailboxes::Question},
     transport::address,
 };
-
-const NOTE_PREFIX: &str = "note/";
-
-/// The most keys with notes that are read for one generation: as many as a flooded log can lose. A
-/// thief cannot fill those of a later generation, because it cannot guess the number.
-const NOTE_ROWS_MAX: usize = 5_000;
 
 /// The open store of an account. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Account {
     handle: Handle,
     store: Arc<SharedReplica>,
+}
+
+/// The contents of an account.
+#[derive(Clone, Debug)]
+pub struct AccountList {
+    /// The oldest first.
+    pub stores: Vec<AccountStore>,
+    /// The person's name, and the hints about these stores.
+    pub hints: Hints,
 }
 
 /// A store of an account.
@@ -62,6 +62,8 @@ pub struct AccountStore {
     /// The relays to open it with: those of its entry, those that have had it since, and for a
     /// store at the account's relays their present ones.
     pub relays: Vec<String>,
+    /// Whether its entry names a relay of the account. No thief can change that.
+    pub follows_account: bool,
     /// Whether the account has moved since the store was added. A device that has the store then
     /// needs [`Self::relays`], too, in place of those that it remembers.
     pub has_moved: bool,
@@ -110,21 +112,17 @@ impl Account {
                 .map_err(|_| AccountError::Unreachable(reading.reason))?;
             creates.then_some(()).ok_or(AccountError::NoSuchAccount)?;
         }
-        Ok(root.sign_in(&log, [].into_iter()))
+        Ok(root.sign_in(&log))
     }
 
-    /// Gives this device the present keys of the account, and marks the account as existing. That
-    /// is durable when this returns. It needs no network, but knows only the log that is here.
-    ///
-    /// # Errors
-    /// Fails if the root is another account's.
-    pub async fn sign_in(&self, root: &Root) -> Result<(), AccountError> {
+    /// Gives this device the keys that its log names, and marks the account as existing. That is
+    /// durable when this returns.
+    async fn take_keys(&self, root: &Root) -> Result<(), AccountError> {
         self.check_root(root)?;
-        let rows = self.note_rows(&|_| 1).await?;
-        let log = self.store.read_roster(|roster, _| Arc::clone(roster.log()));
-        let membership = root.sign_in(&log, rows.iter().map(|row| &row[..]));
+        self.remember_hints().await;
+        let membership = self.store.read_roster(|roster, _| root.sign_in(roster.log()));
         self.handle.members().use_keys(&membership)?;
-        self.publish(Note::sentinel(&self.keys())).await
+        self.mark_generation().await
     }
 
     /// Returns whether the list has arrived. It lacks only after an interrupted first sign-in.
@@ -133,28 +131,29 @@ impl Account {
             .read_roster(|roster, _| roster.log().notes().next().is_some())
     }
 
-    /// Returns the stores, the oldest first. It also writes the notes again that a lock-out on
-    /// another device has not seen.
-    ///
-    /// # Errors
-    /// Fails if the storage cannot be read.
-    pub async fn stores(&self) -> Result<Vec<AccountStore>, AccountError> {
-        // A full disk must not hide the list. The next call tries again.
+    /// Returns the stores and their hints. It also writes the notes and the hints again that a
+    /// lock-out on another device has not seen.
+    pub async fn list(&self) -> AccountList {
+        // A full disk or log must not hide the list. The next call tries again.
         let _ = self.repeat_lost_notes().await;
-        let (entries, keys) = (self.entries().await?, self.keys());
+        let _ = self.restore_hints(false).await;
+        let (entries, keys) = (self.entries(), self.keys());
+        let hints = self.hints(&Vec::from_iter(entries.keys().copied())).await;
         let own = self.store.configured_relays();
         let mut stores = OrderedMap::new();
         for entry in entries.values() {
             let generation = keys.generation();
-            let stored = self.handle.get(&rekey_key(entry.slot, generation)).await?;
-            let rekey = stored.and_then(|bytes| read_operations(&bytes).ok()?.pop());
+            let stored = hints.get(&key_of(REKEY, entry.slot));
+            let rekey = stored.and_then(|bytes| read_offer(bytes).ok()?.pop());
             let rekey = rekey.filter(|rekey| entry.is_rekey(rekey, generation));
-            let (relays, omits_own_relay) = self.relays_of(entry, &own).await?;
+            let follows_account = follows(entry, &own);
+            let (relays, omits_own_relay) = self.relays_of(entry, &hints, &own);
             let store = AccountStore {
                 slot: entry.slot,
                 name: entry.head.name.clone(),
                 is_exposed: entry.generation < generation && rekey.is_none(),
                 membership: entry.membership(&keys, rekey, self.store.mutated()),
+                follows_account,
                 has_moved: own
                     .iter()
                     .any(|relay| relays.contains(relay) && !entry.relays().contains(relay)),
@@ -163,14 +162,15 @@ impl Account {
             };
             stores.insert((entry.head.added, entry.slot), store);
         }
-        Ok(stores.values().cloned().collect())
+        let stores = stores.values().cloned().collect();
+        AccountList { stores, hints }
     }
 
     /// Lists a member under a name. Its secret is then in the account only, sealed for the root.
     /// The entry is durable when this returns.
     ///
     /// # Errors
-    /// Fails if this device is signed out, or if an address is invalid.
+    /// Fails if this device is signed out, if an address is invalid, or if the list is full.
     pub async fn add(&self, name: &str, member: NewMember, relays: Vec<String>) -> Result<Slot, AccountError> {
         address::parse(&relays).map_err(MembersError::Setup)?;
         let members = self.handle.members();
@@ -198,35 +198,49 @@ impl Account {
     }
 
     /// Replaces the keys of the account's own store, which is the first step of a lock-out. All
-    /// [`Self::stores`] are exposed afterwards. With `resumes`, it only completes the last one.
+    /// stores are exposed afterwards. With `resumes`, it only completes the last one.
+    /// Returns the relays that now refuse the former keys.
     ///
     /// # Errors
     /// Fails like [`Members::lock_out`](crate::Members::lock_out), and for another account's root.
-    pub async fn lock_out(&self, root: &Root, resumes: bool, options: LockOutOptions) -> Result<(), AccountError> {
+    pub async fn lock_out(
+        &self,
+        root: &Root,
+        resumes: bool,
+        options: LockOutOptions,
+    ) -> Result<Vec<String>, AccountError> {
         self.check_root(root)?;
         let members = self.handle.members();
         members.merge_logs().await.require_for(options)?;
-        self.sign_in(root).await?;
+        self.take_keys(root).await?;
+        // This reads the newest hints for some seconds, because the rekey deletes them.
+        members.ask(Question::Headers, &[], false).await;
+        self.remember_hints().await;
         let random = u32::from_le_bytes(members.random_bytes()?);
         let generation = match resumes {
             true => self.keys().generation(),
             // Each store gets the account's generation, and accepts only one above its own. An
             // adopted store may have got its own from a device with a later clock.
             false => {
-                let listed = Vec::from_iter(self.entries().await?.values().map(Entry::member_generation));
+                let listed = Vec::from_iter(self.entries().values().map(Entry::member_generation));
                 self.store
                     .read_roster(|roster, now| roster.next_generation(&listed, random, now))?
             }
         };
-        if generation > 0 {
-            let owner = ListedMember {
-                authority: root.own_authority(generation),
-                is_shared: false,
-                account_relays: Vec::new(),
-            };
-            members.lock_out(&owner, options).await?;
+        if generation == 0 {
+            return Ok(Vec::new());
         }
-        self.publish(Note::sentinel(&self.keys())).await
+        let owner = ListedMember {
+            authority: root.own_authority(generation),
+            is_shared: false,
+            account_relays: Vec::new(),
+        };
+        let locked_out = members.lock_out(&owner, options).await;
+        // The store is empty now, even if no relay has confirmed the rekey.
+        self.restore_hints(!resumes).await?;
+        let relays = locked_out?.relays;
+        self.mark_generation().await?;
+        Ok(relays)
     }
 
     /// Returns a listed member with the authority over it, for [`Members::lock_out`] and
@@ -240,14 +254,14 @@ impl Account {
     pub async fn member(&self, root: &Root, slot: Slot) -> Result<ListedMember, AccountError> {
         self.check_root(root)?;
         self.check_signed_in()?;
-        let entries = self.entries().await?;
+        let entries = self.entries();
         let authority = |entry| root.authority(entry, self.keys().generation());
         Ok(ListedMember {
             authority: entries
                 .get(&slot)
                 .and_then(authority)
                 .ok_or(AccountError::NoSuchEntry)?,
-            is_shared: self.is_shared(slot),
+            is_shared: self.hint(&key_of(SHARED, slot)).await.is_some(),
             account_relays: self.store.configured_relays(),
         })
     }
@@ -258,95 +272,56 @@ impl Account {
     /// # Errors
     /// Fails if the storage refuses it.
     pub async fn on_locked_out(&self, slot: Slot, rekey: &Operation) -> Result<(), AccountError> {
-        self.put(rekey_key(slot, rekey.generation()), rekey.bytes()).await
+        self.set_hint(REKEY, slot, rekey.bytes()).await
     }
 
-    async fn entries(&self) -> Result<OrderedMap<Slot, Entry>, AccountError> {
-        let keys = self.keys();
-        let rows = self
-            .note_rows(&|generation| keys.at(generation).map_or(0, |_| NOTE_ROWS_MAX))
-            .await?;
-        Ok(self.store.read_roster(|roster, _| {
+    fn entries(&self) -> OrderedMap<Slot, Entry> {
+        self.store.read_roster(|roster, _| {
             let lost = roster.lost_notes().iter().map(Vec::as_slice);
-            let notes = roster.log().notes().chain(lost).chain(rows.iter().map(|row| &row[..]));
+            let notes = roster.log().notes().chain(lost);
             let entries = notes.filter_map(|note| Entry::read(Note::open(note, roster.keys())?));
             entries.map(|entry| (entry.slot, entry)).collect()
-        }))
+        })
     }
 
-    /// Reads the notes in keys. `limit` returns how many of a generation are needed.
-    async fn note_rows(&self, limit: &(dyn Fn(u64) -> usize + Sync)) -> Result<Vec<Value>, AccountError> {
-        let scan = Scan {
-            prefix: NOTE_PREFIX,
-            ..Scan::default()
-        };
-        let keys: Vec<_> = self
-            .handle
-            .read(|replica| replica.scan(&scan).map(|item| item.key.clone()).collect());
-        let generation = |key: &str| key.split('/').nth(1)?.parse::<u64>().ok();
-        let mut rows = Vec::new();
-        for group in keys.chunk_by(|one, next| generation(one) == generation(next)) {
-            for key in group.iter().take(generation(&group[0]).map_or(0, limit)) {
-                rows.extend(self.handle.get(key).await?);
-            }
-        }
-        Ok(rows)
+    async fn remember_hints(&self) {
+        self.hints(&Vec::from_iter(self.entries().keys().copied())).await;
     }
 
     async fn repeat_lost_notes(&self) -> Result<(), AccountError> {
         self.check_signed_in()?;
-        let lost = self.store.read_roster(|roster, _| roster.lost_notes().to_vec());
-        if lost.is_empty() {
-            return Ok(());
-        }
-        let mut done = Vec::new();
-        for note in lost {
+        for note in self.store.read_roster(|roster, _| roster.lost_notes().to_vec()) {
             let keys = self.keys();
-            let renewed = Note::open(&note, &keys).and_then(|note| Entry::renew(note, &keys));
-            let is_kept = renewed.is_some() && self.store.read_roster(|roster, _| roster.is_kept_note(&note));
-            if let Some(renewed) = renewed {
+            if let Some(renewed) = Note::open(&note, &keys).and_then(|note| Entry::renew(note, &keys)) {
                 self.publish(renewed).await?;
             }
-            done.extend((!is_kept).then_some(note));
+            self.store.update_roster(|roster, _| roster.forget_lost_note(&note))?;
         }
-        Ok(self.store.update_roster(|roster, _| roster.forget_lost_notes(&done))?)
+        Ok(())
     }
 
-    /// Adds a note to the log. If that is full, it goes into the keys, and this device keeps a
-    /// copy.
-    async fn publish(&self, note: Vec<u8>) -> Result<(), AccountError> {
-        let nonce = note.get(8..).and_then(|rest| rest.first_chunk().copied());
-        let generation = u64::from_be_bytes(note.first_chunk().copied().unwrap_or_default());
-        let key = format!("{NOTE_PREFIX}{generation}/{}", OperationId(nonce.unwrap_or_default()));
-        if self.store.read_roster(|roster, _| roster.log().has_note(&note)) {
-            // The note is there, but this device may just have got the keys that open it. This
-            // change signs nothing, and waits until those keys are durable.
-            return Ok(self.handle.members().commit(&Change::Endorse, &[]).await?);
+    /// Writes the sentinel of the present generation if there is room, and waits until the keys of
+    /// this device are durable.
+    async fn mark_generation(&self) -> Result<(), AccountError> {
+        match self.publish(Note::sentinel(&self.keys())).await {
+            Ok(()) | Err(AccountError::ListFull) => Ok(self.handle.members().commit(&Change::Endorse, &[]).await?),
+            failed => failed,
         }
-        if self.handle.get(&key).await?.is_some_and(|stored| *stored == *note) {
+    }
+
+    /// Adds a note to the log.
+    async fn publish(&self, note: Vec<u8>) -> Result<(), AccountError> {
+        let is_logged = || self.store.read_roster(|roster, _| roster.log().has_note(&note));
+        if is_logged() {
             return Ok(());
         }
-        let added = self.handle.members().commit(&Change::AddNote(note.clone()), &[]).await;
-        let is_logged = self.store.read_roster(|roster, _| roster.log().has_note(&note));
-        match added {
-            Ok(()) if is_logged => Ok(()),
-            // The log is full. With `Ok`, the policy was signed, but the merge has dropped it: a
-            // thief has filled the owner's quota with other policies.
-            Ok(()) | Err(MembersError::Refused(MemberError::LogFull)) => {
-                self.store.update_roster(|roster, _| roster.keep_note(&note))?;
-                self.put(key, &note).await
-            }
+        match self.handle.members().commit(&Change::AddNote(note.clone()), &[]).await {
+            Ok(()) if is_logged() => Ok(()),
+            // With `Ok`, the policy was signed, but the merge has dropped it: a thief has filled
+            // the owner's quota with other policies.
+            Ok(()) | Err(MembersError::Refused(MemberError::LogFull)) => Err(AccountError::ListFull),
             Err(error) => Err(error.into()),
         }
-    }
-
-    async fn put(&self, key: String, value: &[u8]) -> Result<(), AccountError> {
-        let put = Write::Put {
-            key: key.into(),
-            value: value.into(),
-            context: None,
-        };
-        Ok(self.handle.transact(vec![put]).await?)
     }
 
     fn keys(&self) -> Keys {
@@ -365,8 +340,4 @@ impl Account {
             false => Ok(()),
         }
     }
-}
-
-fn rekey_key(slot: Slot, generation: u64) -> String {
-    format!("rekey/{slot}/{generation}")
 }

@@ -3,16 +3,19 @@
 //! A thief can write any key of the account's store. So these keys may add relays, but the relays
 //! of the entry and those of the application never depend on them.
 
-use gossipstore_core::account::{Entry, Slot};
+use gossipstore_core::{
+    account::{Entry, Slot},
+    replica::Value,
+};
 
-use super::{Account, AccountError, AccountStore};
-use crate::{handle::Handle, status::MailboxState, transport::address};
+use super::{
+    Account, AccountError, AccountStore,
+    hints::{HINT_BYTES_MAX, RELAYS, SHARED, key_of},
+};
+use crate::{handle::Handle, replica::hint_cache::Hints, status::MailboxState, transport::address};
 
 /// How many relays are recorded for a store beside those of its entry.
 const LATER_RELAYS_MAX: usize = 4;
-
-/// The most bytes of their addresses that are read.
-const LATER_RELAYS_BYTES_MAX: usize = 2_048;
 
 /// The state of an open store, for [`Account::record`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -46,46 +49,41 @@ impl Account {
     /// Fails if the storage refuses it, or if this device is signed out.
     pub async fn record(&self, slot: Slot, sighting: Sighting) -> Result<(), AccountError> {
         self.check_signed_in()?;
-        let before = self.later_relays(slot).await?;
+        let before = later_relays(self.hint(&key_of(RELAYS, slot)).await.as_ref());
         let mut relays = sighting.new_relays;
         relays.retain(|relay| !before.contains(relay));
         if !relays.is_empty() {
             relays.extend(before);
-            relays.truncate(LATER_RELAYS_MAX);
-            self.put(format!("relays/{slot}"), relays.join("\n").as_bytes()).await?;
+            while relays.len() > LATER_RELAYS_MAX || relays.join("\n").len() > HINT_BYTES_MAX {
+                relays.pop();
+            }
+            self.set_hint(RELAYS, slot, relays.join("\n").as_bytes()).await?;
         }
-        if sighting.is_shared && !self.is_shared(slot) {
-            self.put(shared_key(slot), &[]).await?;
+        if sighting.is_shared && self.hint(&key_of(SHARED, slot)).await.is_none() {
+            self.set_hint(SHARED, slot, &[]).await?;
         }
         Ok(())
     }
 
-    /// Returns whether any device has seen other members in a store.
-    pub(super) fn is_shared(&self, slot: Slot) -> bool {
-        self.handle.read(|replica| replica.get(&shared_key(slot)).is_some())
-    }
-
     /// Returns the relays at which a listed store may be, and whether a recorded relay of the
     /// account is left out. `own` are the relays of the account.
-    pub(super) async fn relays_of(&self, entry: &Entry, own: &[String]) -> Result<(Vec<String>, bool), AccountError> {
-        let later = self.later_relays(entry.slot).await?;
-        let is_own = |relay: &String| address::is_listed(own, relay);
-        let follows = entry.head.follows_account || entry.relays().iter().any(is_own);
+    pub(super) fn relays_of(&self, entry: &Entry, hints: &Hints, own: &[String]) -> (Vec<String>, bool) {
+        let later = later_relays(hints.get(&key_of(RELAYS, entry.slot)));
+        let follows = follows(entry, own);
         let needs_token = self.store.settings().needs_token;
-        let omits_own = needs_token && !follows && later.iter().any(is_own);
-        Ok((choose(entry.relays(), later, own, follows, needs_token), omits_own))
-    }
-
-    async fn later_relays(&self, slot: Slot) -> Result<Vec<String>, AccountError> {
-        let stored = self.handle.get(&format!("relays/{slot}")).await?;
-        let bytes = stored.as_deref().filter(|bytes| bytes.len() <= LATER_RELAYS_BYTES_MAX);
-        let text = bytes.and_then(|bytes| str::from_utf8(bytes).ok()).unwrap_or_default();
-        Ok(text.lines().take(LATER_RELAYS_MAX).map(Into::into).collect())
+        let omits_own = needs_token && !follows && later.iter().any(|relay| address::is_listed(own, relay));
+        (choose(entry.relays(), later, own, follows, needs_token), omits_own)
     }
 }
 
-fn shared_key(slot: Slot) -> String {
-    format!("shared/{slot}")
+/// Returns whether an entry names a relay of the account, or did when it was added.
+pub(super) fn follows(entry: &Entry, own: &[String]) -> bool {
+    entry.head.follows_account || entry.relays().iter().any(|relay| address::is_listed(own, relay))
+}
+
+fn later_relays(hint: Option<&Value>) -> Vec<String> {
+    let text = hint.and_then(|bytes| str::from_utf8(bytes).ok()).unwrap_or_default();
+    text.lines().take(LATER_RELAYS_MAX).map(Into::into).collect()
 }
 
 /// Returns the relays of a store, from those of its entry, the recorded later ones and the

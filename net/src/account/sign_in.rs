@@ -1,21 +1,22 @@
 //! The steps of a sign-in that wait for the mailboxes.
 
-use std::time::Duration;
+use std::{pin::pin, time::Duration};
 
+use futures::future::select;
 use gossipstore_core::account::Root;
 
 use super::{Account, AccountError};
-use crate::{
-    runtime::yield_now::YieldNow,
-    status::{MailboxState, Status},
-};
+use crate::status::{MailboxState, Status};
 
 /// How long a first sign-in waits after the mailboxes have failed. One more attempt fits in.
 const RETRY_TIME: Duration = Duration::from_secs(5);
 
-/// How long it waits for the key-value pairs of the account's store, once the log has brought the
+/// How long a later sign-in waits for the logs of the mailboxes.
+const LOG_TIME: Duration = Duration::from_secs(3);
+
+/// How long a first one waits for the hints, once the log has brought the
 /// list. The wait is limited because a thief may have filled the mailboxes with junk.
-const KEYS_TIME: Duration = Duration::from_secs(10);
+const HINTS_TIME: Duration = Duration::from_secs(10);
 
 /// The proof with which a device signs in for the first time.
 #[derive(Clone, Copy, Debug)]
@@ -37,14 +38,14 @@ impl Account {
     pub async fn sign_in_first(&self, proof: FirstSignIn<'_>) -> Result<(), AccountError> {
         let has_list = |status: &Status| is_read(status) || self.is_complete();
         self.store.wait_until(&has_list, None).await;
-        self.store.wait_until(&is_read, Some(KEYS_TIME)).await;
+        self.store.wait_until(&is_read, Some(HINTS_TIME)).await;
         let is_new = !self.is_complete();
         match proof {
-            FirstSignIn::Create(root) => self.sign_in(root).await?,
-            // No note has arrived. `sign_in` would write a sentinel, and `is_complete` takes any
+            FirstSignIn::Create(root) => self.take_keys(root).await?,
+            // No note has arrived. `take_keys` would write a sentinel, and `is_complete` takes any
             // note as proof that the list has arrived. The account would then look empty.
             FirstSignIn::Root(_) if is_new => {}
-            FirstSignIn::Root(root) => self.sign_in(root).await?,
+            FirstSignIn::Root(root) => self.take_keys(root).await?,
             FirstSignIn::Link => {}
         }
         let creates = is_new && matches!(proof, FirstSignIn::Create(_));
@@ -70,20 +71,15 @@ impl Account {
         ))
     }
 
-    /// Waits until the mailboxes are read. If they show that this device is signed out, the root
-    /// signs it in again. Afterwards [`Self::stores`] says which stores are still exposed.
+    /// Gives a device that has the account its present keys. That is durable when this returns. It
+    /// first asks the mailboxes briefly for a later lock-out, and also works offline.
     ///
     /// # Errors
-    /// As [`Self::sign_in`].
-    pub async fn catch_up(&self, root: &Root) -> Result<(), AccountError> {
-        self.store.wait_until(&is_read, None).await;
-        if self.check_signed_in().is_err() {
-            self.sign_in(root).await?;
-            // The task for the mailboxes has to notice the new keys, and then reads them again.
-            YieldNow::default().wait().await;
-            self.store.wait_until(&is_read, None).await;
-        }
-        Ok(())
+    /// Fails if the root is another account's, or if the storage refuses the keys.
+    pub async fn sign_in(&self, root: &Root) -> Result<(), AccountError> {
+        self.check_root(root)?;
+        select(pin!(self.handle.members().merge_logs()), self.store.sleep(LOG_TIME)).await;
+        self.take_keys(root).await
     }
 }
 

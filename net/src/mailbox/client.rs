@@ -16,11 +16,7 @@ use gossipstore_core::{
 use libp2p::PeerId;
 
 use super::{retry::Retry, route::Route, sync_error::SyncError};
-use crate::{
-    error::StoreError,
-    line::{HttpError, Lane},
-    replica::SharedReplica,
-};
+use crate::{error::StoreError, line::Lane, replica::SharedReplica};
 
 /// A request that moves more bytes is a long one.
 const SHORT_BYTES_MAX: usize = 16 * 1024;

@@ -18,6 +18,9 @@ use super::{
 const FIRST_INCLUDED_BYTES_MAX: u64 = 64 * 1024;
 const INCLUDED_BYTES_MAX: u64 = 1024;
 
+/// The most suspect packs that one visit reports. A former writer may have left hundreds.
+const REPORTS_MAX: usize = 4;
+
 impl Client {
     /// Returns the list. Packs that were damaged in the previous one stay marked.
     pub(super) async fn list(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
@@ -115,8 +118,11 @@ impl Client {
     async fn report_suspects(&self, packs: &Packs, list: &KnownList) -> Result<(), SyncError> {
         let mut suspects = list.listed();
         suspects.retain(|listed| packs.is_suspect(listed.id));
-        let reported = self.visits().suspects.clone();
-        for listed in suspects.iter().filter(|listed| !reported.contains(&listed.id)) {
+        let mut reported = self.visits().suspects.clone();
+        reported.retain(|id| suspects.iter().any(|listed| listed.id == *id));
+        suspects.retain(|listed| !reported.contains(&listed.id));
+        for listed in suspects.iter().take(REPORTS_MAX) {
+            reported.push(listed.id);
             // Of a pack with events, only the header can be the cause.
             let checked_bytes = listed.pack.map_or(0, <[u8]>::len);
             for offset in (0..=checked_bytes as u64).step_by(PART_BYTES_MAX) {
@@ -128,7 +134,7 @@ impl Client {
                 self.request(action, 0).await?;
             }
         }
-        self.visits().suspects = suspects.iter().map(|listed| listed.id).collect();
+        self.visits().suspects = reported;
         Ok(())
     }
 

@@ -245,7 +245,7 @@ impl MailboxSync {
     }
 
     fn is_paused(&self) -> bool {
-        self.erasure.is_some() || !self.settings.is_online()
+        self.erasure.is_some() || !self.settings.is_online() || self.settings.is_log_only
     }
 
     /// Tells each copy about changes of the settings and of libp2p's connections.

@@ -44,6 +44,9 @@ impl Client {
     /// Asks for the list, and reads all packs with events or values that are missing here.
     pub(super) async fn read_missing(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
         let mut packs = self.list(previous).await?;
+        if self.store.read_roster(|roster, _| roster.log().needs_newer_version()) {
+            return Err(SyncError::Outdated);
+        }
         let reading = Reading::begin(self, &packs)?;
         self.store.stored_stage_settled().await;
         while let Some(pack) = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned()) {

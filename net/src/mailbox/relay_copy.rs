@@ -499,7 +499,8 @@ impl RelayCopy {
     fn on_failed(&mut self, client: &Client, error: &SyncError, now: Timestamp) {
         match error {
             SyncError::Postponed => return self.schedule.on_postponed(now),
-            SyncError::Denied(_) => {
+            SyncError::Denied(_) | SyncError::Outdated => {
+                self.work.files = None;
                 self.work.log = Some(self.own_log());
                 self.work.packs = None;
                 self.stored = None;
@@ -643,6 +644,5 @@ fn explain(defect: Defect) -> &'static str {
              or `eraseMailbox` gives that part up"
         }
         Defect::Locked => "its key was not given to this member yet; that happens when a writer is online",
-        Defect::NewerVersion => "a newer version has written to it; update the app, or call `eraseMailbox`",
     }
 }

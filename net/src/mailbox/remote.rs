@@ -153,7 +153,9 @@ impl Mailbox for RemoteMailbox {
             match question {
                 Question::Log(operation) => client.merge_logs(operation).await.map(|()| Packs::default()),
                 Question::Headers => {
-                    read_briefly(&client, client.last_packs()).await;
+                    if !client.store.settings().is_log_only {
+                        read_briefly(&client, client.last_packs()).await;
+                    }
                     client.list_headers().await
                 }
                 Question::Packs(change) => list_with_notice(&client, &change).await,

@@ -43,6 +43,8 @@ pub(super) enum SyncError {
     Invalid(WireError),
     /// The relay does not know this device as a member.
     Denied(Access),
+    /// The log says that the store needs a newer version.
+    Outdated,
     /// The relay's membership log cannot be merged.
     Log(LogError),
     /// A quota keeps this newcomer out of the relay's log.
@@ -156,6 +158,7 @@ impl fmt::Display for SyncError {
             Self::Denied(Access::Granted(_)) => {
                 f.write_str("the relay does not know this member or link; an admin has to be online once, and may have to accept it")
             }
+            Self::Outdated => f.write_str("the store needs a newer version; update the app"),
             Self::Log(error) => error.fmt(f),
             Self::OperationNotStored => f.write_str("the relay has not stored the change of members"),
             Self::LogUnsettled | Self::LogChanged => f.write_str("the membership log keeps changing"),

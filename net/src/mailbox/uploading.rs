@@ -60,14 +60,31 @@ impl Client {
         if !self.is_writer() {
             return Ok(packs);
         }
-        self.rotate(&mut packs).await?;
-        if let Some(uploaded) = self.resume(&packs, false).await? {
-            uploaded.add_to(&mut packs);
+        match self.upload_key_and_events(&mut packs).await {
+            // The relay deletes them only together with storing the pack that they have kept out.
+            Err(error) if error.is_full() && self.give_up_stranded(&mut packs)? => {
+                self.upload_key_and_events(&mut packs).await?;
+                tracing::warn!("unusable packs of former writers have filled a mailbox, and were deleted");
+            }
+            uploaded => uploaded?,
+        }
+        Ok(packs)
+    }
+
+    fn give_up_stranded(&self, packs: &mut Packs) -> Result<bool, SyncError> {
+        let is_covered = self.with_relay_log(|log, roster, _| log.is_covered(roster))?;
+        Ok(is_covered && self.store.read(|replica| packs.give_up_stranded(replica.vector())))
+    }
+
+    async fn upload_key_and_events(&self, packs: &mut Packs) -> Result<(), SyncError> {
+        self.rotate(packs).await?;
+        if let Some(uploaded) = self.resume(packs, false).await? {
+            uploaded.add_to(packs);
         }
         // If the relay has operations that this log lacks, a pack that seems void here may be by a
         // writer that this log does not know yet. The new pack must not replace any pack then.
         let is_covered = self.with_relay_log(|log, roster, _| log.is_covered(roster))?;
-        let has_all_values = self.has_values_of(&packs);
+        let has_all_values = self.has_values_of(packs);
         let signer = self.signer();
         let (mut mode, mut is_full) = (
             Mode {
@@ -83,12 +100,12 @@ impl Client {
                 false => packs.plan(id, replica.vector(), has_all_values && is_covered, signer),
             };
             let Some(upload) = self.store.read(plan) else {
-                return is_full.map_or(Ok(packs), Err);
+                return is_full.map_or(Ok(()), Err);
             };
-            match self.upload(&packs, upload, mode).await {
+            match self.upload(packs, upload, mode).await {
                 Ok(uploaded) => {
-                    uploaded.add_to(&mut packs);
-                    return Ok(packs);
+                    uploaded.add_to(packs);
+                    return Ok(());
                 }
                 Err(SyncError::Spool) if mode.may_spool => mode.may_spool = false,
                 // A full mailbox refuses even a pack of deletes. A snapshot leaves out the dead

@@ -14,7 +14,7 @@
 //!    decision. It lists the valid packs, because those that the old key has signed would become
 //!    void. Then it signs the rekey, and waits until the mailboxes have it.
 //! 4. The laptop notes that rekey in the account, so "trip" is no longer exposed. If the laptop
-//!    stops before, the next sign-in repeats step 3.
+//!    stops before, `resume` repeats step 3.
 //!
 //! Relays and members that have the rekey refuse the phone's keys. The thief cannot answer with a
 //! rekey, because only the root yields the key that signs rekeys. `wasm/ts/account/lock-out.ts`
@@ -30,7 +30,7 @@ use gossipstore_core::{
 };
 
 use super::{ChangeOptions, LockOutOptions, Members, MembersError};
-use crate::{error::StoreError, replica::mailboxes::Question};
+use crate::{error::StoreError, replica::mailboxes::Question, transport::address::mailbox_url};
 
 /// A member of an account, with the power to replace its keys.
 #[derive(Clone, Debug)]
@@ -42,6 +42,15 @@ pub struct ListedMember {
     /// The relays of the account. If the store has some of them, one of those has to confirm a
     /// lock-out, because a thief can add other relays to a store.
     pub account_relays: Vec<String>,
+}
+
+/// The result of [`Members::lock_out`].
+#[derive(Clone, Debug)]
+pub struct LockedOut {
+    /// The operation that has replaced the keys.
+    pub rekey: Arc<Operation>,
+    /// The addresses of the relays that now refuse the former keys.
+    pub relays: Vec<String>,
 }
 
 impl Members {
@@ -59,7 +68,7 @@ impl Members {
     }
 
     /// Replaces this member's keys, so that all devices without the new ones are signed out.
-    /// Returns the rekey when all mailboxes have it, or by the options one of them. Calling it
+    /// Returns when all mailboxes have it, or by the options one of them. Calling it
     /// again with the same authority completes it. An admin also removes the members that have
     /// left.
     ///
@@ -67,16 +76,15 @@ impl Members {
     /// Fails if too few mailboxes answer, if they have lost the other members, if the member is not
     /// accepted yet, or if it has the keys of a later lock-out.
     /// The keys may be replaced on this device then.
-    pub async fn lock_out(
-        &self,
-        member: &ListedMember,
-        options: LockOutOptions,
-    ) -> Result<Arc<Operation>, MembersError> {
+    pub async fn lock_out(&self, member: &ListedMember, options: LockOutOptions) -> Result<LockedOut, MembersError> {
         let authority = &member.authority;
-        let ask = |question| self.ask(question, &member.account_relays);
+        let ask = |question| self.ask(question, &member.account_relays, options.only_account_relays);
         let is_blind = self.store.mutated().is(Mutation::LockOutWithoutReading);
+        let mut urls = Vec::new();
         if !is_blind {
-            ask(Question::Log(None)).await.require_for(options)?;
+            let reading = ask(Question::Log(None)).await;
+            reading.require_for(options)?;
+            urls = reading.urls;
         }
         let access = self.store.update_roster(|roster, now| {
             roster.use_authority(authority, now);
@@ -98,11 +106,11 @@ impl Members {
             // invited.
             return Err(MembersError::MembersLost);
         }
-        // Packs that the old key has signed become void unless the rekey lists them. Two cases get
-        // no list: no log stores the rekey of a removed member, and relays show no packs to a
-        // device that is signed out.
+        // Packs that the old key has signed become void unless the rekey lists them. These cases get
+        // no list: no log stores the rekey of a removed member, relays show no packs to a device
+        // that is signed out, an account keeps no packs, and a rekey is signed only once.
         let mut packs = Vec::new();
-        if is_logged && access != Access::SignedOut && !is_blind {
+        if is_logged && access != Access::SignedOut && !log.is_account() && !self.has_rekey_of(authority) && !is_blind {
             let reading = ask(Question::Headers).await;
             if let Err(error) = reading.require_for(options)
                 && !options.skip_silent_relays
@@ -113,34 +121,36 @@ impl Members {
             packs = reading.valid_packs();
         }
         self.commit(&Change::LockOut(authority.clone()), &packs).await?;
-        self.confirm_rekey(&member.account_relays, options).await
+        while let Some(rekey) = self.logged_rekey() {
+            let reading = ask(Question::Log(Some(rekey.id))).await;
+            // Of two rekeys to one generation, the logs keep only one. That may be another
+            // device's.
+            let is_replaced = |next: Arc<Operation>| next.id != rekey.id && next.generation() == rekey.generation();
+            match reading.require_for(options) {
+                Err(_) if self.logged_rekey().is_some_and(is_replaced) => continue,
+                confirmed => confirmed?,
+            }
+            urls = reading.urls;
+            break;
+        }
+        // No log stores the rekey of a removed member. The relays that know of its removal refuse it.
+        let rekey = self.store.read_roster(|roster, _| roster.last_rekey().cloned());
+        let mut relays = self.store.configured_relays();
+        relays.retain(|relay| urls.contains(&mailbox_url(relay)));
+        let rekey = rekey.ok_or(MembersError::NotAccepted)?;
+        Ok(LockedOut { rekey, relays })
     }
 
     /// Returns whether another device has just made the same lock-out. A relay then refuses the
     /// requests that this one has signed with the former key.
     async fn is_overtaken(&self, authority: &Authority) -> bool {
         self.merge_logs().await;
-        let generation = self.logged_rekey().map(|rekey| rekey.generation());
-        generation == Some(authority.generation)
+        self.has_rekey_of(authority)
     }
 
-    /// Returns the member's last rekey when enough mailboxes have it.
-    async fn confirm_rekey(&self, trusted: &[String], options: LockOutOptions) -> Result<Arc<Operation>, MembersError> {
-        while let Some(rekey) = self.logged_rekey() {
-            let confirmed = self
-                .ask(Question::Log(Some(rekey.id)), trusted)
-                .await
-                .require_for(options);
-            // Of two rekeys to one generation, the logs keep only one. That may be another
-            // device's.
-            let is_replaced = |next: Arc<Operation>| next.id != rekey.id && next.generation() == rekey.generation();
-            if confirmed.is_ok() || !self.logged_rekey().is_some_and(is_replaced) {
-                return confirmed.map(|()| rekey);
-            }
-        }
-        // No log stores the rekey of a removed member.
-        let rekey = self.store.read_roster(|roster, _| roster.last_rekey().cloned());
-        rekey.ok_or(MembersError::NotAccepted)
+    fn has_rekey_of(&self, authority: &Authority) -> bool {
+        self.logged_rekey()
+            .is_some_and(|rekey| rekey.generation() == authority.generation)
     }
 
     fn logged_rekey(&self) -> Option<Arc<Operation>> {

@@ -17,7 +17,7 @@ use gossipstore_core::{
     time::Timestamp,
 };
 
-pub use self::lock_out::ListedMember;
+pub use self::lock_out::{ListedMember, LockedOut};
 pub use self::options::{ChangeOptions, LeaveOptions, LockOutOptions, RemoveOptions, RevokeOptions};
 use crate::{
     error::{OpenError, StoreError, system_error},

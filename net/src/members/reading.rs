@@ -41,6 +41,8 @@ pub(crate) struct Reading {
     count: usize,
     /// The answers of those that have given one.
     pub(super) lists: Vec<Packs>,
+    /// Their URLs.
+    pub(super) urls: Vec<String>,
     /// Whether one of them is trusted; see [`Members::ask`].
     has_trusted: bool,
     /// Why the first of the others has given none.
@@ -78,34 +80,34 @@ impl Members {
     /// Returns the lists of the mailboxes that answer, after merging their logs and announcing the
     /// demotions of a change.
     pub(super) async fn read_mailboxes(&self, change: &Change) -> Reading {
-        self.ask(Question::Packs(change.clone()), &[]).await
+        self.ask(Question::Packs(change.clone()), &[], false).await
     }
 
     /// Merges the logs of all mailboxes.
     pub(crate) async fn merge_logs(&self) -> Reading {
-        self.ask(Question::Log(None), &[]).await
+        self.ask(Question::Log(None), &[], false).await
     }
 
     /// Asks all mailboxes. Those at the relays `trusted` are trusted, or all if none is there. Only
     /// a trusted answer satisfies `require_one`, and shortens the wait for the others. Otherwise a
     /// thief could add a relay of its own, which confirms a rekey at once and does not store it.
-    pub(super) async fn ask(&self, question: Question, trusted: &[String]) -> Reading {
+    /// With `only_trusted`, no other mailbox is asked.
+    pub(crate) async fn ask(&self, question: Question, trusted: &[String], only_trusted: bool) -> Reading {
         self.store
             .wait_until(&|_: &Status| !self.store.is_awaiting_token(), None)
             .await;
-        let mailboxes = self.store.mailboxes();
-        // A relay that has failed earlier is tried again.
-        let existing = || mailboxes.iter().filter(|mailbox| mailbox.exists());
         let trusted = Vec::from_iter(trusted.iter().map(|relay| mailbox_url(relay)));
         let is_named = |mailbox: &Arc<dyn Mailbox>| trusted.iter().any(|url| url == mailbox.url());
+        // The set is fixed here. A relay that has failed earlier is tried again.
+        let mut mailboxes = self.store.mailboxes();
+        mailboxes.retain(|mailbox| !only_trusted || is_named(mailbox));
+        let existing = || mailboxes.iter().filter(|mailbox| mailbox.exists());
         let trusts_all = !existing().any(is_named);
-        let ask = |mailbox| {
-            let is_trusted = trusts_all || is_named(mailbox);
-            mailbox.ask(question.clone()).map_ok(move |list| (list, is_trusted))
-        };
-        let mut questions = Vec::from_iter(existing().map(ask));
+        let mut questions =
+            Vec::from_iter(existing().map(|mailbox| mailbox.ask(question.clone()).map_ok(move |list| (list, mailbox))));
         let is_for_log = matches!(question, Question::Log(_));
         let mut lists = Vec::new();
+        let mut urls = Vec::new();
         let mut has_trusted = false;
         let mut failure = None;
         let mut deadline = self.store.sleep(if is_for_log { LOG_TIMEOUT } else { READING_TIMEOUT });
@@ -114,8 +116,9 @@ impl Members {
         {
             questions = rest;
             match answer {
-                Ok((list, is_trusted)) => {
-                    if is_trusted && !std::mem::replace(&mut has_trusted, true) {
+                Ok((list, mailbox)) => {
+                    urls.push(mailbox.url().into());
+                    if (trusts_all || is_named(mailbox)) && !std::mem::replace(&mut has_trusted, true) {
                         deadline = self.store.sleep(STRAGGLER_TIMEOUT);
                     }
                     lists.push(list);
@@ -135,6 +138,7 @@ impl Members {
             // but none keeps mailboxes, no relay has the log, so a question for it must fail.
             count: count.max(usize::from(is_for_log && !self.store.relays().is_empty())),
             lists,
+            urls,
             has_trusted,
             reason: failure.unwrap_or_else(|| silence.into()),
         }

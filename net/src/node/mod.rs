@@ -40,7 +40,7 @@ pub(crate) fn start(
     let (mut writer, catalog) = stored.unzip();
     let initial_relay_status = options.initial_relay_status();
     // A visitor has no links, so that a public link costs a relay only requests to its mailbox.
-    let relays = if options.roster.is_visitor() {
+    let relays = if options.roster.is_visitor() || options.is_log_only {
         Vec::new()
     } else {
         options.relays
@@ -61,7 +61,10 @@ pub(crate) fn start(
         files.limit = options.files;
     });
     replica.find_stored_stage();
-    replica.update_settings(|settings| settings.needs_token = options.needs_token);
+    replica.update_settings(|settings| {
+        settings.needs_token = options.needs_token;
+        settings.is_log_only = options.is_log_only;
+    });
     replica.set_disconnected(options.is_disconnected);
     let handle = Handle::new(Arc::clone(&replica), options.name);
     let node = Node {

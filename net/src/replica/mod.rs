@@ -7,6 +7,7 @@
 mod commands;
 pub(crate) mod events;
 pub(crate) mod files;
+pub(crate) mod hint_cache;
 pub(crate) mod import;
 mod links;
 pub(crate) mod loads;
@@ -42,8 +43,8 @@ use gossipstore_core::{
 
 pub use self::commands::Executed;
 use self::{
-    files::FileState, links::Links, mailboxes::RelayView, network::NetworkState, outgoing::OutgoingQueue,
-    persistence::DiskState, trace::Trace, waiters::Waiters,
+    files::FileState, hint_cache::HintCache, links::Links, mailboxes::RelayView, network::NetworkState,
+    outgoing::OutgoingQueue, persistence::DiskState, trace::Trace, waiters::Waiters,
 };
 pub(crate) use self::{
     outgoing::Outgoing,
@@ -111,6 +112,7 @@ struct State {
     outgoing: OutgoingQueue,
     relays: RelayView,
     network: NetworkState,
+    hint_cache: HintCache,
     waiters: Waiters,
     subscribers: Subscribers,
     /// How often visible data has changed.
@@ -146,6 +148,7 @@ impl SharedReplica {
                 outgoing: OutgoingQueue::default(),
                 relays: RelayView::new(relays),
                 network: NetworkState::default(),
+                hint_cache: HintCache::default(),
                 waiters: Waiters::default(),
                 subscribers: Subscribers::default(),
                 revision: 0,
@@ -324,6 +327,10 @@ impl SharedReplica {
         state.subscribers.end(reason);
         drop(state);
         self.wake_driver();
+    }
+
+    pub(crate) fn with_hint_cache<T>(&self, work: impl FnOnce(&mut HintCache) -> T) -> T {
+        work(&mut self.lock().hint_cache)
     }
 
     fn lock_for_reading(&self) -> MutexGuard<'_, State> {

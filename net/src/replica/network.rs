@@ -30,6 +30,8 @@ pub(crate) struct Settings {
     /// Whether the application has switched the network off.
     pub(crate) is_disconnected: bool,
     pub(crate) needs_token: bool,
+    /// See [`Options::is_log_only`](crate::Options::is_log_only).
+    pub(crate) is_log_only: bool,
     pub(crate) token: Option<Token>,
     /// How often a caller has reported a change of the network.
     pub(crate) network_changes: u64,

@@ -165,7 +165,7 @@ impl State {
             sync: SyncState::Checking,
             partial: self.replica.backlog().map(Into::into),
             arrived: self.roster.has_arrived() || self.relays.status().is_empty(),
-            outdated: false,
+            outdated: self.roster.log().needs_newer_version(),
             tab: TabRole::Leader,
             access: self.roster.access().into(),
             invitation_refused: self.roster.refusal().map(Into::into),

@@ -33,8 +33,10 @@ pub struct Status {
     /// mailbox. Until then an empty result says nothing, and `sync` is never `saved`. Always true
     /// without relays.
     pub arrived: bool,
-    /// Whether a newer version was seen: a tab with a newer package has taken the store over, or a
-    /// row was written with an `upgrade` that this schema lacks. Ask the user to reload.
+    /// Whether a newer version was seen: a tab with a newer package has taken the store over, a
+    /// row was written with an `upgrade` that this schema lacks, or an admin's device has stated
+    /// that the store needs a newer version. In the last case nothing syncs, and writes stay on the
+    /// device. Ask the user to reload.
     pub outdated: bool,
     /// Set during a first sync or a long catch-up, also after a reload without a network. The store
     /// then shows an earlier state: whole transactions, each with all that came before it.

@@ -365,7 +365,7 @@ impl Edit<'_> {
 }
 
 /// Returns the length of a note's statement.
-pub(super) fn note_bytes(note: &[u8]) -> usize {
+fn note_bytes(note: &[u8]) -> usize {
     note.len() + 20
 }
 

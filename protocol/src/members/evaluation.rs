@@ -11,9 +11,9 @@ use alloc::{sync::Arc, vec::Vec};
 
 use super::{
     Body, Column, Enrollment, HANDOVERS_MAX, Handover, Identity, Log, LogBug, LogError, Member, Operation, OperationId,
-    Role, RootKeys, Statement, Value, WAITING_MAX,
+    Role, RootKeys, Statement, Table, Value, WAITING_MAX,
     groups::Groups,
-    limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ENROLLMENTS_MAX, QUOTA_BYTES, QUOTA_POLICIES},
+    limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ENROLLMENTS_MAX, QUOTA_BYTES, QUOTA_POLICIES, STORED_NOTES_BYTES_MAX},
 };
 
 /// Returns the log of the stored and the offered operations. The caller checks the signatures of
@@ -447,9 +447,21 @@ pub(super) fn add_to_quota(quota: &mut Vec<Arc<Operation>>, policy: &Arc<Operati
     let mut next = quota.clone();
     next.retain(|other| !replaces(policy, other));
     next.push(Arc::clone(policy));
-    if next.len() <= QUOTA_POLICIES && next.iter().map(|policy| policy.bytes().len()).sum::<usize>() <= QUOTA_BYTES {
+    let bytes: usize = next.iter().map(|policy| policy.bytes().len()).sum();
+    if next.len() <= QUOTA_POLICIES
+        && bytes <= QUOTA_BYTES
+        && (bytes <= STORED_NOTES_BYTES_MAX || have_few_notes(&next))
+    {
         *quota = next;
     }
+}
+
+fn have_few_notes(policies: &[Arc<Operation>]) -> bool {
+    let mut all = Table::default();
+    for policy in policies {
+        all.merge(&policy.table().filter(&|statement| statement.value == Value::Note));
+    }
+    all.encode().len() <= STORED_NOTES_BYTES_MAX
 }
 
 /// Adds an item to a sorted list that keeps the least `max`.

@@ -61,6 +61,7 @@ pub struct Log {
     pub(super) members: Vec<Member>,
     pub(super) invitations: Vec<Invitation>,
     waiting: Vec<Arc<Operation>>,
+    needs_newer_version: bool,
     pub(crate) bugs: Bugs,
 }
 
@@ -236,6 +237,8 @@ impl Log {
             let tiers = &mut ids[self.tier(&self.operations[at[0]]) as usize..];
             tiers.iter_mut().for_each(|ids| ids.extend_from_slice(&id.0));
         }
+        let mut statements = self.table.statements().iter();
+        self.needs_newer_version = statements.any(|statement| statement.value == Value::NeedsNewerVersion);
         self.digests = ids.map(|ids| LogDigest(OperationId::hash("gossipstore 1 log", &[&ids]).0));
         self
     }
@@ -353,10 +356,25 @@ impl Log {
 
     /// Iterates over the owner's notes.
     pub fn notes(&self) -> impl Iterator<Item = &[u8]> {
-        let statements = self.table.under(OperationId::default()).iter();
-        statements
-            .filter(|statement| statement.value == Value::Note)
-            .map(|statement| &statement.data[..])
+        self.table.notes()
+    }
+
+    /// Returns an offered policy with its statements, if the owner's present key has signed it. The
+    /// log may have had no room for it.
+    pub fn open_owners_policy(&self, policy: &Arc<Operation>) -> Option<Arc<Operation>> {
+        let is_owners = policy.is_policy() && self.member(&self.owner())?.credential() == policy.credential();
+        is_owners.then(|| self.open_policy(policy).ok())?
+    }
+
+    /// Returns whether an admin has stated that the store needs a newer version than this one.
+    pub fn needs_newer_version(&self) -> bool {
+        self.needs_newer_version
+    }
+
+    /// Returns whether this is an account whose keys were replaced since an earlier state.
+    pub fn has_locked_out(&self, before: &Self) -> bool {
+        let generation = |log: &Self| log.member(&log.store).map(Member::generation);
+        before.is_account() && generation(self) != generation(before)
     }
 
     /// Returns whether [`Self::notes`] has a note.

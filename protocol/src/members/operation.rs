@@ -9,15 +9,16 @@
 //! handover  4   the first two keys (64), previous (16), invitation (16), member (16), policy (16)
 //! leave     5   invitation (16)
 //! name      6   counter, length, sealed name
+//! later     7+  length, body: an operation of a later version, which is skipped
 //! ```
 
 use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
 
 use super::{
-    Credential, EncryptionKey, Enrollment, Invitation, NAME_BYTES_MAX, OPERATIONS_MAX, POLICY_BYTES_MAX, PublicKey,
-    PublicKeys, Purpose, REKEY_PACKS_MAX, RootKeys, Signature, SigningKey, Table, limits::POLICY_PACKS_MAX,
-    table::EMPTY,
+    Credential, EncryptionKey, Enrollment, Invitation, NAME_BYTES_MAX, OFFER_BYTES_MAX, OPERATIONS_MAX,
+    POLICY_BYTES_MAX, PublicKey, PublicKeys, Purpose, REKEY_PACKS_MAX, RootKeys, Signature, SigningKey, Table,
+    limits::POLICY_PACKS_MAX, table::EMPTY,
 };
 use crate::bytes::{DecodeError, Reader, Writer as _};
 
@@ -493,7 +494,8 @@ impl fmt::Debug for OperationId {
     }
 }
 
-/// Decodes operations up to the end of the bytes. It verifies no signature.
+/// Decodes operations up to the end of the bytes. It verifies no signature, and skips the kinds of
+/// later versions.
 ///
 /// # Errors
 /// If one is malformed, or they are more than [`OPERATIONS_MAX`].
@@ -515,9 +517,18 @@ fn read_all(bytes: &[u8], statements: Statements) -> Result<Vec<Arc<Operation>>,
     let mut reader = Reader::new(bytes);
     let mut operations = Vec::new();
     while !reader.is_empty() && operations.len() < OPERATIONS_MAX {
-        operations.push(Arc::new(Operation::read(&mut reader, statements)?));
+        match reader.clone().byte()? {
+            ..=NAME => operations.push(Arc::new(Operation::read(&mut reader, statements)?)),
+            _ => skip_later_kind(&mut reader)?,
+        }
     }
     reader.finish().map(|()| operations)
+}
+
+fn skip_later_kind(reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    reader.take(1 + size_of::<Identity>() + size_of::<PublicKey>())?;
+    let length = reader.length("operation", OFFER_BYTES_MAX)?;
+    reader.take(length + size_of::<Signature>()).map(drop)
 }
 
 /// Reads a count, and so many ids.

@@ -10,8 +10,7 @@
 use alloc::vec::Vec;
 
 use super::{
-    Column, Credential, Edit, Enrollment, LogBug, Member, Statement, Table, UNTRIMMED_BYTES_MAX, Value,
-    edit::note_bytes, groups::Groups, limits::NOTES_BYTES_MAX,
+    Column, Credential, Edit, Enrollment, LogBug, Member, Statement, Table, UNTRIMMED_BYTES_MAX, Value, groups::Groups,
 };
 
 /// A purge trims statements above this length, because they are probably made up.
@@ -117,6 +116,8 @@ impl Edit<'_> {
         statements.filter_map(&mut |statement| match statement.value {
             // Closed invitations need no witness, and a revision orders only its signer's policies.
             Value::Witness | Value::Revision => None,
+            // A thief may have written it. If it is true, a newer device writes it again.
+            Value::NeedsNewerVersion => None,
             value if !value.applies_to(log.is_account()) => None,
             // Otherwise an admin could leave an enrollment behind, and join by it after its
             // removal.
@@ -192,7 +193,6 @@ impl Edit<'_> {
         }
         let mut key_count = 0;
         let mut tenure_count = 0;
-        let mut notes_bytes = 0;
         statements.filter_map(&mut |statement| {
             let is_needed = match statement.value.column() {
                 Column::Invitation => invitations.contains(&statement.enrollment.invitation),
@@ -208,11 +208,8 @@ impl Edit<'_> {
                     tenure_count += 1;
                     tenure_count <= TRIMMED_TENURES_MAX || members.contains(&statement.enrollment.member)
                 }
-                Column::Note => {
-                    notes_bytes += note_bytes(&statement.data);
-                    notes_bytes <= NOTES_BYTES_MAX
-                }
-                Column::Witness | Column::Revision => true,
+                // A log takes no more notes than fit one policy.
+                Column::Note | Column::Witness | Column::Revision | Column::Version => true,
             };
             if !is_needed && statement.value == Value::Removed && invitations.contains(&statement.enrollment.invitation)
             {

@@ -35,6 +35,8 @@ pub enum Column {
     Revision,
     /// The tenure of an admin: the time for which it has its rights. It counts only from the owner.
     Tenure,
+    /// The needs of later versions.
+    Version,
 }
 
 /// The value of a statement. At equal times, the later variant of a column is the greater value.
@@ -71,10 +73,12 @@ pub enum Value {
     /// The subject is a member whose last tenure ended at this time: only its policies that repeat
     /// the statement count. Or it is a handover, whose policy counts no more.
     Tenure,
+    /// The store needs a newer version. Address, time and data are for that version to define.
+    NeedsNewerVersion,
 }
 
 /// Each value at the position of its number, with its column.
-const VALUES: [(Value, Column); 15] = [
+const VALUES: [(Value, Column); 16] = [
     (Value::Open, Column::Invitation),
     (Value::Closed, Column::Invitation),
     (Value::Banned, Column::Invitation),
@@ -90,6 +94,7 @@ const VALUES: [(Value, Column); 15] = [
     (Value::Note, Column::Note),
     (Value::Revision, Column::Revision),
     (Value::Tenure, Column::Tenure),
+    (Value::NeedsNewerVersion, Column::Version),
 ];
 
 /// One statement of an admin.
@@ -125,7 +130,7 @@ impl Value {
     /// account has notes, and no statement that gives a right.
     pub(super) fn applies_to(self, is_account: bool) -> bool {
         match self.column() {
-            Column::Key | Column::Revision => true,
+            Column::Key | Column::Revision | Column::Version => true,
             column => is_account == (column == Column::Note),
         }
     }
@@ -138,7 +143,7 @@ impl Value {
     fn has_time(self) -> bool {
         match self {
             Self::Writer | Self::Reader | Self::Admin | Self::NoAdmin => true,
-            Self::Key | Self::MutedKey | Self::Revision | Self::Tenure => true,
+            Self::Key | Self::MutedKey | Self::Revision | Self::Tenure | Self::NeedsNewerVersion => true,
             Self::Open | Self::Closed | Self::Banned | Self::Witness => false,
             Self::Removed | Self::NeverAdmin | Self::Note => false,
         }
@@ -218,10 +223,7 @@ impl Statement {
 
     pub(super) fn read(reader: &mut Reader<'_>, previous: Enrollment, signer: Identity) -> Result<Self, DecodeError> {
         let flags = reader.byte()?;
-        let (value, _) = VALUES
-            .get(usize::from(flags & 15))
-            .ok_or(DecodeError::OutOfRange("value"))?;
-        let mut statement = Self::new(previous, *value);
+        let mut statement = Self::new(previous, VALUES[usize::from(flags & 15)].0);
         if flags & 16 != 0 {
             statement.enrollment = Enrollment::of_invitation(OperationId(reader.array()?));
         }
@@ -246,6 +248,7 @@ impl Statement {
             Column::Invitation => Enrollment::of_invitation(self.enrollment.invitation),
             Column::Key | Column::Note | Column::Tenure => Enrollment::uninvited(self.enrollment.member),
             Column::Revision => Enrollment::default(),
+            Column::Version => return true,
             Column::Witness | Column::Role | Column::Admin => self.enrollment,
         };
         let has_valid_data = match self.value {

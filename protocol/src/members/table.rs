@@ -38,6 +38,14 @@ impl Table {
         &rest[..rest.partition_point(|statement| statement.enrollment.invitation == invitation)]
     }
 
+    /// Iterates over the data of the notes.
+    pub fn notes(&self) -> impl Iterator<Item = &[u8]> {
+        let statements = self.under(OperationId::default()).iter();
+        statements
+            .filter(|statement| statement.value == Value::Note)
+            .map(|statement| &statement.data[..])
+    }
+
     /// Returns whether an enrollment is removed, or its invitation banned.
     pub fn removes(&self, enrollment: Enrollment) -> bool {
         self.value(enrollment, Column::Role) == Some(Value::Removed)

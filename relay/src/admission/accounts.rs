@@ -29,18 +29,18 @@ pub(crate) struct Accounts {
 #[derive(Debug)]
 pub(crate) struct Account {
     pub(crate) subject: Arc<str>,
-    /// Stands for the subject in all limits that otherwise apply to an address.
+    /// Stands for the subject in the limit of uploaded bytes.
     pub(crate) source: Source,
     /// The bytes of its circuits and of its requests to mailboxes.
     pub(crate) traffic: Arc<Mutex<TokenBucket>>,
-    /// Each connection holds a clone.
-    connections: Arc<()>,
+    /// The source of each connection, which holds a clone.
+    connections: Mutex<Vec<Arc<Source>>>,
     connections_max: usize,
 }
 
 /// Counts as one connection of an account.
 #[derive(Debug)]
-pub(super) struct Permit(#[expect(dead_code, reason = "its clones are counted")] Arc<()>);
+pub(super) struct Permit(#[expect(dead_code, reason = "its clones are counted")] Arc<Source>);
 
 impl Accounts {
     pub(super) fn new(options: &TokenOptions) -> Self {
@@ -68,7 +68,7 @@ impl Accounts {
                 subject: Arc::clone(subject),
                 source: Source::subject(subject),
                 traffic: Arc::new(Mutex::new(TokenBucket::new(self.traffic, now))),
-                connections: Arc::default(),
+                connections: Mutex::default(),
                 connections_max: self.connections_max,
             })
         };
@@ -82,14 +82,23 @@ impl Accounts {
 
 impl Account {
     pub(crate) fn connections(&self) -> usize {
-        Arc::strong_count(&self.connections) - 1
+        self.open_connections().len()
     }
 
-    pub(super) fn take_permit(&self) -> Result<Permit, Denial> {
-        let max = self.connections_max;
-        (self.connections() < max)
-            .then(|| Permit(Arc::clone(&self.connections)))
-            .ok_or(Denial::TooManyConnections { max })
+    pub(super) fn take_permit(&self, holder: Source) -> Result<Permit, Denial> {
+        let (mut connections, max) = (self.open_connections(), self.connections_max);
+        if connections.iter().filter(|source| ***source == holder).count() >= max {
+            return Err(Denial::TooManyConnections { max });
+        }
+        let source = Arc::new(holder);
+        connections.push(Arc::clone(&source));
+        Ok(Permit(source))
+    }
+
+    fn open_connections(&self) -> MutexGuard<'_, Vec<Arc<Source>>> {
+        let mut connections = lock(&self.connections);
+        connections.retain(|source| Arc::strong_count(source) > 1);
+        connections
     }
 
     /// Counts bytes, even beyond the limit.

@@ -75,7 +75,7 @@ impl fmt::Display for Denial {
             Self::OtherSubject => write!(f, "the token is for another user than the connection; connect again"),
             Self::TooManyConnections { max } => write!(
                 f,
-                "your account has {max} connections to the relay; close the app elsewhere, or ask for a higher --max-subject-connections"
+                "your account has {max} connections to the relay from this network; close the app elsewhere, or ask for a higher --max-subject-connections"
             ),
             Self::Busy => write!(f, "too many new tokens from your address; try again later"),
         }

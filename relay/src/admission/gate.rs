@@ -120,11 +120,11 @@ impl<R> Gate<R> {
         };
         let (admitted, deadline) = match &mut connection.state {
             State::Waiting(requests) => {
-                let (permit, requests) = (ticket.account.take_permit()?, mem::take(requests));
+                let (permit, requests) = (ticket.account.take_permit(ticket.holder)?, mem::take(requests));
                 connection.state = State::Admitted(Some((Arc::clone(&ticket.account), permit)));
                 (
                     Some(Admitted {
-                        source: ticket.account.source,
+                        source: ticket.holder,
                         account: Some(ticket.account),
                         requests,
                     }),

@@ -41,6 +41,8 @@ pub(crate) struct Admission {
 #[derive(Clone, Debug)]
 pub(crate) struct Ticket {
     pub(crate) account: Arc<Account>,
+    /// The subject at the client's address.
+    pub(crate) holder: Source,
     pub(crate) expires: SystemTime,
 }
 
@@ -81,6 +83,7 @@ impl Admission {
         let verified = tokens.verify(token, address, SystemTime::now())?;
         Ok(Some(Ticket {
             account: accounts.open(&verified.subject, Instant::now()),
+            holder: address.holder_of(&verified.subject),
             expires: verified.expires,
         }))
     }

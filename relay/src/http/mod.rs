@@ -243,8 +243,9 @@ impl Http {
         let (token, rest) = split_token(&body.bytes);
         let prefix = body.bytes.len() - rest.len();
         let ticket = origin.and_then(|()| self.admission.check_token(token, client.source));
-        let account = ticket.map_err(Refusal::Denied)?.map(|ticket| ticket.account);
-        let source = account.as_ref().map_or(client.source, |account| account.source);
+        let ticket = ticket.map_err(Refusal::Denied)?;
+        let source = ticket.as_ref().map_or(client.source, |ticket| ticket.holder);
+        let account = ticket.map(|ticket| ticket.account);
         client.permit.try_move_to(source).map_err(|_| Refusal::Busy)?;
         if !self.requests.try_take(source, 1, Instant::now()) {
             return Err(Refusal::Busy);

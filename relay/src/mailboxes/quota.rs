@@ -142,7 +142,8 @@ impl Quota {
 
     /// Checks the rate of the sender's uploads.
     fn charge(&self, added: u64, payer: &Payer) -> Result<(), Refusal> {
-        match self.uploads.try_take(payer.source, added, Instant::now()) {
+        let source = payer.account.as_ref().map_or(payer.source, |account| account.source);
+        match self.uploads.try_take(source, added, Instant::now()) {
             true => Ok(()),
             false => Err(Refusal::OverQuota),
         }

@@ -63,6 +63,8 @@ pub(crate) enum Refusal {
     LowDisk,
     /// The operator has deleted the mailbox for good.
     TakenDown,
+    /// The log says that the store needs a newer version than this relay.
+    NeedsNewerVersion,
     /// The relay is stopping.
     Stopping,
     /// The relay has not yet measured all mailboxes since its start.
@@ -103,6 +105,7 @@ impl Refusal {
             Self::RelayFull => "relay_full",
             Self::LowDisk | Self::StorageFull => "disk_full",
             Self::TakenDown => "taken_down",
+            Self::NeedsNewerVersion => "outdated_relay",
             Self::Stopping | Self::Measuring => "not_ready",
             Self::Contended => "contended",
             Self::Damaged | Self::Storage(_) => "storage",
@@ -145,6 +148,7 @@ impl Refusal {
             | Self::StorageFull => StatusCode::INSUFFICIENT_STORAGE,
             Self::Stopping | Self::Measuring | Self::Contended => StatusCode::SERVICE_UNAVAILABLE,
             Self::TakenDown => StatusCode::GONE,
+            Self::NeedsNewerVersion => StatusCode::NOT_IMPLEMENTED,
             Self::Damaged | Self::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
         }
     }
@@ -189,6 +193,10 @@ impl fmt::Display for Refusal {
             Self::Contended => write!(f, "too many members change the mailbox at once; try again"),
             Self::Damaged => write!(f, "the mailbox is damaged; the operator of the relay has to restore it"),
             Self::TakenDown => write!(f, "the operator of the relay has taken this store down"),
+            Self::NeedsNewerVersion => write!(
+                f,
+                "the store needs a newer version of the relay; ask its operator to update it"
+            ),
             Self::Busy => write!(f, "too many requests from your address or account"),
             Self::OverQuota => write!(f, "your address or account has stored too much data today"),
             Self::RelayFull | Self::LowDisk | Self::StorageFull => write!(f, "the relay has no room for more data"),

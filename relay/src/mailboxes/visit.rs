@@ -64,6 +64,10 @@ impl Visit<'_> {
         if let Some(required) = action.required_role().filter(|required| role < Some(*required)) {
             return Err(Refusal::NotAllowed(required));
         }
+        // This relay may have skipped an operation that takes the signer's right.
+        if log.needs_newer_version() && action.required_role() == Some(Role::Writer) {
+            return Err(Refusal::NeedsNewerVersion);
+        }
         match action {
             Action::List(query, offer) => self.list(mailbox, log, is_damaged, query, offer.as_ref()),
             Action::Files {
@@ -315,6 +319,10 @@ impl Visit<'_> {
             }
             match self.admit_log(mailbox, log, &merged) {
                 Ok(()) => {
+                    if merged.has_locked_out(log) {
+                        // They hold only hints, which a thief may have written.
+                        mailbox.erase()?;
+                    }
                     self.mailboxes.logs.write(mailbox, &merged)?;
                     mailbox.end_notices(log, &merged);
                     *log = merged;

@@ -13,7 +13,7 @@ Date.now = () => now() + skewMs;
 process.on('disconnect', () => process.exit());
 
 const log = (entries) => appendFileSync(historyFile, entries.map((entry) => `${JSON.stringify(entry)}\n`).join(''));
-const secret = new Uint8Array(32).fill(7);
+const secret = Uint8Array.from({ length: 32 }, (_, at) => at ** 3 + 7);
 const store = await GossipStore.open('chaos', { schema, secret, storage: { directory }, relays, cache });
 const workload = await Workload.start(store, settings, log, { storage: { directory }, relays });
 

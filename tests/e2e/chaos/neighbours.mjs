@@ -44,7 +44,7 @@ export class Neighbours {
   }
 
   async #open(n) {
-    const secret = new Uint8Array(32).fill(n);
+    const secret = Uint8Array.from({ length: 32 }, (_, at) => at ** 3 + n);
     this.#stores[n] ??= await GossipStore.open(`neighbour ${n}`, { ...this.#options, secret });
     return this.#stores[n];
   }

@@ -36,7 +36,7 @@ export class Tab {
       const calledAt = Date.now();
       const store = await (invitation
         ? GossipStore.join(invitation, options)
-        : GossipStore.open('list', { secret: new Uint8Array(32), ...options }));
+        : GossipStore.open('list', { secret: Uint8Array.from({ length: 32 }, (_, at) => at ** 3), ...options }));
       Object.assign(window, { gossipstore: { store }, arrivals: [], statuses: [] });
       void (async () => {
         for await (const { origin } of store.changes({ prefix: 'beat/' })) {

@@ -28,7 +28,11 @@ async function signIn(join: TestFixtures['join'], name: string, getToken: () => 
 
 function open(page: Page, port: number): Promise<void> {
   return page.evaluate(async (port) => {
-    const options = { relays: [`ws://127.0.0.1:${port}`], secret: new Uint8Array(32), token: window.getToken };
+    const options = {
+      relays: [`ws://127.0.0.1:${port}`],
+      secret: Uint8Array.from({ length: 32 }, (_, at) => at ** 3),
+      token: window.getToken,
+    };
     window.admitted = await window.GossipStore.open('notes', options);
   }, port);
 }

@@ -39,7 +39,11 @@ test('a store never arrives by a refused invitation, or by a secret alone', asyn
   await ada.synced();
   const guest = await GossipStore.join(link, { name: 'guest', storage: 'memory' });
   await expect(guest.synced()).rejects.toMatchObject({ code: 'InvitationEnded' });
-  const phone = await GossipStore.open('phone', { storage: 'memory', relays: UNREACHABLE, secret: new Uint8Array(32) });
+  const phone = await GossipStore.open('phone', {
+    storage: 'memory',
+    relays: UNREACHABLE,
+    secret: Uint8Array.from({ length: 32 }, (_, at) => at ** 3),
+  });
   for (const store of [guest, phone])
     await expect.poll(() => stateOf(store)).toEqual({ arrived: false, sync: 'offline' });
   // Nothing exists only here, so this needs no `discard`.

@@ -20,7 +20,11 @@ const relaysOf = ({ line }: Person) => [`ws://127.0.0.1:${line.port}`];
 function openStores(person: Person, count: number, options: OpenOptions = {}): Promise<void> {
   return person.page.evaluate(
     async ({ count, options }) => {
-      const open = (n: number) => window.GossipStore.open(`${n}`, { ...options, secret: new Uint8Array(32).fill(n) });
+      const open = (n: number) =>
+        window.GossipStore.open(`${n}`, {
+          ...options,
+          secret: Uint8Array.from({ length: 32 }, (_, at) => at ** 3 + n),
+        });
       window.stores = await Promise.all(Array.from({ length: count }, (_, n) => open(n)));
     },
     { count, options: { relays: relaysOf(person), ...options } },

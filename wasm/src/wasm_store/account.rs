@@ -5,8 +5,8 @@ use gossipstore_core::{
     membership::{OperationId, read_operations},
 };
 use gossipstore_net::{
-    AccountStore, Authority, ChangeOptions, FirstSignIn, Handle, Invitation, ListedMember, LockOutOptions, NewMember,
-    Root, Sighting, Slot,
+    AccountStore, Authority, ChangeOptions, FirstSignIn, Handle, Invitation, ListedMember, LockOutOptions, LockedOut,
+    NewMember, Root, Sighting, Slot,
 };
 use js_sys::{Array, Promise};
 use serde::{Deserialize, Serialize};
@@ -31,14 +31,15 @@ enum AccountCall {
     /// The root, which is empty after a link, and whether the account need not exist.
     SignInFirst(InputBytes, bool),
     SignIn(InputBytes),
-    CatchUp(InputBytes),
     /// Replies with [`AccountList`].
     List,
     /// The name, the relays, and an invitation or the reply to `Member`. Replies with the slot.
     Add(String, Vec<String>, Option<String>, Option<(String, String)>),
+    /// Keys, each with its text, or without one to delete it.
+    SetHints(Vec<(String, Option<String>)>),
     /// A slot, and the fields of a `Sighting`.
     Record(String, Vec<String>, bool),
-    /// The root, and whether to resume the last lock-out.
+    /// The root, and whether to resume the last lock-out. Replies with the relays that confirm it.
     BeginLockOut(InputBytes, bool, bool),
     /// The root and a slot. Replies with the authority, and whether the store is shared.
     Authority(InputBytes, String),
@@ -47,8 +48,9 @@ enum AccountCall {
     /// Replies with the membership and its generation.
     Member,
     UseKeys(String),
-    /// The reply to `Authority`, and the account's relays. Replies with the rekey.
-    LockOut(String, bool, Vec<String>, bool),
+    /// The reply to `Authority`, the account's relays, and whether to ask only those. Replies with
+    /// the rekey, and the relays that confirm it.
+    LockOut(String, bool, Vec<String>, bool, bool),
     /// The authority, the next owner, and whether to force it.
     HandOver(String, String, bool),
     Visit,
@@ -61,6 +63,8 @@ struct AccountList {
     is_complete: bool,
     /// The oldest first.
     stores: Vec<AccountEntry>,
+    /// The hints that are text, each as its key and its value.
+    hints: Vec<[String; 2]>,
 }
 
 #[derive(Serialize, Tsify)]
@@ -76,6 +80,8 @@ struct AccountEntry {
     /// The relays to open it with, and those of its entry.
     relays: Vec<String>,
     first_relays: Vec<String>,
+    /// Whether its entry names a relay of the account.
+    follows_account: bool,
     /// Whether a device that has the store needs `relays` in place of those that it remembers.
     has_moved: bool,
     /// Whether it may also be at a relay of the account that `relays` lacks.
@@ -138,15 +144,24 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             };
             account.sign_in_first(proof).await?;
         }
-        AccountCall::CatchUp(root) => account.catch_up(&root_of(&root)).await?,
+        AccountCall::SetHints(hints) => {
+            let to_bytes = |(key, text): (String, Option<String>)| (key, text.map(|text| text.as_bytes().into()));
+            account.set_hints(hints.into_iter().map(to_bytes).collect()).await?;
+        }
         AccountCall::Record(slot, new_relays, is_shared) => {
             let sighting = Sighting { new_relays, is_shared };
             account.record(slot_of(&slot)?, sighting).await?;
         }
         AccountCall::List => {
+            let is_complete = account.is_complete();
+            let list = account.list().await;
+            let hints = list.hints.iter();
             return convert::to_js(&AccountList {
-                is_complete: account.is_complete(),
-                stores: account.stores().await?.into_iter().map(entry_of).collect(),
+                is_complete,
+                stores: list.stores.into_iter().map(entry_of).collect(),
+                hints: hints
+                    .filter_map(|(key, value)| Some([key.clone(), str::from_utf8(value).ok()?.into()]))
+                    .collect(),
             });
         }
         AccountCall::Add(name, relays, invitation, adopted) => {
@@ -160,8 +175,11 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             return Ok(account.add(&name, member, relays).await?.to_string().into());
         }
         AccountCall::BeginLockOut(root, resumes, skip_silent_relays) => {
-            let options = LockOutOptions { skip_silent_relays };
-            account.lock_out(&root_of(&root), resumes, options).await?;
+            let options = LockOutOptions {
+                skip_silent_relays,
+                only_account_relays: false,
+            };
+            return convert::to_js(&account.lock_out(&root_of(&root), resumes, options).await?);
         }
         AccountCall::Authority(root, slot) => {
             let member = account.member(&root_of(&root), slot_of(&slot)?).await?;
@@ -176,15 +194,20 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             return convert::to_js(&[handle.membership().to_text(), format!("{:x}", handle.generation())]);
         }
         AccountCall::UseKeys(text) => members.use_keys(&membership_of(&text)?)?,
-        AccountCall::LockOut(authority, is_shared, account_relays, skip_silent_relays) => {
+        AccountCall::LockOut(authority, is_shared, account_relays, only_account_relays, skip_silent_relays) => {
             let authority = authority_of(&authority)?;
             let member = ListedMember {
                 authority,
                 is_shared,
                 account_relays,
             };
-            let rekey = members.lock_out(&member, LockOutOptions { skip_silent_relays }).await?;
-            return convert::to_js(&Bytes(rekey.bytes().into()));
+            let options = LockOutOptions {
+                skip_silent_relays,
+                only_account_relays,
+            };
+            let LockedOut { rekey, relays } = members.lock_out(&member, options).await?;
+            let rekey = convert::to_js(&Bytes(rekey.bytes().into()))?;
+            return Ok(Array::of2(&rekey, &convert::to_js(&relays)?).into());
         }
         AccountCall::HandOver(authority, successor, force) => {
             members
@@ -206,6 +229,7 @@ fn entry_of(store: AccountStore) -> AccountEntry {
         membership: store.membership.to_text(),
         relays: store.relays,
         first_relays: store.membership.relays,
+        follows_account: store.follows_account,
         has_moved: store.has_moved,
         omits_own_relay: store.omits_own_relay,
     }

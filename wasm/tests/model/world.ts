@@ -26,7 +26,7 @@ const VALIDATOR = z.object({ title: z.string().trim().optional(), likes: z.numbe
 /** The defaults of the collection `laws`. Each differs from the start that its operator implies. */
 const LAW_DEFAULTS = { stock: 7, style: { color: 'black', font: 'serif' }, labels: new Set(['new']) };
 
-const OPTIONS = { secret: new Uint8Array(32).fill(7), relays: [] };
+const OPTIONS = { secret: Uint8Array.from({ length: 32 }, (_, at) => at ** 3 + 7), relays: [] };
 
 /** The clock of all tabs. It moves only by `skipTime`, so that undo steps are known. */
 let now = Date.now();

@@ -194,8 +194,7 @@ export class Account {
   /** Sets the person's name, up to 128 bytes. Each store takes it when it is open on any device. */
   async setName(name: string): Promise<void> {
     core.checkOpen('any', { memberName: name ?? null });
-    await this.#life.open.store.set('name', name);
-    await this.#life.open.refresh();
+    await this.#life.open.setHints(['name', name]);
   }
 
   /**
@@ -237,10 +236,9 @@ export class Account {
    * Signs all other devices out, in all stores: they can no longer write, invite, or read anything
    * new. They keep the data that they have, and send their writes when they sign in again.
    *
-   * It rejects with `MailboxUnreachable` if a relay of the account cannot be used, or does not take
-   * a part of the list that only this device has. A store that cannot be reached is in `failed`.
-   * The option `resume`, and each sign-in, tries those again. Where the person is an admin, it also
-   * removes the members that have left.
+   * It rejects with `MailboxUnreachable` if a relay of the account cannot be used. A store that
+   * cannot be reached is in `failed`, and the option `resume` tries those again. Where the person
+   * is an admin, it also removes the members that have left.
    */
   async signOutOthers(options: SignOutOthersOptions): Promise<SignOutOthersResult> {
     const { resume, skipSilentRelays } = checkProgress('signOutOthers', options, [

@@ -13,12 +13,14 @@ type ReplyTo<C> = C extends 'list'
   : C extends 'member'
     ? [membership: string, generation: string]
     : C extends { lockOut: unknown }
-      ? Uint8Array
-      : C extends { authority: unknown }
-        ? [authority: string, isShared: boolean]
-        : C extends { find: unknown } | { add: unknown }
-          ? string
-          : undefined;
+      ? [rekey: Uint8Array, relays: string[]]
+      : C extends { beginLockOut: unknown }
+        ? string[]
+        : C extends { authority: unknown }
+          ? [authority: string, isShared: boolean]
+          : C extends { find: unknown } | { add: unknown }
+            ? string
+            : undefined;
 
 export function call<C extends AccountCall>(store: GossipStore, account: C): Promise<ReplyTo<C>> {
   return store.internals.scheduler.call({ call: 'account', account }) as Promise<ReplyTo<C>>;

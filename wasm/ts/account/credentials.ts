@@ -1,10 +1,10 @@
 /** The three ways to the root of an account: its phrase, its passkey, or a secret of the app. */
 import { bytesOf } from '../built-in.js';
 import { checkSignal, invalidOptions } from '../check.js';
+import { isPlainlyNotRandom } from '../values/randomness.js';
 import type { ProgressOptions } from './calls.js';
 import { checkPasskey, type PasskeyOptions, readPasskey } from './passkey.js';
 import { readPhrase } from './phrase.js';
-import { isPlainlyNotRandom } from './randomness.js';
 
 export const CREDENTIALS = ['phrase', 'passkey', 'secret'] as const;
 

@@ -13,7 +13,7 @@ import { adopt } from './adoption.js';
 import { core, type ProgressOptions } from './calls.js';
 import { notifyAccountChange, onAccountChange } from './changes.js';
 import { Device, LIST } from './device.js';
-import { lockOut, resumeLockOut, type SignOutOthersOptions, type SignOutOthersResult } from './lock-out.js';
+import { lockOut, type SignOutOthersOptions, type SignOutOthersResult } from './lock-out.js';
 import { Replicas } from './replicas.js';
 import { Session } from './session.js';
 import { type FirstSignIn, idOf, keyOf, type Proof, signInFirst } from './sign-in.js';
@@ -62,8 +62,6 @@ export class Lifecycle {
   #state: State = { name: 'locked' };
   /** Aborts when the session ends. */
   #ended = new AbortController();
-  /** Stops `resumeLockOut`, and resolves when that has erased its copy of the root. */
-  #stopResuming = async () => {};
   /** The status and the name that listeners have last seen. */
   #reported = '';
   /** Counts the calls of `lock`, which win over a pending `unlock`. */
@@ -105,7 +103,7 @@ export class Lifecycle {
     const session = await signInFirst(tabs.location, options, first);
     const account = new Lifecycle(tabs, session.replicas.device, options);
     await account.#start(session);
-    account.#onSignedIn(first.proof);
+    notifyAccountChange(true);
     return account;
   }
 
@@ -148,7 +146,7 @@ export class Lifecycle {
     const session = this.open;
     await session.call('root' in proof ? { signIn: proof.root } : { useKeys: proof.membership });
     await session.refresh();
-    this.#onSignedIn(proof);
+    notifyAccountChange(true);
   }
 
   /** Overlapping calls share a result, because the first to finish deletes the old database. */
@@ -163,9 +161,7 @@ export class Lifecycle {
     if (this.#state.name === 'locked') await this.#inTurn(() => this.renew({ root, creates: false }));
     // Lock-outs run one at a time. Otherwise the second would begin a new generation of keys while
     // the first is still rekeying stores to the previous one.
-    const result = this.#lockOuts
-      .then(() => this.#stopResuming())
-      .then(() => this.#whileOpen((session) => lockOut(session, root, options)));
+    const result = this.#lockOuts.then(() => this.#whileOpen((session) => lockOut(session, root, options)));
     this.#lockOuts = result.then(
       () => {},
       () => {},
@@ -180,7 +176,6 @@ export class Lifecycle {
     // offline, no tab is disturbed. The second follows the order to close them in all tabs, and
     // sends the writes that were made in between.
     if (uploads) await Promise.all([uploadAll(this.open, progress), this.open.visits.complete()]);
-    await this.#stopResuming();
     const { tabs } = this;
     await this.#inTurn(async () => {
       if (this.status === 'closed') return;
@@ -273,13 +268,6 @@ export class Lifecycle {
     this.#report();
   }
 
-  /** Uses the root once more when the relays have answered, for a lock-out that is incomplete. */
-  #onSignedIn(proof: Proof): void {
-    notifyAccountChange(true);
-    if (!('root' in proof)) return;
-    this.#stopResuming = resumeLockOut(this.open, proof.root, this.#stopResuming());
-  }
-
   /** @param isLate whether the order was missed, so that others may have followed it */
   async #obey(order: Order, isLate: boolean): Promise<void> {
     if (this.status === 'closed') return;
@@ -299,7 +287,6 @@ export class Lifecycle {
     const session = this.#session;
     this.#state = { name };
     this.#ended.abort(core.toError(failure));
-    void this.#stopResuming();
     await session?.end(failure);
     this.tabs.leave();
     if (name !== 'paused') this.#report();

@@ -4,6 +4,7 @@
  */
 import { unlessAborted } from '../abort.js';
 import { GossipStoreError } from '../errors.js';
+import type { GossipStore } from '../replicated-store.js';
 import { call, forEach, type ProgressOptions, type StoreFailures, toFailures, withStore } from './calls.js';
 import type { Credentials } from './credentials.js';
 import type { Session } from './session.js';
@@ -29,6 +30,13 @@ export interface SignOutOthersOptions extends Credentials, ProgressOptions {
 export interface SignOutOthersResult {
   /** The stores that other devices can still use. They stay `exposed`. */
   readonly failed: StoreFailures;
+  /** The relays that now refuse the other devices for the account itself, and so for new stores. */
+  readonly relays: readonly string[];
+  /**
+   * The stores that have new keys, each with the relays that now refuse the old ones. Any other
+   * relay still takes them. A store is also in `failed` if one of its known relays is missing.
+   */
+  readonly secured: readonly { readonly id: string; readonly name: string; readonly relays: readonly string[] }[];
   /**
    * The stores with other members, or with newcomers that wait. A thief may have let one of them
    * in, and that one has keys of its own. Let the person check them.
@@ -38,94 +46,86 @@ export interface SignOutOthersResult {
   readonly left: readonly { readonly id: string; readonly name: string }[];
 }
 
-/** How long the call waits for the upload of the list. A thief may have filled its mailbox. */
+/** How long the call waits for the upload of the hints. */
 const UPLOAD_TIMEOUT_MS = 15_000;
 
-/** The keys of the entries for which the log has no room (PROTOCOL.md, section 13). */
-const NOTE_PREFIX = 'note/';
+/** The facts that the rekeys of one store have shown. */
+interface Findings {
+  readonly relays: Set<string>;
+  isShared: boolean;
+  hasLeft: boolean;
+}
 
 export async function lockOut(
   session: Session,
   root: Uint8Array,
-  { resume = false, skipSilentRelays = false, ...progress }: Omit<SignOutOthersOptions, keyof Credentials>,
+  { resume = false, skipSilentRelays = false, onProgress, signal }: Omit<SignOutOthersOptions, keyof Credentials>,
 ): Promise<SignOutOthersResult> {
   // Rekey the account first, so that a thief cannot read new entries.
-  await session.call({ beginLockOut: [root, resume, skipSilentRelays] });
+  const relays = await session.call({ beginLockOut: [root, resume, skipSilentRelays] });
   await session.refresh();
-  const { relays } = session;
-  const shared = new Set<Listed>();
-  const left = new Set<Listed>();
-  const secure = async (entry: Listed) => {
+  const own = session.relays;
+  const exposed = session.entries.filter(({ isExposed }) => isExposed);
+  const findings = new Map<Listed, Findings>();
+
+  /** Rekeys a store. Returns its relays, and the rekey. */
+  const rekeyIn = async (entry: Listed, store: GossipStore, isFirstPass: boolean) => {
     const member = await session.call({ authority: [root, entry.slot] });
-    // Include the store's former relays, because the thief can still use them.
-    const opening = session.openEntry(entry, { relays: entry.relays });
-    const rekey = await withStore(opening, async (store) => {
-      const { members, me } = store;
-      const rekey = await members.keepingNames(() => call(store, { lockOut: [...member, relays, skipSilentRelays] }));
-      const everybody = [...members.current, ...members.left, ...members.waiting];
-      if (members.left.some(({ id }) => id === me)) left.add(entry);
-      else if (members.current.some(({ id }) => id === me) && everybody.length > 1) shared.add(entry);
-      return rekey;
+    const { members, me } = store;
+    const change = () => call(store, { lockOut: [...member, own, isFirstPass, skipSilentRelays] });
+    const [rekey, confirmed] = await members.keepingNames(change);
+    const everybody = [...members.current, ...members.left, ...members.waiting];
+    findings.set(entry, {
+      relays: new Set([...(findings.get(entry)?.relays ?? []), ...confirmed]),
+      isShared: members.current.some(({ id }) => id === me) && everybody.length > 1,
+      hasLeft: members.left.some(({ id }) => id === me),
     });
+    return { rekey, relays: store.status.relays.map(({ address }) => address) };
+  };
+
+  /** Returns whether that has covered all relays of the store, which the first pass may not. */
+  const secure = async (entry: Listed, isFirstPass: boolean) => {
+    const rekey = (store: GossipStore) => rekeyIn(entry, store, isFirstPass);
+    // The copy on this device may have unsent changes of members, and remember further relays.
+    let last = session.isOnDevice(entry) ? await withStore(session.openEntry(entry), rekey) : undefined;
+    const all = [...new Set([...entry.relays, ...(last?.relays ?? [])])];
+    if (!last || last.relays.length < all.length) last = await withStore(session.openLog(entry, all), rekey);
+    if (isFirstPass && !all.every((relay) => own.includes(relay))) return false;
     if (entry.omitsOwnRelay && !skipSilentRelays) {
       const reason = "the old keys may still work at the app's relay, which has a copy of this store of another relay";
       throw new GossipStoreError('MailboxUnreachable', `${reason}; pass \`skipSilentRelays\` to accept that`);
     }
-    await session.call({ onLockedOut: [entry.slot, rekey] });
+    await session.call({ onLockedOut: [entry.slot, last.rekey] });
+    return true;
   };
-  // A thief may have added many entries whose relays never answer. They must not delay the others.
-  const isForeign = (entry: Listed) => Number(!entry.relays.every((relay) => relays.includes(relay)));
-  const exposed = session.entries.filter(({ isExposed }) => isExposed).sort((a, b) => isForeign(a) - isForeign(b));
-  const errors = await forEach(exposed, progress, secure);
-  await uploadList(session, progress.signal);
+
+  // A thief can add stores and relays that never answer. So the first pass asks only the app's
+  // relays, and begins with the stores that this device uses.
+  const first = exposed.filter(({ followsAccount }) => followsAccount);
+  first.sort((one, other) => Number(session.isOnDevice(other)) - Number(session.isOnDevice(one)));
+  const ended = new Set<Listed>();
+  const end = (entry: Listed) => onProgress?.(ended.add(entry).size, exposed.length);
+  onProgress?.(0, exposed.length);
+  // The second pass repeats each failure of the first, and reports it.
+  await forEach(first, { signal }, async (entry) => (await secure(entry, true)) && end(entry));
+  const second = exposed.filter((entry) => !ended.has(entry));
+  const errors = await forEach(second, { signal }, (entry) => secure(entry, false).finally(() => end(entry)));
+
+  // Without the upload, other devices only go on showing stores as `exposed`.
+  const upload = unlessAborted(whyNotInMailbox(session.store, signal), AbortSignal.timeout(UPLOAD_TIMEOUT_MS));
+  await upload.catch(() => signal?.throwIfAborted());
   await session.refresh();
-  const named = (entries: Set<Listed>) =>
-    exposed.filter((entry) => entries.has(entry)).map(({ id, name }) => ({ id, name }));
-  return { failed: toFailures(errors), shared: named(shared), left: named(left) };
-}
-
-/**
- * Uploads the account's own store. A failure is usually harmless, and is ignored: other devices
- * only go on showing stores as `exposed` that no longer are.
- *
- * It throws if the store has `note/` keys. The membership log was full then, and the rekey may have
- * dropped entries from it that now exist only under those keys. Without the upload, other devices
- * would not list those stores, and their lock-outs would skip them.
- */
-async function uploadList({ store }: Session, signal: AbortSignal | undefined): Promise<void> {
-  const upload = unlessAborted(whyNotInMailbox(store, signal), AbortSignal.timeout(UPLOAD_TIMEOUT_MS));
-  const reason = await upload.catch(() => signal?.throwIfAborted() ?? 'the upload takes too long');
-  if (reason === undefined || (await store.keys({ prefix: NOTE_PREFIX }).next()).done) return;
-  const remedy = 'keep this device, and sign others out on it again when the relay takes the list';
-  throw new GossipStoreError('MailboxUnreachable', `only this device lists some stores (${reason}); ${remedy}`);
-}
-
-/**
- * Completes the last lock-out in the background, after a sign-in. Returns a function that stops
- * that. The work uses a copy of the root, and overwrites it with zeros at the end.
- */
-export function resumeLockOut(session: Session, root: Uint8Array, earlier: Promise<void>): () => Promise<void> {
-  const stop = new AbortController();
-  return stopperOf(stop, resume(session, root.slice(), earlier, stop.signal));
-}
-
-/** A closure made inside `resumeLockOut` could keep its argument `root` in memory. This cannot. */
-function stopperOf(stop: AbortController, ended: Promise<void>): () => Promise<void> {
-  return () => {
-    stop.abort();
-    return ended;
+  const named = (isChosen: (found: Findings) => boolean) =>
+    exposed.flatMap((entry) => {
+      const found = findings.get(entry);
+      return found && isChosen(found) ? [{ id: entry.id, name: entry.name, relays: [...found.relays] }] : [];
+    });
+  const withoutRelays = ({ id, name }: { id: string; name: string }) => ({ id, name });
+  return {
+    failed: toFailures(errors),
+    relays,
+    secured: named(() => true),
+    shared: named(({ isShared }) => isShared).map(withoutRelays),
+    left: named(({ hasLeft }) => hasLeft).map(withoutRelays),
   };
-}
-
-async function resume(session: Session, root: Uint8Array, earlier: Promise<void>, signal: AbortSignal): Promise<void> {
-  try {
-    await earlier;
-    await unlessAborted(session.call({ catchUp: root }), signal);
-    await session.refresh();
-    if (session.entries.some(({ isExposed }) => isExposed)) await lockOut(session, root, { resume: true, signal });
-  } catch {
-    // The stores stay `exposed`, which reports the failure.
-  } finally {
-    root.fill(0);
-  }
 }

@@ -3,9 +3,9 @@ import { unlessAborted } from '../abort.js';
 import { classOf } from '../built-in.js';
 import { checkOptions, checkText, invalidOptions } from '../check.js';
 import { GossipStoreError } from '../errors.js';
+import { isPlainlyNotRandom } from '../values/randomness.js';
 import { randomBytes } from './calls.js';
 import { ROOT_BYTES } from './phrase.js';
-import { isPlainlyNotRandom } from './randomness.js';
 
 /** The options for creating or using a passkey. */
 export interface PasskeyOptions {

@@ -1,10 +1,10 @@
 /**
  * An account while it is open in this page: its own store, and the list that follows from that.
- * Beside the engine's keys, that store has `name`, and for each store `hidden/<slot>`,
- * `left/<slot>`, `title/<slot>` and `visited/<slot>`.
+ * The keys of that store are *hints*, which only the engine reads. This folder uses `name`, and for
+ * each store `hidden/<slot>`, `left/<slot>`, `title/<slot>` and `visited/<slot>`.
  *
  * An *entry* is one store in the list, and its *slot* is a hash that identifies it. A *thief* has a
- * stolen device of the account. Until a lock-out, a thief can add entries and write all these keys.
+ * stolen device of the account. Until a lock-out, a thief can add entries and write any hint.
  */
 import { invalidOptions } from '../check.js';
 import type { Failure } from '../errors.js';
@@ -13,7 +13,7 @@ import type { AccountCall } from '../gossipstore.js';
 import type { CheckedOptions } from '../options.js';
 import type { GossipStore } from '../replicated-store.js';
 import { isLabel } from '../values/label.js';
-import { call, core } from './calls.js';
+import { call, core, randomHex } from './calls.js';
 import { LIST } from './device.js';
 import type { Replicas } from './replicas.js';
 import { claimsOf, type Listed, type ListedTitle, nameEntries } from './store-list.js';
@@ -32,6 +32,8 @@ export class Session {
   readonly store: GossipStore;
   entries: readonly Listed[] = [];
   name: string | undefined;
+  /** The hints at the last reading, by their keys. */
+  hints: ReadonlyMap<string, string> = new Map();
   /** Whether the list has arrived. */
   isComplete = false;
   isSignedOut = false;
@@ -115,8 +117,7 @@ export class Session {
     const slot = await this.call({ add: [name, relays, invitation, adopted] });
     if (isFree) this.#reservedParts.add(slot);
     // A new store needs no visit this week. If this write fails, it only gets a needless one.
-    await this.visits.record([slot]).catch(() => {});
-    await this.refresh();
+    await this.visits.record([slot]).catch(() => this.refresh());
     return this.entries.find((entry) => entry.slot === slot) as Listed;
   }
 
@@ -165,14 +166,26 @@ export class Session {
     return this.openEntry(entry, this.#parts.has(entry.part) ? {} : { storage: 'memory' });
   }
 
+  /** Opens only the log of a store, in memory. That is bounded, whatever its writers have sent. */
+  openLog({ membership }: Listed, relays: readonly string[]): Promise<GossipStore> {
+    return this.replicas.open(randomHex(), relays, { relays, membership, storage: 'memory', isLogOnly: true });
+  }
+
+  isOnDevice({ part }: Listed): boolean {
+    return this.#parts.has(part);
+  }
+
+  /** Writes hints, or deletes those without a text, and reads the list again. */
+  async setHints(...hints: [key: string, text: string | undefined][]): Promise<void> {
+    await this.call({ setHints: hints });
+    await this.refresh();
+  }
+
   async setHidden({ slot }: Listed, isHidden: boolean, hasLeft = false): Promise<void> {
     await this.refresh();
-    await this.store.transaction((tx) => {
-      if (hasLeft) tx.set(LEFT + slot, true);
-      if (isHidden) tx.set(HIDDEN + slot, this.#generation);
-      else for (const prefix of [HIDDEN, LEFT]) tx.delete(prefix + slot);
-    });
-    await this.refresh();
+    if (!isHidden) return this.setHints([HIDDEN + slot, undefined], [LEFT + slot, undefined]);
+    const hidden: [string, string] = [HIDDEN + slot, this.#generation];
+    return hasLeft ? this.setHints(hidden, [LEFT + slot, '']) : this.setHints(hidden);
   }
 
   end(failure: Failure): Promise<void> {
@@ -182,31 +195,30 @@ export class Session {
   }
 
   async #read(): Promise<void> {
-    const [{ stores, isComplete }, [, generation], { access }, name, parts] = await Promise.all([
+    const [list, [, generation], { access }, parts] = await Promise.all([
       this.call('list'),
       this.call('member'),
       this.store.internals.scheduler.call({ call: 'status' }),
-      // A thief may have written any bytes.
-      this.store.get('name').catch(() => undefined),
       this.replicas.parts(),
     ]);
-    const valuesUnder = async (prefix: string) => {
-      const values = await Promise.all(stores.map(({ slot }) => this.store.get(prefix + slot).catch(() => undefined)));
-      return stores.flatMap(({ slot }, i) => (values[i] === undefined ? [] : [[slot, values[i]] as const]));
-    };
-    const hidden = new Map(await valuesUnder(HIDDEN));
-    const left = new Map(await valuesUnder(LEFT));
-    const titles = new Map(await valuesUnder(TITLE));
+    const hints = new Map(list.hints);
+    this.hints = hints;
     this.#parts = parts;
     this.#generation = generation;
-    const named = nameEntries(stores, { generation, hidden, parts: new Set([...parts, ...this.#reservedParts]) });
+    const hiddenIn = (slot: string) => hints.get(HIDDEN + slot);
+    const named = nameEntries(list.stores, {
+      generation,
+      hiddenIn,
+      parts: new Set([...parts, ...this.#reservedParts]),
+    });
     this.entries = named.map((entry) => ({
       ...entry,
-      hasLeft: left.has(entry.slot),
-      title: toTitle(titles.get(entry.slot)),
+      hasLeft: hints.has(LEFT + entry.slot),
+      title: toTitle(hints.get(TITLE + entry.slot)),
     }));
-    this.isComplete = isComplete;
+    this.isComplete = list.isComplete;
     this.isSignedOut = access === 'signed-out';
+    const name = hints.get('name');
     this.name = isLabel(name) ? name : undefined;
     for (const [store, part] of this.replicas.stores) {
       const entry = this.entries.find((entry) => entry.part === part);
@@ -249,14 +261,11 @@ export class Session {
    * This device may have an outdated title, so an older title does not replace a newer one. But a
    * listed title whose time is over a day in the future is replaced, or it would block all others.
    */
-  async #recordTitle(slot: string, title: ListedTitle): Promise<void> {
-    const isNews = (listed: unknown) => {
-      const [text, at = -1] = toTitle(listed) ?? [];
-      return text !== title[0] && (at <= title[1] || at > Date.now() + DAY_MS);
-    };
-    if (this.isSignedOut) return;
-    await this.store.transaction(async (tx) => isNews(await tx.get(TITLE + slot)) && tx.set(TITLE + slot, title));
+  async #recordTitle(slot: string, [text, at]: ListedTitle): Promise<void> {
     await this.refresh();
+    const [listed, listedAt = -1] = toTitle(this.hints.get(TITLE + slot)) ?? [];
+    const isNews = listed !== text && (listedAt <= at || listedAt > Date.now() + DAY_MS);
+    if (isNews && !this.isSignedOut) await this.setHints([TITLE + slot, `${at} ${text}`]);
   }
 
   /** Tells the account's store when an open store gets other mailboxes or members. */
@@ -305,6 +314,7 @@ export class Session {
   }
 }
 
-function toTitle(value: unknown): ListedTitle | undefined {
-  return Array.isArray(value) && isLabel(value[0]) && typeof value[1] === 'number' ? [value[0], value[1]] : undefined;
+function toTitle(hint = ''): ListedTitle | undefined {
+  const [, at, text] = /^(\d+) (.*)$/s.exec(hint) ?? [];
+  return isLabel(text) ? [text, Number(at)] : undefined;
 }

@@ -53,7 +53,7 @@ export async function signInFirst(
   try {
     signal?.throwIfAborted();
     const session = await Session.start(replicas, membership);
-    if (name !== undefined) await session.store.set('name', name);
+    if (name !== undefined) await session.setHints(['name', name]);
     const { root, creates } = 'root' in proof ? proof : { root: new Uint8Array(), creates: false };
     await unlessAborted(session.call({ signInFirst: [root, creates] }), signal);
     await session.refresh();

@@ -40,8 +40,8 @@ export interface Listed extends AccountEntry {
 export interface Naming {
   /** The present generation of the account, in hexadecimal. */
   readonly generation: string;
-  /** For the slot of each hidden entry, the generation in which it was hidden. */
-  readonly hidden: ReadonlyMap<string, unknown>;
+  /** Returns the generation in which the entry with a slot was hidden, if it was. */
+  readonly hiddenIn: (slot: string) => string | undefined;
   /** The parts that this device has. */
   readonly parts: ReadonlySet<string>;
 }
@@ -69,7 +69,7 @@ export function nameEntries(entries: readonly AccountEntry[], naming: Naming): L
       name: names[0] as string,
       addedName: name,
       names,
-      isHidden: naming.hidden.has(slot),
+      isHidden: naming.hiddenIn(slot) !== undefined,
       part: stored ?? (groups.get(name)?.length === 1 ? slot : slot + CONTESTED),
     };
   });
@@ -102,12 +102,12 @@ export function withSuffix(name: string, id: string): string {
 function holderOf(
   name: string,
   group: AccountEntry[],
-  { generation, hidden, parts }: Naming,
+  { generation, hiddenIn, parts }: Naming,
 ): AccountEntry | undefined {
   // Nobody can make a second entry with the same whole slot.
   const named = group.find((entry) => claimsOf(entry.name, entry.slot)[2] === name);
   if (named) return named;
-  const shown = group.filter(({ slot }) => hidden.get(slot) !== generation);
+  const shown = group.filter(({ slot }) => hiddenIn(slot) !== generation);
   const candidates = shown.length > 0 ? shown : group;
   // A thief can copy a name with a suffix, or try slots until one begins alike. So only an entry
   // that was added under this very name can get it by an earlier opening or by its age.

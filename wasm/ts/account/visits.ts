@@ -1,6 +1,6 @@
 /**
  * Visits the mailboxes of all listed stores once a week, so that relays keep the stores that nobody
- * opens. The key `visited/<slot>` of the account's store has the time of each store's last visit.
+ * opens. The hint `visited/<slot>` has the time of each store's last visit.
  */
 import { unlessAborted } from '../abort.js';
 import { setTimeout } from '../platform/timers.js';
@@ -25,8 +25,10 @@ const BATCH_STORES = 24;
 interface Visitor {
   readonly store: GossipStore;
   readonly entries: readonly Listed[];
+  readonly hints: ReadonlyMap<string, string>;
   refresh(): Promise<void>;
-  openInPassing(entry: Listed): Promise<GossipStore>;
+  setHints(...hints: [string, string][]): Promise<void>;
+  openLog(entry: Listed, relays: readonly string[]): Promise<GossipStore>;
 }
 
 export class Visits {
@@ -56,9 +58,7 @@ export class Visits {
 
   /** Notes that stores were just visited or added. */
   async record(slots: readonly string[]): Promise<void> {
-    await this.#account.store.transaction((tx) => {
-      for (const slot of slots) tx.set(VISITED + slot, Date.now());
-    });
+    await this.#account.setHints(...slots.map((slot): [string, string] => [VISITED + slot, `${Date.now()}`]));
   }
 
   /** A process may keep the account open for months. */
@@ -75,18 +75,16 @@ export class Visits {
   async #visitDue(): Promise<void> {
     const account = this.#account;
     await account.refresh();
-    const { entries, store } = account;
-    const times = await Promise.all(entries.map(({ slot }) => store.get(VISITED + slot).catch(() => undefined)));
+    const { entries, hints, store } = account;
     // A time far in the future would stop the visits until the relay deletes the mailbox. A thief
     // or a wrong clock can write one, so it counts as due.
-    const isRecent = (time: unknown) =>
-      typeof time === 'number' && time < Date.now() + HOUR_MS && Date.now() < time + INTERVAL_MS;
-    const due = entries.filter((_, at) => !isRecent(times[at]));
+    const isRecent = (time: number) => time < Date.now() + HOUR_MS && Date.now() < time + INTERVAL_MS;
+    const due = entries.filter(({ slot }) => !isRecent(Number(hints.get(VISITED + slot))));
     const ownVisit = due.length > 0 && call(store, 'visit').catch(() => {});
     for (let at = 0; at < due.length; at += BATCH_STORES) {
       const batch = due.slice(at, at + BATCH_STORES);
       const errors = await forEach(batch, { signal: this.#ended }, (entry) =>
-        withStore(account.openInPassing(entry), (opened) => call(opened, 'visit')),
+        withStore(account.openLog(entry, entry.relays), (opened) => call(opened, 'visit')),
       );
       await this.record(batch.filter((entry) => !errors.has(entry)).map(({ slot }) => slot));
     }

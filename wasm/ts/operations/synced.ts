@@ -1,6 +1,7 @@
 /** Waiting until other replicas hold the same data. */
 import { unlessAborted } from '../abort.js';
 import { checkOptions, checkSignal, invalidOptions } from '../check.js';
+import { GossipStoreError } from '../errors.js';
 import type { StoreHost } from '../requests/host.js';
 import type { Status } from '../requests/status.js';
 import { accessErrors, isShutOut } from './access.js';
@@ -91,6 +92,7 @@ export function hasCopy({ sync, pending, files }: Status): boolean {
 
 function isSynced(status: Status, minPeers: number | undefined): boolean {
   const { access, mailboxes, files, pending } = status;
+  if (status.outdated) throw new GossipStoreError('Outdated', 'the store needs a newer version; update the app');
   // Only the news of its leaving can still go out, and that counts as one pending write.
   if (access === 'left' && pending === 0 && status.arrived) return true;
   if (isShutOut(access) || status.writesRejected) {

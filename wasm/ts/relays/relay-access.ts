@@ -24,11 +24,11 @@ export class RelayAccess {
 
   /** Begins to fetch tokens and to sync mailboxes. The store must be loaded. */
   start(): void {
-    const { mailbox, isInspection } = this.#request;
+    const { mailbox, isInspection, isLogOnly } = this.#request;
     this.setAdmission(this.#request);
     if (mailbox === false || isInspection) return;
     this.#store.syncMailboxes(createSender());
-    this.uploader = new UnloadUploader(this.#store);
+    if (!isLogOnly) this.uploader = new UnloadUploader(this.#store);
   }
 
   /** Takes tokens from this source from now on, if they are meant for the store's relays. */

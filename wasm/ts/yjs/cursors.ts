@@ -24,8 +24,8 @@ export class Cursors {
   readonly #channel: PresenceChannel<Cursor>;
   readonly #source: DocumentSource;
   readonly #unsubscribe: () => void;
-  /** The clients whose cursors are shown, each with the id of its tab. */
-  #clients = new Map<number, string>();
+  /** The tabs whose cursors are shown, each with its client in this awareness. */
+  #clients = new Map<string, number>();
   /** The tabs whose cursors cannot be read. Each is reported once. */
   #unreadable = new Set<string>();
 
@@ -58,19 +58,18 @@ export class Cursors {
 
   /** Shows the cursors of others, and removes those of tabs that have left. */
   #show(): void {
-    const clients = new Map<number, string>();
+    const clients = new Map<string, number>();
     const unreadable = new Set<string>();
     for (const { id, by, value } of this.#channel.others.current) {
       try {
         // This encodes the update anew, so the next line reads the same bytes as Yjs will.
         const update = modifyAwarenessUpdate(value.update, (state) => sanitize(state, this.#source.nameOf(by)));
-        // Any member can name any client. So a client belongs to the first tab that has shown
-        // it.
-        const client = clientOf(update);
-        const owner = clients.get(client) ?? this.#clients.get(client) ?? id;
-        if (client === this.awareness.clientID || owner !== id) continue;
-        applyAwarenessUpdate(this.awareness, update, this);
-        clients.set(client, id);
+        // Any member can name any client. So a tab whose client is taken gets another one here.
+        const [named, rest] = splitClient(update);
+        const taken = [this.awareness.clientID, ...this.#clients.values(), ...clients.values()];
+        const client = this.#clients.get(id) ?? (taken.includes(named) ? Math.floor(Math.random() * 2 ** 32) : named);
+        applyAwarenessUpdate(this.awareness, withClient(client, rest), this);
+        clients.set(id, client);
       } catch (cause) {
         unreadable.add(id);
         const message = `the cursor of the tab ${id} cannot be shown and is skipped; that tab may need an update`;
@@ -78,7 +77,7 @@ export class Cursors {
           this.#source.reportError({ code: 'ValueCorrupt', message, cause } satisfies Failure);
       }
     }
-    const departed = [...this.#clients.keys()].filter((client) => !clients.has(client));
+    const departed = [...this.#clients].filter(([id]) => !clients.has(id)).map(([, client]) => client);
     removeAwarenessStates(this.awareness, departed, this);
     // Yjs remembers the last clock of a removed client, and ignores states that are not newer. A
     // tab that reconnects sends the same state again, so its clock has to be forgotten.
@@ -89,13 +88,19 @@ export class Cursors {
 }
 
 /**
- * Returns the client of an update. That begins with two varints: the number of states, and the
- * first client.
+ * Returns the client of an update, and the bytes after it. An update begins with two varints: the
+ * number of states, and the first client.
  */
-function clientOf(update: Uint8Array): number {
+function splitClient(update: Uint8Array): [client: number, rest: Uint8Array] {
   if (update[0] !== 1) throw new RangeError('a cursor has exactly one state');
-  const digits = update.subarray(1, 2 + update.subarray(1).findIndex((byte) => byte < 128));
-  return digits.reduceRight((client, byte) => client * 128 + (byte % 128), 0);
+  const end = 2 + update.subarray(1).findIndex((byte) => byte < 128);
+  return [update.subarray(1, end).reduceRight((client, byte) => client * 128 + (byte % 128), 0), update.subarray(end)];
+}
+
+function withClient(client: number, rest: Uint8Array): Uint8Array {
+  const digits = [];
+  for (; client >= 128; client = Math.floor(client / 128)) digits.push(128 + (client % 128));
+  return Uint8Array.of(1, ...digits, client, ...rest);
 }
 
 /**

@@ -14,7 +14,6 @@ use crate::{
     mailbox::{KeyId, Listed, header::Header, summary::Counts},
     membership::{Log, PackHash, Role},
     mutation::Mutation,
-    wire::WireError,
 };
 
 /// A void pack that a former writer has signed.
@@ -34,7 +33,33 @@ impl Packs {
     /// Returns whether a late pack may have events of present members that are neither in a valid
     /// pack nor in this vector.
     pub fn has_stranded(&self, vector: &VersionVector) -> bool {
-        !self.stranded(vector).is_empty() || self.has_abandoned_packs()
+        !self.stranded(vector).is_empty() || self.has_abandoned_packs() || self.lost_of_ended_keys(vector).is_some()
+    }
+
+    /// Lets the next uploads replace the packs of ended keys that this device cannot use. Returns
+    /// whether there are any. This is for a mailbox that is full, which they would block for good.
+    pub fn give_up_stranded(&mut self, vector: &VersionVector) -> bool {
+        let had_stranded = self.has_stranded(vector);
+        self.late.clear();
+        while let Some(id) = self.lost_of_ended_keys(vector) {
+            self.mark_void(id);
+        }
+        if self.has_abandoned_packs() || self.current.is_none() && !self.awaits_key {
+            let ended = self.unread.extract_if(.., |(id, _)| self.of_ended_keys.contains(id));
+            self.void.extend(ended.map(|(id, _)| id));
+        }
+        if self.unread.is_empty() {
+            let invalid = self.key_packs.extract_if(.., |pack| !pack.is_valid);
+            self.void.extend(invalid.map(|pack| pack.id));
+        }
+        self.given_up.clone_from(&self.void);
+        had_stranded || self.current.is_none() && !self.void.is_empty()
+    }
+
+    /// Returns a damaged pack of an ended key that has events beyond a vector.
+    fn lost_of_ended_keys(&self, vector: &VersionVector) -> Option<PackId> {
+        let lost = self.packs.iter().filter(|pack| pack.is_lost(vector));
+        lost.map(|pack| pack.id).find(|id| self.of_ended_keys.contains(id))
     }
 
     /// Returns whether valid packs have a key that no present writer is known to have: only former
@@ -43,7 +68,7 @@ impl Packs {
     /// A removed writer may have made that key up, so no device waits for it. But it may also be
     /// real, and with a member that is away. So the packs stay, and are reported as stranded.
     pub(super) fn has_abandoned_packs(&self) -> bool {
-        !self.unread.is_empty() && !self.has_newer && !self.awaits_key && self.current.is_some()
+        !self.unread.is_empty() && !self.awaits_key && self.current.is_some()
     }
 
     /// Returns whether a member has events only in late packs. Its removal would give them up.
@@ -75,7 +100,7 @@ impl Packs {
     /// Adds a late pack, after its parent.
     pub(super) fn add_late(&mut self, listed: &Listed<'_>, header: &Header<'_>, hash: PackHash, log: &Log) {
         let summary = self.open_summary(listed, header);
-        let is_unread = self.is_locked(&header.key) || matches!(summary, Some(Err(WireError::Version(_))));
+        let is_unread = self.is_for_others(header, summary.as_ref());
         let mut counts = summary.and_then(Result::ok).unwrap_or_default().counts;
         // The events of a removed member and of a demoted signer are given up. If the signer is
         // still a writer, it has signed with its key from before a rekey, perhaps on a device that

@@ -27,6 +27,7 @@ impl Packs {
         let mut packs = Self {
             log: log.rights_digest(),
             keys: keyring.keys(),
+            needs_newer_version: log.needs_newer_version(),
             mutated,
             ..Self::default()
         };
@@ -66,12 +67,17 @@ impl Packs {
                 continue;
             }
             let hash = header::hash(listed.id, listed.parent, listed.summary);
-            let is_built_on = events
-                .iter()
-                .any(|(_, child, _): &(_, Header<'_>, _)| child.parent == hash);
             // A child names its parent by its hash, so the signer of a valid child has endorsed it.
-            match is_built_on || log.endorses(&hash) || is_signed() {
-                true => events.push((listed, header, hash)),
+            let mut children = events
+                .iter()
+                .filter(|(_, child, _): &&(&Listed<'_>, Header<'_>, _)| child.parent == hash);
+            let is_built_on = children.clone().next().is_some();
+            let is_present = children.any(|(child, ..)| !packs.of_ended_keys.contains(&child.id)) || is_signed();
+            match is_present || is_built_on || log.endorses(&hash) {
+                true => {
+                    packs.of_ended_keys.extend((!is_present).then_some(listed.id));
+                    events.push((listed, header, hash));
+                }
                 false => {
                     // The pack is late if a former writer may have signed it. The log has no keys
                     // of removed members, and no keys from before a rekey, so in these two cases
@@ -109,8 +115,14 @@ impl Packs {
         Some(Summary::open(sealed, self.key(&header.key)?, listed.id))
     }
 
+    /// Returns whether only other devices can read a pack. Any writer can claim a newer version in a
+    /// summary, so that counts only if the log says so, too.
+    pub(super) fn is_for_others(&self, header: &Header<'_>, summary: Option<&Result<Summary, WireError>>) -> bool {
+        self.is_locked(&header.key) || self.needs_newer_version && matches!(summary, Some(Err(WireError::Version(_))))
+    }
+
     /// Returns whether a key is only in key packs for others.
-    pub(super) fn is_locked(&self, key: &KeyId) -> bool {
+    fn is_locked(&self, key: &KeyId) -> bool {
         self.key(key).is_none()
             && self.key_packs.iter().any(|pack| pack.keys.contains(key))
             && !self.mutated.is(Mutation::LockedPackReplaced)
@@ -127,12 +139,11 @@ impl Packs {
         };
         let key = self.key(&header.key).cloned();
         let summary = self.open_summary(listed, header);
-        let is_newer = matches!(summary, Some(Err(WireError::Version(_))));
+        let is_for_others = self.is_for_others(header, summary.as_ref());
         let has_unread_parent = self.unread.iter().any(|(id, _)| Some(*id) == listed.parent);
         match (since, key, summary) {
             // Another device may be able to read this pack, so it must never be replaced from here.
-            _ if is_newer || self.is_locked(&header.key) || has_unread_parent => {
-                self.has_newer |= is_newer;
+            _ if is_for_others || has_unread_parent => {
                 let is_shared = |pack: &ListedKeys| pack.is_valid && pack.keys.contains(&header.key);
                 self.awaits_key |= self.key(&header.key).is_none() && self.key_packs.iter().any(is_shared);
                 self.unread.push((listed.id, listed.parent));

@@ -57,7 +57,11 @@ pub struct Packs {
     /// those whose keys this device lacks, and those that build on them.
     unread: Vec<(PackId, Option<PackId>)>,
     unread_hashes: Vec<PackHash>,
-    has_newer: bool,
+    needs_newer_version: bool,
+    /// The valid packs that no present writer has signed or built on.
+    of_ended_keys: Vec<PackId>,
+    /// See [`Self::give_up_stranded`].
+    given_up: Vec<PackId>,
     /// Whether a present writer has the key of an unread pack.
     awaits_key: bool,
     /// The [`Store::recovery_count`] of the last [`Self::mark_lacking`].
@@ -116,8 +120,6 @@ enum Health {
 pub enum Defect {
     /// A pack cannot be read, and its events are missing here.
     Damaged,
-    /// A newer version has written packs that cannot be read here.
-    NewerVersion,
     /// The keys of some packs were not given to this member yet.
     Locked,
 }
@@ -222,10 +224,8 @@ impl Packs {
     /// A void pack that is not late counts as damage only for an empty replica. Its vector is
     /// unknown or false, and a writer that has data replaces it with its next upload.
     pub fn defect(&self, vector: &VersionVector) -> Option<Defect> {
-        let is_missing = |pack: &Pack| pack.is_damaged() && !vector.dominates(&pack.vector);
-        if self.has_newer {
-            Some(Defect::NewerVersion)
-        } else if !self.unread.is_empty() && !self.has_abandoned_packs() {
+        let is_missing = |pack: &Pack| pack.is_lost(vector) && !self.of_ended_keys.contains(&pack.id);
+        if !self.unread.is_empty() && !self.has_abandoned_packs() {
             Some(Defect::Locked)
         } else if self.packs.iter().any(is_missing) || self.void.len() > self.late.len() && vector.is_empty() {
             Some(Defect::Damaged)
@@ -425,6 +425,10 @@ impl Pack {
     /// Returns how many values of its entries a store misses.
     fn missing_in(&self, store: &Store) -> u64 {
         store.missing_between(&self.since, &self.vector).len() as u64
+    }
+
+    fn is_lost(&self, vector: &VersionVector) -> bool {
+        self.is_damaged() && !vector.dominates(&self.vector)
     }
 
     fn is_damaged(&self) -> bool {

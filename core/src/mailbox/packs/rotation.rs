@@ -142,6 +142,7 @@ impl Packs {
                 .iter()
                 .filter(is_replaced)
                 .map(|listed| listed.id)
+                .chain(self.given_up.iter().copied())
                 .collect(),
             writer,
             ring,

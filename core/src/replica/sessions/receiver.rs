@@ -29,7 +29,7 @@ impl Replica {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let tag = self.sessions.next_tag;
         self.sessions.next_tag = Tag(tag.0.wrapping_add(1));
-        let staged = self.sessions.stages.resume();
+        let mut staged = self.sessions.stages.resume();
         // Choose the base from which HELLO describes our vector: the peer's HELLO that this one
         // replies to, the last vector that both sides held, or the empty vector.
         let (base, base_vector) = match (link.their_hello.take(), self.sessions.known_vectors.agreed(peer)) {
@@ -74,6 +74,7 @@ impl Replica {
             link.outgoing = None;
         }
         let announced = (Arc::clone(&vector), content_digest);
+        staged.limit(self.config.capacity);
         let mut incoming = Incoming::new(
             tag,
             announced,

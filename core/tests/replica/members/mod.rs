@@ -179,10 +179,10 @@ fn an_admin_fills_only_its_own_room_and_its_removal_frees_that() {
 #[test]
 fn the_statements_of_a_policy_are_decoded_only_after_its_signer_and_its_signature_were_checked() {
     let owner = owner();
-    // No statement has the value 15. So the error shows whether the statements were decoded.
+    // An open invitation needs its terms. So the error shows whether the statements were decoded.
     let merge = |signer: &Keys, is_signed: bool| {
         let key = &signer.pair.signing;
-        let mut bytes = [&[2][..], &owner.keys().identity().0, &key.public().0, &[1, 15, 0]].concat();
+        let mut bytes = [&[2][..], &owner.keys().identity().0, &key.public().0, &[1, 0, 0]].concat();
         let signature = key.sign(Purpose::Operation, owner.log().store(), &bytes).0;
         bytes.extend(if is_signed { signature } else { [0; 64] });
         owner
@@ -505,4 +505,26 @@ fn an_accomplice_cannot_block_the_removal_of_an_admin() {
     }
     owner.apply(&Change::Remove(vec![id(1)]), &[], NOW).unwrap();
     appoint(&mut owner, 3).unwrap();
+}
+
+/// `core/tests/vectors/later-version.hex` is an offer that a later version could send: an operation
+/// of kind 7, and a policy that removes member 1 and needs a newer version.
+#[test]
+fn takes_a_removal_from_a_later_version_and_knows_that_it_is_outdated() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 2);
+    add(&mut owner, &ticket, 1);
+    let mut member = add(&mut owner, &ticket, 2);
+    let sample = include_str!("../../vectors/later-version.hex").trim().as_bytes();
+    let digits = sample.chunks(2).map(|digits| str::from_utf8(digits).unwrap());
+    let offer = Vec::from_iter(digits.map(|digits| u8::from_str_radix(digits, 16).unwrap()));
+    for roster in [&mut member, &mut owner] {
+        roster.merge(&read_offer(&offer).unwrap(), NOW).unwrap();
+        assert!(roster.log().needs_newer_version() && roster.is_writer());
+        assert!(roster.log().find_member(&id(1).0).is_none());
+    }
+    owner.apply(&Change::Remove(vec![id(2)]), &[], NOW).unwrap();
+    assert!(owner.log().needs_newer_version());
+    owner.apply(&Change::Rekey(1), &[], NOW).unwrap();
+    assert!(!owner.log().needs_newer_version() && owner.log().members().len() == 1);
 }

@@ -3,20 +3,13 @@
 
 use gossipstore_core::{
     id::MemberId,
-    mailbox::{Action, Keyring, Listing, PackId, Packs, Part},
-    membership::{
-        ADMINS_MAX, Body, Draft, Enrollment, Keys, Log, OperationId, POLICY_BYTES_MAX, Statement, Table, Value,
-        read_operations,
-    },
-    mutation::Mutated,
-    replica::Config,
-    testing::{Driver, put},
-    time::Timestamp,
+    membership::{ADMINS_MAX, Body, Draft, Enrollment, Keys, OperationId, POLICY_BYTES_MAX, Statement, Table, Value},
+    testing::put,
 };
 use gossipstore_net::{ChangeOptions, Invitation, InviteOptions, LeaveOptions, MemberRole, Options, Secret};
 
 use super::{World, client::Flow};
-use crate::{device::address_of, members::record_pack, network::SECOND};
+use crate::network::SECOND;
 
 /// The relay that the application does not name.
 pub(super) const THIEFS_RELAY: usize = 0;
@@ -33,7 +26,7 @@ pub(super) struct Thief {
 
 pub(super) type Act = fn(&mut World, &mut Thief) -> Flow;
 
-pub(super) const ACTS: [(&str, Act); 13] = [
+pub(super) const ACTS: [(&str, Act); 12] = [
     ("invites a second identity", |world, thief| {
         world.let_in(thief).map(drop)
     }),
@@ -55,14 +48,12 @@ pub(super) const ACTS: [(&str, Act); 13] = [
         let mailboxes = world.network.app(thief.node).mailboxes.clone();
         world.call(thief.node, async move { mailboxes.erase(true).await })
     }),
-    ("deletes the keys of the account", |world, thief| {
-        world.call(thief.list, world.handle(thief.list).clear())
-    }),
-    ("marks the store as shared", |world, thief| {
-        world.mark(thief, "shared", "")
-    }),
-    ("adds a relay", |world, thief| {
-        world.mark(thief, "relays", &address_of(THIEFS_RELAY))
+    ("fills the account's store", World::fill_account),
+    ("states that a newer version is needed", |world, thief| {
+        let statement = Statement::new(Enrollment::default(), Value::NeedsNewerVersion);
+        let policy = world.policy(&world.signer_of(thief.node).keys, thief, [statement].into_iter());
+        world.offer(thief.node, &policy);
+        Ok(())
     }),
 ];
 
@@ -167,59 +158,13 @@ impl World {
         Ok(())
     }
 
-    /// Uploads a key pack for nobody and many long ones, and a pack under the key of each.
     fn upload_junk(&mut self, thief: &mut Thief) -> Flow {
-        let signer = self.signer_of(thief.node);
-        let (keys, time) = (&signer.keys, self.network.now / SECOND);
-        let log = self.log_of(thief.node);
-        let nobody = Log::new(log.store());
-        // A key pack has the log, so a long log makes it long.
-        let enrollment = |member: u128| Enrollment::uninvited(OperationId(member.to_be_bytes()));
-        let statements =
-            (1..POLICY_BYTES_MAX as u128 / 18).map(|member| Statement::new(enrollment(member), Value::Key));
-        let padding = read_operations(&self.policy(keys, thief, statements)).unwrap();
-        let long = log.merge(&padding).unwrap().unwrap_or_else(|| (*log).clone());
-        for at in 0..15 {
-            let log = if at == 0 { &nobody } else { &long };
-            let mut new_id = || PackId(self.random.bytes()[..16].try_into().unwrap());
-            let ids = [new_id(), new_id()];
-            let mut packs = Packs::new(&[], &Keyring::default(), log, Mutated::default());
-            let mut rotation = packs.rotate(ids[0], &self.random.bytes(), log, time);
-            let key_pack = std::iter::repeat_with(|| rotation.step(keys, log)).flatten().next();
-            packs.on_rotated(rotation, &mut Keyring::default());
-            packs.choose_key(log, time);
-            let config = Config {
-                member: MemberId::of(&keys.identity()),
-                ..Config::new(self.stores[thief.store].id(), self.random.bytes())
-            };
-            let mut driver = Driver::open(config, Timestamp(self.network.now), Vec::new()).unwrap();
-            driver.set("junk", "junk");
-            let upload = packs.plan(ids[1], driver.replica.vector(), true, keys.identity());
-            let junk = [
-                key_pack.unwrap(),
-                record_pack(&upload.unwrap(), &driver, keys, log.store()),
-            ];
-            for (id, (bytes, header)) in ids.into_iter().zip(&junk) {
-                let listing = Listing {
-                    parent: None,
-                    key_pack: None,
-                    replaces: Vec::new(),
-                    summary: header,
-                };
-                let part = Part {
-                    id,
-                    offset: 0,
-                    listing: Some(listing),
-                    bytes,
-                };
-                signer.request(&self.network.relays, time, &Action::Put(part));
-            }
-        }
+        self.upload_packs(thief.node, thief.store);
         Ok(())
     }
 
     /// Writes a key of the account's store about the thief's store.
-    fn mark(&mut self, thief: &Thief, prefix: &str, value: &str) -> Flow {
+    pub(super) fn mark(&mut self, thief: &Thief, prefix: &str, value: &str) -> Flow {
         let slot = self.stores[thief.store].slot.ok_or("not listed")?;
         let write = put(&format!("{prefix}/{slot}"), value);
         self.call(thief.list, self.handle(thief.list).transact(vec![write]))

@@ -133,7 +133,7 @@ impl World {
     pub(super) fn refresh(&mut self, client: usize) -> Flow {
         let list = self.list(client)?;
         let account = self.handle(list).account();
-        let entries = self.call(list, async move { account.stores().await })?;
+        let entries = self.call(list, async move { Ok::<_, ()>(account.list().await.stores) })?;
         for entry in &entries {
             let Some(node) = self.clients[client].parts.get(&entry.slot).copied() else {
                 continue;

@@ -1,12 +1,14 @@
-//! A thief who fills the account's store, to displace its list or to block the next entry.
+//! A thief who fills the account's log, to displace its list.
 
+use std::sync::Arc;
+
+use gossipstore_core::membership::{Keys, Log, Operation};
 use gossipstore_net::NewMember;
 
 use super::{World, assert_kept, client::Flow, run};
 use crate::{network::SECOND, seeds};
 
-/// For each forged policy, the number of its notes and their length. The long ones make a lock-out
-/// trim the log, and the short ones are more than a device keeps of the trimmed ones.
+/// For each forged policy, the number of its notes and their length.
 const FORGED_POLICIES: [(u32, usize); 7] = [
     (16, 12_000),
     (4_000, 8),
@@ -18,13 +20,12 @@ const FORGED_POLICIES: [(u32, usize); 7] = [
 ];
 
 #[test]
-fn a_full_log_stops_neither_a_new_store_nor_a_lock_out() {
+fn a_full_list_refuses_a_new_store_and_stops_no_lock_out() {
     let story = |world: &mut World| {
-        world.flood_notes(0)?;
-        let notes = world.log_of(world.list(0)?).notes().count();
         let store = world.create(0)?;
-        assert_eq!(world.log_of(world.list(0)?).notes().count(), notes, "the log is full");
         world.write(Some(0), store)?;
+        world.flood_notes(0)?;
+        assert_eq!(world.add(0, NewMember::Owner), Err("ListFull".into()));
         world.lock_out_lists(&[0], false)?;
         world.secure(0, world.stores[store].slot.unwrap(), false)?;
         world.wait(5 * SECOND);
@@ -42,6 +43,8 @@ fn forged_notes_displace_neither_the_stores_nor_the_marker() {
         world.erase(0);
         world.sign_in(1)?;
         world.lock_out(1, false)?;
+        (1..=3).try_for_each(|store| world.open(1, store).map(drop))?;
+        world.rest();
         world.check_stores(1);
         world.check_secured(1);
         world.check_recovery()
@@ -49,6 +52,29 @@ fn forged_notes_displace_neither_the_stores_nor_the_marker() {
     for seed in seeds(1) {
         assert_kept(&run(story, seed, 1, None), &format!("of the forged notes, seed {seed}"));
     }
+}
+
+#[test]
+fn a_device_with_a_flooded_log_still_secures_the_stores_in_that_of_a_relay() {
+    let story = |world: &mut World| {
+        world.sign_in(1)?;
+        world.set_offline(1, true);
+        // The log of device 1 is filled with other notes than that of the relay.
+        world.flood_notes(1)?;
+        let list = world.list(1)?;
+        let keys = world.signer_of(list).keys;
+        let store = world.create(0)?;
+        world.wait(5 * SECOND);
+        let log = world.log_of(world.list(0)?);
+        let covering = world.forge_policy(&log, &keys, 15, 12_000);
+        world.offer(list, covering.bytes());
+        world.erase(0);
+        world.set_offline(1, false);
+        world.lock_out(1, false)?;
+        let is_secured = world.spread_of_lock_out(store, 0).1;
+        is_secured.then_some(()).ok_or_else(|| "the store has old keys".into())
+    };
+    assert_kept(&run(story, 0, 1, None), "of the two logs");
 }
 
 impl World {
@@ -61,10 +87,10 @@ impl World {
             while count.replace(self.log_of(list).notes().count()) != count {
                 let account = account.clone();
                 let name = "x".repeat(length);
-                self.call(
+                let _ = self.call(
                     list,
                     async move { account.add(&name, NewMember::Owner, Vec::new()).await },
-                )?;
+                );
             }
         }
         Ok(())
@@ -77,11 +103,15 @@ impl World {
         let log = self.log_of(list);
         let keys = self.network.app(list).node.read_roster(|roster| roster.keys().clone());
         for (count, length) in FORGED_POLICIES {
-            let mut edit = log.edit(keys.identity(), self.network.now / SECOND);
-            (0..count).for_each(|_| edit.add_note(&self.random.next_u64().to_le_bytes().repeat(length / 8)));
-            let policy = edit.finish(&[]).unwrap().sign(&keys.pair.signing, log.store());
+            let policy = self.forge_policy(&log, &keys, count, length);
             self.offer(list, policy.bytes());
         }
         Ok(())
+    }
+
+    fn forge_policy(&mut self, log: &Log, keys: &Keys, count: u32, length: usize) -> Arc<Operation> {
+        let mut edit = log.edit(keys.identity(), self.network.now / SECOND);
+        (0..count).for_each(|_| edit.add_note(&self.random.next_u64().to_le_bytes().repeat(length / 8)));
+        edit.finish(&[]).unwrap().sign(&keys.pair.signing, log.store())
     }
 }

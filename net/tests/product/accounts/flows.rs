@@ -12,17 +12,13 @@ use gossipstore_net::{
 use super::{World, client::Flow, oracle::Promise};
 
 impl World {
-    /// Signs in with the root, for the first time or again, and completes the last lock-out.
+    /// Signs in with the root, for the first time or again, and resumes the last lock-out.
     pub(super) fn sign_in(&mut self, client: usize) -> Flow {
         self.clients[client].signed_in_after = self.oracle.lock_outs.len();
         match self.clients[client].list {
             Some(_) => self.use_root(client)?,
             None => self.sign_in_first(client, false)?,
         }
-        let list = self.list(client)?;
-        let (account, root) = (self.handle(list).account(), self.root.clone());
-        self.call(list, async move { account.catch_up(&root).await })?;
-        self.refresh(client)?;
         if self.clients[client].entries.iter().any(|entry| entry.is_exposed) {
             let resumed = self.start_lock_out(client, true, false)?;
             self.complete(resumed)?;
@@ -191,17 +187,22 @@ impl World {
                     resumes,
                     LockOutOptions {
                         skip_silent_relays: force,
+                        only_account_relays: false,
                     },
                 )
                 .await;
-            locked_out.map(|()| store.generation())
+            locked_out.map(|_| store.generation())
         }))
     }
 
     pub(super) fn secure(&mut self, client: usize, slot: Slot, force: bool) -> Flow {
         let list = self.list(client)?;
         let (node, lock_out) = self.prepare_secure(client, slot, force)?;
-        let rekey = self.call(node, lock_out)?;
+        let rekey = self.call(node, lock_out);
+        if !self.clients[client].parts.contains_key(&slot) {
+            self.network.crash(node);
+        }
+        let rekey = rekey?;
         let is_for_account = rekey.generation() == self.handle(list).generation();
         self.check(
             is_for_account,
@@ -210,6 +211,22 @@ impl World {
         );
         let account = self.handle(list).account();
         self.call(list, async move { account.on_locked_out(slot, &rekey).await })
+    }
+
+    /// Returns the node of a store, or opens only its log if the device lacks it.
+    fn open_log(&mut self, client: usize, slot: Slot) -> Flow<usize> {
+        if let Some(node) = self.clients[client].parts.get(&slot) {
+            return Ok(*node);
+        }
+        let mut entries = self.clients[client].entries.iter();
+        let entry = entries.find(|entry| entry.slot == slot).ok_or("not listed")?;
+        let options = Options {
+            membership: Some(entry.membership.clone()),
+            relays: Some(entry.relays.clone()),
+            is_log_only: true,
+            ..Options::new("log")
+        };
+        Ok(self.add_node_of(client, options))
     }
 
     /// Opens a store. Returns its node, and the call that replaces its keys.
@@ -225,12 +242,13 @@ impl World {
         let list = self.list(client)?;
         let (account, root) = (self.handle(list).account(), self.root.clone());
         let member = self.call(list, async move { account.member(&root, slot).await })?;
-        let node = self.open_entry(client, slot, false)?;
+        let node = self.open_log(client, slot)?;
         self.before_rekey(self.handle(node).store(), force);
         let members = self.handle(node).members();
         let options = LockOutOptions {
             skip_silent_relays: force,
+            only_account_relays: false,
         };
-        Ok((node, async move { members.lock_out(&member, options).await }))
+        Ok((node, async move { Ok(members.lock_out(&member, options).await?.rekey) }))
     }
 }

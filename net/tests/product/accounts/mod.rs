@@ -8,6 +8,7 @@ mod acts;
 mod client;
 mod floods;
 mod flows;
+mod junk;
 mod oracle;
 mod report;
 mod schedule;
@@ -167,7 +168,7 @@ impl World {
             storage_key: random.chance(30).then(|| root.storage_key(&[salt as u8])),
             ..Client::default()
         };
-        let own = root.sign_in(&Log::default(), [].into_iter());
+        let own = root.sign_in(&Log::default());
         Self {
             clients: (0..=CLIENTS).map(new_client).collect(),
             network: Network::new(seed, START, (0..relays).map(Relay::new).collect()),

@@ -7,7 +7,6 @@
 use gossipstore_core::{
     id::MemberId,
     membership::{LOG_BYTES_MAX, Role},
-    replica::{Replica, Scan},
     testing::put,
 };
 use gossipstore_net::{ChangeOptions, MailboxState, MemberRole, RemoveOptions};
@@ -15,15 +14,18 @@ use gossipstore_net::{ChangeOptions, MailboxState, MemberRole, RemoveOptions};
 use super::{
     World,
     acts::{ACTS, Act, THIEFS_RELAY, Thief},
-    assert_kept,
     client::Flow,
     oracle::Promise,
     thief::Help,
 };
 use crate::{
+    device::address_of,
     network::{MINUTE, SECOND},
     report, seeds, sweep,
 };
+
+/// The bound of `docs/security.md` for the data of an account on a device.
+const ACCOUNT_BYTES_MAX: u64 = 4 << 20;
 
 /// The speed of the new phone: 800 kbit/s.
 const BYTES_PER_MS: usize = 100;
@@ -68,9 +70,8 @@ fn no_schedule_of_acts_stops_a_forced_lock_out_or_gets_round_it() {
 
 #[test]
 fn the_relay_of_a_thief_cannot_confirm_a_lock_out() {
-    let (mut world, mut thief) = World::with_thief(0, Place::Owner).unwrap();
-    let (_, adds_relay) = ACTS.into_iter().find(|(name, _)| *name == "adds a relay").unwrap();
-    adds_relay(&mut world, &mut thief).unwrap();
+    let (mut world, thief) = World::with_thief(0, Place::Owner).unwrap();
+    world.mark(&thief, "relays", &address_of(THIEFS_RELAY)).unwrap();
     world.network.wait(5 * SECOND);
     world.sign_in(1).unwrap();
     world.lock_out_lists(&[1], true).unwrap();
@@ -84,21 +85,18 @@ fn the_relay_of_a_thief_cannot_confirm_a_lock_out() {
 }
 
 #[test]
-fn a_thief_cannot_delete_an_entry_for_which_the_log_had_no_room() {
-    let (mut world, thief) = World::with_thief(0, Place::Account).unwrap();
-    world.sign_in(1).unwrap();
-    world.flood_notes(1).unwrap();
-    let slot = world.create(1).map(|store| world.stores[store].slot).unwrap();
-    world.rest();
-    let is_note = |key: &str| key.starts_with("note/");
-    let keys = |replica: &Replica| replica.scan(&Scan::default()).filter(|item| is_note(item.key)).count();
-    assert!(world.handle(thief.list).read(keys) > 0, "the log has room");
-    world.call(thief.list, world.handle(thief.list).clear()).unwrap();
-    world.rest();
-    world.rest();
-    world.sign_in(2).unwrap();
-    assert!(world.clients[2].entries.iter().any(|entry| Some(entry.slot) == slot));
-    assert_kept(&world, "of the deleted entry");
+fn no_contents_of_the_account_stop_a_sign_in_or_a_lock_out() {
+    let seeds = seeds(12);
+    sweep(&seeds, |seed| {
+        let violations = run(seed, Place::Owner, &[World::fill_account]).oracle.violations;
+        violations
+            .is_empty()
+            .then_some(())
+            .ok_or_else(|| format!("{violations:?}"))
+    });
+    report(&format!(
+        "accounts: seeds {seeds:?}: no violation by arbitrary contents"
+    ));
 }
 
 fn run(seed: u64, place: Place, acts: &[Act]) -> World {
@@ -152,7 +150,18 @@ impl World {
     fn lock_out_and_check(&mut self, thief: &Thief) -> Flow {
         self.clients[1].bytes_per_ms = Some(BYTES_PER_MS);
         self.sign_in(1)?;
+        let list = self.list(1)?;
+        let (bytes, exceeded) = self
+            .handle(list)
+            .read(|replica| (replica.store().size(), replica.exceeded_bound()));
+        let violation = format!("the account has {bytes} bytes, and exceeds {exceeded:?}");
+        self.check(
+            bytes <= ACCOUNT_BYTES_MAX && exceeded.is_none(),
+            Promise::ReportIsTrue,
+            &violation,
+        );
         self.lock_out(1, true)?;
+        self.clients[1].bytes_per_ms = None;
         self.network
             .devices
             .iter_mut()
@@ -166,8 +175,11 @@ impl World {
 
         self.call(admin, self.handle(admin).transact(vec![put("new", "secret")]))?;
         self.rest();
-        let is_saved = |node| self.handle(node).status().mailboxes[0].state == MailboxState::Saved;
-        self.check(is_saved(admin), Promise::ReportIsTrue, "the mailbox works no more");
+        for node in self.clients[1].list.into_iter().chain([admin]) {
+            let mailbox = self.handle(node).status().mailboxes.remove(0);
+            let violation = format!("a mailbox of node {node} works no more: {mailbox:?}");
+            self.check(mailbox.state == MailboxState::Saved, Promise::ReportIsTrue, &violation);
+        }
         for &node in thief.identities.iter().chain([&thief.node]) {
             let _ = self.call(node, self.handle(node).transact(vec![put("stolen", "stolen")]));
         }

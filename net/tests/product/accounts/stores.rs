@@ -175,7 +175,8 @@ impl World {
             client,
             by_friend: client.is_none(),
             generation: store.generation_in(&self.log_of(node)).unwrap_or(0),
-            is_promised: is_owner || store.guest_role >= Some(Role::Writer) && !store.is_demoting,
+            // A lock-out keeps only the hints of an account.
+            is_promised: at > 0 && (is_owner || store.guest_role >= Some(Role::Writer) && !store.is_demoting),
         };
         self.call(node, self.handle(node).transact(vec![put(&key, "canary")]))?;
         self.oracle.writes.push(write);

@@ -101,7 +101,7 @@ impl World {
             Some(Loot {
                 store,
                 options: self.network.devices[node].options.clone(),
-                disk: copy_of(&self.network.devices[node].disk),
+                disk: copy_of(&self.network.devices[node].disk, &|_| {}),
                 generation: generation?,
                 invitations: Vec::from_iter(found),
             })
@@ -160,7 +160,7 @@ impl World {
     /// Opens a new copy of a stolen disk, which is offline.
     pub(super) fn open_loot(&mut self, store: usize) -> Flow<usize> {
         let loot = self.loot.iter().find(|loot| loot.store == store).ok_or("not stolen")?;
-        let (options, disk) = (loot.options.clone(), copy_of(&loot.disk));
+        let (options, disk) = (loot.options.clone(), copy_of(&loot.disk, &|_| {}));
         let mut device = self.new_device(options);
         device.disk = disk;
         device.is_online = false;
@@ -225,7 +225,6 @@ impl World {
             self.reconnect();
         } else if store == 0 {
             let _ = self.call(thief, self.handle(thief).clear());
-            self.oracle.writes.retain(|write| write.store != 0);
             let _ = self.upload(thief, |_| true);
         }
     }
@@ -292,9 +291,11 @@ impl World {
     }
 }
 
-fn copy_of(disk: &Disk) -> Disk {
+/// Copies a disk. `change` sees each record.
+pub(super) fn copy_of(disk: &Disk, change: &dyn Fn(&mut [u8])) -> Disk {
     let mut transaction = Transaction::default();
-    for (key, record) in records_of(disk) {
+    for (key, mut record) in records_of(disk) {
+        change(&mut record);
         transaction.changes.insert(key, Some(record));
     }
     let mut copy = Disk::default();

@@ -20,7 +20,7 @@ globalThis.fetch = (url, init) =>
   fetch(url, init?.body instanceof Uint8Array ? { ...init, body: new Blob([init.body]) } : init);
 
 export async function open(port, options) {
-  const secret = new Uint8Array(32).fill(1);
+  const secret = Uint8Array.from({ length: 32 }, (_, at) => at ** 3 + 1);
   store = await GossipStore.open('bench', { secret, relays: [`ws://127.0.0.1:${port}`], ...options });
 }
 

@@ -10,7 +10,7 @@ let stores;
 
 export async function open(count, round, relay) {
   const openOne = async (_, n) => {
-    const secret = new Uint8Array(32).fill(n).fill(round, 16);
+    const secret = Uint8Array.from({ length: 32 }, (_, at) => at ** 3 + (at < 16 ? n : round));
     const store = await GossipStore.open(`${n}`, { relays: [relay], secret });
     await store.set(crypto.randomUUID(), 'value');
     return store;

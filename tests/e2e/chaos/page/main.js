@@ -2,7 +2,8 @@
 import { GossipStore } from '@gossipstore/core';
 import { schema, Workload } from '../workload.mjs';
 
-window.openStore = (options) => GossipStore.open('chaos', { schema, secret: new Uint8Array(32).fill(7), ...options });
+window.openStore = (options) =>
+  GossipStore.open('chaos', { schema, secret: Uint8Array.from({ length: 32 }, (_, at) => at ** 3 + 7), ...options });
 
 window.startWorkload = async (options, settings) => {
   window.workload = await Workload.start(await window.openStore(options), settings, window.log, options);

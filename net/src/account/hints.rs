@@ -1,0 +1,128 @@
+//! The *hints* of an account: the keys of its own store (PROTOCOL.md, "Hints of an account").
+//!
+//! A thief can write any key of that store, and withhold any value. So no call depends on a hint.
+//! This module is the only access to them. It reads a few short keys for each listed store, and
+//! treats everything else as absent.
+//!
+//! A lock-out empties the store on each device. A device then writes the hints of its last reading
+//! again, unless another device has done so.
+
+use gossipstore_core::{
+    account::Slot,
+    replica::{Replica, Value, Write},
+};
+
+use super::{Account, AccountError};
+use crate::{replica::hint_cache::Hints, status::MailboxState};
+
+/// The longest value in bytes, and that of a rekey with its list of packs.
+pub(super) const HINT_BYTES_MAX: usize = 512;
+const REKEY_BYTES_MAX: usize = 2 * 1024;
+
+/// The key of the person's name. All others are a prefix and a slot.
+const NAME: &str = "name";
+pub(super) const REKEY: &str = "rekey/";
+pub(super) const RELAYS: &str = "relays/";
+pub(super) const SHARED: &str = "shared/";
+const PREFIXES: [&str; 7] = [REKEY, RELAYS, SHARED, "hidden/", "left/", "title/", "visited/"];
+
+impl Account {
+    /// Writes hints, or deletes those without a value.
+    ///
+    /// # Errors
+    /// Fails if the storage refuses them.
+    pub async fn set_hints(&self, hints: Vec<(String, Option<Value>)>) -> Result<(), AccountError> {
+        let mut writes = Vec::new();
+        for (key, value) in hints {
+            self.store.with_hint_cache(|cache| cache.former.remove(&key));
+            let (key, context) = (key.into(), None);
+            writes.push(match value {
+                Some(value) => Write::Put { key, value, context },
+                None => Write::Delete { key, context },
+            });
+        }
+        Ok(self.handle.transact(writes).await?)
+    }
+
+    pub(super) async fn set_hint(&self, prefix: &str, slot: Slot, value: &[u8]) -> Result<(), AccountError> {
+        self.set_hints(vec![(key_of(prefix, slot), Some(value.into()))]).await
+    }
+
+    /// Returns a hint, unless it is absent, too long or unreadable. It never waits for the network.
+    pub(super) async fn hint(&self, key: &str) -> Option<Value> {
+        let bytes_max = if key.starts_with(REKEY) {
+            REKEY_BYTES_MAX
+        } else {
+            HINT_BYTES_MAX
+        };
+        let is_usable = |replica: &Replica| {
+            let (dot, value) = replica.winner(key)?;
+            (value.len() <= bytes_max && !replica.value_state(&dot)?.is_missing()).then_some(())
+        };
+        let stored = match self.handle.read(is_usable) {
+            Some(()) => self.handle.get(key).await.ok().flatten(),
+            None => None,
+        };
+        stored.or_else(|| self.store.with_hint_cache(|cache| cache.former.get(key).cloned()))
+    }
+
+    /// Returns the person's name, and the hints about some stores.
+    pub(super) async fn hints(&self, slots: &[Slot]) -> Hints {
+        let generation = self.follow_generation().await;
+        let mut hints = Hints::new();
+        let keys = slots
+            .iter()
+            .flat_map(|slot| PREFIXES.map(|prefix| key_of(prefix, *slot)));
+        for key in keys.chain([NAME.into()]) {
+            if let Some(value) = self.hint(&key).await {
+                hints.insert(key, value);
+            }
+        }
+        if self.keys().generation() == generation {
+            self.store.with_hint_cache(|cache| cache.last.clone_from(&hints));
+        }
+        hints
+    }
+
+    /// Writes the hints from before the last lock-out that the store lacks. Unless `is_first`,
+    /// that waits until a mailbox has shown the hints of the other devices, which may be newer.
+    pub(super) async fn restore_hints(&self, is_first: bool) -> Result<(), AccountError> {
+        self.follow_generation().await;
+        let mut former = self.store.with_hint_cache(|cache| cache.former.clone());
+        let is_read = || {
+            let mailboxes = self.store.status().mailboxes;
+            mailboxes.is_empty() || mailboxes.iter().any(|mailbox| mailbox.state == MailboxState::Saved)
+        };
+        if former.is_empty() || !is_first && !is_read() {
+            return Ok(());
+        }
+        self.handle
+            .read(|replica| former.retain(|key, _| replica.get(key).is_none()));
+        let absent = former.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
+        self.set_hints(absent.collect()).await?;
+        self.store.with_hint_cache(|cache| cache.former = Hints::new());
+        Ok(())
+    }
+
+    /// Notices a lock-out, and returns the present generation.
+    async fn follow_generation(&self) -> u64 {
+        let generation = self.keys().generation();
+        if self.store.with_hint_cache(|cache| cache.generation != generation) {
+            // The store is empty once its new keys are durable. A failure ends the next write.
+            if let Some(durable) = self.store.durable() {
+                let _ = durable.await;
+            }
+            self.store.with_hint_cache(|cache| {
+                if std::mem::replace(&mut cache.generation, generation) != generation {
+                    cache.former = std::mem::take(&mut cache.last);
+                    cache.former.retain(|key, _| !key.starts_with(REKEY));
+                }
+            });
+        }
+        generation
+    }
+}
+
+pub(super) fn key_of(prefix: &str, slot: Slot) -> String {
+    format!("{prefix}{slot}")
+}
