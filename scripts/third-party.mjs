@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { ROOT } from './paths.mjs';
 
 const PRODUCTS = ['gossipstore-wasm', 'gossipstore-relay', 'gossipstore-cli'];
-const BUNDLED = ['@scure/bip39', '@noble/hashes'];
+const BUNDLED = ['@scure/bip39', '@noble/hashes', 'fractional-indexing'];
 
 /** Returns a text that names each part and its licence. Equal licence files appear once. */
 export function thirdPartyLicences() {

@@ -65,7 +65,7 @@ pub mod storage;
 mod transport;
 mod validated_options;
 
-pub use account::{Account, AccountError, AccountList, AccountStore, FirstSignIn, NewMember, Sighting};
+pub use account::{Account, AccountError, AccountList, AccountStore, FirstSignIn, NewMember, Sighting, unite_relays};
 pub use endpoint::Endpoints;
 pub use error::{Ended, ImportError, OpenError, StoreError};
 pub use files::{FileWriter, Files};

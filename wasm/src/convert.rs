@@ -10,7 +10,7 @@ use gossipstore_core::{
     replica::{CommandError, Value, Write},
 };
 use js_sys::{Array, Uint8Array};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Serialize, Serializer};
 use tsify::Tsify;
 use wasm_bindgen::{JsCast, JsValue};
 
@@ -101,7 +101,7 @@ pub(crate) fn integer(number: f64) -> Result<i64, Failure> {
     }
 }
 
-fn bytes(value: JsValue) -> Option<Vec<u8>> {
+pub(crate) fn bytes(value: JsValue) -> Option<Vec<u8>> {
     value.dyn_ref::<Uint8Array>().map(Uint8Array::to_vec)
 }
 
@@ -125,14 +125,6 @@ impl Serialize for Bytes {
 #[derive(Debug, Tsify)]
 #[tsify(type = "Uint8Array")]
 pub(crate) struct InputBytes(pub(crate) Value);
-
-impl<'de> Deserialize<'de> for InputBytes {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let bytes = bytes(serde_wasm_bindgen::preserve::deserialize(deserializer)?);
-        let bytes = bytes.ok_or_else(|| de::Error::custom("a value is not a Uint8Array"))?;
-        Ok(Self(bytes.into()))
-    }
-}
 
 /// The bytes of a value. `null`: neither this device's storage nor any connected member has them.
 #[derive(Debug, Tsify)]

@@ -2,12 +2,13 @@
 
 use gossipstore_core::cache;
 use gossipstore_net::{Endpoints, Environment, FileLimit, IceServer, Invitation, Membership, Options};
-use serde::Deserialize;
 use tsify::Tsify;
 use wasm_bindgen::JsValue;
 
 use crate::{
+    convert::InputBytes,
     error::Failure,
+    input::{self, FromInput, Input},
     invitation::{membership_of, secret_of},
 };
 
@@ -17,13 +18,13 @@ thread_local! {
 }
 
 /// The options of `open` that the engine needs. The facade has checked them.
-#[derive(Deserialize, Tsify)]
+#[derive(Tsify)]
 #[serde(rename_all = "camelCase")]
 struct StoreOptions {
     name: String,
     /// The member's secret.
     #[tsify(optional, type = "Uint8Array | undefined")]
-    secret: Option<Vec<u8>>,
+    secret: Option<InputBytes>,
     /// The member of an account.
     #[tsify(optional, type = "string | undefined")]
     membership: Option<String>,
@@ -35,7 +36,7 @@ struct StoreOptions {
     is_log_only: Option<bool>,
     /// Encrypts the stored records.
     #[tsify(optional, type = "Uint8Array | undefined")]
-    storage_key: Option<Vec<u8>>,
+    storage_key: Option<InputBytes>,
     #[tsify(optional, type = "string | undefined")]
     invitation: Option<String>,
     #[tsify(optional, type = "string | undefined")]
@@ -71,7 +72,32 @@ struct StoreOptions {
     stall_factor: Option<u32>,
 }
 
-#[derive(Deserialize, Tsify)]
+impl FromInput for StoreOptions {
+    fn from_input(input: &Input<'_>) -> Self {
+        Self {
+            name: input.field("name"),
+            secret: input.field("secret"),
+            membership: input.field("membership"),
+            is_new_store: input.field("isNewStore"),
+            is_log_only: input.field("isLogOnly"),
+            storage_key: input.field("storageKey"),
+            invitation: input.field("invitation"),
+            member_name: input.field("memberName"),
+            relays: input.field("relays"),
+            ice: input.field("ice"),
+            cache: input.field("cache"),
+            files: input.field("files"),
+            resume_from: input.field("resumeFrom"),
+            recovery_copy: input.field("recoveryCopy"),
+            disconnected: input.field("disconnected"),
+            needs_token: input.field("needsToken"),
+            connection: input.field("connection"),
+            stall_factor: input.field("stallFactor"),
+        }
+    }
+}
+
+#[derive(Tsify)]
 struct IceServerOptions {
     urls: Vec<String>,
     #[serde(default)]
@@ -80,18 +106,37 @@ struct IceServerOptions {
     credential: Option<String>,
 }
 
+impl FromInput for IceServerOptions {
+    fn from_input(input: &Input<'_>) -> Self {
+        Self {
+            urls: input.field("urls"),
+            username: input.field("username"),
+            credential: input.field("credential"),
+        }
+    }
+}
+
 /// The limits are at least 1, and may exceed every integer type.
-#[derive(Default, Deserialize, Tsify)]
+#[derive(Default, Tsify)]
 #[serde(default, rename_all = "camelCase")]
 struct CacheLimits {
     max_items: Option<f64>,
     max_memory_bytes: Option<f64>,
 }
 
+impl FromInput for CacheLimits {
+    fn from_input(input: &Input<'_>) -> Self {
+        Self {
+            max_items: input.field("maxItems"),
+            max_memory_bytes: input.field("maxMemoryBytes"),
+        }
+    }
+}
+
 /// Converts [`StoreOptions`] to the options of the node, and the endpoints that it uses.
 pub(crate) fn read(options: JsValue) -> Result<(Options, Endpoints), Failure> {
-    let options: StoreOptions = serde_wasm_bindgen::from_value(options)?;
-    let secret = options.secret.map(|bytes| secret_of(&bytes)).transpose()?;
+    let options: StoreOptions = input::read(options)?;
+    let secret = options.secret.map(|bytes| secret_of(&bytes.0)).transpose()?;
     let ice = options.ice.map(|list| list.into_iter().map(ice_server).collect());
     let limits = options.cache.unwrap_or_default();
     // The casts saturate.
@@ -105,7 +150,7 @@ pub(crate) fn read(options: JsValue) -> Result<(Options, Endpoints), Failure> {
         membership: options.membership.as_deref().map(membership_of).transpose()?,
         is_new_store: options.is_new_store.unwrap_or_default(),
         is_log_only: options.is_log_only.unwrap_or_default(),
-        storage_key: options.storage_key.as_deref().map(secret_of).transpose()?,
+        storage_key: options.storage_key.map(|bytes| secret_of(&bytes.0)).transpose()?,
         invitation: options.invitation.as_deref().map(Invitation::decode).transpose()?,
         member_name: options.member_name,
         // A copy that cannot be decoded is ignored.

@@ -9,10 +9,13 @@ use gossipstore_core::{
     replica::{Item, Key, Moment, Replica, Scan},
 };
 use gossipstore_net::Values;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tsify::Tsify;
 
-use crate::convert::ValueBytes;
+use crate::{
+    convert::ValueBytes,
+    input::{FromInput, Input},
+};
 
 /// The highest number of keys in a page. Passing a key to JavaScript takes about half a
 /// microsecond, so a page takes about 0.1 ms: short compared to a frame of the screen, long
@@ -32,7 +35,7 @@ const PAGE_BYTES_MAX: usize = 1024 * 1024;
 const PAGE_VISITS_MAX: usize = 16 * 1024;
 
 /// A range of keys in the order of their code points, and which data to return for it.
-#[derive(Debug, Default, Deserialize, Tsify)]
+#[derive(Debug, Default, Tsify)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct ScanRequest {
     prefix: Option<String>,
@@ -50,6 +53,24 @@ pub(crate) struct ScanRequest {
     bulk: bool,
     /// Only keys that existed when the first page of the range was read: its `startMoment`.
     start_moment: Option<String>,
+}
+
+impl FromInput for ScanRequest {
+    fn from_input(input: &Input<'_>) -> Self {
+        Self {
+            prefix: input.field("prefix"),
+            gte: input.field("gte"),
+            gt: input.field("gt"),
+            lte: input.field("lte"),
+            lt: input.field("lt"),
+            reverse: input.flag("reverse"),
+            limit: input.field("limit"),
+            values: input.flag("values"),
+            conflicts: input.flag("conflicts"),
+            bulk: input.flag("bulk"),
+            start_moment: input.field("startMoment"),
+        }
+    }
 }
 
 /// One page of a range: as many keys as are returned at once, all read at one moment.

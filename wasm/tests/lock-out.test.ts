@@ -113,6 +113,43 @@ it('leaves a store exposed until a call reports it, also after a sign-in', async
   expect({ failed, shared }).toEqual({ failed: [], shared: [{ id: trip.id, name: 'trip' }] });
 }, 40_000);
 
+it('names a shared store again after an abort', async () => {
+  const { trip, phrase, signIn } = await steal();
+  await closing(await GossipStore.join(await trip.link(), relay.device())).synced();
+  const [ada, abort] = [await signIn(), new AbortController()];
+  const onProgress = (done: number) => done > 0 && abort.abort();
+  await expect(ada.signOutOthers({ phrase, onProgress, signal: abort.signal })).rejects.toThrow();
+  expect((await ada.signOutOthers({ phrase, resume: true })).shared).toEqual([{ id: trip.id, name: 'trip' }]);
+});
+
+it('keeps a write that only a relay of others has', async () => {
+  const [own, other] = [await new Relay().start(), await new Relay().start()];
+  onTestFinished(async () => void (await Promise.all([own.destroy(), other.destroy()])));
+  const { account, phrase } = await Account.create(own.device());
+  const trip = await open({ account: closing(account), relays: [own.url, other.url] }, 'trip');
+  await account.upload();
+  await own.stop();
+  await trip.set('day', 2);
+  await trip.synced();
+  await account.close();
+  await own.start();
+  const ada = closing(await Account.signIn({ ...own.device(), storage: 'memory', phrase }));
+  expect((await ada.signOutOthers({ phrase })).failed).toEqual([]);
+  const again = await GossipStore.open('trip', { account: ada });
+  await again.synced();
+  expect(await again.get('day')).toBe(2);
+  await ada.upload();
+}, 40_000);
+
+it('ignores a false address of a real relay', async () => {
+  const { session, trip, phrase, signIn } = await steal();
+  const alias = `/dns4/127.0.0.1/tcp/${new URL(relay.url).port}/ws/p2p/12D3KooWCmnbHVosZQDmq7fjHfpGFWPjBrpDVKqvWdVc1QCCHE5m`;
+  await session.call({ record: [session.entries[0]?.slot, [alias], false] });
+  await session.store.synced();
+  const { failed, secured } = await (await signIn()).signOutOthers({ phrase });
+  expect({ failed, secured }).toEqual({ failed: [], secured: [{ id: trip.id, name: 'trip', relays: [relay.url] }] });
+});
+
 it('also asks the relays that only this device remembers', async () => {
   const other = await new Relay().start();
   onTestFinished(() => other.destroy());

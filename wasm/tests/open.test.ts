@@ -182,6 +182,10 @@ it('reports to each handle of a store the changes that it watches', async () => 
   expect((await twos.next()).value).toMatchObject({ key: 'b', value: 3 });
 });
 
+it('rejects a secret that is not random', async () => {
+  await failure('InvalidOptions', () => GossipStore.open('zeros', { secret: new Uint8Array(32) }));
+});
+
 it('rejects another store under the name of an open one', async () => {
   const name = 'taken';
   const store = await open({}, name);

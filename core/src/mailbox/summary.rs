@@ -60,15 +60,7 @@ impl Summary {
         facts.varint(self.reports.len() as u64);
         self.reports.iter().for_each(|id| facts.put(&id.0));
         facts.put(&encode(&self.recent));
-        let counts = encode(&self.counts);
-        // The nonces are fixed, and a resumed upload may get another summary under the same pack
-        // id. So the cipher's key also depends on a salt, which is a keyed hash of the plaintext.
-        let texts = [&id.0[..], blake3::hash(&facts).as_bytes(), &counts].concat();
-        let mut out = blake3::keyed_hash(&key.0, &texts).as_bytes()[..8].to_vec();
-        let cipher = cipher(key, id, &out);
-        let facts = cipher.seal(FACTS, facts);
-        out.varint(facts.len() as u64);
-        [out, facts, cipher.seal(COUNTS, counts)].concat()
+        seal_parts(facts, encode(&self.counts), key, id)
     }
 
     pub(super) fn open(sealed: &[u8], key: &PackKey, id: PackId) -> Result<Self, WireError> {
@@ -119,6 +111,17 @@ impl<'a> OpenedFacts<'a> {
     pub(super) fn seal_counts(&self, counts: &Counts) -> Vec<u8> {
         self.cipher.seal(COUNTS, encode(counts))
     }
+}
+
+pub(super) fn seal_parts(facts: Vec<u8>, counts: Vec<u8>, key: &PackKey, id: PackId) -> Vec<u8> {
+    // The nonces are fixed, and a resumed upload may get another summary under the same pack id. So
+    // the cipher's key also depends on a salt, which is a keyed hash of the plaintext.
+    let texts = [&id.0[..], blake3::hash(&facts).as_bytes(), &counts].concat();
+    let mut out = blake3::keyed_hash(&key.0, &texts).as_bytes()[..8].to_vec();
+    let cipher = cipher(key, id, &out);
+    let facts = cipher.seal(FACTS, facts);
+    out.varint(facts.len() as u64);
+    [out, facts, cipher.seal(COUNTS, counts)].concat()
 }
 
 fn cipher(key: &PackKey, id: PackId, salt: &[u8]) -> PackCipher {

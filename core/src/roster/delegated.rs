@@ -10,8 +10,8 @@ use crate::{
     time::Timestamp,
 };
 
-/// The most notes that a device keeps beside the log: the entries of nine full logs.
-const LOST_NOTES_MAX: usize = 8_192;
+/// The most bytes of notes that a device keeps beside the log: those of nine full logs.
+const LOST_NOTES_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// No note with an entry is shorter. Of the shorter notes, a device keeps only sentinels. Otherwise
 /// a thief could write so many tiny notes that no room is left for the real entries.
@@ -114,8 +114,8 @@ impl Roster {
         }
     }
 
-    /// Keeps the notes in the policies of an account that its log has not taken. Otherwise a thief
-    /// could fill this log, and so hide the stores in a relay's from a lock-out.
+    /// Keeps the notes in a relay's policies that the log of an account has not taken. Otherwise a
+    /// thief could fill this log, and so hide the stores in a relay's from a lock-out.
     pub(super) fn keep_refused_notes(&mut self, offered: &[Arc<Operation>]) {
         let (log, before) = (Arc::clone(&self.log), self.record.lost_notes.len());
         let refused = offered
@@ -144,10 +144,13 @@ impl Roster {
         let all_keys = later.chain([0]).filter_map(|generation| self.keys.at(generation));
         let sentinels: Vec<_> = all_keys.map(|keys| Note::sentinel(&keys)).collect();
         lost.retain(|note| note.len() >= ENTRY_NOTE_BYTES_MIN || sentinels.iter().any(|sentinel| sentinel == note));
-        let room = LOST_NOTES_MAX.saturating_sub(self.record.lost_notes.len());
-        self.record
-            .lost_notes
-            .extend(lost.into_iter().take(room).map(Vec::from));
+        let mut bytes: usize = self.lost_notes().iter().map(Vec::len).sum();
+        for note in lost {
+            bytes += note.len();
+            self.record
+                .lost_notes
+                .extend((bytes <= LOST_NOTES_BYTES_MAX).then(|| note.into()));
+        }
     }
 
     /// Returns the operations of a lock-out. There are none if it is done already.

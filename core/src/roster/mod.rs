@@ -280,9 +280,7 @@ impl Roster {
     /// # Errors
     /// If a signature is wrong, or they name another owner. Nothing has changed then.
     pub fn merge(&mut self, operations: &[Arc<Operation>], now: Timestamp) -> Result<(), LogError> {
-        self.merge_from(operations, None, now)?;
-        self.keep_refused_notes(operations);
-        Ok(())
+        self.merge_from(operations, None, now)
     }
 
     /// Notes that a relay or a writer has all decisions of this log.

@@ -148,7 +148,9 @@ impl RelayLog {
             let has_offered_all = self
                 .offered
                 .is_some_and(|(own, ..)| own == roster.log().digest(Names::Included));
-            roster.merge(&read_offer(operations).map_err(|_| LogError::Malformed)?, now)?;
+            let operations = read_offer(operations).map_err(|_| LogError::Malformed)?;
+            roster.merge(&operations, now)?;
+            roster.keep_refused_notes(&operations);
             // Packs are read only after this exchange. Any member can keep sending new names or
             // rekeys, and anybody with a ticket new waiting joins, so the logs might never agree.
             // So the exchange also ends if the relay lacks only names, waiting joins, void

@@ -20,7 +20,11 @@ use gossipstore_core::{
     roster::{Change, MemberError},
 };
 
-pub use self::{error::AccountError, relays::Sighting, sign_in::FirstSignIn};
+pub use self::{
+    error::AccountError,
+    relays::{Sighting, unite_relays},
+    sign_in::FirstSignIn,
+};
 use self::{
     hints::{REKEY, SHARED, key_of},
     relays::follows,
@@ -154,9 +158,8 @@ impl Account {
                 is_exposed: entry.generation < generation && rekey.is_none(),
                 membership: entry.membership(&keys, rekey, self.store.mutated()),
                 follows_account,
-                has_moved: own
-                    .iter()
-                    .any(|relay| relays.contains(relay) && !entry.relays().contains(relay)),
+                // No hint decides this, or a thief could make a device forget a relay.
+                has_moved: follows_account && own.iter().any(|relay| !entry.relays().contains(relay)),
                 relays,
                 omits_own_relay,
             };
@@ -214,7 +217,7 @@ impl Account {
         members.merge_logs().await.require_for(options)?;
         self.take_keys(root).await?;
         // This reads the newest hints for some seconds, because the rekey deletes them.
-        members.ask(Question::Headers, &[], false).await;
+        members.ask(Question::Headers, &[], None).await;
         self.remember_hints().await;
         let random = u32::from_le_bytes(members.random_bytes()?);
         let generation = match resumes {

@@ -12,7 +12,12 @@ use super::{
     Account, AccountError, AccountStore,
     hints::{HINT_BYTES_MAX, RELAYS, SHARED, key_of},
 };
-use crate::{handle::Handle, replica::hint_cache::Hints, status::MailboxState, transport::address};
+use crate::{
+    handle::Handle,
+    replica::hint_cache::Hints,
+    status::MailboxState,
+    transport::address::{self, mailbox_url},
+};
 
 /// How many relays are recorded for a store beside those of its entry.
 const LATER_RELAYS_MAX: usize = 4;
@@ -100,14 +105,24 @@ fn choose(first: &[String], mut later: Vec<String>, own: &[String], follows: boo
         later.retain(|relay| !is_own(relay));
     }
     // The account's come first, so that no flood of others displaces them.
-    let mut relays = Vec::from(if follows || later.iter().any(is_own) { own } else { &[] });
-    for relay in first.iter().chain(&later) {
-        if !relays.contains(relay) {
-            relays.push(relay.clone());
-            // One invalid address, or one too many, would keep the store from opening.
-            if address::parse(&relays).is_err() {
-                relays.pop();
-            }
+    let relays = Vec::from(if follows || later.iter().any(is_own) { own } else { &[] });
+    unite_relays(unite_relays(relays, first), &later)
+}
+
+/// Adds the addresses that lead to further mailboxes, as far as a store can be opened with them.
+pub fn unite_relays(mut relays: Vec<String>, more: &[String]) -> Vec<String> {
+    for relay in more {
+        relays.push(relay.clone());
+        // One invalid address, or one too many, would keep the store from opening. A second address
+        // of a mailbox could name a false key.
+        let count_equal = || {
+            relays
+                .iter()
+                .filter(|other| mailbox_url(other) == mailbox_url(relay))
+                .count()
+        };
+        if address::parse(&relays).is_err() || count_equal() > 1 {
+            relays.pop();
         }
     }
     relays

@@ -3,7 +3,7 @@
 use std::{fmt, time::Duration};
 
 use gossipstore_core::{
-    mailbox::STATUS_OUTDATED,
+    mailbox::{MAILBOX_FULL, STATUS_OUTDATED},
     membership::{LogError, relay_url::printable},
     roster::{Access, MemberError},
     sync::SessionError,
@@ -118,6 +118,11 @@ impl SyncError {
     /// Returns whether the mailbox or its relay has no room: the status "Insufficient Storage".
     pub(super) fn is_full(&self) -> bool {
         self.has_status(507) || matches!(self, Self::NoRoomForPack(_))
+    }
+
+    /// Returns whether the packs of this mailbox are the cause of that.
+    pub(super) fn is_mailbox_full(&self) -> bool {
+        matches!(self, Self::Declined { reason, .. } | Self::NoRoomForPack(reason) if reason.starts_with(MAILBOX_FULL))
     }
 
     /// Returns whether an upload that has failed with this error can be continued later. The relay

@@ -62,7 +62,7 @@ impl Client {
         }
         match self.upload_key_and_events(&mut packs).await {
             // The relay deletes them only together with storing the pack that they have kept out.
-            Err(error) if error.is_full() && self.give_up_stranded(&mut packs)? => {
+            Err(error) if error.is_mailbox_full() && self.give_up_stranded(&mut packs)? => {
                 self.upload_key_and_events(&mut packs).await?;
                 tracing::warn!("unusable packs of former writers have filled a mailbox, and were deleted");
             }

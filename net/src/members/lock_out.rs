@@ -20,7 +20,7 @@
 //! rekey, because only the root yields the key that signs rekeys. `wasm/ts/account/lock-out.ts`
 //! drives these steps.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use gossipstore_core::{
     id::MemberId,
@@ -31,6 +31,12 @@ use gossipstore_core::{
 
 use super::{ChangeOptions, LockOutOptions, Members, MembersError};
 use crate::{error::StoreError, replica::mailboxes::Question, transport::address::mailbox_url};
+
+/// How long a first pass waits for the log of a relay that is not the account's, and then for its
+/// packs. A thief can add such a relay. But the rekey voids the decisions and packs that it has not
+/// seen.
+const LOG_GRACE: Duration = Duration::from_secs(3);
+const HEADERS_GRACE: Duration = Duration::from_secs(8);
 
 /// A member of an account, with the power to replace its keys.
 #[derive(Clone, Debug)]
@@ -78,11 +84,11 @@ impl Members {
     /// The keys may be replaced on this device then.
     pub async fn lock_out(&self, member: &ListedMember, options: LockOutOptions) -> Result<LockedOut, MembersError> {
         let authority = &member.authority;
-        let ask = |question| self.ask(question, &member.account_relays, options.only_account_relays);
+        let ask = |question, grace| self.ask(question, &member.account_relays, options.is_first_pass.then_some(grace));
         let is_blind = self.store.mutated().is(Mutation::LockOutWithoutReading);
         let mut urls = Vec::new();
         if !is_blind {
-            let reading = ask(Question::Log(None)).await;
+            let reading = ask(Question::Log(None), LOG_GRACE).await;
             reading.require_for(options)?;
             urls = reading.urls;
         }
@@ -106,12 +112,15 @@ impl Members {
             // invited.
             return Err(MembersError::MembersLost);
         }
-        // Packs that the old key has signed become void unless the rekey lists them. These cases get
-        // no list: no log stores the rekey of a removed member, relays show no packs to a device
-        // that is signed out, an account keeps no packs, and a rekey is signed only once.
+        // Packs that the old key has signed become void unless the rekey lists them. These cases
+        // get no list: no log stores the rekey of a removed member, relays show no packs to a
+        // device that is signed out, an account keeps no packs, and a rekey is signed only once.
         let mut packs = Vec::new();
         if is_logged && access != Access::SignedOut && !log.is_account() && !self.has_rekey_of(authority) && !is_blind {
-            let reading = ask(Question::Headers).await;
+            let has_others = urls
+                .iter()
+                .any(|url| member.account_relays.iter().all(|own| mailbox_url(own) != *url));
+            let reading = ask(Question::Headers, HEADERS_GRACE * has_others.into()).await;
             if let Err(error) = reading.require_for(options)
                 && !options.skip_silent_relays
                 && !self.is_overtaken(authority).await
@@ -122,7 +131,7 @@ impl Members {
         }
         self.commit(&Change::LockOut(authority.clone()), &packs).await?;
         while let Some(rekey) = self.logged_rekey() {
-            let reading = ask(Question::Log(Some(rekey.id))).await;
+            let reading = ask(Question::Log(Some(rekey.id)), Duration::ZERO).await;
             // Of two rekeys to one generation, the logs keep only one. That may be another
             // device's.
             let is_replaced = |next: Arc<Operation>| next.id != rekey.id && next.generation() == rekey.generation();
@@ -133,7 +142,8 @@ impl Members {
             urls = reading.urls;
             break;
         }
-        // No log stores the rekey of a removed member. The relays that know of its removal refuse it.
+        // No log stores the rekey of a removed member. The relays that know of its removal refuse
+        // it.
         let rekey = self.store.read_roster(|roster, _| roster.last_rekey().cloned());
         let mut relays = self.store.configured_relays();
         relays.retain(|relay| urls.contains(&mailbox_url(relay)));

@@ -39,6 +39,6 @@ pub struct LockOutOptions {
     /// Whether one mailbox is enough, because the other relays are gone or have lost the store.
     /// Writes and changes of members that only those had are lost.
     pub skip_silent_relays: bool,
-    /// Whether to ask only the relays of the account. A thief can add others that hold a call up.
-    pub only_account_relays: bool,
+    /// Whether only the relays of the account have to answer. Others get a few seconds.
+    pub is_first_pass: bool,
 }

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{
-    TryFutureExt as _,
+    FutureExt as _,
     future::{Either, select, select_all},
 };
 use gossipstore_core::{
@@ -80,31 +80,34 @@ impl Members {
     /// Returns the lists of the mailboxes that answer, after merging their logs and announcing the
     /// demotions of a change.
     pub(super) async fn read_mailboxes(&self, change: &Change) -> Reading {
-        self.ask(Question::Packs(change.clone()), &[], false).await
+        self.ask(Question::Packs(change.clone()), &[], None).await
     }
 
     /// Merges the logs of all mailboxes.
     pub(crate) async fn merge_logs(&self) -> Reading {
-        self.ask(Question::Log(None), &[], false).await
+        self.ask(Question::Log(None), &[], None).await
     }
 
     /// Asks all mailboxes. Those at the relays `trusted` are trusted, or all if none is there. Only
     /// a trusted answer satisfies `require_one`, and shortens the wait for the others. Otherwise a
     /// thief could add a relay of its own, which confirms a rekey at once and does not store it.
-    /// With `only_trusted`, no other mailbox is asked.
-    pub(crate) async fn ask(&self, question: Question, trusted: &[String], only_trusted: bool) -> Reading {
+    ///
+    /// With `grace`, the others count only if they answer within that time after the trusted ones.
+    pub(crate) async fn ask(&self, question: Question, trusted: &[String], grace: Option<Duration>) -> Reading {
         self.store
             .wait_until(&|_: &Status| !self.store.is_awaiting_token(), None)
             .await;
         let trusted = Vec::from_iter(trusted.iter().map(|relay| mailbox_url(relay)));
         let is_named = |mailbox: &Arc<dyn Mailbox>| trusted.iter().any(|url| url == mailbox.url());
         // The set is fixed here. A relay that has failed earlier is tried again.
-        let mut mailboxes = self.store.mailboxes();
-        mailboxes.retain(|mailbox| !only_trusted || is_named(mailbox));
+        let mailboxes = self.store.mailboxes();
         let existing = || mailboxes.iter().filter(|mailbox| mailbox.exists());
-        let trusts_all = !existing().any(is_named);
-        let mut questions =
-            Vec::from_iter(existing().map(|mailbox| mailbox.ask(question.clone()).map_ok(move |list| (list, mailbox))));
+        let trusts_all = !existing().any(is_named) && grace.is_none();
+        let is_required = |mailbox: &&Arc<dyn Mailbox>| grace.is_none() || is_named(mailbox);
+        let mut awaited = existing().filter(is_required).count();
+        let mut questions = Vec::from_iter(
+            existing().map(|mailbox| mailbox.ask(question.clone()).map(move |answer| (answer, mailbox))),
+        );
         let is_for_log = matches!(question, Question::Log(_));
         let mut lists = Vec::new();
         let mut urls = Vec::new();
@@ -112,22 +115,31 @@ impl Members {
         let mut failure = None;
         let mut deadline = self.store.sleep(if is_for_log { LOG_TIMEOUT } else { READING_TIMEOUT });
         while !questions.is_empty()
-            && let Either::Left(((answer, _, rest), _)) = select(select_all(questions), &mut deadline).await
+            && (awaited > 0 || has_trusted)
+            && let Either::Left((((answer, mailbox), _, rest), _)) = select(select_all(questions), &mut deadline).await
         {
             questions = rest;
             match answer {
-                Ok((list, mailbox)) => {
+                Ok(list) => {
                     urls.push(mailbox.url().into());
                     if (trusts_all || is_named(mailbox)) && !std::mem::replace(&mut has_trusted, true) {
                         deadline = self.store.sleep(STRAGGLER_TIMEOUT);
                     }
                     lists.push(list);
                 }
-                Err(reason) => failure = failure.or(Some(reason)),
+                Err(reason) if is_required(&mailbox) => failure = failure.or(Some(reason)),
+                Err(_) => {}
+            }
+            awaited -= usize::from(is_required(&mailbox));
+            if let Some(grace) = grace.filter(|_| awaited == 0 && is_required(&mailbox)) {
+                deadline = self.store.sleep(grace);
             }
         }
         // The question may have shown that a relay keeps no mailboxes.
-        let count = existing().count();
+        let has_answered = |mailbox: &&Arc<dyn Mailbox>| urls.iter().any(|url| url == mailbox.url());
+        let count = existing()
+            .filter(|mailbox| is_required(mailbox) || has_trusted && has_answered(mailbox))
+            .count();
         let silence = if count == 0 {
             "the relays keep none"
         } else {

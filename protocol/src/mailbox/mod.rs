@@ -45,6 +45,9 @@ const PREPARE: u8 = 11;
 /// when several members write, and browsers would log each "409 Conflict" as an error.
 pub const STATUS_OUTDATED: u16 = 205;
 
+/// The reason for the status 507 begins so if the limit is that of the mailbox's packs.
+pub const MAILBOX_FULL: &str = "the mailbox is full";
+
 /// The length of the checksum at the end of a request, in bytes.
 const CHECKSUM_BYTES: usize = 16;
 

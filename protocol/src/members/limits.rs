@@ -45,8 +45,8 @@ pub const UNTRIMMED_BYTES_MAX: usize = 128 * KIB;
 /// The most bytes of notes in the policy of an account: enough for about 400 stores.
 pub(super) const NOTES_BYTES_MAX: usize = 192 * KIB;
 
-/// The most that a log takes, in all policies together. A rekey can repeat so many in one policy, so
-/// a thief cannot make it drop any.
+/// The most that a log takes, in all policies together. A rekey can repeat so many in one policy,
+/// so a thief cannot make it drop any.
 pub(super) const STORED_NOTES_BYTES_MAX: usize = 224 * KIB;
 
 /// The size of a quota, in bytes and in policies. Each admin has one, because its devices may sign

@@ -4,7 +4,7 @@ use std::{fmt, io};
 
 use gossipstore_relay_protocol::{
     bytes::DecodeError,
-    mailbox::{PACKS_MAX, RequestError},
+    mailbox::{MAILBOX_FULL, PACKS_MAX, RequestError},
     members::{LogError, Role},
 };
 use hyper::StatusCode;
@@ -171,13 +171,13 @@ impl fmt::Display for Refusal {
             Self::Gap { stored } => write!(f, "the next part must begin at byte {stored}"),
             Self::IdTaken => write!(f, "the pack has another summary already; upload it with a new id"),
             Self::Conflict(rule) => write!(f, "{rule}; read the list again"),
-            Self::MailboxFull { max } => write!(f, "the mailbox is full: it may have {} MiB", max / (1024 * 1024)),
+            Self::MailboxFull { max } => write!(f, "{MAILBOX_FULL}: it may have {} MiB", max / (1024 * 1024)),
             Self::FilesFull { max } => write!(
                 f,
                 "the mailbox has no room for more files: they may have {} MiB",
                 max / (1024 * 1024)
             ),
-            Self::TooManyPacks => write!(f, "the mailbox is full: it may list {PACKS_MAX} packs"),
+            Self::TooManyPacks => write!(f, "{MAILBOX_FULL}: it may list {PACKS_MAX} packs"),
             Self::TooManyFiles { max } => write!(f, "the mailbox has no room for more files: it may have {max}"),
             Self::SubjectFull { max } => write!(
                 f,

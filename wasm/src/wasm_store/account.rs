@@ -6,10 +6,10 @@ use gossipstore_core::{
 };
 use gossipstore_net::{
     AccountStore, Authority, ChangeOptions, FirstSignIn, Handle, Invitation, ListedMember, LockOutOptions, LockedOut,
-    NewMember, Root, Sighting, Slot,
+    NewMember, Root, Sighting, Slot, unite_relays,
 };
 use js_sys::{Array, Promise};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
@@ -17,13 +17,14 @@ use super::{WasmStore, members::id_of};
 use crate::{
     convert::{self, Bytes, InputBytes},
     error::Failure,
+    input::{self, FromInput, Input},
     invitation::{membership_of, secret_of},
     promise::promise,
 };
 
 /// A call of an account. Up to `OnLockedOut` it goes to the account's own store, and the others to
 /// one of its stores. The flag at the end of a lock-out says whether to skip silent relays.
-#[derive(Deserialize, Tsify)]
+#[derive(Tsify)]
 #[serde(rename_all = "camelCase")]
 enum AccountCall {
     /// The root, and whether the account need not exist. Replies with a membership.
@@ -48,12 +49,39 @@ enum AccountCall {
     /// Replies with the membership and its generation.
     Member,
     UseKeys(String),
-    /// The reply to `Authority`, the account's relays, and whether to ask only those. Replies with
-    /// the rekey, and the relays that confirm it.
+    /// Replies with these relays and the open store's, each once.
+    UniteRelays(Vec<String>),
+    /// The reply to `Authority`, the account's relays, and whether it is the first pass. Replies
+    /// with the rekey, and the relays that confirm it.
     LockOut(String, bool, Vec<String>, bool, bool),
     /// The authority, the next owner, and whether to force it.
     HandOver(String, String, bool),
     Visit,
+}
+
+impl FromInput for AccountCall {
+    fn from_input(input: &Input<'_>) -> Self {
+        let (name, data) = input.variant();
+        match name.as_str() {
+            "find" => Self::Find(data.item(0), data.item(1)),
+            "signInFirst" => Self::SignInFirst(data.item(0), data.item(1)),
+            "signIn" => Self::SignIn(data.read()),
+            "list" => Self::List,
+            "add" => Self::Add(data.item(0), data.item(1), data.item(2), data.item(3)),
+            "setHints" => Self::SetHints(data.read()),
+            "record" => Self::Record(data.item(0), data.item(1), data.item(2)),
+            "beginLockOut" => Self::BeginLockOut(data.item(0), data.item(1), data.item(2)),
+            "authority" => Self::Authority(data.item(0), data.item(1)),
+            "onLockedOut" => Self::OnLockedOut(data.item(0), data.item(1)),
+            "member" => Self::Member,
+            "uniteRelays" => Self::UniteRelays(data.read()),
+            "useKeys" => Self::UseKeys(data.read()),
+            "lockOut" => Self::LockOut(data.item(0), data.item(1), data.item(2), data.item(3), data.item(4)),
+            "handOver" => Self::HandOver(data.item(0), data.item(1), data.item(2)),
+            "visit" => Self::Visit,
+            _ => input.invalid(Self::List),
+        }
+    }
 }
 
 #[derive(Serialize, Tsify)]
@@ -123,7 +151,7 @@ impl WasmStore {
         &self,
         #[wasm_bindgen(unchecked_param_type = "AccountCall")] call: JsValue,
     ) -> Result<Promise, Failure> {
-        let (handle, call) = (self.handle()?.clone(), serde_wasm_bindgen::from_value(call)?);
+        let (handle, call) = (self.handle()?.clone(), input::read(call)?);
         Ok(promise(execute(handle, call)))
     }
 }
@@ -177,7 +205,7 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
         AccountCall::BeginLockOut(root, resumes, skip_silent_relays) => {
             let options = LockOutOptions {
                 skip_silent_relays,
-                only_account_relays: false,
+                is_first_pass: false,
             };
             return convert::to_js(&account.lock_out(&root_of(&root), resumes, options).await?);
         }
@@ -193,8 +221,9 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
         AccountCall::Member => {
             return convert::to_js(&[handle.membership().to_text(), format!("{:x}", handle.generation())]);
         }
+        AccountCall::UniteRelays(more) => return convert::to_js(&unite_relays(handle.membership().relays, &more)),
         AccountCall::UseKeys(text) => members.use_keys(&membership_of(&text)?)?,
-        AccountCall::LockOut(authority, is_shared, account_relays, only_account_relays, skip_silent_relays) => {
+        AccountCall::LockOut(authority, is_shared, account_relays, is_first_pass, skip_silent_relays) => {
             let authority = authority_of(&authority)?;
             let member = ListedMember {
                 authority,
@@ -203,7 +232,7 @@ async fn execute(handle: Handle, call: AccountCall) -> Result<JsValue, Failure> 
             };
             let options = LockOutOptions {
                 skip_silent_relays,
-                only_account_relays,
+                is_first_pass,
             };
             let LockedOut { rekey, relays } = members.lock_out(&member, options).await?;
             let rekey = convert::to_js(&Bytes(rekey.bytes().into()))?;

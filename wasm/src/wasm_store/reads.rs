@@ -16,6 +16,7 @@ use crate::{
     catch_up,
     convert::{self, Bytes, ValueBytes},
     error::Failure,
+    input,
     page::ScanRequest,
     promise::promise,
     query::{RowPage, RowQueryRequest},
@@ -104,7 +105,7 @@ impl WasmStore {
         &self,
         #[wasm_bindgen(unchecked_param_type = "ScanRequest")] request: JsValue,
     ) -> Result<JsValue, Failure> {
-        let request: ScanRequest = serde_wasm_bindgen::from_value(request)?;
+        let request: ScanRequest = input::read(request)?;
         self.read_values(move |replica, values| request.page(replica, values))
     }
 
@@ -114,7 +115,7 @@ impl WasmStore {
         &self,
         #[wasm_bindgen(unchecked_param_type = "RowQueryRequest")] request: JsValue,
     ) -> Result<JsValue, Failure> {
-        let request: RowQueryRequest = serde_wasm_bindgen::from_value(request)?;
+        let request: RowQueryRequest = input::read(request)?;
         to_js_or_promise(self.handle()?.query(request.into()), |page| page.map(RowPage::new))
     }
 

@@ -14,7 +14,7 @@ type ReplyTo<C> = C extends 'list'
     ? [membership: string, generation: string]
     : C extends { lockOut: unknown }
       ? [rekey: Uint8Array, relays: string[]]
-      : C extends { beginLockOut: unknown }
+      : C extends { beginLockOut: unknown } | { uniteRelays: unknown }
         ? string[]
         : C extends { authority: unknown }
           ? [authority: string, isShared: boolean]

@@ -67,8 +67,9 @@ export async function lockOut(
   const own = session.relays;
   const exposed = session.entries.filter(({ isExposed }) => isExposed);
   const findings = new Map<Listed, Findings>();
+  const reported: (() => Promise<unknown>)[] = [];
 
-  /** Rekeys a store. Returns its relays, and the rekey. */
+  /** Rekeys a store. Returns the rekey, all relays of the store, and whether this opening has them. */
   const rekeyIn = async (entry: Listed, store: GossipStore, isFirstPass: boolean) => {
     const member = await session.call({ authority: [root, entry.slot] });
     const { members, me } = store;
@@ -80,7 +81,8 @@ export async function lockOut(
       isShared: members.current.some(({ id }) => id === me) && everybody.length > 1,
       hasLeft: members.left.some(({ id }) => id === me),
     });
-    return { rekey, relays: store.status.relays.map(({ address }) => address) };
+    const all = await call(store, { uniteRelays: entry.relays });
+    return { rekey, all, hasAll: all.length === store.status.relays.length };
   };
 
   /** Returns whether that has covered all relays of the store, which the first pass may not. */
@@ -88,18 +90,21 @@ export async function lockOut(
     const rekey = (store: GossipStore) => rekeyIn(entry, store, isFirstPass);
     // The copy on this device may have unsent changes of members, and remember further relays.
     let last = session.isOnDevice(entry) ? await withStore(session.openEntry(entry), rekey) : undefined;
-    const all = [...new Set([...entry.relays, ...(last?.relays ?? [])])];
-    if (!last || last.relays.length < all.length) last = await withStore(session.openLog(entry, all), rekey);
-    if (isFirstPass && !all.every((relay) => own.includes(relay))) return false;
+    if (!last?.hasAll) last = await withStore(session.openLog(entry, last?.all ?? entry.relays), rekey);
+    if (isFirstPass && !last.all.every((relay) => own.includes(relay))) return false;
     if (entry.omitsOwnRelay && !skipSilentRelays) {
       const reason = "the old keys may still work at the app's relay, which has a copy of this store of another relay";
       throw new GossipStoreError('MailboxUnreachable', `${reason}; pass \`skipSilentRelays\` to accept that`);
     }
-    await session.call({ onLockedOut: [entry.slot, last.rekey] });
+    const record = () => session.call({ onLockedOut: [entry.slot, last.rekey] });
+    // A store to check stays `exposed` until a result names it, so that `resume` finds it again.
+    const { isShared, hasLeft } = findings.get(entry) as Findings;
+    if (isShared || hasLeft) reported.push(record);
+    else await record();
     return true;
   };
 
-  // A thief can add stores and relays that never answer. So the first pass asks only the app's
+  // A thief can add stores and relays that never answer. So the first pass needs only the app's
   // relays, and begins with the stores that this device uses.
   const first = exposed.filter(({ followsAccount }) => followsAccount);
   first.sort((one, other) => Number(session.isOnDevice(other)) - Number(session.isOnDevice(one)));
@@ -111,10 +116,10 @@ export async function lockOut(
   const second = exposed.filter((entry) => !ended.has(entry));
   const errors = await forEach(second, { signal }, (entry) => secure(entry, false).finally(() => end(entry)));
 
-  // Without the upload, other devices only go on showing stores as `exposed`.
-  const upload = unlessAborted(whyNotInMailbox(session.store, signal), AbortSignal.timeout(UPLOAD_TIMEOUT_MS));
-  await upload.catch(() => signal?.throwIfAborted());
-  await session.refresh();
+  // No failure may withhold the result from here on. Stores then only go on showing as `exposed`.
+  await Promise.allSettled(reported.map((record) => record()));
+  await unlessAborted(whyNotInMailbox(session.store, signal), AbortSignal.timeout(UPLOAD_TIMEOUT_MS)).catch(() => {});
+  await session.refresh().catch(() => {});
   const named = (isChosen: (found: Findings) => boolean) =>
     exposed.flatMap((entry) => {
       const found = findings.get(entry);

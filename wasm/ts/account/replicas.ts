@@ -112,7 +112,7 @@ export class Replicas {
     const store = await open({ account: undefined });
     // `Session.openInPassing` opens a store in memory, so that it leaves no data on this device.
     // Such an opening has no label and overrides the account's storage. It is not retained.
-    const isTemporary = options.storage !== this.options.storage && options.label === undefined;
+    const isTemporary = options.isLogOnly || (options.storage !== this.options.storage && options.label === undefined);
     if (store.status.storage.kind === 'memory' && !isTemporary && !this.#retained.has(part)) {
       this.#retained.set(part, open({ account: undefined, label: undefined }));
       await this.#onRetained((await this.#retained.get(part)) as GossipStore);

@@ -67,7 +67,8 @@ export async function uploadAll(session: Session, options: ProgressOptions): Pro
   const reasons = [...errors].map(
     ([part, error]) => `\`${entryOf(part)?.name ?? part}\` (${core.toError(error).message})`,
   );
-  if (ofList !== undefined) reasons.push(`the list of stores (${ofList})`);
+  const isFull = session.store.status.mailboxes.some(({ state }) => state === 'saved');
+  if (ofList !== undefined) reasons.push(`the list of stores (${isFull ? 'it has no room for some of them' : ofList})`);
   if (reasons.length > 0) throw unsaved(reasons);
 }
 

@@ -6,7 +6,8 @@ const VALUES_MIN = 8;
 
 /**
  * Returns whether 32 bytes are plainly not random: mostly equal, a short pattern, or a count. All
- * people with such bytes would be one member, or share one account. No check can prove the opposite.
+ * people with such bytes would be one member, or share one account. No check can prove the
+ * opposite.
  */
 export function isPlainlyNotRandom(bytes: Uint8Array): boolean {
   const steps = bytes.subarray(1).map((byte, at) => byte - (bytes[at] as number));

@@ -20,6 +20,12 @@ use crate::{
     wire::WireError,
 };
 
+/// The most authors in the vectors of all packs together: in an account, and among the packs of
+/// ended keys elsewhere. Each pack has a copy of its parent's vector, so a short list could take
+/// gigabytes.
+const ACCOUNT_COUNTS_MAX: usize = 500_000;
+const ENDED_COUNTS_MAX: usize = 2_000_000;
+
 impl Packs {
     /// Evaluates a list, after its key packs were read and their logs merged. Packs that cannot be
     /// read are not an error. Call [`Self::choose_key`] before an upload is planned.
@@ -93,8 +99,20 @@ impl Packs {
             }
         }
         let mut reports = Vec::new();
+        let mut counts = 0;
         for (listed, header, hash) in events.into_iter().rev() {
-            packs.add(listed, &header, hash, &mut reports);
+            let is_ended = packs.of_ended_keys.contains(&listed.id);
+            if log.is_account() && counts > ACCOUNT_COUNTS_MAX {
+                packs.void.push(listed.id);
+            } else if is_ended && counts > ENDED_COUNTS_MAX {
+                packs.add_unread(listed, hash);
+            } else {
+                packs.add(listed, &header, hash, &mut reports);
+                let added = packs.packs.last().filter(|pack| pack.id == listed.id);
+                counts += added
+                    .filter(|_| is_ended || log.is_account())
+                    .map_or(0, |pack| pack.vector.len());
+            }
         }
         reports.into_iter().for_each(|id| packs.mark_reported(id));
         packs.update_vector();
@@ -115,8 +133,8 @@ impl Packs {
         Some(Summary::open(sealed, self.key(&header.key)?, listed.id))
     }
 
-    /// Returns whether only other devices can read a pack. Any writer can claim a newer version in a
-    /// summary, so that counts only if the log says so, too.
+    /// Returns whether only other devices can read a pack. Any writer can claim a newer version in
+    /// a summary, so that counts only if the log says so, too.
     pub(super) fn is_for_others(&self, header: &Header<'_>, summary: Option<&Result<Summary, WireError>>) -> bool {
         self.is_locked(&header.key) || self.needs_newer_version && matches!(summary, Some(Err(WireError::Version(_))))
     }
@@ -126,6 +144,11 @@ impl Packs {
         self.key(key).is_none()
             && self.key_packs.iter().any(|pack| pack.keys.contains(key))
             && !self.mutated.is(Mutation::LockedPackReplaced)
+    }
+
+    fn add_unread(&mut self, listed: &Listed<'_>, hash: PackHash) {
+        self.unread.push((listed.id, listed.parent));
+        self.unread_hashes.push(hash);
     }
 
     /// Adds a valid pack, after its parent.
@@ -146,8 +169,7 @@ impl Packs {
             _ if is_for_others || has_unread_parent => {
                 let is_shared = |pack: &ListedKeys| pack.is_valid && pack.keys.contains(&header.key);
                 self.awaits_key |= self.key(&header.key).is_none() && self.key_packs.iter().any(is_shared);
-                self.unread.push((listed.id, listed.parent));
-                self.unread_hashes.push(hash);
+                self.add_unread(listed, hash);
             }
             (Some(since), Some(key), Some(Ok(summary))) => {
                 reports.extend(summary.reports);
@@ -176,5 +198,59 @@ impl Packs {
             _ => return self.void.push(listed.id),
         }
         self.mark_used(header.key);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::*;
+    use crate::{
+        mailbox::{header::PackBytes, summary::seal_parts},
+        membership::{Body, Draft, Enrollment, Membership, Secret, Statement, Table, Value},
+        roster::Roster,
+        time::Timestamp,
+    };
+
+    #[test]
+    fn a_pack_of_a_later_version_is_void_unless_the_log_needs_that_version() {
+        let membership = Membership::of_owner(Secret::new([7; 32]), "list");
+        let roster = Roster::open(membership, &[], None, Timestamp::default()).unwrap();
+        let (keys, log, ids) = (roster.keys(), roster.log(), [PackId([1; 16]), PackId([2; 16])]);
+        let mut keyring = Keyring::default();
+        let mut packs = Packs::new(&[], &keyring, log, Mutated::default());
+        let mut rotation = packs.rotate(ids[0], &[7; 32], log, 0);
+        let (key_pack, key_header) = rotation.step(keys, log).unwrap();
+        packs.on_rotated(rotation, &mut keyring);
+        let key = packs.key_packs[0].key.clone().unwrap();
+        let later = Header {
+            signer: keys.identity(),
+            key: key.id(),
+            parent: PackHash::default(),
+            bytes: PackBytes {
+                length: key_pack.len() as u64,
+                hash: Default::default(),
+            },
+            contents: Contents::Events(&seal_parts(vec![3], Vec::new(), &key, ids[1])),
+        }
+        .sign(ids[1], None, keys, log.store());
+        let list = [(ids[0], &key_header), (ids[1], &later)].map(|(id, summary)| Listed {
+            id,
+            parent: None,
+            length: key_pack.len() as u64,
+            summary,
+            pack: None,
+        });
+
+        let packs = Packs::new(&list, &keyring, log, Mutated::default());
+        assert_eq!((packs.void, packs.unread), (vec![ids[1]], vec![]));
+
+        let mut table = Table::default();
+        table.insert(Statement::new(Enrollment::default(), Value::NeedsNewerVersion));
+        let policy = Draft::new(keys.identity(), Body::Policy(table, Vec::new()));
+        let log = log.merge(&[policy.sign(&keys.pair.signing, log.store())]);
+        let packs = Packs::new(&list, &keyring, &log.unwrap().unwrap(), Mutated::default());
+        assert_eq!((packs.void, packs.unread), (vec![], vec![(ids[1], None)]));
     }
 }

@@ -49,12 +49,7 @@ pub(super) const ACTS: [(&str, Act); 12] = [
         world.call(thief.node, async move { mailboxes.erase(true).await })
     }),
     ("fills the account's store", World::fill_account),
-    ("states that a newer version is needed", |world, thief| {
-        let statement = Statement::new(Enrollment::default(), Value::NeedsNewerVersion);
-        let policy = world.policy(&world.signer_of(thief.node).keys, thief, [statement].into_iter());
-        world.offer(thief.node, &policy);
-        Ok(())
-    }),
+    ("states that a newer version is needed", World::require_newer_version),
 ];
 
 impl World {
@@ -155,6 +150,13 @@ impl World {
             signer.offer(relays, time, rekey.bytes());
             None
         }));
+        Ok(())
+    }
+
+    pub(super) fn require_newer_version(&mut self, thief: &mut Thief) -> Flow {
+        let statement = Statement::new(Enrollment::default(), Value::NeedsNewerVersion);
+        let policy = self.policy(&self.signer_of(thief.node).keys, thief, [statement].into_iter());
+        self.offer(thief.node, &policy);
         Ok(())
     }
 

@@ -187,7 +187,7 @@ impl World {
                     resumes,
                     LockOutOptions {
                         skip_silent_relays: force,
-                        only_account_relays: false,
+                        is_first_pass: false,
                     },
                 )
                 .await;
@@ -247,7 +247,7 @@ impl World {
         let members = self.handle(node).members();
         let options = LockOutOptions {
             skip_silent_relays: force,
-            only_account_relays: false,
+            is_first_pass: false,
         };
         Ok((node, async move { Ok(members.lock_out(&member, options).await?.rekey) }))
     }

@@ -85,6 +85,32 @@ fn the_relay_of_a_thief_cannot_confirm_a_lock_out() {
 }
 
 #[test]
+fn an_outdated_device_keeps_its_writes_to_itself_until_a_lock_out_ends_the_statement() {
+    for seed in 0..4 {
+        let (mut world, mut thief) = World::with_thief(seed, Place::Owner).unwrap();
+        world.sign_in(1).unwrap();
+        let own = world.open(1, thief.store).unwrap();
+        world.require_newer_version(&mut thief).unwrap();
+        world.rest();
+        let store = world.handle(own);
+        world.call(own, store.transact(vec![put("kept", "kept")])).unwrap();
+        world.rest();
+        let status = store.status();
+        assert!(
+            status.outdated && status.pending == 1 && status.peers.is_empty(),
+            "{status:?}"
+        );
+        assert!(!world.has_key(thief.node, "kept"));
+
+        world.lock_out(1, true).unwrap();
+        world.rest();
+        let status = world.handle(own).status();
+        assert!(!status.outdated && status.pending == 0, "{status:?}");
+        assert!(world.has_key(own, "kept"));
+    }
+}
+
+#[test]
 fn no_contents_of_the_account_stop_a_sign_in_or_a_lock_out() {
     let seeds = seeds(12);
     sweep(&seeds, |seed| {

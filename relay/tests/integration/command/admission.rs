@@ -3,7 +3,7 @@
 use std::{
     fs,
     io::{Read as _, Write as _},
-    net::TcpListener,
+    net::{TcpListener, TcpStream},
     sync::{Arc, Mutex},
     time::{Duration, SystemTime},
 };
@@ -15,6 +15,7 @@ use gossipstore_core::{
 use gossipstore_net::{
     Endpoints, Handle, Options, RelayState, Secret, Status, SyncState, Token, mailbox::NativeHttpClient,
 };
+use gossipstore_relay_protocol::admission::{PREFIX_BYTES_MAX, with_token};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 
@@ -311,6 +312,31 @@ async fn a_subject_fills_only_its_own_quota_also_after_a_restart_and_can_be_dele
     );
     assert_eq!(at(&relay, 3, "ann").await.list().await.len(), 0);
     assert_eq!(at(&relay, 1, "ben").await.list().await.len(), 9);
+}
+
+#[tokio::test]
+async fn a_holder_of_a_token_uses_up_no_connections_of_another() {
+    let (relay, _data) = start(&["--trusted-proxy=127.0.0.1"]);
+    let mailbox = Mailbox::with_token(&relay, 1, Some(&token("ann"))).await.unwrap();
+    let status_for = |address: &str| {
+        let list = Action::List(ListQuery::default(), None);
+        let mut socket = mailbox.send_unread(&relay, list, &format!("X-Forwarded-For: {address}\r\n"));
+        let mut head = [0; 12];
+        socket.read_exact(&mut head).unwrap();
+        String::from_utf8_lossy(&head[9..]).into_owned()
+    };
+    // Each of these requests names the subject, and never ends.
+    let start = with_token(mailbox.token.as_deref(), vec![0; PREFIX_BYTES_MAX]);
+    let head =
+        "POST /mailbox HTTP/1.1\r\nHost: localhost\r\nX-Forwarded-For: 203.0.113.9\r\nContent-Length: 50000\r\n\r\n";
+    let mut held = Vec::new();
+    while status_for("203.0.113.9") == "200" {
+        assert!(held.len() < 400, "the thief has no limit");
+        let mut socket = TcpStream::connect(("127.0.0.1", relay.port())).unwrap();
+        socket.write_all(&[head.as_bytes(), &start].concat()).unwrap();
+        held.push(socket);
+    }
+    assert_eq!(status_for("203.0.113.10"), "200");
 }
 
 #[tokio::test]

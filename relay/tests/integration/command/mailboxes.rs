@@ -121,7 +121,8 @@ impl Mailbox {
 
     /// Sends a request on a new connection, and returns that without reading from it.
     pub(super) fn send_unread(&self, relay: &RelayProcess, action: Action<'_>, headers: &str) -> TcpStream {
-        let body = self.request(action).encode(&self.keys.pair.signing);
+        let request = self.request(action).encode(&self.keys.pair.signing);
+        let body = with_token(self.token.as_deref(), request);
         let head = format!(
             "POST /mailbox HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: {}\r\n{headers}\r\n",
             body.len()

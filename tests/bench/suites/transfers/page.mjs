@@ -1,4 +1,7 @@
+// The package takes the class `WebSocket` when it is loaded, so this import comes first.
+import './sockets.mjs';
 import { GossipStore } from '@gossipstore/core';
+import { blockSockets } from './sockets.mjs';
 
 const randomValue = (bytes) => crypto.getRandomValues(new Uint8Array(bytes));
 
@@ -81,11 +84,7 @@ export async function writeBesidePhotos(invitation, count, relays) {
 
 /** Returns the seconds until a write reaches one of many stores. Neither device has a WebSocket. */
 export async function changeWithoutSockets(stores, relays) {
-  globalThis.WebSocket = class {
-    constructor() {
-      throw new Error('blocked');
-    }
-  };
+  blockSockets();
   const open = (_, n) => GossipStore.open(`store ${n}`, { relays, storage: 'memory' });
   const all = await Promise.all(Array.from({ length: stores }, open));
   const reader = all.at(-1);
@@ -97,6 +96,6 @@ export async function changeWithoutSockets(stores, relays) {
   await new Promise((resolve) => setTimeout(resolve, 5_000));
   const startedAt = performance.now();
   void writer.set('news', 1);
-  await new Promise((resolve) => reader.addEventListener('change', resolve));
+  await new Promise((resolve) => reader.view('news').subscribe((value) => value && resolve()));
   return (performance.now() - startedAt) / 1_000;
 }
