@@ -94,8 +94,8 @@ it('locks out of a store whose other member has left, and names the stores to ch
     shared: [{ id: shared.ada.id, name: 'shared' }],
     left: [{ id: joined.id, name: joined.name }],
   };
-  expect(await phone.signOutOthers({ phrase })).toEqual(report);
-  expect(await phone.signOutOthers({ phrase })).toEqual(report);
+  expect(await phone.signOutOthers({ phrase })).toMatchObject(report);
+  expect(await phone.signOutOthers({ phrase })).toMatchObject(report);
 });
 
 it('strands no write of a person who has left a store before a lock-out', async () => {

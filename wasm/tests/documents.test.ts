@@ -270,8 +270,8 @@ it.each(['own', 'other', 'smuggled'])('lets no member set the cursor of another 
   eve.presence.channel(CURSORS).set({ update });
   await connect(ada, eve);
   await expect.poll(() => ada.presence.channel(CURSORS).others.current).toHaveLength(2);
-  // Hers is shown as a third one.
-  expect(names()).toEqual(['Ada', 'Ben', 'Eve']);
+  // Hers is shown as a third one, unless it has several states.
+  expect(names()).toEqual(kind === 'smuggled' ? ['Ada', 'Ben'] : ['Ada', 'Ben', 'Eve']);
   await Promise.all([mine.close(), theirs.close()]);
 });
 

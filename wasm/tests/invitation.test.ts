@@ -1,11 +1,10 @@
 // Invitations, as an application creates and uses them.
-import { readFileSync } from 'node:fs';
 import { GossipStore } from '@gossipstore/core';
 import { afterEach, expect, test } from 'vitest';
 import { failure } from './store.js';
 
 const RELAY = '/dns4/relay.example.org/tcp/443/wss/p2p/12D3KooWEyoppNCUx8Yx66oV9fJnriXwCcXwDDUA2kj6vnc6iDEp';
-const vectors = JSON.parse(readFileSync(new URL('../../core/tests/vectors/membership.json', import.meta.url), 'utf8'));
+
 const memory = { storage: 'memory' } as const;
 
 const open: GossipStore[] = [];
@@ -68,7 +67,7 @@ test('a secret opens another store for each name', async () => {
     await kept(GossipStore.open('list', { ...memory, secret })),
     await kept(GossipStore.open('ben', { ...memory, secret })),
   ];
-  expect(ann.id).toBe(vectors.store);
+  expect(ann.id).toBe('e1f1f2c92d1aa652d83130c065543397');
   expect([ben.id === ann.id, ben.me === ann.me]).toEqual([false, false]);
 });
 

@@ -36,7 +36,7 @@ it('copies a secret into its own array', () => {
   const pooled = Buffer.from(secret);
   const copy = checkOpen('x', { secret: pooled }).secret;
   pooled.fill(0);
-  expect(copy?.[31]).toBe(31);
+  expect(copy?.[31]).toBe(secret[31]);
 });
 
 it('accepts an abort signal', () => {

@@ -25,6 +25,7 @@ const HASHES: Record<number, string> = {
   28: 'ca1dd6ffecd97c71',
   29: '7002e957497e5a55',
   30: 'b80cb6dd58e6a8d6',
+  31: 'd893d21fdb8d1952',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

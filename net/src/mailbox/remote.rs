@@ -28,6 +28,10 @@ use crate::{
 /// How long a change of a role waits for the events of packs.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How often a question is asked while the list changes, as when a key pack is replaced between the
+/// list and its download.
+const QUESTION_ATTEMPTS_MAX: usize = 4;
+
 /// Cheap to clone.
 #[derive(Clone)]
 pub(super) struct RemoteMailbox {
@@ -148,20 +152,30 @@ impl Mailbox for RemoteMailbox {
 
     fn ask(&self, question: Question) -> Pending<Result<Packs, String>> {
         let mailbox = self.clone();
-        let answer = async move {
+        let asked = async move {
             let client = mailbox.connect().await?;
-            match question {
-                Question::Log(operation) => client.merge_logs(operation).await.map(|()| Packs::default()),
-                Question::Headers => {
-                    if !client.store.settings().is_log_only {
-                        read_briefly(&client, client.last_packs()).await;
-                    }
-                    client.list_headers().await
+            for _ in 0..QUESTION_ATTEMPTS_MAX {
+                match answer(&client, &question).await {
+                    Err(error) if error.is_conflict() => {}
+                    answer => return answer,
                 }
-                Question::Packs(change) => list_with_notice(&client, &change).await,
             }
+            Err(SyncError::PacksKeepChanging)
         };
-        Box::pin(answer.map_err(|error: SyncError| error.to_string()))
+        Box::pin(asked.map_err(|error: SyncError| error.to_string()))
+    }
+}
+
+async fn answer(client: &Client, question: &Question) -> Result<Packs, SyncError> {
+    match question {
+        Question::Log(operation) => client.merge_logs(operation.clone()).await.map(|()| Packs::default()),
+        Question::Headers => {
+            if !client.store.settings().is_log_only {
+                read_briefly(client, client.last_packs()).await;
+            }
+            client.list_headers().await
+        }
+        Question::Packs(change) => list_with_notice(client, change).await,
     }
 }
 

@@ -42,7 +42,7 @@ import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWrite, type Scop
  * with different versions cannot share a store, so the newer one takes it over.
  * `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
  */
-export const TABS_VERSION = 30;
+export const TABS_VERSION = 31;
 
 import type { Place } from '../directory/place.js';
 
