@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        kinds: [lint, scripts rust doctests api demo wasm, size e2e chaos]
+        kinds: [lint alerts, scripts rust doctests api demo wasm, size e2e chaos]
     runs-on: ubuntu-latest
     # Debian has the browsers as packages.
     container:

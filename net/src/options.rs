@@ -21,10 +21,10 @@ pub struct Options {
     /// member. Without an invitation, it opens the store that it owns. If omitted, the stored
     /// secret is used, or a new one is generated.
     pub secret: Option<Secret>,
-    /// The member as which the store is opened, such as one that [`Account::stores`] returns. A
+    /// The member as which the store is opened, such as one that [`Account::member`] returns. A
     /// stored one has to be the same member, and takes its further keys.
     ///
-    /// [`Account::stores`]: crate::Account::stores
+    /// [`Account::member`]: crate::Account::member
     pub membership: Option<Membership>,
     /// Whether this device has just created `membership`, so that no data can be missing.
     pub is_new_store: bool,

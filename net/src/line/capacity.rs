@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use gossipstore_core::{mailbox::PART_BYTES_MAX, rate_meter::RateMeter, time::Timestamp};
 
-use super::queue::Direction;
-
 /// The window before the first measurement: a chunk of a file, or five bundles of a pack.
 const WINDOW_BYTES_FIRST: usize = 640 * 1024;
 
@@ -28,6 +26,12 @@ const PART_GROWTH_INTERVAL: Duration = Duration::from_secs(10 * 60);
 /// How long a relay has to begin its answer, at first and after several timeouts in a row.
 const ANSWER_TIMEOUT_MIN: Duration = Duration::from_secs(8);
 pub(super) const ANSWER_TIMEOUT_MAX: Duration = Duration::from_secs(120);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Direction {
+    Up,
+    Down,
+}
 
 /// The arrays have an entry for each [`Direction`]. Times are uptimes.
 #[derive(Default)]

@@ -24,7 +24,8 @@ use gossipstore_core::mailbox::Hints;
 pub use self::http_client::{Download, HttpClient, HttpError};
 use self::{capacity::Capacity, queue::Queue, watcher::Watchers};
 pub(crate) use self::{
-    queue::{Direction, LONG_REQUESTS_MAX, Lane},
+    capacity::Direction,
+    queue::{LONG_REQUESTS_MAX, Lane},
     watcher::{Hint, Watcher},
 };
 use crate::runtime::{environment::Environment, signal::Signal};

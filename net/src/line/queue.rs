@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use futures::channel::oneshot;
 
-use super::capacity::Capacity;
+use super::capacity::{Capacity, Direction};
 
 /// The connections that a browser opens to one host. It would queue further requests itself, where
 /// their timeouts would run and nothing could overtake them.
@@ -31,12 +31,6 @@ pub(crate) enum Lane {
     PackDownload,
     FileUpload,
     FileDownload,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Direction {
-    Up,
-    Down,
 }
 
 #[derive(Default)]

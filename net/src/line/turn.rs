@@ -10,8 +10,8 @@ use gossipstore_core::{mailbox::WAIT_TIME, membership::LOG_BYTES_MAX};
 
 use super::{
     Download, HttpClient, HttpError, Line,
-    capacity::{ANSWER_TIMEOUT_MAX, longest_time_for},
-    queue::{Direction, Lane, Request},
+    capacity::{ANSWER_TIMEOUT_MAX, Direction, longest_time_for},
+    queue::{Lane, Request},
 };
 
 /// The longest answer in bytes: a list with 32 summaries of the greatest length.

@@ -8,8 +8,8 @@
 //! * A `relay_copy` runs one *step* at a time: a read or an upload. A read and the upload after it
 //!   are a *visit*. The `schedule` decides when each step is due.
 //! * `remote` asks the relay for its key and creates the `client`, which signs requests and
-//!   verifies answers. `parts` splits long ones, `pipeline` keeps several under way, and `route` puts
-//!   each on the `line` that all stores share.
+//!   verifies answers. `parts` splits long ones, `pipeline` keeps several under way, and `route`
+//!   puts each on the `line` that all stores share.
 //! * `log_exchange`, `listing`, `reading` and `uploading` implement the steps. Merges, `files` and
 //!   `hints` run beside the steps, so that no small write waits for them.
 //! * `sync_error` classifies the failures of all of them, and `retry` has their pauses.

@@ -168,7 +168,7 @@ impl Mailbox for RemoteMailbox {
 
 async fn answer(client: &Client, question: &Question) -> Result<Packs, SyncError> {
     match question {
-        Question::Log(operation) => client.merge_logs(operation.clone()).await.map(|()| Packs::default()),
+        Question::Log(operation) => client.merge_logs(*operation).await.map(|()| Packs::default()),
         Question::Headers => {
             if !client.store.settings().is_log_only {
                 read_briefly(client, client.last_packs()).await;

@@ -69,7 +69,7 @@ export async function lockOut(
   const findings = new Map<Listed, Findings>();
   const reported: (() => Promise<unknown>)[] = [];
 
-  /** Rekeys a store. Returns the rekey, all relays of the store, and whether this opening has them. */
+  /** Rekeys a store. Returns the rekey, all its relays, and whether this opening has them. */
   const rekeyIn = async (entry: Listed, store: GossipStore, isFirstPass: boolean) => {
     const member = await session.call({ authority: [root, entry.slot] });
     const { members, me } = store;

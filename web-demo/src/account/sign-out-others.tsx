@@ -16,9 +16,11 @@ interface Props {
   readonly onDone: () => void;
 }
 
+type Attempt = Pick<SignOutOthersResult, 'failed' | 'shared' | 'left'> & { credentials: Credentials };
+
 export function SignOutOthers({ account, resumes, onDone }: Props) {
   const [progress, setProgress] = useState<Progress>();
-  const [attempt, setAttempt] = useState<SignOutOthersResult & { credentials: Credentials }>();
+  const [attempt, setAttempt] = useState<Attempt>();
   const task = useTask();
   // It has no signal: a lock-out should go on when the dialog is closed.
   const start = (credentials: Credentials, options: { resume: boolean; skipSilentRelays?: boolean }) =>

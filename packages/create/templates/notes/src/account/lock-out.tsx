@@ -4,7 +4,7 @@ import { Form, PhraseField } from '../ui/form';
 
 /** Replaces the keys of all notebooks. With `resume`, only of those that were missed before. */
 export function LockOut({ account, resume }: { account: Account; resume?: boolean }) {
-  const [result, setResult] = useState<SignOutOthersResult>();
+  const [result, setResult] = useState<Pick<SignOutOthersResult, 'failed' | 'shared' | 'left'>>();
 
   async function lockOut(phrase: string, skipSilentRelays: boolean) {
     const { failed, shared, left } = await account.signOutOthers({
