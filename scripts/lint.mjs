@@ -20,12 +20,12 @@ const BROWSER_ONLY = ['libp2p-webrtc-browser', 'gossipstore-interop'];
 const packages = (...names) => names.flatMap((name) => ['-p', name]);
 
 /** Only the gate tests this code, so it is at least compiled here. */
-const WITH_S3 = ['--features', 'gossipstore-relay/s3'];
+const WITH_CLUSTER = ['--features', 'gossipstore-relay/cluster'];
 
 const CHECKS = [
   ['rustfmt', 'cargo', ['fmt', '--all', '--check'], 'npm run format'],
   ['biome', npmBin('biome'), ['check', '--error-on-warnings', '.'], 'npm run format'],
-  ['clippy', 'cargo', ['clippy', '--locked', '--workspace', '--all-targets', ...WITH_S3, ...DENY]],
+  ['clippy', 'cargo', ['clippy', '--locked', '--workspace', '--all-targets', ...WITH_CLUSTER, ...DENY]],
   ['core without an OS', 'cargo', ['check', '--locked', '-p', 'gossipstore-core', '--target', BARE_TARGET]],
   // Code that is only compiled for the browser.
   [

@@ -48,6 +48,23 @@ export async function freePort() {
 }
 
 /**
+ * Returns the port that the environment variable names. Without one, returns the usual port, or any
+ * free port if that is taken.
+ */
+export async function choosePort(variable, usual) {
+  const requested = process.env[variable];
+  if (requested === undefined || requested === '') return (await portIsFree(usual)) ? usual : freePort();
+  const port = Number(requested);
+  if (!Number.isInteger(port) || port < 1 || port > 65_535) {
+    throw new Failure(`${variable}=${requested} is not a port`, 'use a number from 1 to 65535, or leave it out');
+  }
+  if (!(await portIsFree(port))) {
+    throw new Failure(`port ${port} is taken`, `choose another ${variable}, or leave it out to use any free port`);
+  }
+  return port;
+}
+
+/**
  * Starts a relay on this machine and waits for its address.
  * @param {object} options
  * @param {string} options.binary

@@ -42,7 +42,7 @@ async function compile(platform) {
   const { target } = PLATFORMS[platform];
   await run(`Rust target ${target}`, 'rustup', ['target', 'add', target]);
   const flags = ['--release', '--locked', '-p', 'gossipstore-relay', '-p', 'gossipstore-cli', '--target', target];
-  flags.push('--features', 'gossipstore-relay/s3');
+  flags.push('--features', 'gossipstore-relay/cluster');
   await run(`${platform} (5 to 10 minutes)`, 'cargo', [isApple(platform) ? 'build' : 'zigbuild', ...flags]);
   return join(TARGET, target, 'release');
 }

@@ -3,11 +3,11 @@ import { readdirSync, symlinkSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { DEBUG_ENGINE_ENV } from '../wasm/scripts/engine.mjs';
 import { WASM_TESTS } from './build.mjs';
+import { startClusterServices } from './cluster-services.mjs';
 import { duration, run } from './console.mjs';
 import { childEnv, findChromedriver, findFirefox, npmBin, ROOT, TOOLS, TOOLS_BIN, withFolder } from './paths.mjs';
 import { failed, passed, readJUnit, readLibtest, sum } from './results.mjs';
 import { asRoot } from './root.mjs';
-import { startS3 } from './s3.mjs';
 
 /**
  * @typedef {{ filters: string[], seed: number, cycle: number }} Context `filters` select tests by
@@ -59,12 +59,13 @@ export const cargo =
     return runner(command, { env: envOf(context) }, readLibtest);
   };
 
-/** Runs the tests of the relay's command with their mailboxes in a real S3 server. */
-export function withBucket() {
+/** Runs the tests of the relay's command on clusters, with real PostgreSQL and SeaweedFS. */
+export function onCluster({ filters }) {
   return withFolder(async (folder) => {
-    const server = await startS3(folder);
-    const args = ['--workspace', '--features', 'gossipstore-relay/s3', '--test', 'integration', '--', 'command::'];
-    return runner(['cargo', 'test', '--locked', ...args], { env: server.env }, readLibtest).finally(server.stop);
+    const { env, stop } = await startClusterServices(folder);
+    const targets = ['--workspace', '--features=gossipstore-relay/cluster', '--test=integration'];
+    const names = filters.length > 0 ? filters : ['command::'];
+    return runner(['cargo', 'test', '--locked', ...targets, '--', ...names], { env }, readLibtest).finally(stop);
   });
 }
 

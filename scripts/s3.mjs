@@ -1,4 +1,4 @@
-// Runs SeaweedFS on this machine, as a real S3 server for the relay's tests.
+// Runs SeaweedFS on this machine, as a real S3 server for `npm run cluster` and the tests.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -36,7 +36,12 @@ async function installSeaweedFs() {
 /** Starts a server with one bucket. Returns its `url`, and the variables for its clients. */
 export async function startS3(folder) {
   const config = join(folder, 's3.json');
-  writeFileSync(config, JSON.stringify({ identities: [{ name: 'test', credentials: [KEYS], actions: ['Admin'] }] }));
+  // A test whose clock is days ahead cannot sign its requests.
+  const identities = [{ name: 'test', credentials: [KEYS] }, { name: 'anonymous' }];
+  writeFileSync(
+    config,
+    JSON.stringify({ identities: identities.map((identity) => ({ ...identity, actions: ['Admin'] })) }),
+  );
   const ports = { metricsPort: await freePort() };
   for (const service of ['master', 'volume', 'filer', 's3']) {
     for (const flag of ['port', 'port.grpc']) ports[`${service}.${flag}`] = await freePort();
@@ -72,7 +77,8 @@ export async function startS3(folder) {
     AWS_ENDPOINT: endpoint,
     AWS_ACCESS_KEY_ID: KEYS.accessKey,
     AWS_SECRET_ACCESS_KEY: KEYS.secretKey,
-    GOSSIPSTORE_TEST_STORAGE: url,
+    GOSSIPSTORE_TEST_BUCKET: url,
+    GOSSIPSTORE_TEST_S3_FILER: `127.0.0.1:${ports['filer.port']}`,
     GOSSIPSTORE_TEST_S3_METRICS: `127.0.0.1:${ports.metricsPort}`,
   };
   return { url, env, stop };

@@ -6,28 +6,11 @@ import { join } from 'node:path';
 import { build, buildAnyPackage, compileForApps, SITE } from './build.mjs';
 import { bold, dim, Failure, handleInterruption, heading, isMain, main } from './console.mjs';
 import { ROOT, relayBinary, STATE } from './paths.mjs';
-import { freePort, portIsFree, startRelay } from './relay.mjs';
+import { choosePort, startRelay } from './relay.mjs';
 import { setup } from './setup.mjs';
 
 const DEMO_PORT = 8080;
 const RELAY_PORT = 9091;
-
-/**
- * Returns the port that the environment variable names. Without one, returns the usual port, or any
- * free port if that is taken.
- */
-async function choosePort(variable, usual) {
-  const requested = process.env[variable];
-  if (requested === undefined || requested === '') return (await portIsFree(usual)) ? usual : freePort();
-  const port = Number(requested);
-  if (!Number.isInteger(port) || port < 1 || port > 65_535) {
-    throw new Failure(`${variable}=${requested} is not a port`, 'use a number from 1 to 65535, or leave it out');
-  }
-  if (!(await portIsFree(port))) {
-    throw new Failure(`port ${port} is taken`, `choose another ${variable}, or leave it out to use any free port`);
-  }
-  return port;
-}
 
 /** Returns this machine's address in the local network. Networks of containers come last. */
 function lanAddress() {

@@ -1,9 +1,9 @@
 // The tools that come from the operating system: compilers, browsers and servers.
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { cpSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { Failure, outputOf, red, run } from './console.mjs';
-import { findChromedriver, findChromium, findFirefox, SERVERS, TOOLS_BIN } from './paths.mjs';
+import { findChromedriver, findChromium, findFirefox, SERVERS, TOOLS_BIN, withFolder } from './paths.mjs';
+import { canStartPostgres, POSTGRES_REMEDY } from './postgres.mjs';
 import { asRoot, requestRoot } from './root.mjs';
 import { canStartS3, S3_REMEDY } from './s3.mjs';
 
@@ -55,6 +55,13 @@ export const SYSTEM_TOOLS = {
     isInstalled: () => allRun('promtool --version'),
     remedy: "put Prometheus's program `promtool` on PATH",
   },
+  haproxy: {
+    packages: [],
+    afterInstall: unpackHaproxy,
+    isInstalled: () => allRun('haproxy -v'),
+    remedy: 'put the program `haproxy` on PATH, version 2.4 or later',
+  },
+  postgres: { isInstalled: canStartPostgres, remedy: POSTGRES_REMEDY },
   s3: { isInstalled: canStartS3, remedy: S3_REMEDY },
   zig: { isInstalled: () => allRun('cargo-zigbuild -V'), remedy: 'run `pip install cargo-zigbuild ziglang`' },
 };
@@ -115,9 +122,7 @@ function aptInstall(label, packages) {
  * installation would start them on this machine.
  */
 async function unpackServers() {
-  // The names of these packages differ between the versions of Debian.
-  const dependencies = (await outputOf('apt-cache', ['depends', '--important', 'coturn'])) ?? '';
-  await aptInstall('libraries of coturn', dependencies.match(/(?<=: )lib\S+/g) ?? []);
+  await installLibrariesOf('coturn');
   const cwd = `${SERVERS}.new`;
   mkdirSync(cwd, { recursive: true });
   await run('nginx, Caddy, Pebble and coturn', 'apt-get', ['download', 'nginx', 'caddy', 'pebble', 'coturn'], {
@@ -135,14 +140,28 @@ async function unpackServers() {
 async function unpackPromtool() {
   // Debian 12 has it in the package of the server.
   const name = (await outputOf('apt-cache', ['policy', 'promtool'])) ? 'promtool' : 'prometheus';
-  const cwd = mkdtempSync(join(tmpdir(), 'gossipstore-promtool-'));
-  try {
-    await run('promtool', 'apt-get', ['download', name], { cwd, remedy: RETRY });
+  await unpackProgram(name, 'usr/bin/promtool');
+}
+
+/** Provides HAProxy without its service. */
+async function unpackHaproxy() {
+  await installLibrariesOf('haproxy');
+  await unpackProgram('haproxy', 'usr/sbin/haproxy');
+}
+
+/** The names of a package's libraries differ between the versions of Debian. */
+async function installLibrariesOf(name) {
+  const dependencies = (await outputOf('apt-cache', ['depends', '--important', name])) ?? '';
+  await aptInstall(`libraries of ${name}`, dependencies.match(/(?<=: )lib\S+/g) ?? []);
+}
+
+/** Takes one program out of a Debian package. */
+function unpackProgram(name, path) {
+  return withFolder(async (cwd) => {
+    await run(basename(path), 'apt-get', ['download', name], { cwd, remedy: RETRY });
     await run(name, 'dpkg-deb', ['--extract', readdirSync(cwd)[0], '.'], { cwd });
-    cpSync(join(cwd, 'usr', 'bin', 'promtool'), join(TOOLS_BIN, 'promtool'));
-  } finally {
-    rmSync(cwd, { recursive: true, force: true });
-  }
+    cpSync(join(cwd, path), join(TOOLS_BIN, basename(path)));
+  });
 }
 
 /** Even root cannot make them in a container without privileges. */

@@ -4,7 +4,7 @@
 //   npm test -- --merge         the tier `merge`, as `.ci/run` does
 //   npm run gate                that, and then the tier `gate`
 //   npm run soak                until Ctrl-C, or for `-- --minutes=60`
-//   npm run gate -- s3 webkit   only these kinds of a tier
+//   npm run gate -- cluster api   only these kinds of a tier
 //   npm test -- api range       the tests of a kind whose name or file has `range`, up to `merge`
 //   npm run gate -- apps --dev  on the debug engine, which is built faster
 //
@@ -25,7 +25,7 @@ const DETAIL_LINES_MAX = 24;
 /** The command of each tier, and the tests that it adds. */
 const COMMANDS = {
   merge: '`.ci/run`: lint, all tests of Rust and the API, Chromium on the published engine',
-  gate: '`npm run gate`: Firefox, WebKit, wasm-pack, routers, S3, other tools, a rehearsed release',
+  gate: '`npm run gate`: Firefox, WebKit, wasm-pack, routers, a cluster, other tools, a rehearsed release',
   soak: '`npm run soak`: simulations and fuzzing until it is stopped',
 };
 

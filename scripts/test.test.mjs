@@ -32,7 +32,7 @@ for (const [args, expected] of [
   ['--merge e2e', 'merge release'],
   ['--gate e2e', 'gate release'],
   ['--gate e2e --dev', 'gate dev'],
-  ['s3', 'gate dev'],
+  ['cluster', 'gate dev'],
 ]) {
   test(`\`${args}\` chooses ${expected}`, () => {
     assert.equal(`${parse(args.split(' ')).kinds.map(({ tier, profile }) => `${tier} ${profile}`)}`, expected);

@@ -12,13 +12,13 @@ import {
   inRounds,
   inTurn,
   nodeTests,
+  onCluster,
   playwright,
   script,
   sideBySide,
   vitest,
   wasmPack,
   wasmTests,
-  withBucket,
 } from './runners.mjs';
 
 const PAGES = ['package', 'programs', 'demo', 'notes', 'testPage', 'playground', 'examples'];
@@ -88,7 +88,11 @@ const gate = {
   rust: { run: cargo(['--tests'], ['--ignored', ...skip('bug', LARGE_SCOPE, ...LARGE_NETWORKS)]) },
   bugs: { run: cargo(['--tests'], ['--ignored', 'bug']) },
   simulations: { run: inRounds(6, simulations()) },
-  s3: { tools: ['s3'], run: withBucket },
+  cluster: {
+    tools: ['postgres', 's3', 'haproxy', 'faketime'],
+    run: inTurn(onCluster, nodeTests(['tests/e2e/cluster'])),
+    parts: ['package'],
+  },
   wasm: { tools: ['chromium', 'chromedriver', 'firefox', 'wasmTests', 'wasmPack'], parts: ['package'], run: wasmPack },
   interop: { tools: ['chromium'], parts: ['relay', 'interop'], run: playwright('tests/interop') },
   api: { ...IN_CHROMIUM, isPublished: true, run: api(BELOW_GATE, 'quick', 'merge') },
@@ -105,7 +109,7 @@ const gate = {
   release: { tools: ['zig', 'release'], run: script('release.mjs', `${process.platform}-${process.arch}`) },
   rehearsal: {
     ...CONSUMERS,
-    tools: ['chromium', 's3'],
+    tools: ['chromium', 'postgres', 's3'],
     parts: ['package', 'testPage'],
     run: inTurn(nodeTests(['tests/e2e/release']), e2e('--project=release')),
   },

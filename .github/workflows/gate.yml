@@ -41,8 +41,8 @@ jobs:
       - uses: ./.github/actions/prepare
         with:
           cache: ${{ matrix.kind }}
-      # It installs the S3 server.
-      - if: matrix.kind == 's3' || matrix.kind == 'release rehearsal'
+      # It installs PostgreSQL and the S3 server.
+      - if: matrix.kind == 'cluster' || matrix.kind == 'release rehearsal'
         uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       - if: matrix.kind == 'release rehearsal'
         run: apt-get update && apt-get install -y python3-pip && pip install --break-system-packages cargo-zigbuild ziglang

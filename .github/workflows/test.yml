@@ -37,5 +37,5 @@ jobs:
         run: |
           version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
           rustup toolchain install "$version" --profile minimal --target wasm32-unknown-unknown
-          cargo "+$version" check --locked --workspace --features gossipstore-relay/s3
+          cargo "+$version" check --locked --workspace --features gossipstore-relay/cluster
           cargo "+$version" check --locked -p gossipstore-wasm --target wasm32-unknown-unknown

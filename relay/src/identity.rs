@@ -52,6 +52,11 @@ pub enum IdentityError {
         /// Path of the identity file.
         path: PathBuf,
     },
+    /// The file of a cluster does not exist.
+    Missing {
+        /// Path of the identity file.
+        path: PathBuf,
+    },
     /// The file does not exist and cannot be created.
     NotCreated {
         /// Path of the identity file.
@@ -75,6 +80,12 @@ impl fmt::Display for IdentityError {
             Self::InUse { path } => write!(
                 f,
                 "another relay uses the identity file {}; choose a different file for each relay with --identity",
+                path.display()
+            ),
+            Self::Missing { path } => write!(
+                f,
+                "there is no identity file {}, and a cluster never generates one; copy the relay's key there. For a \
+                 new relay, start once without --database",
                 path.display()
             ),
             Self::NotCreated { path, error } => write!(
@@ -126,17 +137,29 @@ impl Identity {
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             return Err(IdentityError::InUse { path: path.to_owned() });
         }
-        let mut bytes = Vec::new();
-        file.read_to_end(&mut bytes).map_err(unreadable)?;
-        let keypair = Keypair::from_protobuf_encoding(&bytes)
-            .ok()
-            .filter(|keypair| keypair.clone().try_into_ed25519().is_ok());
-        let keypair = keypair.ok_or_else(|| IdentityError::NotAKey { path: path.to_owned() })?;
-        warn_if_others_can_read(&file, path);
         Ok(Self {
-            keypair,
+            keypair: read_key(&mut file, path)?,
             _file: Some(Arc::new(file)),
             origin,
+        })
+    }
+
+    /// Reads the identity of a cluster from a file, which all its processes may use at once.
+    ///
+    /// # Errors
+    /// Returns an error if the file is missing, cannot be read or contains something else.
+    pub fn load(path: &Path) -> Result<Self, IdentityError> {
+        let mut file = File::open(path).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => IdentityError::Missing { path: path.to_owned() },
+            _ => IdentityError::Unreadable {
+                path: path.to_owned(),
+                error,
+            },
+        })?;
+        Ok(Self {
+            keypair: read_key(&mut file, path)?,
+            _file: None,
+            origin: Origin::Known,
         })
     }
 
@@ -210,6 +233,21 @@ impl Identity {
         }
         written
     }
+}
+
+fn read_key(file: &mut File, path: &Path) -> Result<Keypair, IdentityError> {
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)
+        .map_err(|error| IdentityError::Unreadable {
+            path: path.to_owned(),
+            error,
+        })?;
+    let keypair = Keypair::from_protobuf_encoding(&bytes)
+        .ok()
+        .filter(|keypair| keypair.clone().try_into_ed25519().is_ok());
+    let keypair = keypair.ok_or_else(|| IdentityError::NotAKey { path: path.to_owned() })?;
+    warn_if_others_can_read(file, path);
+    Ok(keypair)
 }
 
 /// Warns if other users can read the file: with the key, they can impersonate the relay.

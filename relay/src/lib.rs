@@ -11,8 +11,8 @@
 //!
 //! On the same port it answers HTTP requests: it keeps mailboxes, which are encrypted copies of
 //! stores for members who are never online together, and offers metrics and health checks. It can
-//! also admit only the users of one application, keep its mailboxes in a bucket, add TLS, and
-//! answer STUN requests.
+//! also admit only the users of one application, add TLS, answer STUN requests, and run as a
+//! cluster of several processes.
 //!
 //! The relay's code calls every connected client a *member*, although the relay cannot check
 //! membership.
@@ -22,6 +22,7 @@
 
 mod admission;
 mod circuits;
+mod cluster;
 mod connections;
 mod folder;
 mod http;
@@ -50,5 +51,5 @@ pub use listener::{AddressRange, InvalidRange};
 pub use mailboxes::{MailboxOptions, SimulatedMailboxes};
 pub use options::{Options, StartError};
 pub use server::Relay;
-pub use storage::Storage;
+pub use storage::{ClusterOptions, Storage};
 pub use tls::{AcmeOptions, TlsOptions};

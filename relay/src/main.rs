@@ -13,7 +13,7 @@ use tracing_subscriber::EnvFilter;
 
 use crate::command::{
     arguments::{Arguments, LogFormat},
-    options::options,
+    options::{import_options, options},
     sources,
     usage::usage,
 };
@@ -31,7 +31,11 @@ fn main() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return exit_with_error(&format!("cannot start the runtime: {error}")),
     };
-    match runtime.block_on(serve(arguments)) {
+    let outcome = match arguments.import {
+        true => runtime.block_on(import(&arguments)),
+        false => runtime.block_on(serve(arguments)),
+    };
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => exit_with_error(&error),
     }
@@ -44,7 +48,9 @@ async fn serve(arguments: Arguments) -> Result<(), String> {
     // soon as it has read them.
     let stop = stop_signal().map_err(|error| format!("cannot listen for signals: {error}"))?;
     let options = options(&arguments)?;
-    raise_file_limit(options.limits.files());
+    // In a cluster, a circuit may need a connection to another process.
+    let tunnels = arguments.database.as_ref().map_or(0, |_| options.limits.circuits);
+    raise_file_limit(options.limits.files() + tunnels);
     let external = options.external.clone();
     let relay = Relay::start(options).await.map_err(|error| error.to_string())?;
     print_addresses(&relay, &external, arguments.quiet)
@@ -56,6 +62,17 @@ async fn serve(arguments: Arguments) -> Result<(), String> {
         })
         .await;
     Ok(())
+}
+
+async fn import(arguments: &Arguments) -> Result<(), String> {
+    let (data, cluster, identity) = import_options(arguments)?;
+    let count = Relay::import(&data, &cluster, &identity).await;
+    let count = count.map_err(|error| error.to_string())?;
+    writeln!(
+        io::stdout(),
+        "imported {count} mailboxes; start the processes of the cluster"
+    )
+    .map_err(|error| format!("cannot print the result: {error}"))
 }
 
 #[cfg(unix)]

@@ -126,14 +126,9 @@ impl fmt::Display for StartError {
             Self::NoAddress => write!(f, "no address to listen on; give at least one"),
             Self::Tokens { error } => write!(f, "cannot verify tokens: {error}"),
             Self::Mailboxes {
-                storage: Storage::Bucket(url),
+                storage: Storage::Cluster(_),
                 error,
-            } => write!(
-                f,
-                "cannot keep mailboxes in {url}: {}; check --storage, and AWS_ENDPOINT_URL, AWS_REGION, \
-                 AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-                error.to_string().replace('\n', " ")
-            ),
+            } => write!(f, "cannot use the cluster: {}", error.to_string().replace('\n', " ")),
             Self::Mailboxes {
                 storage: Storage::Folder(data),
                 error,
@@ -146,7 +141,7 @@ impl fmt::Display for StartError {
             Self::OtherKey { storage, owner } => write!(
                 f,
                 "{storage} has mailboxes of another key{}, which no member would find; restore its relay.key, or \
-                 give this relay an empty place with --data or --storage",
+                 give this relay an empty place with --data or --database",
                 owner.as_ref().map_or_else(String::new, |owner| format!(" ({owner})"))
             ),
             Self::Transport { error } => write!(f, "cannot set up the transport: {error}"),

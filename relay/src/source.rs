@@ -81,6 +81,27 @@ impl Source {
     }
 }
 
+#[cfg(feature = "cluster")]
+impl Source {
+    /// Returns 17 bytes: whether it is a subject, and its hash or its address.
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
+        match self.0 {
+            Kind::Address(IpAddr::V4(ip)) => [&[0][..], &ip.to_ipv6_mapped().octets()].concat(),
+            Kind::Address(IpAddr::V6(ip)) => [&[0][..], &ip.octets()].concat(),
+            Kind::Subject(hash) => [&[1][..], &hash].concat(),
+        }
+    }
+
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (kind, bytes) = bytes.split_first()?;
+        let bytes: [u8; 16] = bytes.try_into().ok()?;
+        Some(match kind {
+            0 => IpAddr::from(bytes).into(),
+            _ => Self(Kind::Subject(bytes)),
+        })
+    }
+}
+
 impl From<IpAddr> for Source {
     fn from(ip: IpAddr) -> Self {
         let ip = ip.to_canonical();

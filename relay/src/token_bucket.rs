@@ -9,17 +9,23 @@ pub(crate) struct Rate {
     pub(crate) per_second: u64,
 }
 
-/// A token bucket for a [`Rate`]. Its only state is the time at which it will be full again.
+/// A token bucket for a [`Rate`]. Its state is the time at which it will be full again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TokenBucket {
     rate: Rate,
     full_at: Instant,
+    /// The time for the tokens that other processes with the same limit have not been told of.
+    unshared: Duration,
 }
 
 impl TokenBucket {
     /// Returns a full bucket.
     pub(crate) fn new(rate: Rate, now: Instant) -> Self {
-        Self { rate, full_at: now }
+        Self {
+            rate,
+            full_at: now,
+            unshared: Duration::ZERO,
+        }
     }
 
     pub(crate) fn is_full(&self, now: Instant) -> bool {
@@ -28,7 +34,7 @@ impl TokenBucket {
 
     /// Returns how many tokens the bucket lacks.
     pub(crate) fn used(&self, now: Instant) -> u64 {
-        (self.full_at.saturating_duration_since(now).as_secs_f64() * self.rate.per_second as f64) as u64
+        self.rate.tokens_in(self.full_at.saturating_duration_since(now))
     }
 
     /// Takes `count` tokens, even if the bucket contains fewer. Returns how long the caller must
@@ -36,6 +42,7 @@ impl TokenBucket {
     /// for all that were taken before.
     pub(crate) fn take(&mut self, count: u64, now: Instant) -> Duration {
         self.full_at = self.full_at.max(now) + self.rate.time_for(count);
+        self.unshared = self.unshared.saturating_add(self.rate.time_for(count));
         let until_full = self.full_at.saturating_duration_since(now);
         until_full.saturating_sub(self.rate.time_for(self.rate.burst))
     }
@@ -56,7 +63,24 @@ impl TokenBucket {
     }
 }
 
+#[cfg(feature = "cluster")]
+impl TokenBucket {
+    /// Returns the time for the tokens that were taken since the last call.
+    pub(crate) fn take_unshared(&mut self) -> Duration {
+        std::mem::take(&mut self.unshared)
+    }
+
+    /// Adopts the time until a shared bucket is full, which counts the tokens of all processes.
+    pub(crate) fn adopt(&mut self, until_full: Duration, now: Instant) {
+        self.full_at = self.full_at.max(now + until_full + self.unshared);
+    }
+}
+
 impl Rate {
+    pub(crate) fn tokens_in(self, time: Duration) -> u64 {
+        (time.as_secs_f64() * self.per_second as f64) as u64
+    }
+
     /// Returns the rate limit for `count` users together.
     pub(crate) fn times(self, count: usize) -> Self {
         let count = count as u64;

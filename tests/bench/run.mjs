@@ -38,7 +38,7 @@ const NAMES = [
   'joining',
   'relay',
   'devices',
-  'bucket',
+  'cluster',
   'lru',
 ];
 const SUITES = new Map();

@@ -2,13 +2,18 @@
 //!
 //! The relay is a process of its own. Its clients are real members: each reserves, registers,
 //! searches and pings like a tab. `GOSSIPSTORE_RELAY` may name another build of the relay. With the
-//! argument `stores`, each client has many stores. `bucket` counts the requests of a relay to its
-//! bucket.
+//! argument `stores`, each client has many stores. `cluster` measures three processes on
+//! PostgreSQL.
 
-mod bucket;
 #[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../../tests/integration/members/client.rs"]
 mod client;
+#[cfg(feature = "cluster")]
+mod cluster;
+#[cfg(feature = "cluster")]
+#[expect(dead_code, reason = "the tests use the rest")]
+#[path = "../../tests/integration/command/cluster/parts.rs"]
+mod parts;
 
 use std::{
     io::{BufRead as _, BufReader, Write as _},
@@ -218,7 +223,7 @@ async fn time_newcomers(relay: &Relay) -> (Vec<Duration>, Vec<Duration>) {
 
 /// A user with a token, whose stores share their connections.
 struct User {
-    token: Token,
+    jwt: String,
     endpoints: Endpoints,
     http: NativeHttpClient,
 }
@@ -228,7 +233,7 @@ impl User {
         let claims = json!({ "sub": subject, "aud": "relay", "exp": u32::MAX });
         let key = EncodingKey::from_secret(TOKEN_SECRET.as_bytes()).unwrap();
         Self {
-            token: Token::new(&jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap(), "").unwrap(),
+            jwt: jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap(),
             endpoints: Endpoints::default(),
             http: NativeHttpClient::default(),
         }
@@ -240,7 +245,7 @@ impl User {
             ..Options::new(name).secret(Secret::from_name(name))
         };
         let (node, store) = open(options.relays([relay.url()])).unwrap();
-        store.set_token(Ok(self.token.clone()));
+        store.set_token(Token::new(&self.jwt, ""));
         tokio::spawn(node.sharing(&self.endpoints).run());
         tokio::spawn(store.mailboxes(self.http.clone()).run());
         store
@@ -306,8 +311,9 @@ async fn main() {
         // Closing so many stores takes minutes.
         std::process::exit(0);
     }
-    if std::env::args().any(|argument| argument == "bucket") {
-        println!("{}", bucket::measure().await);
+    #[cfg(feature = "cluster")]
+    if std::env::args().any(|argument| argument == "cluster") {
+        println!("{}", cluster::measure().await);
         std::process::exit(0);
     }
     let drain_time = drain().await;

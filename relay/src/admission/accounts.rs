@@ -1,4 +1,5 @@
-//! Counts the connections and the traffic of each subject, in memory only.
+//! Counts the connections and the traffic of each subject, in memory. The processes of a cluster
+//! share the traffic.
 //!
 //! A *subject* is the user that a token names in its claim `sub`. An *account* is here the set of
 //! counters of one subject. It is unrelated to the accounts that list a person's stores.
@@ -22,7 +23,7 @@ const PRUNE_THRESHOLD: usize = 1_024;
 #[derive(Debug)]
 pub(crate) struct Accounts {
     connections_max: usize,
-    traffic: Rate,
+    pub(crate) traffic: Rate,
     accounts: Mutex<HashMap<Arc<str>, Arc<Account>>>,
 }
 

@@ -142,10 +142,11 @@ impl Tokens {
 
 impl Claims {
     fn read(self) -> Result<Verified, Denial> {
+        // PostgreSQL cannot store a text with a zero byte.
         let subject = self
             .sub
             .as_str()
-            .filter(|subject| (1..=SUBJECT_BYTES_MAX).contains(&subject.len()));
+            .filter(|subject| (1..=SUBJECT_BYTES_MAX).contains(&subject.len()) && !subject.contains('\0'));
         let seconds = self.exp.as_f64().ok_or(Denial::Claim("exp".into()))?;
         Ok(Verified {
             subject: subject.ok_or(Denial::Claim("sub".into()))?.into(),

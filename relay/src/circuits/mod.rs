@@ -7,7 +7,11 @@
 //! The behaviour reports each request of a member as a [`Request`]. The relay knows who is
 //! registered under which namespace. It responds with [`Circuits::reserve`], [`Circuits::connect`]
 //! or [`Circuits::refuse`].
+//!
+//! In a cluster, the two members may be at different processes. Each of these then runs one half of
+//! the circuit, and a *tunnel* joins them: [`Circuits::connect_through`] and [`Circuits::accept`].
 
+mod circuit;
 mod forward;
 mod handler;
 mod wire;
@@ -17,23 +21,26 @@ use std::{
     io,
     sync::{Arc, Mutex},
     task::{Context, Poll},
-    time::{Duration, Instant, SystemTime},
+    time::{Instant, SystemTime},
 };
 
-use futures::channel::oneshot;
+use futures::{FutureExt as _, channel::oneshot, future::BoxFuture};
 use libp2p::{
     Multiaddr, PeerId,
     core::{Endpoint, transport::PortUse},
     swarm::{
-        CloseConnection, ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, NotifyHandler, Stream, THandler,
+        CloseConnection, ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, NotifyHandler, THandler,
         THandlerInEvent, THandlerOutEvent, ToSwarm,
     },
 };
 use tokio::sync::watch;
 
-pub(crate) use self::wire::{Services, Status};
+pub(crate) use self::{
+    circuit::Pipe,
+    wire::{Services, Status},
+};
 use self::{
-    forward::{End, forward},
+    circuit::{Circuit, Party, respond},
     handler::{Handler, ToHandler},
     wire::{HopMessage, HopRequest, Limit, Reservation},
 };
@@ -44,9 +51,6 @@ use crate::{
     tasks::Tasks,
     token_bucket::TokenBucket,
 };
-
-/// Time in which a member must read a response, or accept a circuit.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Number of sites with token buckets from which on the full buckets are removed.
 const SITES_PRUNE_THRESHOLD: usize = 1_024;
@@ -69,6 +73,14 @@ impl Request {
     }
 }
 
+/// A request for a circuit, as one process passes it to another.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Call {
+    pub(crate) from: PeerId,
+    pub(crate) source: Source,
+    pub(crate) to: PeerId,
+}
+
 /// The libp2p behaviour: all reservations and circuits.
 pub(crate) struct Circuits {
     limits: Limits,
@@ -80,6 +92,8 @@ pub(crate) struct Circuits {
     close_signals: HashMap<ConnectionId, watch::Sender<()>>,
     members: HashMap<PeerId, Member>,
     reservations: Shares<PeerId>,
+    /// The reservations that have begun, moved to another connection, or ended.
+    changes: Vec<(PeerId, Option<ConnectionId>)>,
     sites: HashMap<Site, SiteBuckets>,
     running: Tasks<()>,
     events: VecDeque<ToSwarm<Request, ToHandler>>,
@@ -124,6 +138,7 @@ impl Circuits {
             close_signals: HashMap::new(),
             members: HashMap::new(),
             reservations: Shares::new(limits.reservations, limits.connections_per_address),
+            changes: Vec::new(),
             sites: HashMap::new(),
             running: Tasks::new(limits.circuits, limits.circuits_per_address()),
             events: VecDeque::new(),
@@ -147,6 +162,15 @@ impl Circuits {
         self.reservations.len()
     }
 
+    pub(crate) fn has_reservation(&self, member: &PeerId) -> bool {
+        self.reserved_by(member).is_some()
+    }
+
+    /// Returns the connection of each reservation that has changed since the last call, in order.
+    pub(crate) fn take_changes(&mut self) -> Vec<(PeerId, Option<ConnectionId>)> {
+        std::mem::take(&mut self.changes)
+    }
+
     /// Returns the number of circuits.
     pub(crate) fn circuits(&self) -> usize {
         self.running.len()
@@ -162,6 +186,9 @@ impl Circuits {
             self.refuse(request, Status::ResourceLimitExceeded);
             return false;
         };
+        if member.reserved != Some(request.connection) {
+            self.changes.push((request.member, Some(request.connection)));
+        }
         // The member has moved to another network. Closing the old connection ends its circuits,
         // so the other members need not wait for a timeout.
         let old = member
@@ -190,11 +217,11 @@ impl Circuits {
             addresses: addresses.iter().map(|address| address.to_vec()).collect(),
         };
         respond(
-            request,
+            request.inbound.stream,
             HopMessage {
                 reservation: Some(reservation),
                 services: Some(self.services),
-                limit: Some(self.limit()),
+                limit: Some(Limit::of(&self.limits)),
                 ..HopMessage::response(Status::Ok)
             },
         );
@@ -209,57 +236,104 @@ impl Circuits {
         now: Instant,
         may_connect: impl FnOnce(&PeerId, &PeerId) -> bool,
     ) -> bool {
-        let (Some(source), Some(to)) = (self.try_charge(&request, now), request.destination()) else {
+        let Some((call, caller)) = self.admit_call(&request, now) else {
             self.refuse(request, Status::ResourceLimitExceeded);
             return false;
         };
-        if !may_connect(&request.member, &to) {
-            // The same status as for a peer without a reservation: a stranger must not learn who is
-            // connected to the relay.
-            self.refuse(request, Status::NoReservation);
-            return false;
-        }
-        let reserved = self
-            .members
-            .get(&to)
-            .and_then(|member| Some((member, member.reserved?)));
-        let (Some((other, connection)), Some(member)) = (reserved, self.members.get(&request.member)) else {
-            self.refuse(request, Status::NoReservation);
-            // No limit was reached, so this does not count as a refusal.
-            return true;
-        };
-        let is_full = |member: &Member| Arc::strong_count(&member.circuits) > self.limits.circuits_per_peer;
-        if is_full(member) || is_full(other) || !self.running.has_room_for(source) {
+        let is_allowed = may_connect(&call.from, &call.to);
+        self.offer(call, Box::new(request.inbound.stream), caller, is_allowed, now)
+    }
+
+    /// Connects a member to a peer at another process, through the tunnel that `open` returns.
+    /// Returns false if a limit forbids the circuit.
+    pub(crate) fn connect_through(
+        &mut self,
+        request: Request,
+        now: Instant,
+        open: impl FnOnce(Call) -> BoxFuture<'static, io::Result<Pipe>>,
+    ) -> bool {
+        let Some((call, caller)) = self.admit_call(&request, now) else {
             self.refuse(request, Status::ResourceLimitExceeded);
             return false;
-        }
-        // The clones count as one circuit of each member until the circuit ends.
-        let counters = [member, other].map(|member| Arc::clone(&member.circuits));
-        let buckets = [request.connection, connection].map(|end| self.buckets(end, now));
-        let [mut one, mut other] =
-            [request.connection, connection].map(|end| self.close_signals.entry(end).or_default().subscribe());
-        let (opened, stream) = oneshot::channel();
-        let circuit = run_circuit(request, stream, buckets, self.limit(), self.limits.clone());
-        let spawned = self.running.spawn(source, |_| async move {
-            tokio::select! {
-                () = circuit => {}
-                Ok(()) = one.changed() => {}
-                Ok(()) = other.changed() => {}
-            }
-            drop(counters);
-        });
-        self.events.extend(spawned.is_ok().then_some(ToSwarm::NotifyHandler {
-            peer_id: to,
-            handler: NotifyHandler::One(connection),
-            event: ToHandler::Open(opened),
-        }));
-        spawned.is_ok()
+        };
+        let circuit = Circuit {
+            caller: Box::new(request.inbound.stream),
+            callee: circuit::through(open(call)).boxed(),
+            parties: [caller, Party::default()],
+        };
+        self.spawn(call.source, circuit)
+    }
+
+    /// Connects the tunnel of another process to a member, if the pair `is_allowed`. Returns false
+    /// if it is not, or if a limit forbids the circuit.
+    pub(crate) fn accept(&mut self, call: Call, tunnel: Pipe, is_allowed: bool, now: Instant) -> bool {
+        self.offer(call, tunnel, Party::default(), is_allowed, now)
     }
 
     /// Responds with a refusal.
     pub(crate) fn refuse(&self, request: Request, status: Status) {
         tracing::debug!(member = %request.member, request = ?request.inbound, ?status, "refused");
-        respond(request, HopMessage::response(status));
+        respond(request.inbound.stream, HopMessage::response(status));
+    }
+
+    /// Applies the limits of a member that asks for a circuit.
+    fn admit_call(&mut self, request: &Request, now: Instant) -> Option<(Call, Party)> {
+        let call = Call {
+            from: request.member,
+            source: self.try_charge(request, now)?,
+            to: request.destination()?,
+        };
+        Some((call, self.party(&call.from, request.connection, now)?))
+    }
+
+    /// Begins a circuit to a member of this process.
+    fn offer(&mut self, call: Call, stream: Pipe, caller: Party, is_allowed: bool, now: Instant) -> bool {
+        // The status is the same in both cases: a stranger must not learn who is connected.
+        let Some(connection) = self.reserved_by(&call.to).filter(|_| is_allowed) else {
+            tracing::debug!(?call, is_allowed, "no reservation for a circuit");
+            respond(stream, HopMessage::response(Status::NoReservation));
+            return is_allowed;
+        };
+        let Some(callee) = self.party(&call.to, connection, now) else {
+            respond(stream, HopMessage::response(Status::ResourceLimitExceeded));
+            return false;
+        };
+        let (opened, opening) = oneshot::channel();
+        let circuit = Circuit {
+            caller: stream,
+            callee: circuit::offer(opening, call.from, Limit::of(&self.limits)).boxed(),
+            parties: [caller, callee],
+        };
+        let is_spawned = self.spawn(call.source, circuit);
+        self.events.extend(is_spawned.then_some(ToSwarm::NotifyHandler {
+            peer_id: call.to,
+            handler: NotifyHandler::One(connection),
+            event: ToHandler::Open(opened),
+        }));
+        is_spawned
+    }
+
+    fn spawn(&mut self, source: Source, circuit: Circuit) -> bool {
+        if !self.running.has_room_for(source) {
+            respond(circuit.caller, HopMessage::response(Status::ResourceLimitExceeded));
+            return false;
+        }
+        self.running.spawn(source, |_| circuit.run(self.limits.clone())).is_ok()
+    }
+
+    /// Counts a circuit of a member. Returns `None` if it has as many as it may.
+    fn party(&mut self, member: &PeerId, connection: ConnectionId, now: Instant) -> Option<Party> {
+        let circuits = &self.members.get(member)?.circuits;
+        let has_room = Arc::strong_count(circuits) <= self.limits.circuits_per_peer;
+        Some(Party {
+            _counter: has_room.then(|| Arc::clone(circuits))?,
+            buckets: self.buckets(connection, now),
+            closed: Some(self.close_signals.entry(connection).or_default().subscribe()),
+        })
+    }
+
+    fn reserved_by(&self, member: &PeerId) -> Option<ConnectionId> {
+        self.members.get(member)?.reserved
     }
 
     /// Applies the rate limits of the member and its address. Returns the source of the connection,
@@ -297,21 +371,14 @@ impl Circuits {
         buckets
     }
 
-    /// Returns the limits of a circuit as they are announced to members.
-    fn limit(&self) -> Limit {
-        Limit {
-            seconds: u32::try_from(self.limits.circuit_duration.as_secs()).ok(),
-            bytes: Some(self.limits.circuit_bytes),
-        }
-    }
-
     fn remove_connection(&mut self, peer: &PeerId, connection: ConnectionId) {
         self.connections.remove(&connection);
         let Some(member) = self.members.get_mut(peer) else {
             return;
         };
         member.connections.retain(|other| *other != connection);
-        member.reserved.take_if(|reserved| *reserved == connection);
+        let ended = member.reserved.take_if(|reserved| *reserved == connection);
+        self.changes.extend(ended.map(|_| (*peer, None)));
         if member.connections.is_empty() {
             self.members.remove(peer);
         }
@@ -319,59 +386,6 @@ impl Circuits {
             self.reservations.free(peer);
         }
     }
-}
-
-/// Sends a response in a task of its own, because the member may read it slowly.
-fn respond(request: Request, message: HopMessage) {
-    let mut stream = request.inbound.stream;
-    tokio::spawn(tokio::time::timeout(RESPONSE_TIMEOUT, async move {
-        wire::write(&mut stream, &message).await?;
-        futures::AsyncWriteExt::close(&mut stream).await
-    }));
-}
-
-/// Runs a circuit: offers it to the other member, accepts the request, and forwards bytes until a
-/// limit is reached or an end closes.
-async fn run_circuit(
-    request: Request,
-    to: oneshot::Receiver<Stream>,
-    [from_member, from_other]: [forward::Buckets; 2],
-    limit: Limit,
-    limits: Limits,
-) {
-    let member = request.member;
-    // The requesting member gets its response only after the other one has accepted the circuit.
-    let offered = tokio::time::timeout(RESPONSE_TIMEOUT, async {
-        let mut other = to.await.map_err(io::Error::other)?;
-        wire::offer(&mut other, member, limit).await?;
-        io::Result::Ok(other)
-    });
-    let other = match offered.await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-        Ok(other) => other,
-        Err(error) => {
-            tracing::debug!(%member, %error, "a circuit was not accepted");
-            return respond(request, HopMessage::response(Status::ConnectionFailed));
-        }
-    };
-    let mut stream = request.inbound.stream;
-    let accepted = HopMessage {
-        limit: Some(limit),
-        ..HopMessage::response(Status::Ok)
-    };
-    let forwarded = tokio::time::timeout(limits.circuit_duration, async {
-        wire::write(&mut stream, &accepted).await?;
-        let one = End {
-            stream,
-            buckets: from_member,
-        };
-        let other = End {
-            stream: other,
-            buckets: from_other,
-        };
-        forward(one, other, limits.circuit_bytes).await
-    });
-    let result = forwarded.await;
-    tracing::debug!(%member, ?result, "a circuit has ended");
 }
 
 impl NetworkBehaviour for Circuits {

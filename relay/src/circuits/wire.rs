@@ -124,6 +124,14 @@ pub(super) async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> io::R
     }
 }
 
+/// Reads the response of another process to a circuit.
+pub(super) async fn read_status(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Status> {
+    let message: HopMessage = read(stream).await?;
+    let known = [Status::Ok, Status::ResourceLimitExceeded, Status::NoReservation];
+    let status = known.into_iter().find(|status| message.status == Some(*status as i32));
+    Ok(status.unwrap_or(Status::ConnectionFailed))
+}
+
 /// Offers a member a circuit from `from`. Returns an error unless the member accepts.
 pub(super) async fn offer(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),

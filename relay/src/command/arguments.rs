@@ -1,6 +1,9 @@
 //! The command line.
 
-use std::{net::SocketAddr, path::PathBuf};
+use std::{
+    net::{SocketAddr, ToSocketAddrs as _},
+    path::PathBuf,
+};
 
 use clap::{ArgAction, ArgGroup, Parser, ValueEnum, builder::RangedU64ValueParser};
 use gossipstore_relay::{AddressRange, AllowedOrigin, Limits, MailboxOptions, TokenKeys, TokenOptions};
@@ -268,15 +271,6 @@ pub(crate) struct Arguments {
     #[arg(long, help_heading = "Mailboxes")]
     pub(crate) no_mailboxes: bool,
 
-    /// Keep the mailboxes in an S3-compatible bucket, as s3://<BUCKET>/<PREFIX>. [default: the
-    /// folder of --data]
-    ///
-    /// The variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL give
-    /// the access. Processes with the same key file and URL serve the same mailboxes. A relay with
-    /// another key needs another prefix.
-    #[arg(long, value_name = "URL", value_parser = bucket, conflicts_with_all = ["no_mailboxes", "ephemeral_identity"], help_heading = "Mailboxes")]
-    pub(crate) storage: Option<String>,
-
     /// Maximum size of one mailbox without its files, in MiB. Further uploads are refused.
     ///
     /// A mailbox is up to twice as large as its store. Unfinished uploads may take as much again,
@@ -325,6 +319,32 @@ pub(crate) struct Arguments {
     )]
     pub(crate) mailbox_days: u32,
 
+    /// Run as one process of a cluster, on this PostgreSQL database:
+    /// postgresql://<USER>:<PASSWORD>@<HOST>/<NAME>.
+    ///
+    /// All processes with the same key file, database and bucket are one relay, behind any load
+    /// balancer. The relay creates and upgrades its tables, in the schema `gossipstore`. Set this
+    /// in the environment or the file: other users of this machine can see flags.
+    #[arg(long, value_name = "URL", requires = "bucket", conflicts_with_all = ["no_mailboxes", "ephemeral_identity"], help_heading = "Cluster")]
+    pub(crate) database: Option<String>,
+
+    /// The S3-compatible bucket for the large objects of a cluster, as s3://<BUCKET>/<PREFIX>.
+    ///
+    /// The variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL give
+    /// the access.
+    #[arg(long, value_name = "URL", value_parser = bucket, requires = "database", help_heading = "Cluster")]
+    pub(crate) bucket: Option<String>,
+
+    /// The TCP address at which the other processes reach this one, as <HOST>:<PORT>. Use the
+    /// machine's address or name in their private network. Port 0 selects a free port.
+    #[arg(long, value_name = "ADDRESS", value_parser = cluster_address, requires = "database", help_heading = "Cluster")]
+    pub(crate) listen_cluster: Option<SocketAddr>,
+
+    /// Copy the mailboxes from the folder of --data into an empty cluster, and exit. Stop the relay
+    /// first. If this is interrupted, the same command continues.
+    #[arg(long, requires = "database", help_heading = "Cluster")]
+    pub(crate) import: bool,
+
     /// Show the metrics at /metrics to everyone. By default, only this machine can read them.
     #[arg(long)]
     pub(crate) public_metrics: bool,
@@ -371,7 +391,15 @@ fn bucket(text: &str) -> Result<String, &'static str> {
         .is_some_and(|path| path.starts_with(char::is_alphanumeric));
     is_url
         .then(|| text.into())
-        .ok_or("give a URL such as s3://bucket/prefix; a folder is set with --data")
+        .ok_or("give a URL such as s3://bucket/prefix")
+}
+
+fn cluster_address(text: &str) -> Result<SocketAddr, String> {
+    let address = text.to_socket_addrs().map_err(|error| error.to_string())?.next();
+    let address = address.filter(|address| !address.ip().is_unspecified());
+    address.ok_or_else(|| {
+        "the other processes dial this address, so give that of this machine, such as 10.0.0.5:9092".into()
+    })
 }
 
 fn count() -> RangedU64ValueParser<usize> {

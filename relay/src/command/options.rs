@@ -8,8 +8,8 @@ use std::{
 };
 
 use gossipstore_relay::{
-    AcmeOptions, AdmissionOptions, Identity, Limits, MailboxOptions, Options, Storage, TlsOptions, TokenKeys,
-    TokenOptions,
+    AcmeOptions, AdmissionOptions, ClusterOptions, Identity, Limits, MailboxOptions, Options, Storage, TlsOptions,
+    TokenKeys, TokenOptions,
 };
 
 use super::arguments::{Arguments, external_address};
@@ -38,11 +38,13 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
         _ => arguments.external.clone(),
     };
     let is_private = external.is_empty() && listen_ws.iter().all(|address| address.ip().is_loopback());
-    let storage = arguments
-        .storage
-        .clone()
-        .map(Storage::Bucket)
-        .or(data.clone().map(Storage::Folder));
+    if arguments.database.is_some() && arguments.listen_cluster.is_none() {
+        return Err(
+            "--database needs --listen-cluster: the address at which the other processes reach this one".into(),
+        );
+    }
+    let storage = cluster(arguments).map(Storage::Cluster);
+    let storage = storage.or(data.clone().map(Storage::Folder));
     Ok(Options {
         tls: tls(arguments, data.as_deref())?,
         admission: admission(arguments)?,
@@ -78,6 +80,23 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
             }),
         public_metrics: arguments.public_metrics,
         drain: Duration::from_secs(arguments.drain_seconds.into()),
+    })
+}
+
+/// Returns the folder, the cluster and the key for --import.
+pub(crate) fn import_options(arguments: &Arguments) -> Result<(PathBuf, ClusterOptions, Identity), String> {
+    let data = data_folder(arguments).ok_or("--import needs the folder of the relay; name it with --data")?;
+    let cluster = cluster(arguments).ok_or("--import needs --database and --bucket")?;
+    let identity = identity(arguments, Some(&data))?;
+    Ok((data, cluster, identity))
+}
+
+fn cluster(arguments: &Arguments) -> Option<ClusterOptions> {
+    Some(ClusterOptions {
+        database: arguments.database.clone()?,
+        bucket: arguments.bucket.clone()?,
+        // An import does not listen.
+        listen: arguments.listen_cluster.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()),
     })
 }
 
@@ -124,6 +143,13 @@ fn tls(arguments: &Arguments, data: Option<&Path>) -> Result<Option<TlsOptions>,
     let Some(domain) = arguments.domain.clone() else {
         return Ok(None);
     };
+    if arguments.database.is_some() {
+        // The authority's challenge would reach any of the processes.
+        return Err(
+            "a cluster cannot get a certificate; let the load balancer end TLS and give --external, or give --tls-cert"
+                .into(),
+        );
+    }
     // Authorities limit how often they issue a certificate for one name.
     let data = data.ok_or("--domain needs a folder for the certificate; choose one with --data")?;
     Ok(Some(TlsOptions::Acme(AcmeOptions {
@@ -212,7 +238,11 @@ fn identity(arguments: &Arguments, data: Option<&Path>) -> Result<Identity, Stri
             data.join(IDENTITY_FILE)
         }
     };
-    let identity = Identity::load_or_create(&path).map_err(|error| error.to_string())?;
+    let identity = match arguments.database {
+        Some(_) => Identity::load(&path),
+        None => Identity::load_or_create(&path),
+    };
+    let identity = identity.map_err(|error| error.to_string())?;
     let (peer, path) = (identity.peer_id(), path.display());
     match identity.is_new() {
         true => tracing::info!("created the new identity {peer} in {path}; keep a copy of that file"),

@@ -57,8 +57,8 @@ impl Http {
         let query = Vec::from_iter(query.iter().map(|(name, value)| (&**name, &**value)));
         let page = request.uri.path().rsplit('/').next().unwrap_or_default();
         let result = match (&request.method, page, &query[..]) {
-            (&Method::GET, "subjects", []) => self.list_subjects(None),
-            (&Method::GET, "subjects", [("subject", subject)]) => self.list_subjects(Some(subject)),
+            (&Method::GET, "subjects", []) => self.list_subjects(None).await,
+            (&Method::GET, "subjects", [("subject", subject)]) => self.list_subjects(Some(subject)).await,
             (&Method::DELETE, "subjects", [("subject", subject)]) if !subject.is_empty() => {
                 self.remove_subject(subject).await
             }
@@ -69,9 +69,11 @@ impl Http {
     }
 
     /// Returns a row for each subject, or only for one. Those with most bytes come first.
-    fn list_subjects(&self, only: Option<&str>) -> Result<Response<Body>, Refusal> {
-        let measured = self.mailboxes.as_ref().map(|mailboxes| mailboxes.subjects());
-        let (subjects, unreadable) = measured.transpose()?.unwrap_or_default();
+    async fn list_subjects(&self, only: Option<&str>) -> Result<Response<Body>, Refusal> {
+        let (subjects, unreadable) = match &self.mailboxes {
+            Some(mailboxes) => mailboxes.subjects(only).await?,
+            None => Default::default(),
+        };
         let mut rows = HashMap::<Arc<str>, Row>::new();
         for (subject, stored) in subjects {
             let row = rows.entry(subject).or_default();
@@ -83,6 +85,12 @@ impl Http {
             let row = rows.entry(Arc::clone(&account.subject)).or_default();
             row.connections = account.connections();
             row.traffic_bytes = account.traffic_bytes(Instant::now());
+        }
+        if let (Some(cluster), Some(accounts)) = (&self.cluster, self.admission.accounts()) {
+            for (subject, until_full) in cluster.traffic(only.map(String::from)).await? {
+                let row = rows.entry(subject.into()).or_default();
+                row.traffic_bytes = row.traffic_bytes.max(accounts.traffic.tokens_in(until_full));
+            }
         }
         let rows = rows
             .into_iter()

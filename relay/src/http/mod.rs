@@ -30,6 +30,7 @@ use self::body::{BODY_BYTES_MAX, BodyReader, LARGE_BYTES};
 pub(crate) use self::response::Body;
 use crate::{
     admission::{Account, Admission, Denial},
+    cluster::Cluster,
     mailboxes::{Mailboxes, Payer, Refusal, seconds_now},
     metrics::Metrics,
     site_buckets::SiteBuckets,
@@ -72,6 +73,7 @@ pub(crate) struct Http {
     /// The key of the relay's peer id.
     key: PublicKey,
     mailboxes: Option<Arc<Mailboxes>>,
+    cluster: Option<Arc<dyn Cluster>>,
     admission: Arc<Admission>,
     admin_secret: Option<blake3::Hash>,
     metrics: Arc<Metrics>,
@@ -112,12 +114,14 @@ pub(crate) struct HttpOptions {
 impl Http {
     pub(crate) fn new(
         mailboxes: Option<Arc<Mailboxes>>,
+        cluster: Option<Arc<dyn Cluster>>,
         admission: Arc<Admission>,
         metrics: Arc<Metrics>,
         options: HttpOptions,
     ) -> Self {
         Self {
             mailboxes,
+            cluster,
             admission,
             key: options.key,
             admin_secret: options.admin_secret,
@@ -194,9 +198,16 @@ impl Http {
     }
 
     fn readiness(&self) -> Response<Body> {
-        match self.is_stopping.load(Ordering::Relaxed) {
-            false => response::text(StatusCode::OK, "ready"),
-            true => response::text(StatusCode::SERVICE_UNAVAILABLE, "stopping"),
+        if self.is_stopping.load(Ordering::Relaxed) {
+            response::text(StatusCode::SERVICE_UNAVAILABLE, "stopping")
+        } else if self.cluster.as_ref().is_some_and(|cluster| !cluster.is_available()) {
+            // Anybody may ask, so the server's own words are only in the log.
+            response::text(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "the database is unavailable; see the log",
+            )
+        } else {
+            response::text(StatusCode::OK, "ready")
         }
     }
 
@@ -333,7 +344,7 @@ mod tests {
             connections: 40,
             connections_per_address: 40,
         };
-        Http::new(None, Arc::default(), Arc::default(), options)
+        Http::new(None, None, Arc::default(), Arc::default(), options)
     }
 
     #[tokio::test]

@@ -17,7 +17,7 @@ use super::{
 use crate::{admission::Account, storage::Name};
 
 /// Maximum number of reads, and of changes, that use the storage at the same time. More threads do
-/// not make a disk faster, and a bucket answers thousands of requests a second with these.
+/// not make a disk faster, and a database answers thousands of requests a second with these.
 const THREADS_MAX: u32 = 64;
 
 /// How often work is tried while others change the same mailbox. Of three busy processes, one
@@ -123,12 +123,12 @@ impl Mailboxes {
     /// The commit also happens if `work` returns a refusal, because a refused request may have
     /// deleted uploads or garbage to make room. Only a failure in the middle of a change skips it.
     fn try_update<T>(&self, access: &Access, work: &impl Work<T>) -> Result<T, Refusal> {
-        let measure = |mailbox: &Mailbox| self.quota.usage.set(access.name, mailbox.index(), mailbox.size());
+        let measure = |mailbox: &Mailbox| self.ledger.record(access.name, || mailbox.summary());
         let mut mailbox = self.mailbox(access, self.read_index(access.name)?, Mode::Change);
         measure(&mailbox);
         let result = work(self, &mut mailbox);
         if mailbox.is_changed() && !result.as_ref().is_err_and(Refusal::is_failure) {
-            mailbox.commit()?;
+            let version = mailbox.commit()?;
             let before = mailbox.blobs.stored.intact();
             self.changes.on_commit(
                 access.name,
@@ -137,7 +137,7 @@ impl Mailboxes {
                 access.now,
             );
             measure(&mailbox);
-            mailbox.delete_dropped()?;
+            mailbox.delete_dropped(&version)?;
         }
         result
     }

@@ -2,7 +2,6 @@
 
 use std::{
     collections::VecDeque,
-    error::Error,
     fmt,
     io::{self, Read},
     ops::Range,
@@ -18,7 +17,7 @@ use super::{
 };
 use crate::{
     admission::Account,
-    storage::{Name, ObjectId, Objects},
+    storage::{Name, ObjectId, Objects, Outdated, Summary, Version},
 };
 
 /// The bytes of traffic that a subject is charged for each read and each write of the storage. A
@@ -135,11 +134,6 @@ pub(super) struct Blobs {
     pub(super) stored: StoredIndex,
 }
 
-/// The cause of an [`io::Error`]: the index has changed since it was read, so the work on the
-/// mailbox has to start over.
-#[derive(Debug)]
-pub(super) struct Outdated;
-
 /// Reads a part of a blob, one object after the other.
 ///
 /// If an object is lost or too short, the reader returns zeros in place of the lost bytes. It
@@ -202,6 +196,11 @@ impl Blobs {
 
     /// Stores bytes as a new object.
     pub(super) fn put(&self, bytes: Vec<u8>) -> io::Result<Piece> {
+        self.charge(WRITE_COST);
+        self.put_free_of_charge(bytes)
+    }
+
+    pub(super) fn put_free_of_charge(&self, bytes: Vec<u8>) -> io::Result<Piece> {
         let id = self.storage.new_id()?;
         let piece = Piece {
             bytes: id.0.into(),
@@ -209,17 +208,15 @@ impl Blobs {
             checksum: checksum(&bytes),
             is_damaged: false,
         };
-        self.charge(WRITE_COST);
         self.storage.put(self.name, id, bytes).map(|()| piece)
     }
 
     /// Replaces the stored index. Fails with [`Outdated`] if that has changed meanwhile.
-    pub(super) fn swap_index(&self, index: &Index) -> io::Result<()> {
+    pub(super) fn swap_index(&self, index: &Index, summary: &Summary) -> io::Result<Version> {
         self.charge(WRITE_COST);
-        let is_swapped = self
-            .storage
-            .swap_index(self.name, self.stored.version(), index::encode(index))?;
-        is_swapped.then_some(()).ok_or_else(|| io::Error::other(Outdated))
+        let bytes = index::encode_once(index);
+        self.storage
+            .swap_index(self.name, self.stored.version(), bytes, summary)
     }
 
     /// Returns all objects in the storage, whether the index refers to them or not.
@@ -265,7 +262,7 @@ impl Blobs {
             _ => false,
         };
         if !is_lost {
-            return Err(io::Error::other(Outdated));
+            return Err(Outdated.into());
         }
         let damage = format!("the object {id} is missing or too short");
         self.journal.report_damage(self.name, &damage);
@@ -293,14 +290,6 @@ impl Read for BlobReader {
         }
     }
 }
-
-impl fmt::Display for Outdated {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the mailbox has changed meanwhile")
-    }
-}
-
-impl Error for Outdated {}
 
 impl fmt::Debug for BlobReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

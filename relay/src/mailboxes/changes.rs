@@ -1,6 +1,7 @@
 //! The recent changes of mailboxes, and the requests that wait for one (PROTOCOL.md, "Hints").
 //!
-//! It is all in memory, so waiting costs the storage nothing.
+//! It is all in memory, so waiting costs the storage nothing. The processes of a cluster send each
+//! other their changes.
 
 use std::{
     collections::{BTreeSet, HashMap, VecDeque},
@@ -21,7 +22,7 @@ use crate::storage::Name;
 /// Seconds for which a change is remembered. A device asks again much sooner.
 const RETENTION: u64 = 2 * 60;
 
-/// The most changes that are remembered: about 50 MB.
+/// The most changes that are remembered: about 80 MB.
 const CHANGES_MAX: usize = 1 << 20;
 
 pub(crate) struct Changes {
@@ -30,10 +31,19 @@ pub(crate) struct Changes {
     state: Mutex<State>,
 }
 
+/// The new state of a tag.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Change {
+    pub(crate) tag: u64,
+    pub(crate) state: u64,
+    /// That of the index. Changes from several processes arrive in any order.
+    pub(crate) revision: u64,
+}
+
 #[derive(Default)]
 struct State {
-    /// The last state of each tag that has changed recently, and the time of that change.
-    latest: HashMap<u64, (u64, u64)>,
+    /// The last change of each tag that has changed recently, and its time.
+    latest: HashMap<u64, (Change, u64)>,
     /// The time and the tag of each change, oldest first.
     history: VecDeque<(u64, u64)>,
     /// No change since this time is missing. `None` before the first request.
@@ -42,6 +52,17 @@ struct State {
     watchers: BTreeSet<(u64, u64)>,
     requests: HashMap<u64, Arc<Notify>>,
     next_request: u64,
+    /// How often changes of other processes were missed.
+    gaps: u64,
+    /// `None` for a single process.
+    sharing: Option<Sharing>,
+}
+
+struct Sharing {
+    /// The usual time in which a change reaches the other processes.
+    lag: Duration,
+    /// The changes that they have yet to get.
+    unsent: VecDeque<Change>,
 }
 
 /// Ends the registration of a request when it is dropped.
@@ -52,7 +73,7 @@ struct Waiting<'a> {
 }
 
 impl Changes {
-    pub(super) fn new(key: &SigningKey) -> Self {
+    pub(crate) fn new(key: &SigningKey) -> Self {
         // Ed25519 signs the same bytes alike each time, and this signature is never sent.
         let secret = key.sign(Purpose::Answer, Identity::default(), b"tags of mailboxes");
         Self {
@@ -73,7 +94,7 @@ impl Changes {
         let mut changes = Vec::new();
         let is_new_log = before.log_hash != after.log_hash;
         if is_new_log {
-            let ended = checksum(&after.revision);
+            let ended = after.revision;
             changes.extend([true, false].map(|is_member| (self.tag_of(name, before, is_member), ended)));
             // The mailbox may have had this log before it was lost.
             changes.push((self.tag_of(name, after, false), 0));
@@ -81,8 +102,16 @@ impl Changes {
         if is_new_log || before.digest() != after.digest() {
             changes.push((self.tag_of(name, after, true), after.digest().state()));
         }
+        let revision = after.revision;
+        let changes = changes.into_iter().map(|(tag, state)| Change { tag, state, revision });
         let state = &mut *self.lock();
-        changes.into_iter().for_each(|(tag, value)| state.add(tag, value, now));
+        for change in changes {
+            state.add(change, now);
+            if let Some(Sharing { unsent, .. }) = &mut state.sharing {
+                unsent.push_back(change);
+                unsent.drain(..unsent.len().saturating_sub(CHANGES_MAX));
+            }
+        }
     }
 
     /// Returns the answer to a request that has just arrived. `None` if it has to wait.
@@ -92,7 +121,7 @@ impl Changes {
         let since = state.complete_since.unwrap_or(now).min(now);
         state.complete_since = Some(since);
         let latest = |watch: &Watch| {
-            let (latest, _) = *state.latest.get(&watch.tag)?;
+            let latest = state.latest.get(&watch.tag)?.0.state;
             (latest != watch.state).then_some(Watch {
                 state: latest,
                 ..*watch
@@ -107,13 +136,26 @@ impl Changes {
 
     /// Waits for a change. After `time`, it returns no hints.
     pub(crate) async fn wait(&self, mut wait: Wait, time: Duration) -> Hints {
+        let gaps = self.lock().gaps;
+        // The device may just have written at another process. An older state would make it list.
+        let lag = self.lock().sharing.as_ref().map(|sharing| sharing.lag);
+        if let Some(lag) = lag {
+            tokio::time::sleep(lag).await;
+        }
+        let check = |wait: &Wait| {
+            let mut hints = self.check(wait, seconds_now());
+            if self.lock().gaps != gaps {
+                hints.get_or_insert_default().is_unknown = true;
+            }
+            hints
+        };
         let age = std::mem::take(&mut wait.age);
         let (_waiting, changed) = Waiting::begin(self, &wait);
-        let mut hints = self.check(&Wait { age, ..wait.clone() }, seconds_now());
+        let mut hints = check(&Wait { age, ..wait.clone() });
         let next = async {
             while hints.is_none() {
                 changed.notified().await;
-                hints = self.check(&wait, seconds_now());
+                hints = check(&wait);
             }
         };
         let _ = tokio::time::timeout(time, next).await;
@@ -134,9 +176,47 @@ impl Changes {
     }
 }
 
+#[cfg(feature = "cluster")]
+impl Changes {
+    /// Begins to collect the changes for other processes, which get them within about `lag`.
+    pub(crate) fn share(&self, lag: Duration) {
+        let unsent = VecDeque::new();
+        self.lock().sharing = Some(Sharing { lag, unsent });
+    }
+
+    /// Removes and returns the oldest changes that other processes have yet to get.
+    pub(crate) fn take_unsent(&self, count_max: usize) -> Vec<Change> {
+        let sharing = &mut self.lock().sharing;
+        let take = |Sharing { unsent, .. }: &mut Sharing| unsent.drain(..count_max.min(unsent.len())).collect();
+        sharing.as_mut().map(take).unwrap_or_default()
+    }
+
+    pub(crate) fn on_received(&self, changes: impl Iterator<Item = Change>, now: u64) {
+        let state = &mut *self.lock();
+        changes.for_each(|change| state.add(change, now));
+    }
+
+    /// Tells all devices that any mailbox may have changed until now.
+    pub(crate) fn on_gap(&self, now: u64) {
+        let state = &mut *self.lock();
+        state.gaps += 1;
+        state.complete_since = Some(now);
+        state.latest.clear();
+        state.requests.values().for_each(|request| request.notify_one());
+    }
+}
+
 impl State {
-    fn add(&mut self, tag: u64, state: u64, now: u64) {
-        self.latest.insert(tag, (state, now));
+    fn add(&mut self, change: Change, now: u64) {
+        let tag = change.tag;
+        if self
+            .latest
+            .get(&tag)
+            .is_some_and(|(latest, _)| latest.revision > change.revision)
+        {
+            return;
+        }
+        self.latest.insert(tag, (change, now));
         self.history.push_back((now, tag));
         for (_, request) in self.watchers.range((tag, 0)..=(tag, u64::MAX)) {
             self.requests[request].notify_one();

@@ -20,8 +20,8 @@ use crate::{metrics::Metrics, storage::Objects};
 
 const DAY: u64 = 24 * 60 * 60;
 
-/// A clock has jumped if a reading is more than so many seconds after the previous one. A bucket
-/// gets a reading once a day, and a relay may be stopped for another day.
+/// A clock has jumped if a reading is more than so many seconds after the previous one. A relay
+/// may be stopped for a weekend.
 const GAP_MAX: u64 = 2 * DAY + DAY / 2;
 
 /// It has also jumped if a reading is more than so many seconds before the previous one.

@@ -1,19 +1,19 @@
 //! The index of a mailbox, and the tables of its files: their fields and their bytes.
 //!
 //! ```text
-//! stored = copy, copy
-//! copy   = the message in protobuf, its BLAKE3 hash keyed by the format's name
+//! copy = the message in protobuf, its BLAKE3 hash keyed by the format's name
 //! ```
 //!
-//! Everything in a mailbox depends on these bytes, so a flipped bit must not lose them. All times
-//! are seconds since 1970.
+//! Everything in a mailbox depends on these bytes, so a flipped bit must not lose them. A file has
+//! two copies. A database has one, because it has checksums and a standby of its own. All times are
+//! seconds since 1970.
 
-use std::{io, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 use gossipstore_relay_protocol::mailbox::{FilesDigest, ListDigest, PackId};
 use prost::Message;
 
-use crate::storage::{Name, Objects, Version};
+use crate::storage::{Name, Objects, Share, Version};
 
 const FORMAT_KEY: &[u8; 32] = b"GossipStore mailbox, version two";
 
@@ -32,11 +32,6 @@ pub(super) struct Damaged;
 /// The state of a mailbox.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Index {
-    /// New random bytes with each commit. A bucket may compute the version (ETag) of the index from
-    /// its bytes. Without this field, a commit could leave the version as it was, and the
-    /// compare-and-swap of another process would not notice that commit.
-    #[prost(bytes = "vec", tag = "1")]
-    pub(super) revision: Vec<u8>,
     /// The time of the last LIST by a member or a visitor, updated at most once a day. At first,
     /// the time of the mailbox's creation. The sweep deletes the mailbox when this is too old.
     #[prost(uint64, tag = "2")]
@@ -91,6 +86,9 @@ pub(super) struct Index {
     /// When a member first offered another log in place of the damaged one.
     #[prost(uint64, optional, tag = "19")]
     pub(super) log_damaged_since: Option<u64>,
+    /// Higher with each commit. It orders the hints that reach a process from several others.
+    #[prost(fixed64, tag = "20")]
+    pub(super) revision: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -242,6 +240,20 @@ impl Index {
         FilesDigest(self.shards.iter().fold(0, |all, shard| all ^ shard.digest))
     }
 
+    /// Returns the share of each subject that the index names, as its creator, a payer or a member.
+    pub(super) fn shares(&self) -> Vec<Share> {
+        let members = self.members.iter().map(|member| &member.subject);
+        let mut shares = BTreeMap::from_iter(members.chain([&self.creator]).map(|subject| (subject, 0)));
+        shares.extend(self.charges.iter().map(|charge| (&charge.subject, charge.bytes)));
+        let shares = shares.into_iter().filter(|(subject, _)| !subject.is_empty());
+        let share = |(subject, bytes): (&String, u64)| Share {
+            subject: subject.clone(),
+            bytes,
+            is_creator: *subject == self.creator,
+        };
+        shares.map(share).collect()
+    }
+
     /// Iterates over all pieces except those of files, which the tables have.
     pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
         let packs = self.packs.iter().chain(&self.replaced).chain(&self.uploads);
@@ -268,16 +280,21 @@ impl Shard {
     }
 }
 
-pub(super) fn encode(message: &impl Message) -> Vec<u8> {
+pub(super) fn encode_once(message: &impl Message) -> Vec<u8> {
     let mut copy = message.encode_to_vec();
     copy.extend(blake3::keyed_hash(FORMAT_KEY, &copy).as_bytes());
-    copy.repeat(2)
+    copy
 }
 
-/// Returns `None` if both copies are damaged.
+/// Returns two copies.
+pub(super) fn encode(message: &impl Message) -> Vec<u8> {
+    encode_once(message).repeat(2)
+}
+
+/// Decodes one copy or two. Returns `None` if all are damaged.
 pub(super) fn decode<M: Message + Default>(stored: &[u8]) -> Option<M> {
     let (first, second) = stored.split_at(stored.len() / 2);
-    [first, second].into_iter().find_map(|copy| {
+    [first, second, stored].into_iter().find_map(|copy| {
         let (message, hash) = copy.split_last_chunk()?;
         (blake3::keyed_hash(FORMAT_KEY, message) == *hash).then(|| M::decode(message).ok())?
     })
@@ -306,9 +323,9 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_index_is_short_enough_for_a_listing_to_skip_it() {
+    fn an_empty_index_is_short() {
         let index = Index {
-            revision: vec![0; 16],
+            revision: u64::MAX,
             is_taken_down: true,
             ..Index::default()
         };

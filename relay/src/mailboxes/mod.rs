@@ -8,18 +8,22 @@
 //! `visit` executes a request on a `mailbox`, whose state is an `index` and the objects of its
 //! `blob`s in a [storage](crate::storage). A request needs nothing else, so any process with the
 //! same key and storage can answer it. `access` repeats it if another one interferes. `quota`
-//! limits new bytes, by the figures of `usage` and `charges`.
+//! limits new bytes, by the figures of the `ledger`, `usage` and `charges`.
 //!
-//! `sweep` deletes expired data by the `clock`, and `removal` at the operator's request. `journal`
-//! reports deletions and damage. `changes` tells waiting devices of each commit.
+//! `sweep` deletes expired data by the `clock`, and `removal` at the operator's request. In a
+//! folder, both need a `scan`. `journal` reports deletions and damage. `changes` tells waiting
+//! devices of each commit.
 
 mod access;
 mod blob;
 mod changes;
 mod charges;
 mod clock;
+#[cfg(feature = "cluster")]
+mod copy;
 mod index;
 mod journal;
+mod ledger;
 mod logs;
 mod mailbox;
 mod options;
@@ -28,6 +32,7 @@ mod record;
 mod refusal;
 mod removal;
 mod reply;
+mod scan;
 mod simulated;
 mod slots;
 mod sweep;
@@ -48,12 +53,15 @@ use self::{
     access::{Access, Threads},
     clock::Clock,
     journal::Journal,
+    ledger::Ledger,
     logs::Logs,
-    mailbox::Mailbox,
+    mailbox::{Mailbox, Mode},
     quota::Quota,
     slots::Slots,
     visit::{MERGE_TIME, Visit},
 };
+#[cfg(feature = "cluster")]
+pub(crate) use self::{changes::Change, copy::Original};
 pub(crate) use self::{
     changes::Changes,
     quota::Payer,
@@ -61,14 +69,13 @@ pub(crate) use self::{
     refusal::Refusal,
     removal::SubjectRemoval,
     reply::{Remainder, Reply},
-    usage::Stored,
 };
 pub use self::{options::MailboxOptions, simulated::SimulatedMailboxes};
 use crate::{
     identity::Identity,
     metrics::Metrics,
     site_buckets::SiteBuckets,
-    storage::{Measured, Name, Objects},
+    storage::{Measured, Name, Objects, Stored},
 };
 
 /// All mailboxes of a relay, as one process sees them.
@@ -83,6 +90,7 @@ pub(crate) struct Mailboxes {
     slots: Slots,
     threads: Threads,
     logs: Logs,
+    ledger: Arc<Ledger>,
     quota: Quota,
     merge_time: SiteBuckets,
     journal: Arc<Journal>,
@@ -90,12 +98,14 @@ pub(crate) struct Mailboxes {
 }
 
 impl Mailboxes {
-    /// Opens the storage. Adds the tasks that sweep it and watch its free space.
+    /// Claims a storage. Adds the tasks that sweep it and watch its free space.
     ///
     /// # Errors
     /// Returns an error if the storage cannot be used, or belongs to another relay.
     pub(crate) async fn open(
         options: MailboxOptions,
+        storage: Arc<dyn Objects>,
+        changes: Arc<Changes>,
         identity: &Identity,
         metrics: &Arc<Metrics>,
         tasks: &mut JoinSet<()>,
@@ -103,8 +113,8 @@ impl Mailboxes {
         let identity = identity.clone();
         let metrics = Arc::clone(metrics);
         let open = move || {
-            let storage = options.storage.open()?;
-            Self::new(options, storage, &identity, metrics, Threads::new(), seconds_now()).map(Arc::new)
+            let mailboxes = Self::new(options, storage, &identity, metrics, Threads::new(), seconds_now());
+            mailboxes.map(|mailboxes| Arc::new(Self { changes, ..mailboxes }))
         };
         let mailboxes = tokio::task::spawn_blocking(open).await.map_err(io::Error::other)??;
         tasks.spawn(Arc::clone(&mailboxes).sweep_regularly());
@@ -156,11 +166,15 @@ impl Mailboxes {
         Ok(reply)
     }
 
-    /// Returns the stored amounts of each subject, and how many mailboxes could not be read.
-    pub(crate) fn subjects(&self) -> Result<(HashMap<Arc<str>, Stored>, usize), Refusal> {
-        let usage = &self.quota.usage;
-        let unreadable = usage.unreadable().ok_or(Refusal::Measuring)?;
-        Ok((usage.subjects(), unreadable))
+    /// Returns the stored amounts of at least one subject, or of all, and how many mailboxes could
+    /// not be read.
+    pub(crate) async fn subjects(
+        self: &Arc<Self>,
+        only: Option<&str>,
+    ) -> Result<(HashMap<Arc<str>, Stored>, usize), Refusal> {
+        let only = only.map(String::from);
+        self.run(Mode::Read, move |mailboxes| mailboxes.ledger.subjects(only.as_deref()))
+            .await
     }
 
     /// Waits until the last write has ended, and gives up the storage. Later requests are refused.
@@ -179,12 +193,14 @@ impl Mailboxes {
         now: u64,
     ) -> Result<Self, ClaimError> {
         let storage: Arc<dyn Objects> = Arc::new(Measured::new(storage, Arc::clone(&metrics)));
-        let clock = Clock::start(record::claim(&*storage, identity, now)?, now);
+        let ledger = Arc::new(Ledger::new(Arc::clone(&storage).catalog(), Arc::clone(&metrics)));
+        let clock = Clock::start(record::claim(&*storage, &ledger.catalog, identity, now)?, now);
         clock.save(&*storage, &metrics);
         metrics.set_limit("mailbox_bytes", options.total_bytes);
         Ok(Self {
             changes: Changes::new(&identity.signing_key()).into(),
-            quota: Quota::new(options.clone(), Arc::clone(&storage), Arc::clone(&metrics)),
+            quota: Quota::new(options.clone(), Arc::clone(&storage), Arc::clone(&ledger)),
+            ledger,
             storage,
             key: identity.signing_key().into(),
             options,

@@ -2,9 +2,12 @@
 
 use std::{sync::Arc, time::Instant};
 
-use super::{options::MailboxOptions, refusal::Refusal, usage::Usage};
+use super::{ledger::Ledger, options::MailboxOptions, refusal::Refusal};
 use crate::{
-    admission::Account, metrics::Metrics, site_buckets::SiteBuckets, source::Source, storage::Objects,
+    admission::Account,
+    site_buckets::SiteBuckets,
+    source::Source,
+    storage::{Objects, Stored},
     token_bucket::Rate,
 };
 
@@ -48,7 +51,7 @@ pub(super) struct Growth {
 pub(super) struct Quota {
     options: MailboxOptions,
     storage: Arc<dyn Objects>,
-    pub(super) usage: Usage,
+    ledger: Arc<Ledger>,
     uploads: SiteBuckets,
 }
 
@@ -69,11 +72,11 @@ impl Growth {
 }
 
 impl Quota {
-    pub(super) fn new(options: MailboxOptions, storage: Arc<dyn Objects>, metrics: Arc<Metrics>) -> Self {
+    pub(super) fn new(options: MailboxOptions, storage: Arc<dyn Objects>, ledger: Arc<Ledger>) -> Self {
         Self {
             options,
             storage,
-            usage: Usage::new(metrics),
+            ledger,
             uploads: SiteBuckets::new(UPLOAD_RATE),
         }
     }
@@ -95,8 +98,9 @@ impl Quota {
         if growth.mailbox > max && !growth.is_exempt {
             return Err(Refusal::MailboxFull { max });
         }
-        self.check_subject(growth, payer)?;
-        if self.usage.total().saturating_add(growth.added) > total_bytes {
+        let (stored, totals) = self.ledger.usage(payer.subject())?;
+        self.check_subject(growth, payer, stored)?;
+        if totals.bytes.saturating_add(growth.added) > total_bytes {
             return Err(Refusal::RelayFull);
         }
         self.check_disk(growth.added)
@@ -104,23 +108,21 @@ impl Quota {
 
     /// Like [`Self::admit`], with a reserve: a full quota must not keep a removal out.
     pub(super) fn admit_revocation(&self, added: u64, payer: &Payer) -> Result<(), Refusal> {
-        self.check_subject(
-            Growth {
-                credit: REVOCATION_RESERVE,
-                ..Growth::of(added)
-            },
-            payer,
-        )?;
+        let (stored, totals) = self.ledger.usage(payer.subject())?;
+        let growth = Growth {
+            credit: REVOCATION_RESERVE,
+            ..Growth::of(added)
+        };
+        self.check_subject(growth, payer, stored)?;
         let max = self.options.total_bytes;
-        match self.usage.total().saturating_add(added) > max.saturating_add(max / 64 + REVOCATION_RESERVE) {
+        match totals.bytes.saturating_add(added) > max.saturating_add(max / 64 + REVOCATION_RESERVE) {
             true => Err(Refusal::RelayFull),
             false => self.check_disk(added).and_then(|()| self.charge(added, payer)),
         }
     }
 
-    fn check_subject(&self, growth: Growth, payer: &Payer) -> Result<(), Refusal> {
+    fn check_subject(&self, growth: Growth, payer: &Payer, stored: Stored) -> Result<(), Refusal> {
         let max = self.options.subject_bytes;
-        let stored = self.usage.of(payer.subject());
         let fits = |used: u64, max: u64| used.saturating_add(growth.added) <= max.saturating_add(growth.credit);
         // A device also uploads the writes of other members, and its subject is charged for them,
         // because the relay cannot tell whose they are. So a member of a shared store could use up

@@ -5,7 +5,10 @@ use std::io;
 use prost::Message;
 
 use super::index;
-use crate::{identity::Identity, storage::Objects};
+use crate::{
+    identity::Identity,
+    storage::{Catalog, Objects},
+};
 
 /// All times are seconds since 1970. `clock` explains them.
 #[derive(Clone, PartialEq, Message)]
@@ -36,16 +39,18 @@ pub(crate) enum ClaimError {
 ///
 /// The name of a mailbox depends on the relay's key. With another key, members would find none of
 /// the old mailboxes, and these would still count against each quota.
-pub(super) fn claim(storage: &dyn Objects, identity: &Identity, now: u64) -> Result<Record, ClaimError> {
+pub(super) fn claim(
+    storage: &dyn Objects,
+    catalog: &Catalog,
+    identity: &Identity,
+    now: u64,
+) -> Result<Record, ClaimError> {
     let owner = identity.peer_id().to_string();
     let other = match storage.read_record()?.and_then(|bytes| index::decode::<Record>(&bytes)) {
         Some(record) if record.owner == owner => return Ok(record),
         record => record.map(|record| record.owner),
     };
-    let mut has_mailboxes = false;
-    for first_byte in storage.first_bytes()? {
-        has_mailboxes = has_mailboxes || !storage.list(first_byte)?.is_empty();
-    }
+    let has_mailboxes = has_mailboxes(catalog)?;
     if has_mailboxes && (other.is_some() || identity.is_new()) {
         return Err(ClaimError::OtherKey(other));
     }
@@ -56,6 +61,20 @@ pub(super) fn claim(storage: &dyn Objects, identity: &Identity, now: u64) -> Res
         reading: now,
         steady_since: now,
     })
+}
+
+fn has_mailboxes(catalog: &Catalog) -> io::Result<bool> {
+    match catalog {
+        Catalog::Listing(listing) => {
+            for first_byte in listing.first_bytes()? {
+                if !listing.list(first_byte)?.is_empty() {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        }
+        Catalog::Queries(queries) => Ok(queries.usage("")?.1.mailboxes > 0),
+    }
 }
 
 impl From<io::Error> for ClaimError {

@@ -9,7 +9,7 @@ use gossipstore_relay_protocol::{
 };
 use hyper::StatusCode;
 
-use super::blob::{Gap, Outdated};
+use super::blob::Gap;
 use crate::{admission::Denial, storage};
 
 /// The reason why a request was not carried out. The listed packs have not changed.
@@ -147,6 +147,7 @@ impl Refusal {
             | Self::LowDisk
             | Self::StorageFull => StatusCode::INSUFFICIENT_STORAGE,
             Self::Stopping | Self::Measuring | Self::Contended => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Storage(error) if storage::is_unavailable(error) => StatusCode::SERVICE_UNAVAILABLE,
             Self::TakenDown => StatusCode::GONE,
             Self::NeedsNewerVersion => StatusCode::NOT_IMPLEMENTED,
             Self::Damaged | Self::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
@@ -201,6 +202,9 @@ impl fmt::Display for Refusal {
             Self::OverQuota => write!(f, "your address or account has stored too much data today"),
             Self::RelayFull | Self::LowDisk | Self::StorageFull => write!(f, "the relay has no room for more data"),
             Self::Stopping => write!(f, "the relay is stopping"),
+            Self::Storage(error) if storage::is_unavailable(error) => {
+                write!(f, "the relay's database is unavailable; try again later")
+            }
             // The client must not learn paths of the relay's machine.
             Self::Storage(_) => write!(f, "the relay's storage failed"),
         }
@@ -211,7 +215,7 @@ impl From<io::Error> for Refusal {
     fn from(error: io::Error) -> Self {
         if storage::is_full(&error) {
             Self::StorageFull
-        } else if error.get_ref().is_some_and(|cause| cause.is::<Outdated>()) {
+        } else if storage::is_outdated(&error) {
             Self::Contended
         } else {
             Self::Storage(error)

@@ -6,9 +6,16 @@ use gossipstore_relay_protocol::members::OperationId;
 use serde::Serialize;
 
 use super::{
-    Mailboxes, access::Access, journal::Cause, mailbox::Mailbox, refusal::Refusal, seconds_now, sweep::has_contents,
+    Mailboxes,
+    access::Access,
+    journal::Cause,
+    mailbox::{Mailbox, Mode},
+    refusal::Refusal,
+    scan::Scan,
+    seconds_now,
+    sweep::has_contents,
 };
-use crate::storage::{Name, ObjectId};
+use crate::storage::{Catalog, Name, ObjectId};
 
 /// The outcome of [`Mailboxes::remove_subject`].
 #[derive(Debug, Default, Serialize)]
@@ -42,17 +49,25 @@ enum Outcome {
 impl Mailboxes {
     /// Deletes the mailboxes that only this subject needs, and removes its name from the others.
     /// Its bytes there stay, and count for nobody.
-    ///
-    /// It reads each index, because `usage` lacks the mailboxes that other processes have created.
     pub(crate) async fn remove_subject(self: &Arc<Self>, subject: &str) -> Result<SubjectRemoval, Refusal> {
         let subject = Arc::<str>::from(subject);
+        let searched = Arc::clone(&subject);
         let remove = move |mailboxes: &Self, mailbox: &mut Mailbox, _: &[ObjectId]| match has_contents(mailbox)?
             && mailbox.knows_subject(&subject)
         {
             true => mailboxes.remove_from(mailbox, &subject).map(Some),
             false => Ok(None),
         };
-        let scan = self.scan(None, self.clock.at(seconds_now()).latest, remove).await?;
+        let now = self.clock.at(seconds_now()).latest;
+        let scan = match self.ledger.catalog.clone() {
+            Catalog::Listing(listing) => self.scan(&listing, None, now, remove).await?,
+            Catalog::Queries(queries) => {
+                let names = self.run(Mode::Read, move |_| Ok(queries.mailboxes_of(&searched)?));
+                let mut scan = Scan::default();
+                self.visit_named(names.await?, now, remove, &mut scan).await?;
+                scan
+            }
+        };
         let count = |wanted| scan.results.iter().filter(|outcome| **outcome == wanted).count();
         Ok(SubjectRemoval {
             deleted_mailboxes: count(Outcome::Deleted),

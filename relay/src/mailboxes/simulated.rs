@@ -1,6 +1,6 @@
 //! The mailboxes of a relay in memory, without a server or a clock.
 //!
-//! Three processes share one storage, as they would share a bucket, and their hints. Each request
+//! Three processes share one storage, as they would share a database, and their hints. Each request
 //! goes to one of them. Requests that arrive together take turns at each call of the storage.
 
 use std::{
@@ -163,7 +163,7 @@ impl SimulatedMailboxes {
         });
     }
 
-    /// Returns the number of writes to the storage. In a bucket, each is a PUT.
+    /// Returns the number of writes to the storage.
     pub fn storage_writes(&self) -> usize {
         self.contents().writes
     }

@@ -1,29 +1,34 @@
-//! Visits all mailboxes after the start and then regularly: measures them, and deletes expired data
-//! and the objects of requests that have failed.
+//! Deletes expired data and the objects of requests that have failed, after the start and then
+//! regularly. In a folder it visits all mailboxes, and so measures them. In a database it visits
+//! those that are due.
 
-use std::{
-    collections::{BTreeSet, HashSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use futures::{StreamExt as _, stream};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::{
     Mailboxes,
-    access::Access,
     clock::Now,
     index::StoredIndex,
     journal::Cause,
     mailbox::{GARBAGE_RETENTION, Mailbox, Mode},
     refusal::Refusal,
+    scan::Scan,
     seconds_now,
 };
-use crate::storage::{Name, ObjectId};
+use crate::{
+    metrics,
+    storage::{Catalog, ObjectId, Queries},
+};
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// The pause before the failed parts of a sweep are repeated. It doubles each time.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// The longest time for which an unchanged mailbox in a database is left alone. The operator may
+/// shorten the retention meanwhile.
+const POSTPONEMENT_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// Interval at which the free space is measured while nobody uploads.
 const ROOM_INTERVAL: Duration = Duration::from_secs(15);
@@ -31,29 +36,9 @@ const ROOM_INTERVAL: Duration = Duration::from_secs(15);
 /// How many unreadable mailboxes a line of the log names.
 const NAMED_MAX: usize = 10;
 
-/// Work on each mailbox, which gets the objects that a listing has found there.
-pub(super) trait ScanWork<T>:
-    Fn(&Mailboxes, &mut Mailbox, &[ObjectId]) -> Result<Option<T>, Refusal> + Clone + Send + Sync + 'static
-{
-}
-
-impl<T, F> ScanWork<T> for F where
-    F: Fn(&Mailboxes, &mut Mailbox, &[ObjectId]) -> Result<Option<T>, Refusal> + Clone + Send + Sync + 'static
-{
-}
-
-/// The outcome of a visit to many mailboxes.
-#[derive(Debug)]
-pub(super) struct Scan<T> {
-    pub(super) results: Vec<T>,
-    /// The mailboxes and the outer folders that had to be skipped: their first bytes and paths.
-    pub(super) unreadable: Vec<(u8, String)>,
-}
-
 impl Mailboxes {
     /// Sweeps until the task is dropped.
     pub(super) async fn sweep_regularly(self: Arc<Self>) {
-        let interval = self.storage.sweep_plan().interval;
         loop {
             let start = Instant::now();
             let mut retry_delay = RETRY_DELAY;
@@ -63,13 +48,13 @@ impl Mailboxes {
                 if let Ok(failed) = self.sweep(rest.clone(), self.clock.at(seconds_now())).await {
                     rest = Some(failed);
                 }
-                if rest.as_ref().is_some_and(Vec::is_empty) || start.elapsed() + retry_delay >= interval {
+                if rest.as_ref().is_some_and(Vec::is_empty) || start.elapsed() + retry_delay >= SWEEP_INTERVAL {
                     break;
                 }
                 tokio::time::sleep(retry_delay).await;
                 retry_delay *= 2;
             }
-            tokio::time::sleep_until(start + interval).await;
+            tokio::time::sleep_until(start + SWEEP_INTERVAL).await;
             self.clock.advance(start.elapsed(), seconds_now());
             let save = self.run(Mode::Change, |mailboxes| {
                 mailboxes.clock.save(&*mailboxes.storage, &mailboxes.metrics);
@@ -81,101 +66,75 @@ impl Mailboxes {
         }
     }
 
-    /// Keeps the metrics of the disk up to date, until the task is dropped.
+    /// Keeps the metrics of the disk and of the mailboxes up to date, until the task is dropped.
     pub(super) async fn watch_room(self: Arc<Self>) {
         let mut ticks = tokio::time::interval(ROOM_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            // The storage reports the result, or its failure.
-            let _ = self.run(Mode::Read, |mailboxes| Ok(mailboxes.storage.room()?)).await;
+            let measure = |mailboxes: &Self| Ok((mailboxes.storage.room()?, mailboxes.ledger.usage("")?));
+            // Both report their result, or their failure.
+            let _ = self.run(Mode::Read, measure).await;
         }
     }
 
-    /// Sweeps the mailboxes whose names begin with some bytes, or else all. Returns the first bytes
-    /// of those that it had to skip.
+    /// Sweeps once. In a folder, `first_bytes` selects the mailboxes whose names begin so. Returns
+    /// the first bytes to try again.
     pub(super) async fn sweep(self: &Arc<Self>, first_bytes: Option<Vec<u8>>, now: Now) -> Result<Vec<u8>, Refusal> {
+        let listing = match &self.ledger.catalog {
+            Catalog::Listing(listing) => listing,
+            Catalog::Queries(queries) => return self.sweep_due(queries, now).await.map(|()| Vec::new()),
+        };
         let clean = move |mailboxes: &Self, mailbox: &mut Mailbox, listed: &[ObjectId]| {
             mailboxes.clean(mailbox, listed, now).map(|()| None::<()>)
         };
-        let Scan { unreadable, .. } = self.scan(first_bytes, now.latest, clean).await?;
-        self.quota.usage.set_measured(unreadable.len());
-        tracing::debug!(bytes = self.quota.usage.total(), "measured the mailboxes");
-        if !unreadable.is_empty() {
-            let named = Vec::from_iter(unreadable.iter().take(NAMED_MAX).map(|(_, path)| &**path));
-            let (count, paths) = (unreadable.len(), named.join(", "));
-            tracing::warn!(count, paths, "the sweep has skipped mailboxes that it cannot read");
-        }
+        let Scan { unreadable, .. } = self.scan(listing, first_bytes, now.latest, clean).await?;
+        self.ledger.counted.set_measured(unreadable.len());
+        tracing::debug!(bytes = self.ledger.counted.of("").1.bytes, "measured the mailboxes");
+        self.report_skipped(&unreadable);
         let mut failed = Vec::from_iter(unreadable.into_iter().map(|(first_byte, _)| first_byte));
         failed.dedup();
         Ok(failed)
     }
 
-    /// Runs work on the mailboxes whose names begin with some bytes, or else on all. A mailbox that
-    /// fails does not keep the others from their turn.
-    pub(super) async fn scan<T: Send + 'static>(
-        self: &Arc<Self>,
-        first_bytes: Option<Vec<u8>>,
-        now: u64,
-        work: impl ScanWork<T>,
-    ) -> Result<Scan<T>, Refusal> {
-        let mut counted = self.quota.usage.names();
-        let first_bytes = match first_bytes {
-            Some(first_bytes) => BTreeSet::from_iter(first_bytes),
-            None => {
-                let stored = self.run(Mode::Read, |mailboxes| Ok(mailboxes.storage.first_bytes()?));
-                stored.await?.into_iter().chain(counted.keys().copied()).collect()
+    /// Cleans the mailboxes that are due. Each comes again in a day, unless it is found at rest.
+    async fn sweep_due(self: &Arc<Self>, queries: &Arc<dyn Queries>, now: Now) -> Result<(), Refusal> {
+        let postponing = Arc::clone(queries);
+        let clean = move |mailboxes: &Self, mailbox: &mut Mailbox, _: &[ObjectId]| {
+            mailboxes.clean(mailbox, &mailbox.blobs.list()?, now)?;
+            let is_at_rest = !mailbox.is_changed() && !mailbox.has_expiring_parts();
+            if let Some(version) = mailbox.blobs.stored.version().filter(|_| is_at_rest) {
+                postponing.postpone(mailbox.blobs.name, version, mailboxes.time_until_expiry(mailbox, now))?;
             }
+            Ok(None::<()>)
         };
-        let parts = stream::iter(first_bytes).map(|first_byte| {
-            let counted = counted.remove(&first_byte).unwrap_or_default();
-            self.scan_part(first_byte, counted, now, work.clone())
-        });
-        let mut parts = parts.buffer_unordered(self.storage.sweep_plan().threads);
-        let mut whole = Scan::default();
-        while let Some(part) = parts.next().await.transpose()? {
-            whole.results.extend(part.results);
-            whole.unreadable.extend(part.unreadable);
+        let mut scan = Scan::default();
+        loop {
+            let queries = Arc::clone(queries);
+            let due = self.run(Mode::Read, move |_| Ok(queries.claim_due()?)).await?;
+            if due.is_empty() {
+                self.report_skipped(&scan.unreadable);
+                return Ok(());
+            }
+            self.visit_named(due, now.latest, clean.clone(), &mut scan).await?;
         }
-        Ok(whole)
     }
 
-    /// Fails only if the relay stops.
-    async fn scan_part<T: Send + 'static>(
-        self: &Arc<Self>,
-        first_byte: u8,
-        mut counted: HashSet<Name>,
-        now: u64,
-        work: impl ScanWork<T>,
-    ) -> Result<Scan<T>, Refusal> {
-        let mut scan = Scan::default();
-        let list = move |mailboxes: &Self| Ok(mailboxes.storage.list(first_byte)?);
-        let found = match self.run(Mode::Read, list).await {
-            Ok(found) => found,
-            Err(Refusal::Stopping) => return Err(Refusal::Stopping),
-            Err(_) => {
-                scan.unreadable.push((first_byte, format!("{first_byte:02x}")));
-                return Ok(scan);
-            }
-        };
-        // Another process may have deleted a mailbox that this one still counts. A visit corrects
-        // that.
-        found.iter().for_each(|(name, _)| _ = counted.remove(name));
-        let unlisted = counted.into_iter();
-        for (name, listed) in found.into_iter().chain(unlisted.map(|name| (name, Ok(Vec::new())))) {
-            let (access, work) = (Access::of_operator(name, now), work.clone());
-            let visit = async {
-                let listed = Arc::new(listed?);
-                let work = move |mailboxes: &Self, mailbox: &mut Mailbox| work(mailboxes, mailbox, &listed);
-                self.update(&access, work).await
-            };
-            match visit.await {
-                Ok(result) => scan.results.extend(result),
-                Err(Refusal::Stopping) => return Err(Refusal::Stopping),
-                Err(_) => scan.unreadable.push((first_byte, name.to_string())),
-            }
+    fn time_until_expiry(&self, mailbox: &Mailbox, now: Now) -> Duration {
+        if mailbox.size() == 0 {
+            return POSTPONEMENT_MAX;
         }
-        Ok(scan)
+        let age = Duration::from_secs(now.earliest.saturating_sub(mailbox.index().visited));
+        (self.options.retention.saturating_sub(age) + SWEEP_INTERVAL).min(POSTPONEMENT_MAX)
+    }
+
+    fn report_skipped(&self, unreadable: &[(u8, String)]) {
+        metrics::set(&self.metrics.unreadable_mailboxes, unreadable.len());
+        if !unreadable.is_empty() {
+            let named = Vec::from_iter(unreadable.iter().take(NAMED_MAX).map(|(_, path)| &**path));
+            let (count, paths) = (unreadable.len(), named.join(", "));
+            tracing::warn!(count, paths, "the sweep has skipped mailboxes that it cannot read");
+        }
     }
 
     /// Deletes the expired data and the unused objects of one mailbox.
@@ -192,15 +151,6 @@ impl Mailboxes {
         mailbox.trim(self.options.mailbox_bytes, now.earliest);
         mailbox.collect_garbage(now.earliest.saturating_sub(GARBAGE_RETENTION))?;
         Ok(mailbox.collect_unused(listed, now.earliest)?)
-    }
-}
-
-impl<T> Default for Scan<T> {
-    fn default() -> Self {
-        Self {
-            results: Vec::new(),
-            unreadable: Vec::new(),
-        }
     }
 }
 

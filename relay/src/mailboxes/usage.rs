@@ -1,40 +1,21 @@
-//! The sizes of all mailboxes and the use of each subject, so that no request has to scan the
-//! storage. These figures exist in memory only. Each change and the sweep update them from the
-//! index that they have read or written.
+//! The sizes of all mailboxes and the use of each subject, for a storage that cannot be asked for
+//! them. These figures exist in memory only. Each change and the sweep update them from the index
+//! that they have read or written.
 //!
 //! After a start, the figures lack the mailboxes that have not been read yet. So until the first
-//! sweep has ended, the quotas of subjects and of the relay can be exceeded. The changes of
-//! other processes count from the next sweep on.
+//! sweep has ended, the quotas of subjects and of the relay can be exceeded.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use super::index::Index;
-use crate::{
-    metrics::{self, Metrics},
-    storage::Name,
-};
+use crate::storage::{Name, Stored, Summary, Totals};
 
 /// The table. A mailbox takes at least two blocks, so the limit for all mailboxes also bounds it:
 /// 16 GiB are at most 2 million entries.
-#[derive(Debug)]
-pub(super) struct Usage {
-    table: Mutex<Table>,
-    metrics: Arc<Metrics>,
-}
-
-/// The stored amounts of one subject.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Stored {
-    /// Its part of all mailboxes, in bytes.
-    pub(crate) bytes: u64,
-    /// Those of them that lie in mailboxes of other creators.
-    pub(crate) guest_bytes: u64,
-    /// The number of mailboxes that it has created.
-    pub(crate) mailboxes: u64,
-}
+#[derive(Debug, Default)]
+pub(super) struct Usage(Mutex<Table>);
 
 #[derive(Debug, Default)]
 struct Table {
@@ -53,20 +34,9 @@ struct Entry {
 }
 
 impl Usage {
-    pub(super) fn new(metrics: Arc<Metrics>) -> Self {
-        Self {
-            table: Mutex::default(),
-            metrics,
-        }
-    }
-
-    /// Returns the size of all mailboxes in bytes.
-    pub(super) fn total(&self) -> u64 {
-        self.lock().total
-    }
-
-    pub(super) fn of(&self, subject: &str) -> Stored {
-        self.lock().subjects.get(subject).copied().unwrap_or_default()
+    pub(super) fn of(&self, subject: &str) -> (Stored, Totals) {
+        let table = self.lock();
+        (table.subjects.get(subject).copied().unwrap_or_default(), table.totals())
     }
 
     pub(super) fn subjects(&self) -> HashMap<Arc<str>, Stored> {
@@ -90,52 +60,38 @@ impl Usage {
     /// Records the end of a sweep.
     pub(super) fn set_measured(&self, unreadable: usize) {
         self.lock().unreadable = Some(unreadable);
-        metrics::set(&self.metrics.unreadable_mailboxes, unreadable);
     }
 
     /// Records the stored state of a mailbox. The caller holds its lock.
-    pub(super) fn set(&self, name: Name, index: &Index, size: u64) {
+    pub(super) fn set(&self, name: Name, summary: &Summary) -> Totals {
         let mut table = self.lock();
         table.remove(name);
-        if size > 0 {
-            let charges = index.charges.iter().map(|charge| {
-                (
-                    &charge.subject,
-                    Stored {
-                        bytes: charge.bytes,
-                        guest_bytes: if charge.subject == index.creator {
-                            0
-                        } else {
-                            charge.bytes
-                        },
-                        mailboxes: 0,
-                    },
-                )
-            });
-            let uses = charges.chain([(
-                &index.creator,
-                Stored {
-                    mailboxes: 1,
-                    ..Stored::default()
-                },
-            )]);
-            let uses = uses.filter(|(subject, _)| !subject.is_empty());
+        if summary.bytes > 0 {
+            let uses = summary.shares.iter().map(|share| (&share.subject, share.stored()));
+            let uses = uses.filter(|(_, stored)| *stored != Stored::default());
             let subjects = uses
                 .map(|(subject, stored)| (table.add(subject, stored), stored))
                 .collect();
+            let size = summary.bytes;
             table.total += size;
             table.mailboxes.insert(name, Entry { size, subjects });
         }
-        metrics::set(&self.metrics.mailboxes, table.mailboxes.len());
-        metrics::set(&self.metrics.mailbox_bytes, table.total);
+        table.totals()
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Table {
+    fn totals(&self) -> Totals {
+        Totals {
+            mailboxes: self.mailboxes.len() as u64,
+            bytes: self.total,
+        }
+    }
+
     /// Adds to the use of a subject. Returns its name, which all its entries share.
     fn add(&mut self, subject: &str, stored: Stored) -> Arc<str> {
         let name = self

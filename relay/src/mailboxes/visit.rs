@@ -351,7 +351,7 @@ impl Visit<'_> {
         }
         let log = logs.read(mailbox, self.request.store)?;
         if needs_loading {
-            // The clock would also count the wait for a bucket. Evaluating takes about a
+            // The clock would also count the wait for the storage. Evaluating takes about a
             // microsecond for 100 bytes.
             merge_time.take(self.payer.source, blob::length(&mailbox.index().log) / 100, now);
         }

@@ -18,7 +18,6 @@ mod wire;
 
 use std::{
     collections::HashMap,
-    hash::{BuildHasher as _, RandomState},
     iter,
     ops::RangeInclusive,
     time::{Duration, Instant},
@@ -32,16 +31,15 @@ use libp2p::{
     request_response::{self, Config, ProtocolSupport},
 };
 
-pub(crate) use self::wire::{Request, Response};
-use self::{
-    allowance::Allowance,
+use self::{allowance::Allowance, registry::Registry, wire::Codec};
+pub(crate) use self::{
     namespace::Namespace,
-    registry::{Discovered, Registry},
-    wire::Codec,
+    registry::{Change, Discovered, Found},
+    wire::{Request, Response},
 };
 use crate::{
     limits::{
-        CONCURRENT_REQUESTS_MAX, RECORD_BYTES_MAX, REGISTRATION_SECONDS_MAX, REGISTRATION_SECONDS_MIN,
+        CONCURRENT_REQUESTS_MAX, DISCOVERED_MAX, RECORD_BYTES_MAX, REGISTRATION_SECONDS_MAX, REGISTRATION_SECONDS_MIN,
         REGISTRATIONS_PER_PEER,
     },
     shares::Full,
@@ -75,7 +73,14 @@ pub(crate) struct Rendezvous {
     /// The connected members. Only they can be registered.
     members: HashMap<PeerId, Member>,
     registry: Registry,
-    hasher: RandomState,
+}
+
+/// A valid request for the other members under a namespace.
+#[derive(Debug)]
+pub(crate) struct Search {
+    pub(crate) member: PeerId,
+    pub(crate) namespace: Namespace,
+    pub(crate) limit: usize,
 }
 
 #[derive(Debug)]
@@ -111,7 +116,6 @@ impl Rendezvous {
         Self {
             members: HashMap::new(),
             registry: Registry::new(registrations_max, per_address),
-            hasher: RandomState::new(),
         }
     }
 
@@ -130,13 +134,28 @@ impl Rendezvous {
         });
     }
 
-    /// Returns whether two members have registered or searched under a common namespace. The relay
-    /// takes this as a sign that both are members of one store.
+    /// Returns the hashes of the namespaces under which a member has registered or searched. They
+    /// are the same in each process.
+    pub(crate) fn namespaces_of(&self, member: &PeerId) -> impl Iterator<Item = u64> {
+        let member = self.members.get(member).into_iter();
+        member.flat_map(|member| member.namespaces.keys().copied())
+    }
+
+    /// Returns whether a member has one of these namespaces, too. The relay takes this as a sign
+    /// that it is in one store with their holder.
+    pub(crate) fn has_any(&self, member: &PeerId, mut namespaces: impl Iterator<Item = u64>) -> bool {
+        let member = self.members.get(member);
+        member.is_some_and(|member| namespaces.any(|hash| member.namespaces.contains_key(&hash)))
+    }
+
+    /// Returns whether two members have a common namespace.
     pub(crate) fn share_a_namespace(&self, one: &PeerId, other: &PeerId) -> bool {
-        let (Some(one), Some(other)) = (self.members.get(one), self.members.get(other)) else {
-            return false;
-        };
-        one.namespaces.keys().any(|name| other.namespaces.contains_key(name))
+        self.has_any(other, self.namespaces_of(one))
+    }
+
+    /// Returns the registrations that have changed since the last call.
+    pub(crate) fn take_changes(&mut self, now: Instant) -> Vec<Change> {
+        self.registry.take_changes(now)
     }
 
     /// Handles the end of a member's last connection.
@@ -149,7 +168,7 @@ impl Rendezvous {
     pub(crate) fn respond(&mut self, member: PeerId, request: Request, now: Instant) -> Option<Response> {
         let response = match request {
             Request::Register(request) => Response::Register(self.register(member, request, now)),
-            Request::Discover(request) => Response::Discover(self.discover(&member, request, now)),
+            Request::Discover(request) => Response::Discover(self.discover(member, &request, now)),
             Request::Unregister(request) => {
                 // The rate limit does not apply here: a refused request would leave an outdated
                 // registration.
@@ -183,27 +202,34 @@ impl Rendezvous {
         Ok(seconds)
     }
 
-    fn discover(&mut self, member: &PeerId, request: Discover, now: Instant) -> Result<Discovered, Refusal> {
-        self.try_charge(member, now)?;
+    /// Checks and counts a request for members, whose answer may come from elsewhere.
+    pub(crate) fn begin_search(&mut self, member: PeerId, request: &Discover, now: Instant) -> Result<Search, Refusal> {
+        self.try_charge(&member, now)?;
         // A namespace is required: a client that does not know a store's namespace must not learn
         // that the store exists.
-        let namespace = namespace(request.namespace)?;
-        let limit = request
-            .limit
-            .map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
-        let cookie = request.cookie.as_deref();
+        let namespace = namespace(request.namespace.clone())?;
+        self.record_namespace(&member, &namespace, now);
+        Ok(Search {
+            member,
+            namespace,
+            limit: request.limit.unwrap_or(u64::MAX).min(DISCOVERED_MAX as u64) as usize,
+        })
+    }
+
+    fn discover(&mut self, member: PeerId, request: &Discover, now: Instant) -> Result<Discovered, Refusal> {
+        let Search { namespace, limit, .. } = self.begin_search(member, request, now)?;
         let discovered = self
             .registry
-            .discover(member, &namespace, cookie, limit, now)
+            .discover(&member, &namespace, request.cookie.as_deref(), limit, now)
             .map_err(|cookie::InvalidCookie| Refusal::InvalidCookie)?;
         tracing::debug!(%member, ?namespace, count = discovered.registrations.len(), "discovered");
-        self.record_namespace(member, &namespace, now);
         Ok(discovered)
     }
 
     fn record_namespace(&mut self, member: &PeerId, name: &Namespace, now: Instant) {
         if let Some(member) = self.members.get_mut(member) {
-            member.record_namespace(self.hasher.hash_one(name), now);
+            let hash = blake3::hash(name.as_bytes());
+            member.record_namespace(u64::from_le_bytes(std::array::from_fn(|at| hash.as_bytes()[at])), now);
         }
     }
 

@@ -18,6 +18,10 @@ impl Namespace {
             .then(|| Self(text.into()))
     }
 
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        self.0.as_bytes()
+    }
+
     /// Returns the length in bytes.
     pub(crate) fn len(&self) -> usize {
         self.0.len()

@@ -1,6 +1,7 @@
 //! The relay itself: the libp2p swarm and its event loop.
 
 mod requests;
+mod sharing;
 mod start;
 mod waits;
 
@@ -12,15 +13,17 @@ use std::{
 
 use futures::StreamExt as _;
 use libp2p::{
-    Multiaddr, PeerId, Swarm, TransportError, connection_limits, identify, ping, request_response,
+    Multiaddr, PeerId, Swarm, TransportError, connection_limits, identify, ping,
+    request_response::{self, ResponseChannel},
     swarm::{ListenError, NetworkBehaviour, SwarmEvent},
 };
-use tokio::task::JoinSet;
+use tokio::{sync::mpsc, task::JoinSet};
 
 use self::{requests::Request, waits::Waits};
 use crate::{
     admission::{self, Gate},
     circuits::Circuits,
+    cluster::{self, Cluster},
     connections::Connections,
     http::Http,
     identity::Identity,
@@ -35,7 +38,7 @@ use crate::{
 /// Time that a stopping relay waits for its connections to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Interval at which connections without a valid token are closed.
+/// Interval at which connections without a valid token are closed, and registrations expire.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(NetworkBehaviour)]
@@ -67,13 +70,18 @@ pub struct Relay {
     gate: Gate<Request>,
     rendezvous: Rendezvous,
     waits: Waits,
+    /// `None` for a single process.
+    cluster: Option<Arc<dyn Cluster>>,
+    cluster_events: mpsc::Receiver<cluster::Event>,
+    /// The responses to rendezvous requests that wait for the database.
+    responses: JoinSet<(ResponseChannel<rendezvous::Response>, rendezvous::Response)>,
     metrics: Arc<Metrics>,
     http: Arc<Http>,
     /// The address that most members can reach, without the peer id.
     public: Multiaddr,
     /// How long a stopping relay still serves, so that a load balancer can notice and avoid it.
     drain: Duration,
-    /// The tasks for STUN, the certificate, the keys of tokens and the sweep.
+    /// The tasks for STUN, the certificate, the keys of tokens, the sweep and the cluster.
     tasks: JoinSet<()>,
 }
 
@@ -119,8 +127,11 @@ impl Relay {
             tokio::select! {
                 event = self.swarm.select_next_some() => {
                     self.on_event(event);
+                    self.publish();
                     self.update_metrics();
                 }
+                Some(event) = self.cluster_events.recv() => self.on_cluster_event(event),
+                Some(Ok((channel, response))) = self.responses.join_next() => self.respond(channel, response),
                 (channel, hints) = self.waits.next() => {
                     // This fails if the member has disconnected in the meantime.
                     let _ = self.swarm.behaviour_mut().waits.send_response(channel, hints);
@@ -130,11 +141,11 @@ impl Relay {
                     while let Some(connection) = self.gate.pop_expired(SystemTime::now()) {
                         self.swarm.close_connection(connection);
                     }
+                    self.publish();
                 }
                 () = &mut stop => break,
             }
         }
-        self.tasks.shutdown().await;
         for peer in self.swarm.connected_peers().copied().collect::<Vec<_>>() {
             // This cannot fail: the peer is in the list of connected peers.
             let _ = self.swarm.disconnect_peer_id(peer);
@@ -147,7 +158,12 @@ impl Relay {
         if tokio::time::timeout(CLOSE_TIMEOUT, closed).await.is_err() {
             tracing::debug!("some connections did not close in time");
         }
+        // The tasks end late, because the last writes still need the heartbeat and send hints.
         self.http.close().await;
+        if let Some(cluster) = &self.cluster {
+            cluster.leave().await;
+        }
+        self.tasks.shutdown().await;
         self.metrics.refusals.log_summary();
     }
 
@@ -158,6 +174,12 @@ impl Relay {
         metrics::set(&self.metrics.reservations, circuits.reservations());
         metrics::set(&self.metrics.circuits, circuits.circuits());
         metrics::set(&self.metrics.registrations, self.rendezvous.registrations());
+    }
+
+    fn respond(&mut self, channel: ResponseChannel<rendezvous::Response>, response: rendezvous::Response) {
+        self.count("rendezvous", response.is_refusal());
+        // This fails if the member has disconnected in the meantime.
+        let _ = self.swarm.behaviour_mut().rendezvous.send_response(channel, response);
     }
 
     fn count(&self, kind: &'static str, is_refused: bool) {

@@ -67,13 +67,14 @@ impl Relay {
 
     pub(super) fn on_request(&mut self, connection: ConnectionId, request: Request) {
         match self.gate.pass(connection, request) {
-            Some(Request::Rendezvous(member, request, channel)) => {
-                if let Some(response) = self.rendezvous.respond(member, request, Instant::now()) {
-                    self.count("rendezvous", response.is_refusal());
-                    // This fails if the member has disconnected in the meantime.
-                    let _ = self.swarm.behaviour_mut().rendezvous.send_response(channel, response);
+            Some(Request::Rendezvous(member, request, channel)) => match self.cluster.clone() {
+                Some(cluster) => self.on_shared_rendezvous(&*cluster, member, request, channel),
+                None => {
+                    if let Some(response) = self.rendezvous.respond(member, request, Instant::now()) {
+                        self.respond(channel, response);
+                    }
                 }
-            }
+            },
             Some(Request::Circuit(request)) => self.on_circuit_request(request),
             Some(Request::Wait(wait, channel)) => self.waits.begin(connection, wait, channel),
             None => {}
@@ -83,17 +84,24 @@ impl Relay {
     /// Handles a member's request for a reservation or for a circuit to another member.
     fn on_circuit_request(&mut self, request: circuits::Request) {
         let now = Instant::now();
-        if request.destination().is_none() {
+        let Some(to) = request.destination() else {
             let external = self.swarm.external_addresses();
             let addresses = external.map(|address| with_identity(address.clone(), self.peer_id()));
             let addresses = addresses.collect();
             let is_reserved = self.swarm.behaviour_mut().circuits.reserve(request, addresses, now);
             self.count("reservation", !is_reserved);
             return;
-        }
-        let may_connect =
-            |one: &PeerId, other: &PeerId| self.carries_any || self.rendezvous.share_a_namespace(one, other);
-        let is_allowed = self.swarm.behaviour_mut().circuits.connect(request, now, may_connect);
+        };
+        let Self { swarm, rendezvous, .. } = self;
+        let circuits = &mut swarm.behaviour_mut().circuits;
+        let is_allowed = match &self.cluster {
+            Some(cluster) if !circuits.has_reservation(&to) => circuits.connect_through(request, now, |call| {
+                cluster.tunnel(call, rendezvous.namespaces_of(&call.from).collect())
+            }),
+            _ => circuits.connect(request, now, |one, other| {
+                self.carries_any || rendezvous.share_a_namespace(one, other)
+            }),
+        };
         self.count("circuit", !is_allowed);
     }
 }

@@ -1,6 +1,6 @@
 //! The start of a relay: builds its parts from the options, and opens its ports.
 
-use std::{error::Error, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{error::Error, io, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, StreamExt as _};
 use libp2p::{
@@ -9,7 +9,7 @@ use libp2p::{
     noise, ping,
     swarm::{Config, SwarmEvent},
 };
-use tokio::{net::UdpSocket, task::JoinSet};
+use tokio::{net::UdpSocket, sync::mpsc, task::JoinSet};
 use tokio_rustls::TlsAcceptor;
 
 use super::{
@@ -19,15 +19,18 @@ use super::{
 use crate::{
     admission::{self, Admission, AdmissionOptions, Gate},
     circuits::{Circuits, Services},
+    cluster::{self, Cluster, Joined, Process},
     connections::Connections,
     http::{Http, HttpOptions},
+    identity::Identity,
     limits::Limits,
     listener::Listener,
-    mailboxes::{ClaimError, Mailboxes},
+    mailboxes::{Changes, ClaimError, MailboxOptions, Mailboxes},
     metrics::Metrics,
     options::{Options, StartError},
     rendezvous::{self, Rendezvous},
     source::ip_of,
+    storage::{ClusterOptions, Folder, Objects, Storage},
     stun, tls,
 };
 
@@ -36,6 +39,10 @@ const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time after which a connection without reservation, circuit or request is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How many messages of other processes wait for the event loop. Further ones wait in their
+/// sockets.
+const CLUSTER_EVENTS_MAX: usize = 256;
 
 impl Relay {
     /// Starts to listen. Members can connect from then on; [`Self::run`] answers them.
@@ -51,6 +58,17 @@ impl Relay {
         })
     }
 
+    /// Copies the mailboxes from the `data` folder of a single relay into an empty cluster, and
+    /// returns their number. The folder is not changed. After a failure, another call continues.
+    ///
+    /// # Errors
+    /// Returns an error if a relay uses the folder or the cluster, if either belongs to another
+    /// key, or if one fails. No process of the cluster starts while a part is missing.
+    pub async fn import(data: &Path, cluster: &ClusterOptions, identity: &Identity) -> Result<usize, StartError> {
+        let imported = cluster::import(cluster, identity, data).await;
+        imported.map_err(|error| start_error(Storage::Cluster(cluster.clone()), error))
+    }
+
     async fn try_start(options: Options) -> Result<Self, StartError> {
         let metrics = Arc::<Metrics>::default();
         metrics.set_limit("connections", options.limits.connections());
@@ -60,16 +78,21 @@ impl Relay {
         let mut tasks = JoinSet::new();
         let admission = Admission::start(&options.admission, &mut tasks).await;
         let admission = Arc::new(admission.map_err(|error| StartError::Tokens { error })?);
-        let mailboxes = match options.mailboxes.clone() {
+        let (events, cluster_events) = mpsc::channel(CLUSTER_EVENTS_MAX);
+        let (mailboxes, cluster) = match &options.mailboxes {
             Some(mailboxes) => {
-                let storage = mailboxes.storage.clone();
-                let opened = Mailboxes::open(mailboxes, &options.identity, &metrics, &mut tasks).await;
-                Some(opened.map_err(|error| match error {
-                    ClaimError::Storage(error) => StartError::Mailboxes { storage, error },
-                    ClaimError::OtherKey(owner) => StartError::OtherKey { storage, owner },
-                })?)
+                let process = Process {
+                    identity: &options.identity,
+                    admission: &admission,
+                    changes: &Arc::new(Changes::new(&options.identity.signing_key())),
+                    events,
+                    tasks: &mut tasks,
+                };
+                let opened = open_mailboxes(mailboxes, process, &metrics).await;
+                let (opened, cluster) = opened.map_err(|error| start_error(mailboxes.storage.clone(), error))?;
+                (Some(opened), cluster)
             }
-            None => None,
+            None => (None, None),
         };
         let tls = options
             .tls
@@ -84,6 +107,7 @@ impl Relay {
         let waits = Waits::new(mailboxes.as_ref().map(|mailboxes| Arc::clone(&mailboxes.changes)));
         let http = Arc::new(Http::new(
             mailboxes,
+            cluster.clone(),
             Arc::clone(&admission),
             Arc::clone(&metrics),
             HttpOptions {
@@ -108,6 +132,9 @@ impl Relay {
                 options.limits.registrations_per_address(),
             ),
             waits,
+            cluster,
+            cluster_events,
+            responses: JoinSet::new(),
             metrics,
             http,
             public: Multiaddr::empty(),
@@ -159,6 +186,38 @@ impl Relay {
             self.on_event(event);
         }
         Ok(())
+    }
+}
+
+/// Opens the storage. With that of a cluster, the process joins the others.
+async fn open_mailboxes(
+    options: &MailboxOptions,
+    mut process: Process<'_>,
+    metrics: &Arc<Metrics>,
+) -> Result<(Arc<Mailboxes>, Option<Arc<dyn Cluster>>), ClaimError> {
+    let (storage, cluster): (Arc<dyn Objects>, _) = match &options.storage {
+        Storage::Folder(data) => (Arc::new(Folder::open(data)?), None),
+        Storage::Cluster(options) => {
+            let Joined { cluster, storage } = cluster::join(options, &mut process).await?;
+            (storage, Some(cluster))
+        }
+    };
+    let changes = Arc::clone(process.changes);
+    let mailboxes = Mailboxes::open(
+        options.clone(),
+        storage,
+        changes,
+        process.identity,
+        metrics,
+        process.tasks,
+    );
+    Ok((mailboxes.await?, cluster))
+}
+
+fn start_error(storage: Storage, error: ClaimError) -> StartError {
+    match error {
+        ClaimError::Storage(error) => StartError::Mailboxes { storage, error },
+        ClaimError::OtherKey(owner) => StartError::OtherKey { storage, owner },
     }
 }
 

@@ -6,15 +6,20 @@ use std::{
     io::{self, Read, Seek as _, SeekFrom, Write as _},
     ops::Range,
     path::{Path, PathBuf},
-    sync::{Condvar, Mutex, MutexGuard, PoisonError},
-    time::Duration,
+    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
 };
 
-use super::{
-    EMPTY_INDEX_BYTES_MAX, Found, INDEX, Name, ObjectId, Objects, RECORD, Room, SweepPlan, Version, is_full,
-    parse_first_byte,
-};
+use super::{Catalog, EMPTY_INDEX_BYTES_MAX, Found, Listing, Name, ObjectId, Objects, Room, Summary, Version, is_full};
 use crate::folder;
+
+/// The name of the index beside the objects of its mailbox.
+const INDEX: &str = "index";
+
+/// The name of the relay's record, beside the outer folders.
+const RECORD: &str = "relay";
+
+/// An object costs two syncs and a block of the disk, so most packs stay in the index.
+const INLINE_BYTES_MAX: usize = 128 * 1024;
 
 /// An index is written under this name first, so that a crash leaves the old one.
 const NEW_INDEX: &str = "index.new";
@@ -28,7 +33,7 @@ const FREE_INODES_MAX: u64 = 100_000;
 
 /// The folder of all mailboxes. A lock keeps other relays out, so an index needs no versions.
 #[derive(Debug)]
-pub(super) struct Folder {
+pub(crate) struct Folder {
     root: PathBuf,
     lock: File,
     /// The mailboxes whose new index may be visible, but is not durable yet.
@@ -37,7 +42,9 @@ pub(super) struct Folder {
 }
 
 impl Folder {
-    pub(super) fn open(root: PathBuf) -> io::Result<Self> {
+    /// Opens the mailboxes in the data folder of a relay.
+    pub(crate) fn open(data: &Path) -> io::Result<Self> {
+        let root = data.join("mailboxes");
         folder::create(&root)?;
         let lock = File::options()
             .create(true)
@@ -89,10 +96,11 @@ impl Objects for Folder {
         // A device takes an answer for a confirmation, so it must not show a state that a crash of
         // the machine could still undo.
         drop(self.synced.wait_while(self.unsynced(), |names| names.contains(&name)));
-        Ok(bytes.map(|bytes| (bytes, Version(String::new()))))
+        Ok(bytes.map(|bytes| (bytes, Version(0))))
     }
 
-    fn swap_index(&self, name: Name, _: Option<&Version>, bytes: Vec<u8>) -> io::Result<bool> {
+    fn swap_index(&self, name: Name, _: Option<&Version>, bytes: Vec<u8>, _: &Summary) -> io::Result<Version> {
+        let bytes = bytes.repeat(2);
         let mailbox = match self.write(name, NEW_INDEX, &bytes) {
             // A deletion has to work on a full disk. Its empty index fits the block of the old one.
             // A crash can damage only a mailbox that was to be deleted.
@@ -103,7 +111,7 @@ impl Objects for Folder {
                     .or(Err(error))?;
                 index.write_all(&bytes)?;
                 index.set_len(bytes.len() as u64)?;
-                return index.sync_all().map(|()| true);
+                return index.sync_all().map(|()| Version(0));
             }
             written => written?,
         };
@@ -111,7 +119,7 @@ impl Objects for Folder {
         let swapped = fs::rename(mailbox.join(NEW_INDEX), mailbox.join(INDEX)).and_then(|()| folder::sync(&mailbox));
         self.unsynced().remove(&name);
         self.synced.notify_all();
-        swapped.map(|()| true)
+        swapped.map(|()| Version(0))
     }
 
     fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
@@ -137,18 +145,7 @@ impl Objects for Folder {
         Ok(files.iter().filter_map(|file| ObjectId::parse(file)).collect())
     }
 
-    fn first_bytes(&self) -> io::Result<Vec<u8>> {
-        let folders = names_in(&self.root)?;
-        Ok(folders.iter().filter_map(|outer| parse_first_byte(outer)).collect())
-    }
-
-    fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
-        let outer = names_in(&self.root.join(format!("{first_byte:02x}")))?;
-        let names = outer.iter().filter_map(|inner| Name::parse(first_byte, inner));
-        Ok(names.map(|name| (name, self.objects(name))).collect())
-    }
-
-    fn retire(&self, name: Name) -> io::Result<()> {
+    fn retire(&self, name: Name, _: &Version) -> io::Result<()> {
         found(fs::remove_dir_all(self.path(name))).map(drop)
     }
 
@@ -175,17 +172,37 @@ impl Objects for Folder {
         }))
     }
 
-    fn sweep_plan(&self) -> SweepPlan {
-        SweepPlan {
-            interval: Duration::from_secs(60 * 60),
-            threads: 1,
-        }
+    fn inline_bytes_max(&self) -> usize {
+        INLINE_BYTES_MAX
+    }
+
+    fn catalog(self: Arc<Self>) -> Catalog {
+        Catalog::Listing(self)
     }
 
     fn close(&self) {
         // If this fails, the lock ends with the process.
         let _ = self.lock.unlock();
     }
+}
+
+impl Listing for Folder {
+    fn first_bytes(&self) -> io::Result<Vec<u8>> {
+        let folders = names_in(&self.root)?;
+        Ok(folders.iter().filter_map(|outer| parse_first_byte(outer)).collect())
+    }
+
+    fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
+        let outer = names_in(&self.root.join(format!("{first_byte:02x}")))?;
+        let names = outer.iter().filter_map(|inner| Name::parse(first_byte, inner));
+        Ok(names.map(|name| (name, self.objects(name))).collect())
+    }
+}
+
+/// Returns the byte that an outer folder stands for.
+fn parse_first_byte(outer: &str) -> Option<u8> {
+    let byte = u8::from_str_radix(outer, 16).ok()?;
+    (format!("{byte:02x}") == outer).then_some(byte)
 }
 
 /// Writes a file, and syncs its contents.

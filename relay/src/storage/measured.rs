@@ -1,13 +1,16 @@
 //! Measures the time and the bytes of each call to a storage, and reports its failures.
 
 use std::{
+    collections::HashMap,
     io::{self, Read},
     ops::Range,
     sync::{Arc, Mutex, PoisonError},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
-use super::{Found, Name, ObjectId, Objects, Room, SweepPlan, Version};
+use super::{
+    Catalog, Found, Listing, Name, ObjectId, Objects, Queries, Room, Stored, Summary, Totals, Version, is_outdated,
+};
 use crate::{
     metrics::{Metrics, Operation},
     token_bucket::{Rate, TokenBucket},
@@ -20,8 +23,8 @@ const LOG_RATE: Rate = Rate {
 };
 
 #[derive(Debug)]
-pub(crate) struct Measured {
-    storage: Arc<dyn Objects>,
+pub(crate) struct Measured<S: ?Sized> {
+    storage: Arc<S>,
     meter: Arc<Meter>,
 }
 
@@ -38,8 +41,8 @@ struct Download {
     meter: Arc<Meter>,
 }
 
-impl Measured {
-    pub(crate) fn new(storage: Arc<dyn Objects>, metrics: Arc<Metrics>) -> Self {
+impl<S: ?Sized> Measured<S> {
+    pub(crate) fn new(storage: Arc<S>, metrics: Arc<Metrics>) -> Self {
         let lines = Mutex::new(TokenBucket::new(LOG_RATE, Instant::now()));
         Self {
             storage,
@@ -62,6 +65,9 @@ impl Measured {
 
 impl Meter {
     fn report(&self, operation: Operation, name: Option<Name>, error: &io::Error) {
+        if is_outdated(error) {
+            return;
+        }
         self.metrics.count_storage_error(operation);
         let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
         if lines.try_take(Instant::now()) {
@@ -71,7 +77,7 @@ impl Meter {
     }
 }
 
-impl Objects for Measured {
+impl Objects for Measured<dyn Objects> {
     fn read_index(&self, name: Name) -> io::Result<Option<(Vec<u8>, Version)>> {
         let index = self.time(Operation::Read, Some(name), || self.storage.read_index(name))?;
         let length = index.as_ref().map_or(0, |(bytes, _)| bytes.len());
@@ -79,8 +85,16 @@ impl Objects for Measured {
         Ok(index)
     }
 
-    fn swap_index(&self, name: Name, expected: Option<&Version>, bytes: Vec<u8>) -> io::Result<bool> {
-        self.write(name, bytes, |bytes| self.storage.swap_index(name, expected, bytes))
+    fn swap_index(
+        &self,
+        name: Name,
+        expected: Option<&Version>,
+        bytes: Vec<u8>,
+        summary: &Summary,
+    ) -> io::Result<Version> {
+        self.write(name, bytes, |bytes| {
+            self.storage.swap_index(name, expected, bytes, summary)
+        })
     }
 
     fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
@@ -104,16 +118,8 @@ impl Objects for Measured {
         self.time(Operation::List, Some(name), || self.storage.objects(name))
     }
 
-    fn first_bytes(&self) -> io::Result<Vec<u8>> {
-        self.time(Operation::List, None, || self.storage.first_bytes())
-    }
-
-    fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
-        self.time(Operation::List, None, || self.storage.list(first_byte))
-    }
-
-    fn retire(&self, name: Name) -> io::Result<()> {
-        self.time(Operation::Delete, Some(name), || self.storage.retire(name))
+    fn retire(&self, name: Name, empty: &Version) -> io::Result<()> {
+        self.time(Operation::Delete, Some(name), || self.storage.retire(name, empty))
     }
 
     fn read_record(&self) -> io::Result<Option<Vec<u8>>> {
@@ -136,12 +142,54 @@ impl Objects for Measured {
         self.storage.new_id()
     }
 
-    fn sweep_plan(&self) -> SweepPlan {
-        self.storage.sweep_plan()
+    fn inline_bytes_max(&self) -> usize {
+        self.storage.inline_bytes_max()
+    }
+
+    fn catalog(self: Arc<Self>) -> Catalog {
+        let meter = Arc::clone(&self.meter);
+        match Arc::clone(&self.storage).catalog() {
+            Catalog::Listing(storage) => Catalog::Listing(Arc::new(Measured { storage, meter })),
+            Catalog::Queries(storage) => Catalog::Queries(Arc::new(Measured { storage, meter })),
+        }
     }
 
     fn close(&self) {
         self.storage.close();
+    }
+}
+
+impl Listing for Measured<dyn Listing> {
+    fn first_bytes(&self) -> io::Result<Vec<u8>> {
+        self.time(Operation::List, None, || self.storage.first_bytes())
+    }
+
+    fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
+        self.time(Operation::List, None, || self.storage.list(first_byte))
+    }
+}
+
+impl Queries for Measured<dyn Queries> {
+    fn usage(&self, subject: &str) -> io::Result<(Stored, Totals)> {
+        self.time(Operation::Read, None, || self.storage.usage(subject))
+    }
+
+    fn subjects(&self, only: Option<&str>) -> io::Result<HashMap<Arc<str>, Stored>> {
+        self.time(Operation::List, None, || self.storage.subjects(only))
+    }
+
+    fn mailboxes_of(&self, subject: &str) -> io::Result<Vec<Name>> {
+        self.time(Operation::List, None, || self.storage.mailboxes_of(subject))
+    }
+
+    fn claim_due(&self) -> io::Result<Vec<Name>> {
+        self.time(Operation::List, None, || self.storage.claim_due())
+    }
+
+    fn postpone(&self, name: Name, version: &Version, time: Duration) -> io::Result<()> {
+        self.time(Operation::Write, Some(name), || {
+            self.storage.postpone(name, version, time)
+        })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Mailboxes in memory, for simulations. They behave like those in a bucket.
+//! Mailboxes in memory, for simulations. Several processes share them, as they share a database.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -6,10 +6,12 @@ use std::{
     io::{self, Read},
     ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
 };
 
-use super::{EMPTY_INDEX_BYTES_MAX, Found, Name, ObjectId, Objects, SweepPlan, Version};
+use super::{
+    Catalog, EMPTY_INDEX_BYTES_MAX, Found, Listing, Name, ObjectId, Objects, Outdated, SHORT_INLINE_BYTES_MAX, Summary,
+    Version,
+};
 
 /// The access of one process to contents that several may share.
 pub(crate) struct Memory {
@@ -61,19 +63,22 @@ impl Objects for Memory {
         Ok(self.call().indexes.get(&name).cloned())
     }
 
-    fn swap_index(&self, name: Name, expected: Option<&Version>, bytes: Vec<u8>) -> io::Result<bool> {
+    fn swap_index(&self, name: Name, expected: Option<&Version>, bytes: Vec<u8>, _: &Summary) -> io::Result<Version> {
         let contents = &mut *self.call();
-        let is_expected = contents.indexes.get(&name).map(|(_, version)| version) == expected;
         contents.writes += 1;
-        if is_expected {
-            let version = Version(contents.writes.to_string());
-            contents.indexes.insert(name, (bytes, version));
+        if contents.indexes.get(&name).map(|(_, version)| version) != expected {
+            return Err(Outdated.into());
         }
-        Ok(is_expected)
+        let version = Version(contents.writes as i64);
+        contents.indexes.insert(name, (bytes, version.clone()));
+        Ok(version)
     }
 
     fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
         let mut contents = self.call();
+        if !contents.indexes.contains_key(&name) {
+            return Err(Outdated.into());
+        }
         contents.writes += 1;
         contents.objects.insert(id, (name, bytes));
         Ok(())
@@ -95,23 +100,12 @@ impl Objects for Memory {
         Ok(self.call().objects_of(name))
     }
 
-    fn first_bytes(&self) -> io::Result<Vec<u8>> {
-        let names = self.call().names();
-        Ok(Vec::from_iter(BTreeSet::from_iter(
-            names.iter().map(|name| name.as_bytes()[0]),
-        )))
-    }
-
-    fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
-        let contents = self.call();
-        let names = contents
-            .names()
-            .into_iter()
-            .filter(|name| name.as_bytes()[0] == first_byte);
-        Ok(names.map(|name| (name, Ok(contents.objects_of(name)))).collect())
-    }
-
-    fn retire(&self, _: Name) -> io::Result<()> {
+    fn retire(&self, name: Name, empty: &Version) -> io::Result<()> {
+        let contents = &mut *self.call();
+        let is_unchanged = contents.indexes.get(&name).is_some_and(|(_, version)| version == empty);
+        if is_unchanged && contents.objects_of(name).is_empty() {
+            contents.indexes.remove(&name);
+        }
         Ok(())
     }
 
@@ -130,11 +124,30 @@ impl Objects for Memory {
         Ok(ObjectId(contents.last_id.to_be_bytes()))
     }
 
-    fn sweep_plan(&self) -> SweepPlan {
-        SweepPlan {
-            interval: Duration::MAX,
-            threads: 1,
-        }
+    fn inline_bytes_max(&self) -> usize {
+        SHORT_INLINE_BYTES_MAX
+    }
+
+    fn catalog(self: Arc<Self>) -> Catalog {
+        Catalog::Listing(self)
+    }
+}
+
+impl Listing for Memory {
+    fn first_bytes(&self) -> io::Result<Vec<u8>> {
+        let names = self.call().names();
+        Ok(Vec::from_iter(BTreeSet::from_iter(
+            names.iter().map(|name| name.as_bytes()[0]),
+        )))
+    }
+
+    fn list(&self, first_byte: u8) -> io::Result<Vec<Found>> {
+        let contents = self.call();
+        let names = contents
+            .names()
+            .into_iter()
+            .filter(|name| name.as_bytes()[0] == first_byte);
+        Ok(names.map(|name| (name, Ok(contents.objects_of(name)))).collect())
     }
 }
 

@@ -1,58 +1,43 @@
-//! The place of the mailboxes: a folder, or a bucket of an S3-compatible service.
+//! The place of the mailboxes: a folder, or the database and the bucket of a cluster.
 //!
 //! Both hold the same two things for each mailbox. *Objects* have random names and never change.
 //! The *index* refers to them, and changes only by compare-and-swap. One further *record* says
-//! which relay the storage belongs to. `crate::mailboxes` has all rules; this module only makes
-//! bytes durable.
+//! which relay the storage belongs to. The `catalog` answers questions about all mailboxes.
+//! `crate::mailboxes` has all rules; this module only makes bytes durable.
 
-#[cfg(feature = "s3")]
-mod bucket;
+mod catalog;
 mod folder;
 mod measured;
 pub(crate) mod memory;
 mod name;
+mod options;
 
 use std::{
+    error::Error,
     fmt,
     io::{self, Read},
     ops::Range,
-    path::PathBuf,
     sync::Arc,
-    time::Duration,
 };
 
+pub use self::options::{ClusterOptions, Storage};
 pub(crate) use self::{
+    catalog::{Catalog, Found, Listing, Queries, Share, Stored, Summary, Totals},
+    folder::Folder,
     measured::Measured,
     name::{Name, ObjectId},
 };
 
-/// The name of the index beside the objects of its mailbox.
-const INDEX: &str = "index";
-
-/// The name of the relay's record, beside the outer folders.
-const RECORD: &str = "relay";
-
-/// A deleted mailbox leaves an empty index, which is shorter than this. A listing that knows the
-/// lengths skips such an index, so that the sweep does not pay for reading it.
+/// A deleted mailbox leaves an empty index, which is shorter than this, even in two copies.
 pub(crate) const EMPTY_INDEX_BYTES_MAX: u64 = 128;
 
-/// Where a relay keeps its mailboxes.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Storage {
-    /// The subfolder `mailboxes` of this folder. Two relays cannot use the same one.
-    Folder(PathBuf),
-    /// A URL such as `s3://bucket/prefix`. The variables `AWS_*` of the environment give the
-    /// endpoint and the credentials. It needs the feature `s3`. Several processes with one key can
-    /// use the same one.
-    Bucket(String),
-}
+/// The bytes that may lie in the index of a database, apart from the newest pack. Each edit writes
+/// the whole index to the write-ahead log, while a short object costs only one more row.
+pub(crate) const SHORT_INLINE_BYTES_MAX: usize = 3 * 1024;
 
 /// Tells apart the contents that an index has had.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Version(String);
-
-/// A mailbox that a listing has found, and its objects.
-pub(crate) type Found = (Name, io::Result<Vec<ObjectId>>);
+pub(crate) struct Version(pub(crate) i64);
 
 /// The state of a disk.
 #[derive(Clone, Copy, Debug)]
@@ -62,22 +47,33 @@ pub(crate) struct Room {
     pub(crate) disk_bytes: u64,
 }
 
-/// How all mailboxes are visited.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct SweepPlan {
-    pub(crate) interval: Duration,
-    pub(crate) threads: usize,
-}
+/// The cause of an [`io::Error`]: the index has changed since it was read, so the work on the
+/// mailbox has to start over.
+#[derive(Debug)]
+pub(crate) struct Outdated;
 
 /// The operations of a storage. All of them block, and a write returns only when it is durable.
 /// After an error, a write may have happened or not.
 pub(crate) trait Objects: fmt::Debug + Send + Sync {
+    /// Returns the bytes of an index. A storage without checksums of its own keeps them twice, and
+    /// returns one copy after the other.
     fn read_index(&self, name: Name) -> io::Result<Option<(Vec<u8>, Version)>>;
 
-    /// Replaces an index, if it still has the expected version. Returns whether it had. The caller
-    /// holds the mailbox's lock, so only another process can have changed it.
-    fn swap_index(&self, name: Name, expected: Option<&Version>, bytes: Vec<u8>) -> io::Result<bool>;
+    /// Replaces an index together with its summary, and returns the new version. The caller holds
+    /// the mailbox's lock.
+    ///
+    /// # Errors
+    /// [`Outdated`] if another process has replaced the expected version.
+    fn swap_index(
+        &self,
+        name: Name,
+        expected: Option<&Version>,
+        bytes: Vec<u8>,
+        summary: &Summary,
+    ) -> io::Result<Version>;
 
+    /// # Errors
+    /// [`Outdated`] if another process has retired the mailbox.
     fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()>;
 
     /// Opens a part of an object. `None` if the object does not exist.
@@ -88,14 +84,8 @@ pub(crate) trait Objects: fmt::Debug + Send + Sync {
     /// Returns the objects of one mailbox.
     fn objects(&self, name: Name) -> io::Result<Vec<ObjectId>>;
 
-    /// Returns the bytes with which names of mailboxes may begin.
-    fn first_bytes(&self) -> io::Result<Vec<u8>>;
-
-    /// Returns the mailboxes whose names begin with this byte.
-    fn list(&self, first_byte: u8) -> io::Result<Vec<Found>>;
-
-    /// Removes the remains of a mailbox with an empty index.
-    fn retire(&self, name: Name) -> io::Result<()>;
+    /// Removes the remains of a mailbox, if it still has this empty index.
+    fn retire(&self, name: Name, empty: &Version) -> io::Result<()>;
 
     fn read_record(&self) -> io::Result<Option<Vec<u8>>>;
 
@@ -111,38 +101,37 @@ pub(crate) trait Objects: fmt::Debug + Send + Sync {
         ObjectId::random()
     }
 
-    fn sweep_plan(&self) -> SweepPlan;
+    /// Returns how many bytes of packs, tables and the log a commit may write again unchanged in an
+    /// index, apart from the newest pack.
+    fn inline_bytes_max(&self) -> usize;
+
+    fn catalog(self: Arc<Self>) -> Catalog;
 
     /// Gives up the storage after the last write.
     fn close(&self) {}
 }
 
-impl Storage {
-    /// Opens the storage. Blocks.
-    pub(crate) fn open(&self) -> io::Result<Arc<dyn Objects>> {
-        match self {
-            Self::Folder(data) => Ok(Arc::new(folder::Folder::open(data.join("mailboxes"))?)),
-            #[cfg(feature = "s3")]
-            Self::Bucket(url) => Ok(Arc::new(bucket::Bucket::open(url)?)),
-            #[cfg(not(feature = "s3"))]
-            Self::Bucket(_) => Err(io::Error::other("this relay was built without `--features s3`")),
-        }
-    }
-}
-
-impl fmt::Display for Storage {
+impl fmt::Display for Outdated {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Folder(data) => data.display().fmt(f),
-            Self::Bucket(url) => url.fmt(f),
-        }
+        f.write_str("the mailbox has changed meanwhile")
     }
 }
 
-/// Returns the byte that an outer folder stands for.
-fn parse_first_byte(outer: &str) -> Option<u8> {
-    let byte = u8::from_str_radix(outer, 16).ok()?;
-    (format!("{byte:02x}") == outer).then_some(byte)
+impl Error for Outdated {}
+
+impl From<Outdated> for io::Error {
+    fn from(outdated: Outdated) -> Self {
+        Self::other(outdated)
+    }
+}
+
+pub(crate) fn is_outdated(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|cause| cause.is::<Outdated>())
+}
+
+/// Returns whether an error says that the database cannot be reached, or takes no writes.
+pub(crate) fn is_unavailable(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::NotConnected
 }
 
 /// Returns whether an error says that the disk, or the user's share of it, is full.

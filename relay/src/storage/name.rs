@@ -22,6 +22,11 @@ impl Name {
         blake3::Hash::from_hex(hex).ok().map(Self)
     }
 
+    #[cfg(feature = "cluster")]
+    pub(crate) fn from_bytes(bytes: [u8; 32]) -> Self {
+        Self(bytes.into())
+    }
+
     pub(crate) fn as_bytes(&self) -> &[u8; 32] {
         self.0.as_bytes()
     }

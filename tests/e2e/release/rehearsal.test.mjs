@@ -7,10 +7,10 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync,
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { startClusterServices } from '../../../scripts/cluster-services.mjs';
 import { ROOT } from '../../../scripts/paths.mjs';
 import { startRegistry } from '../../../scripts/registry.mjs';
 import { freePort, startRelay } from '../../../scripts/relay.mjs';
-import { startS3 } from '../../../scripts/s3.mjs';
 import { runIn } from '../consumers/consumer.mjs';
 import { checkApp, launch, TEMPLATES } from '../consumers/templates.mjs';
 
@@ -91,17 +91,21 @@ test('npx @gossipstore/relay serves a Node program and the command line', async 
   assert.equal(readFileSync(join(folder, 'copy.txt'), 'utf8'), 'eggs');
 });
 
-test('the released relay keeps its mailboxes in a bucket, where they survive a kill', async (t) => {
+test('the released relay runs in a cluster, whose mailboxes survive a kill', async (t) => {
   const programs = join(project, 'node_modules', '@gossipstore', `relay-${process.platform}-${process.arch}`);
-  const bucket = await startS3(mkdtempSync(join(folder, 'bucket-')));
-  t.after(bucket.stop);
+  // PostgreSQL may run as another user, who cannot enter the folder of the other tests.
+  const data = mkdtempSync(join(tmpdir(), 'gossipstore-'));
+  const services = await startClusterServices(data);
+  t.after(() => services.stop().then(() => rmSync(data, { recursive: true })));
   const settings = {
     binary: join(programs, 'gossipstore-relay'),
     port: await freePort(),
     identity: join(mkdtempSync(join(folder, 'relay-')), 'relay.key'),
-    options: ['--no-stun', `--storage=${bucket.url}`],
-    env: bucket.env,
+    options: ['--no-stun', ...services.options],
+    env: services.env,
   };
+  // This generates the key.
+  await (await startRelay({ ...settings, options: ['--no-mailboxes'] })).stop();
   let relay = await startRelay(settings);
   t.after(() => relay.stop());
   const key = createStore(`ws://127.0.0.1:${settings.port}`);

@@ -6,7 +6,6 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
-    time::Duration,
 };
 
 use gossipstore_core::{
@@ -19,7 +18,7 @@ use gossipstore_net::{
     storage::Pending,
 };
 
-use super::support::{Member, RunningRelay, TIMEOUT, random_text};
+use super::support::{Member, RunningRelay, random_text};
 
 pub(super) async fn start() -> RunningRelay {
     RunningRelay::start_with_mailboxes(|_| {}).await

@@ -7,7 +7,6 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
-    time::Duration,
 };
 
 use gossipstore_core::{
@@ -35,7 +34,7 @@ use libp2p::PeerId;
 
 use super::{
     mailbox::{open, spawn_sync, start, until_saved, until_states, visit},
-    support::{Member, RunningRelay, TIMEOUT, random_text},
+    support::{Member, RunningRelay, random_text},
 };
 
 type Answer = Result<Vec<u8>, HttpError>;

@@ -90,7 +90,7 @@ impl World {
             } else {
                 1
             };
-            (0..keys_count).for_each(|number| _ = driver.set(&format!("{number:->1000}"), "junk"));
+            (0..keys_count).for_each(|number| driver.set(&format!("{number:->1000}"), "junk"));
             let upload = packs.plan(ids[1], driver.replica.vector(), true, keys.identity());
             let (mut bytes, header) = record_pack(&upload.unwrap(), &driver, keys, log.store());
             bytes[0] ^= u8::from(self.random.chance(30));

@@ -5,6 +5,7 @@
 //! the relay is killed, and of two processes that change it at once, one starts over.
 
 mod files;
+mod inline;
 mod notices;
 mod packs;
 mod subjects;
@@ -14,20 +15,15 @@ use std::{io, mem};
 
 use gossipstore_relay_protocol::members::Identity;
 
-pub(super) use self::files::GARBAGE_RETENTION;
-pub(super) use self::unused::UNUSED_RETENTION;
+use self::inline::INLINE_BYTES_MAX;
+pub(super) use self::{files::GARBAGE_RETENTION, unused::UNUSED_RETENTION};
 use super::{
-    blob::{self, BLOCK_BYTES, Blobs, Outdated, in_blocks},
+    blob::{self, BLOCK_BYTES, Blobs, in_blocks},
     charges,
-    index::{Blob, Damaged, Index, Pack, Piece, StoredIndex},
+    index::{Blob, Damaged, Index, Pack, Piece, Shard, StoredIndex},
     journal::{Cause, Deletion},
 };
-use crate::storage::ObjectId;
-
-/// A blob of up to 4 KiB is stored inside the index, as long as all such blobs together stay within
-/// 128 KiB. Most packs hold only a few events, and so need no object of their own.
-const INLINE_BYTES_MAX: usize = 4 * 1024;
-const INLINE_TOTAL_BYTES_MAX: usize = 128 * 1024;
+use crate::storage::{ObjectId, Outdated, Summary, Version};
 
 /// If the last piece of a blob is shorter than this, an append copies it into the new object.
 /// Otherwise each tiny write would add a piece, and make the index or a table of files longer.
@@ -50,8 +46,6 @@ pub(super) struct Mailbox {
     /// The objects that the stored index refers to, and the changed one does not.
     dropped: Vec<ObjectId>,
     deletions: Vec<Deletion>,
-    /// How many more bytes may lie in the index.
-    inline_budget: usize,
 }
 
 /// Whether the work on a mailbox holds its lock, and so may commit.
@@ -68,9 +62,7 @@ impl Mailbox {
         blobs.charge_read();
         let mut index = blobs.stored.intact().cloned().unwrap_or_default();
         index.has_unknown_members |= matches!(blobs.stored, StoredIndex::Damaged(_));
-        let inline = index.pieces().filter(|piece| piece.object().is_none());
         Self {
-            inline_budget: INLINE_TOTAL_BYTES_MAX.saturating_sub(inline.map(|piece| piece.bytes.len()).sum()),
             blobs,
             index,
             mode,
@@ -92,12 +84,12 @@ impl Mailbox {
     }
 
     /// Stores the changes, and charges them to the subject of the work. This ends the work on the
-    /// mailbox, which can still be read.
+    /// mailbox, which can still be read. Returns the new version of the index.
     ///
     /// # Errors
-    /// [`Outdated`](blob::Outdated) if another process has changed the mailbox, or an earlier
-    /// attempt of the same write has.
-    pub(super) fn commit(&mut self) -> io::Result<()> {
+    /// [`Outdated`] if another process has changed the mailbox.
+    pub(super) fn commit(&mut self) -> io::Result<Version> {
+        self.shorten_index()?;
         let subject = self.blobs.account.as_ref().map_or("", |account| &account.subject);
         let size = self.charged_size();
         charges::settle(&mut self.index.charges, subject, size);
@@ -105,27 +97,28 @@ impl Mailbox {
             self.index.visited = self.now;
             self.index.creator = subject.into();
         }
-        self.index.revision = self.blobs.storage.new_id()?.0.into();
-        // The new objects are not deleted after a conflict. The bucket's client retries a write
-        // whose answer was lost, and that retry conflicts with its own first attempt. The stored
-        // index then refers to the new objects. If it does not, the sweep deletes them.
-        self.blobs.swap_index(&self.index)?;
+        // A mailbox may be lost and begin anew. The time keeps its revisions above the old ones.
+        let previous = self.blobs.stored.intact().map_or(0, |index| index.revision);
+        self.index.revision = previous.saturating_add(1).max(self.now << 20);
+        // The new objects stay after a failure, because the swap may have happened nevertheless. If
+        // it has not, the sweep deletes them.
+        let version = self.blobs.swap_index(&self.index, &self.summary())?;
         for deletion in mem::take(&mut self.deletions) {
             self.blobs.journal.report_deletion(self.blobs.name, deletion);
         }
-        Ok(())
+        Ok(version)
     }
 
     /// Deletes the objects that the commit has dropped.
     ///
     /// Some of them may be from another process, which has not committed yet. The new version of
     /// the index makes that commit fail, so it cannot store a reference to a deleted object.
-    pub(super) fn delete_dropped(&mut self) -> io::Result<()> {
+    pub(super) fn delete_dropped(&mut self, committed: &Version) -> io::Result<()> {
         let Blobs { storage, name, .. } = &self.blobs;
         let deleted = storage.delete(*name, &self.dropped);
         match self.is_deleted {
             true if self.index.is_taken_down => deleted,
-            true => deleted.and_then(|()| storage.retire(*name)),
+            true => deleted.and_then(|()| storage.retire(*name, committed)),
             // The change has succeeded. The storage has reported a failure, and the sweep mends it.
             false => Ok(()),
         }
@@ -134,6 +127,25 @@ impl Mailbox {
     /// Returns the room that the mailbox takes, in bytes.
     pub(super) fn size(&self) -> u64 {
         self.charged_size() + self.index.replaced.iter().map(Pack::size).sum::<u64>()
+    }
+
+    pub(super) fn summary(&self) -> Summary {
+        match self.size() {
+            0 => Summary::default(),
+            bytes => Summary {
+                bytes,
+                shares: self.index.shares(),
+            },
+        }
+    }
+
+    /// Returns whether the passing of time alone can give the sweep something to delete, apart
+    /// from the whole mailbox.
+    pub(super) fn has_expiring_parts(&self) -> bool {
+        let index = &self.index;
+        let has_garbage = |shard: &Shard| shard.garbage_since.is_some() || !shard.damaged.is_empty();
+        !(index.uploads.is_empty() && index.replaced.is_empty() && index.unused.is_empty())
+            || index.shards.iter().any(has_garbage)
     }
 
     /// Returns the size without the replaced packs, which end within minutes.
@@ -182,12 +194,12 @@ impl Mailbox {
         if !needs_object {
             return Ok(());
         }
-        self.blobs.swap_index(&Index {
-            revision: storage.new_id()?.0.into(),
+        let empty = Index {
             has_unknown_members: self.index.has_unknown_members,
             ..Index::default()
-        })?;
-        Err(io::Error::other(Outdated))
+        };
+        self.blobs.swap_index(&empty, &Summary::default())?;
+        Err(Outdated.into())
     }
 
     /// Notes a visit, without changing the index.
@@ -284,18 +296,6 @@ impl Mailbox {
     fn change(&mut self) -> &mut Index {
         self.is_changed = true;
         &mut self.index
-    }
-
-    /// Stores bytes in the index if they are few, and else as an object.
-    fn store(&mut self, bytes: &[u8]) -> io::Result<Blob> {
-        if bytes.len() > INLINE_BYTES_MAX.min(self.inline_budget) {
-            return self.append(&[], bytes);
-        }
-        self.inline_budget -= bytes.len();
-        Ok(Vec::from_iter((!bytes.is_empty()).then(|| Piece {
-            bytes: bytes.into(),
-            ..Piece::default()
-        })))
     }
 
     /// Returns a blob with more bytes at its end, which are stored as an object.

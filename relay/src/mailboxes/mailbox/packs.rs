@@ -4,7 +4,7 @@ use std::{collections::HashSet, io, mem, ops::Range};
 
 use gossipstore_relay_protocol::mailbox::{Listing, PACKS_MAX, PackId, Part};
 
-use super::Mailbox;
+use super::{INLINE_BYTES_MAX, Mailbox};
 use crate::mailboxes::{
     blob::{self, in_blocks},
     index::{Pack, Piece},
@@ -16,10 +16,10 @@ use crate::mailboxes::{
 /// Seconds for which a replaced pack can still be read, by members that have just read the list.
 const REPLACED_RETENTION: u64 = 10 * 60;
 
-/// The most bytes of replaced packs that stay in the index, because each edit rewrites them. Packs
-/// of that size come with the list, so hardly anybody asks for one. The room is for the repetition
-/// of a request whose answer was lost.
-const REPLACED_INLINE_BYTES_MAX: u64 = 1024;
+/// The most bytes of short packs that stay after they were replaced. Nearly each edit replaces one,
+/// so they would fill the index. They come with the list, so hardly anybody asks for one. The room
+/// is for the repetition of a request whose answer was lost.
+const REPLACED_SHORT_BYTES_MAX: u64 = 1024;
 
 /// Seconds after which an upload without new parts is deleted. Until then, a member's next visit
 /// resumes it.
@@ -186,11 +186,11 @@ impl Mailbox {
             newer >= UPLOADS_MAX || upload.age(now) >= UPLOAD_RETENTION
         });
         let mut bytes = 0;
-        let mut inline_bytes = 0;
+        let mut short_bytes = 0;
         self.drop_packs(Cause::Replaced, |newer, pack| {
-            let is_inline = blob::objects(&pack.data).next().is_none();
-            inline_bytes += u64::from(is_inline) * pack.length();
-            if is_inline && inline_bytes > REPLACED_INLINE_BYTES_MAX {
+            let is_short = blob::length(&pack.data) <= INLINE_BYTES_MAX as u64;
+            short_bytes += u64::from(is_short) * pack.length();
+            if is_short && short_bytes > REPLACED_SHORT_BYTES_MAX {
                 return true;
             }
             bytes += pack.size();

@@ -34,9 +34,7 @@ impl Mailbox {
     }
 
     pub(in crate::mailboxes) fn knows_subject(&self, subject: &str) -> bool {
-        self.index.creator == subject
-            || self.index.charges.iter().any(|charge| charge.subject == subject)
-            || self.index.members.iter().any(|member| member.subject == subject)
+        self.index.shares().iter().any(|share| share.subject == subject)
     }
 
     /// Returns whether a subject is the only one that writes here. Readers lose the store with its

@@ -69,7 +69,7 @@ fn the_objects_of_a_missing_damaged_or_unreadable_index_stay_and_other_mailboxes
         fs::rename(&index, &backup).unwrap();
         damage(&index);
         fixture.restart(fixture.now);
-        assert_eq!(fixture.mailboxes.subjects().unwrap().1, 1);
+        assert_eq!(fixture.mailboxes.ledger.subjects(None).unwrap().1, 1);
         fixture.run_days(100);
         assert!(fixture.has_metric(r#"deletions_total{kind="expired"} 1"#));
         assert!(fixture.has_metric("unreadable_mailboxes 1"));

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     Identity,
-    storage::{Name, ObjectId},
+    storage::{Folder, Name, ObjectId},
 };
 
 const IDS: [FileId; 3] = [FileId([0; 16]), FileId([1; 16]), FileId([2; 16])];
@@ -39,7 +39,7 @@ fn name(access: u8) -> Name {
 
 fn start(data: &TempDir, now: u64) -> Arc<Mailboxes> {
     let options = MailboxOptions::new(data.path().into());
-    let storage = options.storage.open().unwrap();
+    let storage = Arc::new(Folder::open(data.path()).unwrap());
     let identity = Identity::from_seed([1; 32]);
     Mailboxes::new(options, storage, &identity, Arc::default(), Threads::inline(), now)
         .unwrap()
@@ -96,8 +96,8 @@ impl Fixture {
     fn update<T>(&self, change: impl FnOnce(&mut Mailbox) -> T) -> T {
         let mut mailbox = self.open();
         let result = change(&mut mailbox);
-        mailbox.commit().unwrap();
-        mailbox.delete_dropped().unwrap();
+        let version = mailbox.commit().unwrap();
+        mailbox.delete_dropped(&version).unwrap();
         result
     }
 

@@ -12,7 +12,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     hash::RandomState,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -57,6 +57,16 @@ pub(crate) struct Discovered {
     pub(crate) cookie: String,
 }
 
+/// A registration that has begun, or was renewed or removed.
+#[derive(Debug)]
+#[cfg_attr(not(feature = "cluster"), expect(dead_code, reason = "only a cluster shares them"))]
+pub(crate) struct Change {
+    pub(crate) member: PeerId,
+    pub(crate) namespace: Namespace,
+    /// The record and the whole lifetime. `None` if it was removed.
+    pub(crate) entry: Option<(Bytes, Duration)>,
+}
+
 /// The state of the registry.
 #[derive(Debug)]
 pub(crate) struct Registry {
@@ -70,6 +80,7 @@ pub(crate) struct Registry {
     expiries: BTreeSet<(Instant, u64)>,
     /// The key of the hash that seals cookies.
     secret: RandomState,
+    changed: Vec<(PeerId, Namespace)>,
 }
 
 #[derive(Debug)]
@@ -78,6 +89,22 @@ struct Registration {
     namespace: Namespace,
     record: Bytes,
     expires_at: Instant,
+    lifetime: Duration,
+}
+
+impl Discovered {
+    /// Returns a response with as many of these registrations as fit. Its cookie stands for no
+    /// state, so the next response may have the same ones.
+    pub(crate) fn without_cookie(mut registrations: Vec<Found>) -> Self {
+        let mut bytes = 0;
+        registrations.retain(|found| {
+            bytes += found.namespace.len() + found.record.len() + FIELDS_BYTES_MAX;
+            bytes <= DISCOVERED_BYTES_MAX
+        });
+        // libp2p's client needs eight bytes.
+        let cookie = "0".repeat(8);
+        Self { registrations, cookie }
+    }
 }
 
 impl Registry {
@@ -93,6 +120,7 @@ impl Registry {
             per_member: REGISTRATIONS_PER_PEER,
             expiries: BTreeSet::new(),
             secret: RandomState::new(),
+            changed: Vec::new(),
         }
     }
 
@@ -129,14 +157,33 @@ impl Registry {
             .or_default()
             .insert(namespace.clone(), number);
         self.expiries.insert((expires_at, number));
+        self.changed.push((member, namespace.clone()));
         let registration = Registration {
             member,
             namespace,
             record,
             expires_at,
+            lifetime: expires_at - now,
         };
         self.registrations.insert(number, registration);
         Ok(())
+    }
+
+    /// Returns the present state of each registration that has changed since the last call.
+    pub(crate) fn take_changes(&mut self, now: Instant) -> Vec<Change> {
+        self.expire(now);
+        let changed = std::mem::take(&mut self.changed).into_iter();
+        let change = |(member, namespace)| {
+            let registration = self
+                .number(&member, &namespace)
+                .map(|number| &self.registrations[&number]);
+            Change {
+                member,
+                namespace,
+                entry: registration.map(|registration| (registration.record.clone(), registration.lifetime)),
+            }
+        };
+        changed.map(change).collect()
     }
 
     /// Removes a registration, if it exists.
@@ -236,6 +283,7 @@ impl Registry {
         let Some(registration) = self.registrations.remove(&number) else {
             return;
         };
+        self.changed.push((registration.member, registration.namespace.clone()));
         self.shares.free(&number);
         self.expiries.remove(&(registration.expires_at, number));
         if let Some(numbers) = self.namespaces.get_mut(&registration.namespace) {

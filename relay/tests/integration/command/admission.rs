@@ -24,6 +24,14 @@ use super::{RelayProcess, assert_start_fails, mailboxes::Mailbox};
 const SECRET: &str = "the secret of the backend in this test";
 const ADMIN: &str = "the secret of the operator in this test";
 
+pub(super) const ARGUMENTS: [&str; 5] = [
+    "--token-secret",
+    SECRET,
+    "--token-audience=relay",
+    "--admin-secret",
+    ADMIN,
+];
+
 /// An Ed25519 key pair (RFC 8410, section 10), and the public key as a JSON Web Key's `x`.
 const PRIVATE_KEY: &str = "MC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC";
 const PUBLIC_KEY: &str = "MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=";
@@ -65,14 +73,7 @@ pub(super) fn token(subject: &str) -> String {
 
 pub(super) fn start(more: &[&str]) -> (RelayProcess, tempfile::TempDir) {
     let data = tempfile::tempdir().unwrap();
-    let arguments = [
-        "--token-secret",
-        SECRET,
-        "--token-audience=relay",
-        "--admin-secret",
-        ADMIN,
-    ];
-    (RelayProcess::with_data(data.path(), &[&arguments, more].concat()), data)
+    (RelayProcess::with_data(data.path(), &[&ARGUMENTS, more].concat()), data)
 }
 
 fn member(relay: &RelayProcess, store: &str, token: Option<&str>, device: &Endpoints) -> Handle {
@@ -276,14 +277,7 @@ async fn a_subject_fills_only_its_own_quota_also_after_a_restart_and_can_be_dele
     own.put(1, None, &[]).await.unwrap();
 
     drop(relay);
-    let arguments = [
-        "--token-secret",
-        SECRET,
-        "--token-audience=relay",
-        "--admin-secret",
-        ADMIN,
-        "--max-subject-mib=1",
-    ];
+    let arguments = [&ARGUMENTS[..], &["--max-subject-mib=1"]].concat();
     let relay = RelayProcess::with_data(data.path(), &arguments);
     let rows = subjects(&relay, "GET", "");
     assert_eq!([&rows[0]["subject"], &rows[1]["subject"]], ["ann", "ben"]);
@@ -341,7 +335,8 @@ async fn a_holder_of_a_token_uses_up_no_connections_of_another() {
 
 #[tokio::test]
 async fn traffic_counts_by_subject() {
-    let (relay, _data) = start(&["--max-subject-mib-per-day=1"]);
+    let (mut relay, _data) = start(&["--max-subject-mib-per-day=1"]);
+    relay.siblings.clear();
     let mut mailbox = Mailbox::with_token(&relay, 1, Some(&token("ann"))).await.unwrap();
     mailbox.put(1, None, &[]).await.unwrap();
     let get = super::mailboxes::get(gossipstore_core::mailbox::PackId(1_u128.to_be_bytes()));
@@ -356,7 +351,8 @@ async fn traffic_counts_by_subject() {
 
 #[tokio::test]
 async fn tiny_writes_use_up_the_traffic_of_a_subject() {
-    let (relay, _data) = start(&["--max-subject-mib-per-day=2"]);
+    let (mut relay, _data) = start(&["--max-subject-mib-per-day=2"]);
+    relay.siblings.clear();
     let mailbox = Mailbox::with_token(&relay, 1, Some(&token("ann"))).await.unwrap();
     let mut writes = 0;
     while mailbox.send(Action::Notice(Vec::new())).await != Err(Some(429)) {

@@ -1,10 +1,11 @@
-//! The contract of mailboxes: their rules, limits and crashes. It holds for a folder, and for a
-//! bucket in `npm run gate -- s3`.
+//! The contract of mailboxes: their rules, limits and crashes. It holds for a folder, and for
+//! three processes with round robin in `npm run gate -- cluster`.
 
 use std::{
     fs,
     io::{Read as _, Write as _},
     net::TcpStream,
+    sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant, SystemTime},
 };
 
@@ -30,7 +31,9 @@ type Refused = Option<u16>;
 
 pub(super) struct Mailbox {
     http: NativeHttpClient,
-    url: String,
+    /// Those of all processes, which get the requests in turn.
+    urls: Vec<String>,
+    turn: AtomicUsize,
     relay: Descriptor,
     access: u8,
     /// The keys of the store's owner.
@@ -55,13 +58,15 @@ impl Mailbox {
     pub(super) async fn with_token(relay: &RelayProcess, access: u8, token: Option<&str>) -> Result<Self, Refused> {
         let token = token.map(str::to_owned);
         let http = NativeHttpClient::default();
-        let url = format!("http://127.0.0.1:{}/mailbox", relay.port());
-        let descriptor = http.send(&url, None, Download::new(100)).await;
+        let url = |process: &RelayProcess| format!("http://127.0.0.1:{}/mailbox", process.port());
+        let urls = Vec::from_iter(relay.processes().map(url));
+        let descriptor = http.send(&urls[0], None, Download::new(100)).await;
         let mailbox = Self {
             keys: owner(),
             relay: Descriptor::decode(&descriptor.map_err(|error| error.status)?).unwrap(),
             http,
-            url,
+            urls,
+            turn: AtomicUsize::new(access.into()),
             access,
             token,
         };
@@ -91,10 +96,20 @@ impl Mailbox {
     async fn post(&self, request: Vec<u8>) -> Result<Vec<u8>, Refused> {
         let hash = AnswerHash::new(&request);
         let body = with_token(self.token.as_deref(), request);
-        let answer = self.http.send(&self.url, Some(&body), Download::new(1 << 24)).await;
+        let url = &self.urls[self.turn.fetch_add(1, Ordering::Relaxed) % self.urls.len()];
+        let answer = self.http.send(url, Some(&body), Download::new(1 << 24)).await;
         Ok(hash
             .verify(answer.map_err(|error| error.status)?, &self.relay.key)
             .unwrap())
+    }
+
+    #[cfg(feature = "cluster")]
+    pub(super) async fn wait(&self, wait: Wait) -> gossipstore_core::mailbox::Hints {
+        let answer = self
+            .http
+            .send(&self.urls[0], Some(&wait.encode()), Download::new(1_000))
+            .await;
+        gossipstore_core::mailbox::Hints::decode(&answer.unwrap()).unwrap()
     }
 
     pub(super) async fn erase(&self) {
@@ -103,7 +118,7 @@ impl Mailbox {
     }
 
     /// Stores a pack of one part that builds on nothing.
-    async fn put_whole(&self, pack: u128, replaces: &[u128], bytes: &[u8], summary: &[u8]) {
+    pub(super) async fn put_whole(&self, pack: u128, replaces: &[u128], bytes: &[u8], summary: &[u8]) {
         let listing = Listing {
             parent: None,
             key_pack: None,
@@ -168,7 +183,7 @@ impl Mailbox {
     }
 }
 
-fn list_all() -> Action<'static> {
+pub(super) fn list_all() -> Action<'static> {
     Action::List(
         ListQuery {
             included_bytes_max: 4_096,
@@ -341,6 +356,10 @@ async fn files_grow_resume_and_survive_a_restart_until_the_mailbox_is_erased() {
 
 #[tokio::test]
 async fn a_new_key_beside_old_mailboxes_is_refused() {
+    // A cluster generates no key.
+    if super::is_on_cluster() {
+        return;
+    }
     let (data, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (key, backup) = (data.path().join("relay.key"), other.path().join("backup"));
     drop(RelayProcess::with_data(data.path(), &[]));
@@ -380,7 +399,7 @@ async fn a_new_key_beside_old_mailboxes_is_refused() {
 #[tokio::test]
 async fn refusals_and_deletions_are_counted_and_logged() {
     let data = tempfile::tempdir().unwrap();
-    let relay = RelayProcess::with_data(data.path(), &["--max-mailboxes-mib", "1"]);
+    let relay = RelayProcess::alone(data.path(), &["--max-mailboxes-mib", "1"]);
     let mailbox = Mailbox::at(&relay, 1).await;
     let mut refused = 0;
     for pack in 1..=20 {
@@ -413,7 +432,7 @@ async fn waits_leave_connections_for_uploads() {
     let mailbox = Mailbox::at(&relay, 1).await;
     let watches = Vec::new();
     let wait = Wait { age: 0, watches }.encode();
-    let send = || mailbox.http.send(&mailbox.url, Some(&wait), Download::new(100));
+    let send = || mailbox.http.send(&mailbox.urls[0], Some(&wait), Download::new(100));
     let (refused, _, _held) = futures::future::select_all([(); 5].map(|()| send())).await;
     assert_eq!(refused.unwrap_err().status, Some(429));
     mailbox.put(1, None, &[]).await.unwrap();
@@ -464,7 +483,7 @@ async fn replaced_packs_take_no_more_room_than_a_mailbox() {
 #[tokio::test]
 async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
     let data = tempfile::tempdir().unwrap();
-    let relay = RelayProcess::with_data(data.path(), &[]);
+    let relay = RelayProcess::alone(data.path(), &[]);
     let mailbox = Mailbox::at(&relay, 1).await;
     let summary = Vec::from_iter((0..1 << 20).map(|at: u32| (at % 251) as u8));
     for pack in 1..=12 {
@@ -486,7 +505,7 @@ async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
         reader.read_to_end(&mut Vec::new()).unwrap();
         sockets
     };
-    // With a bucket, a fixed number of downloads may hold more.
+    // In a cluster, a fixed number of downloads may hold more.
     let _first = stall();
     let before = super::peak_memory(relay.child.id());
     let sockets = stall();

@@ -4,8 +4,8 @@
 #![cfg(unix)]
 
 mod admission;
-#[cfg(feature = "s3")]
-mod bucket;
+#[cfg(feature = "cluster")]
+mod cluster;
 mod mailboxes;
 mod operations;
 mod removal;
@@ -36,16 +36,18 @@ fn command(arguments: &[&str]) -> Command {
     command
 }
 
-/// With the variable `GOSSIPSTORE_TEST_STORAGE`, the folder has only the key, and the mailboxes are
-/// in that bucket, below a prefix for this folder.
+/// Returns whether the tests run on clusters, as `npm run gate -- cluster` does.
+fn is_on_cluster() -> bool {
+    cfg!(feature = "cluster") && std::env::var_os("GOSSIPSTORE_TEST_BUCKET").is_some()
+}
+
+/// On clusters, the folder has only the key, and stands for a database and a prefix of the bucket.
 fn command_with_data(data: &Path, arguments: &[&str]) -> Command {
     let mut command = command(&ANY_PORT);
     command.arg("--data").arg(data).args(arguments);
-    if let Ok(url) = std::env::var("GOSSIPSTORE_TEST_STORAGE") {
-        let prefix = fs::read_to_string(data.join("prefix"));
-        let prefix = prefix.unwrap_or_else(|_| blake3::hash(data.as_os_str().as_encoded_bytes()).to_string());
-        fs::write(data.join("prefix"), &prefix).unwrap();
-        command.arg(format!("--storage={url}/{prefix}"));
+    #[cfg(feature = "cluster")]
+    if is_on_cluster() {
+        command.envs(cluster::settings(&cluster::Postgres::shared(), data));
     }
     command
 }
@@ -56,6 +58,8 @@ struct RelayProcess {
     /// Standard output after the first line.
     output: BufReader<ChildStdout>,
     address: String,
+    /// The other processes of its cluster.
+    siblings: Vec<RelayProcess>,
 }
 
 impl RelayProcess {
@@ -76,6 +80,7 @@ impl RelayProcess {
             address: address.to_owned(),
             child,
             output,
+            siblings: Vec::new(),
         }
     }
 
@@ -87,9 +92,22 @@ impl RelayProcess {
         self.address.split('/').nth(4).unwrap().parse().unwrap()
     }
 
-    /// Starts a relay with a data folder.
+    /// Starts a relay with a data folder. On clusters, it has three processes.
     fn with_data(data: &Path, arguments: &[&str]) -> Self {
+        let mut relay = Self::alone(data, arguments);
+        if is_on_cluster() {
+            relay.siblings = Vec::from([(); 2].map(|()| Self::alone(data, arguments)));
+        }
+        relay
+    }
+
+    /// Starts one process, for the limits, the metrics and the log that each has by itself.
+    fn alone(data: &Path, arguments: &[&str]) -> Self {
         Self::spawn(&mut command_with_data(data, arguments))
+    }
+
+    fn processes(&self) -> impl Iterator<Item = &Self> + Clone {
+        [self].into_iter().chain(&self.siblings)
     }
 
     /// Returns the whole answer to a GET request. Each of the `headers` ends with a line break.
@@ -192,6 +210,7 @@ fn prints_all_listening_and_external_addresses() {
         address: lines[0].strip_prefix("listening on ").unwrap().to_owned(),
         child,
         output,
+        siblings: Vec::new(),
     };
     assert!(lines[1].starts_with("listening on /ip4/127.0.0.1/tcp/") && lines[1] != lines[0]);
     assert_eq!(

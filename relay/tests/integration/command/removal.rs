@@ -38,7 +38,12 @@ async fn share(relay: &RelayProcess, role: MemberRole) -> [Handle; 2] {
     };
     let invitation = ann.members().invite(options).await.unwrap();
     until_saved(&ann).await;
-    let ben = open(relay, "ben", Options::join(Invitation::decode(&invitation).unwrap())).await;
+    let ben = open(
+        relay.processes().last().unwrap(),
+        "ben",
+        Options::join(Invitation::decode(&invitation).unwrap()),
+    )
+    .await;
     until(&ben, |status| status.access.is_reader()).await;
     for store in [&ann, &ben] {
         until(store, |status| status.mailboxes[0].state == MailboxState::Saved).await;
@@ -49,7 +54,10 @@ async fn share(relay: &RelayProcess, role: MemberRole) -> [Handle; 2] {
 fn delete(relay: &RelayProcess, subject: &str) -> [Value; 2] {
     let answer = subjects(relay, "DELETE", &format!("?subject={subject}"));
     let stored = &subjects(relay, "GET", &format!("?subject={subject}"))[0];
-    assert_eq!([&stored["storedBytes"], &stored["mailboxes"]], [0, 0]);
+    assert!(
+        stored.is_null() || [&stored["storedBytes"], &stored["mailboxes"]] == [0, 0],
+        "{stored}"
+    );
     ["deletedMailboxes", "keptMailboxes"].map(|field| answer[field].clone())
 }
 
@@ -94,7 +102,7 @@ async fn a_store_that_was_handed_over_belongs_to_its_new_owner() {
 
 #[tokio::test]
 async fn an_unreadable_mailbox_is_named_and_keeps_nobody_from_being_deleted() {
-    if std::env::var_os("GOSSIPSTORE_TEST_STORAGE").is_some() {
+    if super::is_on_cluster() {
         return;
     }
     let (relay, data) = start(&[]);

@@ -86,8 +86,11 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn new((relay, relay_peer): &(Multiaddr, PeerId)) -> Self {
-        let keypair = Keypair::generate_ed25519();
+    pub(crate) fn new(relay: &(Multiaddr, PeerId)) -> Self {
+        Self::with_key(relay, Keypair::generate_ed25519())
+    }
+
+    pub(crate) fn with_key((relay, relay_peer): &(Multiaddr, PeerId), keypair: Keypair) -> Self {
         let peer = keypair.public().to_peer_id();
         let (circuits, behaviour) = relay::client::new(peer);
         let sockets = websocket::Config::new(tcp::tokio::Transport::default());

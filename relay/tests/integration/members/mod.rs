@@ -7,6 +7,6 @@
 mod admission;
 mod attacks;
 mod circuits;
-mod client;
+pub(crate) mod client;
 mod discovery;
 mod limits;

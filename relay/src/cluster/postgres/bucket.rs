@@ -1,0 +1,190 @@
+//! The large objects of mailboxes, in a bucket of an S3-compatible service. They have the same
+//! paths as in a folder. It needs only PUT, GET and DELETE: the database knows which objects there
+//! are.
+
+use std::{
+    io::{self, Read},
+    ops::Range,
+    sync::Arc,
+    time::Duration,
+};
+
+use bytes::{Buf as _, Bytes};
+use futures::{StreamExt as _, TryStreamExt as _, stream, stream::BoxStream};
+use object_store::{
+    ClientConfigKey, Error, GetOptions, ObjectStore as _, ObjectStoreExt as _, RetryConfig,
+    aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey},
+    path::Path,
+};
+use tokio::{runtime::Handle, sync::Semaphore};
+
+use crate::storage::{Name, ObjectId};
+
+/// Time for one operation with its retries. Members wait longer for an answer than this.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRIES_MAX: usize = 3;
+
+/// The upload of an object gets that time again for so many bytes.
+const BYTES_PER_TIMEOUT: usize = 1024 * 1024;
+
+/// Time for a download, which is only as fast as the member that reads it.
+const DOWNLOAD_TIMEOUT: &str = "10m";
+
+/// How many downloads are streamed at once. One that its member does not read holds up to 1 MiB of
+/// buffers. Further ones are requested in slices.
+const STREAMS_MAX: usize = 64;
+const SLICE_BYTES: u64 = 128 * 1024;
+
+#[derive(Clone, Debug)]
+pub(super) struct Bucket {
+    store: AmazonS3,
+    prefix: Path,
+    streams: Arc<Semaphore>,
+    runtime: Handle,
+}
+
+impl Bucket {
+    /// Reads the settings. It does not connect yet.
+    pub(super) fn new(url: &str) -> io::Result<Self> {
+        let path = url
+            .strip_prefix("s3://")
+            .ok_or_else(|| io::Error::other("the URL must begin with s3://"))?;
+        let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
+        let retry = RetryConfig {
+            max_retries: RETRIES_MAX,
+            retry_timeout: OPERATION_TIMEOUT,
+            ..RetryConfig::default()
+        };
+        let builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(retry);
+        let endpoints = ["AWS_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"].map(std::env::var);
+        let is_plain = endpoints.iter().flatten().any(|url| url.starts_with("http://"));
+        let builder = builder.with_allow_http(is_plain);
+        let builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), DOWNLOAD_TIMEOUT);
+        Ok(Self {
+            store: builder.build().map_err(io::Error::other)?,
+            prefix: Path::parse(prefix).map_err(io::Error::other)?,
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            runtime: Handle::current(),
+        })
+    }
+
+    pub(super) async fn write_mark(&self, mark: &str) -> io::Result<()> {
+        let written = self.write(&self.prefix.clone().join(mark), mark.into()).await;
+        written.map_err(with_remedy)
+    }
+
+    pub(super) async fn has_mark(&self, mark: &str) -> io::Result<bool> {
+        let read = within(OPERATION_TIMEOUT, self.store.get(&self.prefix.clone().join(mark))).await;
+        Ok(read.and_then(found).map_err(with_remedy)?.is_some())
+    }
+
+    pub(super) async fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
+        self.write(&self.path(name, id), bytes).await
+    }
+
+    /// Opens a part of an object. `None` if the object does not exist. Blocks, as the reader does.
+    pub(super) fn open(&self, name: Name, id: ObjectId, range: Range<u64>) -> io::Result<Option<Box<dyn Read + Send>>> {
+        let mut download = Download {
+            store: self.store.clone(),
+            path: self.path(name, id),
+            rest: range,
+            chunks: stream::empty().boxed(),
+            chunk: Bytes::new(),
+            streams: Arc::clone(&self.streams),
+            runtime: self.runtime.clone(),
+        };
+        Ok(download.request()?.then(|| Box::new(download) as _))
+    }
+
+    pub(super) async fn delete(&self, objects: &[(Name, ObjectId)]) -> io::Result<()> {
+        let paths = Vec::from_iter(objects.iter().map(|(name, id)| Ok(self.path(*name, *id))));
+        let mut deleted = self.store.delete_stream(stream::iter(paths).boxed());
+        while let Some(result) = within(OPERATION_TIMEOUT, deleted.next()).await? {
+            found(result)?;
+        }
+        Ok(())
+    }
+
+    fn path(&self, name: Name, id: ObjectId) -> Path {
+        let [outer, inner] = name.segments();
+        self.prefix.clone().join(outer).join(inner).join(id.to_string())
+    }
+
+    async fn write(&self, path: &Path, bytes: Vec<u8>) -> io::Result<()> {
+        let timeout = OPERATION_TIMEOUT * (1 + bytes.len() / BYTES_PER_TIMEOUT) as u32;
+        let written = within(timeout, self.store.put(path, bytes.into())).await?;
+        written.map(drop).map_err(io::Error::other)
+    }
+}
+
+/// A part of an object.
+struct Download {
+    store: AmazonS3,
+    path: Path,
+    /// The bytes that have not been requested yet.
+    rest: Range<u64>,
+    chunks: BoxStream<'static, object_store::Result<Bytes>>,
+    chunk: Bytes,
+    streams: Arc<Semaphore>,
+    runtime: Handle,
+}
+
+impl Download {
+    /// Requests the next bytes, and returns whether the object exists. With a free permit, it
+    /// requests all remaining bytes as a stream, which holds the permit until it is dropped.
+    /// Without one, it reads only the next `SLICE_BYTES` into memory.
+    fn request(&mut self) -> io::Result<bool> {
+        let Range { start, end } = self.rest;
+        let permit = Arc::clone(&self.streams).try_acquire_owned().ok();
+        self.rest.start = if permit.is_some() {
+            end
+        } else {
+            end.min(start + SLICE_BYTES)
+        };
+        let options = GetOptions::new().with_range(Some(start..self.rest.start));
+        let chunks = run(&self.runtime, async {
+            let object = self.store.get_opts(&self.path, options).await?;
+            Ok(match permit {
+                Some(permit) => object.into_stream().inspect(move |_| _ = &permit).boxed(),
+                // A copy, because the bytes may be a part of the connection's buffer.
+                None => stream::iter([Ok(Bytes::copy_from_slice(&object.bytes().await?))]).boxed(),
+            })
+        });
+        Ok(found(chunks?)?.map(|chunks| self.chunks = chunks).is_some())
+    }
+}
+
+impl Read for Download {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.chunk.is_empty() {
+            match run(&self.runtime, self.chunks.try_next())?.map_err(io::Error::other)? {
+                Some(chunk) => self.chunk = chunk,
+                None if self.rest.is_empty() || !self.request()? => return Ok(0),
+                None => {}
+            }
+        }
+        (&mut self.chunk).reader().read(buffer)
+    }
+}
+
+fn run<T>(runtime: &Handle, operation: impl Future<Output = T>) -> io::Result<T> {
+    runtime.block_on(within(OPERATION_TIMEOUT, operation))
+}
+
+async fn within<T>(timeout: Duration, operation: impl Future<Output = T>) -> io::Result<T> {
+    let timed = tokio::time::timeout(timeout, operation).await;
+    timed.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the bucket does not answer"))
+}
+
+fn found<T>(result: object_store::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(Error::NotFound { .. }) => Ok(None),
+        result => result.map(Some).map_err(io::Error::other),
+    }
+}
+
+fn with_remedy(error: io::Error) -> io::Error {
+    io::Error::other(format!(
+        "{error}; check --bucket, and AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+    ))
+}
