@@ -55,7 +55,7 @@ fn an_edit_in_a_burst_moves_few_bytes_of_the_storage() {
     }
     let after = network.relays[0].mailboxes.storage_bytes();
     let [read, written] = [0, 1].map(|way| (after[way] - before[way]) / EDITS);
-    assert!(read.max(written) <= 5_000, "{read} bytes read, {written} written");
+    assert!(read.max(written) <= 6_000, "{read} bytes read, {written} written");
 }
 
 #[test]

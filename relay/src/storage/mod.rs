@@ -33,7 +33,7 @@ pub(crate) const EMPTY_INDEX_BYTES_MAX: u64 = 128;
 
 /// The bytes that may lie in the index of a database, apart from the newest pack. Each edit writes
 /// the whole index to the write-ahead log, while a short object costs only one more row.
-pub(crate) const SHORT_INLINE_BYTES_MAX: usize = 3 * 1024;
+pub(crate) const SHORT_INLINE_BYTES_MAX: usize = 4 * 1024;
 
 /// Tells apart the contents that an index has had.
 #[derive(Clone, PartialEq, Eq, Debug)]

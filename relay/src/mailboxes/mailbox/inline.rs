@@ -24,9 +24,11 @@ impl Mailbox {
         })))
     }
 
-    /// Moves unchanged blobs into objects until the others fit the limit. Old packs go first,
-    /// because they stay longest. The log goes last, because each request may need it. The newest
-    /// pack and the blobs of this request stay: the next request is likely to replace them.
+    /// If the unchanged blobs exceed the limit, moves them into objects until a quarter of it is
+    /// left. So a small mailbox needs no objects, and a busy one keeps a short index on average.
+    ///
+    /// Old packs go first, because they stay longest. The log goes last, because each request may
+    /// need it. The newest pack and the blobs of this request stay: the next one may replace them.
     pub(super) fn shorten_index(&mut self) -> io::Result<()> {
         let stored = self.blobs.stored.intact().into_iter().flat_map(Index::pieces);
         let stored = HashSet::<&[u8]>::from_iter(stored.map(|piece| &piece.bytes[..]));
@@ -39,8 +41,12 @@ impl Mailbox {
         let is_unchanged = |piece: &&mut Piece| piece.object_length == 0 && stored.contains(&piece.bytes[..]);
         let inline = Vec::from_iter(blobs.flatten().filter(is_unchanged));
         let mut total: usize = inline.iter().map(|piece| piece.bytes.len()).sum();
+        let limit = self.blobs.storage.inline_bytes_max();
+        if total <= limit {
+            return Ok(());
+        }
         for piece in inline {
-            if total <= self.blobs.storage.inline_bytes_max() {
+            if total <= limit / 4 {
                 break;
             }
             total -= piece.bytes.len();
