@@ -4,7 +4,7 @@ labels: [bug]
 body:
   - type: markdown
     attributes:
-      value: This report is public. Leave out keys, phrases, tokens, and the credentials of your bucket.
+      value: This report is public. Leave out keys, phrases, tokens, and the credentials of your database and bucket.
   - type: textarea
     id: steps
     attributes:

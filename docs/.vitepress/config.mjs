@@ -87,6 +87,7 @@ const SECTIONS = {
     'Before you go live': 'go-live',
     'Alerts and bad days': 'alerts',
     Relay: 'relay',
+    'From one relay to many': 'cluster',
     'Move to another relay': 'guides/move-relay',
     Networks: 'networks',
     'Command line': 'command-line',
