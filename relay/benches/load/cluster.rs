@@ -10,11 +10,10 @@ use futures::future::join_all;
 use gossipstore_core::{
     mailbox::{AccessKey, Action, ListQuery, Listing, LogOffer, PackId, PackName, Part, Request},
     membership::Keys,
-    testing::noise,
 };
 use gossipstore_net::{
     FileWriter, Handle, MailboxState, Membership, Options, Secret,
-    mailbox::{Download, HttpClient as _, NativeHttpClient},
+    mailbox::{Download, HttpClient as _, Mailboxes, NativeHttpClient},
 };
 use gossipstore_relay_protocol::admission::with_token;
 use serde_json::{Value, json};
@@ -155,6 +154,12 @@ async fn pass_write([writer, reader]: &[Handle; 2], key: &str) {
     }
 }
 
+fn random_bytes(length: usize) -> Vec<u8> {
+    let mut bytes = vec![0; length];
+    getrandom::fill(&mut bytes).unwrap();
+    bytes
+}
+
 async fn until_saved(store: &Handle) {
     until(store, |status| {
         status.pending == 0 && status.mailboxes[0].state == MailboxState::Saved
@@ -176,8 +181,10 @@ async fn puts_of(work: impl Future) -> u64 {
 async fn measure_devices() -> Value {
     let cluster = Cluster::new();
     let processes = [(); 3].map(|()| cluster.start_process(true));
-    let edit = async |store: &Handle, number: usize| {
-        put(store, &format!("key {number}"), noise(number.to_le_bytes(), 60)).await;
+    // Each edit is uploaded by itself, without the pause in which a device collects more.
+    let edit = async |(store, mailboxes): &(Handle, Mailboxes), number: usize| {
+        put(store, &format!("key {number}"), random_bytes(60)).await;
+        mailboxes.flush().await;
         until_saved(store).await;
     };
     let mut figures = json!({});
@@ -185,9 +192,9 @@ async fn measure_devices() -> Value {
         let stores = Vec::from_iter(
             processes[..writers]
                 .iter()
-                .map(|process| User::new(name).open(name, process)),
+                .map(|process| User::new(name).open_with_mailboxes(name, process)),
         );
-        join_all(stores.iter().map(until_saved)).await;
+        join_all(stores.iter().map(|(store, _)| until_saved(store))).await;
         let requests = || {
             processes
                 .iter()
@@ -207,7 +214,7 @@ async fn measure_devices() -> Value {
         let puts = puts.await as f64 / EDITS as f64;
         figures[name] =
             json!({ "walBytes": wal, "puts": puts, "requests": (requests() - before) as f64 / EDITS as f64 });
-        join_all(stores.iter().map(Handle::close)).await;
+        join_all(stores.iter().map(|(store, _)| store.close())).await;
     }
 
     let store = User::new("file").open("file", &processes[0]);
@@ -366,10 +373,7 @@ impl Probe {
 
     async fn put(&mut self, http: &NativeHttpClient, process: &Relay, length: usize, replaces: Vec<PackId>) {
         self.newest += 1;
-        let bytes = noise(
-            [&self.keys.identity().0[..], &self.newest.to_be_bytes()].concat(),
-            length + 250,
-        );
+        let bytes = random_bytes(length + 250);
         let (summary, bytes) = bytes.split_at(250);
         let listing = Listing {
             parent: None,

@@ -24,7 +24,9 @@ use std::{
 use futures::{StreamExt as _, stream};
 use gossipstore_core::replica::Write;
 use gossipstore_net::{
-    Endpoints, Handle, MailboxState, Options, RelayState, Secret, Status, Token, mailbox::NativeHttpClient, open,
+    Endpoints, Handle, MailboxState, Options, RelayState, Secret, Status, Token,
+    mailbox::{Mailboxes, NativeHttpClient},
+    open,
 };
 use jsonwebtoken::{EncodingKey, Header};
 use libp2p::{Multiaddr, PeerId};
@@ -240,6 +242,10 @@ impl User {
     }
 
     fn open(&self, name: &str, relay: &Relay) -> Handle {
+        self.open_with_mailboxes(name, relay).0
+    }
+
+    fn open_with_mailboxes(&self, name: &str, relay: &Relay) -> (Handle, Mailboxes) {
         let options = Options {
             needs_token: true,
             ..Options::new(name).secret(Secret::from_name(name))
@@ -247,8 +253,9 @@ impl User {
         let (node, store) = open(options.relays([relay.url()])).unwrap();
         store.set_token(Token::new(&self.jwt, ""));
         tokio::spawn(node.sharing(&self.endpoints).run());
-        tokio::spawn(store.mailboxes(self.http.clone()).run());
-        store
+        let mailboxes = store.mailboxes(self.http.clone());
+        tokio::spawn(mailboxes.clone().run());
+        (store, mailboxes)
     }
 }
 
