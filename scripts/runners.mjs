@@ -63,8 +63,8 @@ export const cargo =
 export function onCluster({ filters }) {
   return withFolder(async (folder) => {
     const { env, stop } = await startClusterServices(folder);
-    const targets = ['--workspace', '--features=gossipstore-relay/cluster', '--test=integration'];
-    const names = filters.length > 0 ? filters : ['command::'];
+    const targets = ['--workspace', '--features=gossipstore-relay/cluster', '--lib', '--test=integration'];
+    const names = filters.length > 0 ? filters : ['command::', 'cluster::'];
     return runner(['cargo', 'test', '--locked', ...targets, '--', ...names], { env }, readLibtest).finally(stop);
   });
 }

@@ -1,6 +1,7 @@
 //! Copies all mailboxes from a folder to another storage.
 
 use std::{
+    collections::HashSet,
     io::{self, Read as _},
     sync::Arc,
 };
@@ -35,11 +36,11 @@ impl Original {
     }
 
     /// Copies each mailbox that `to` lacks or has in another state, so a second call resumes the
-    /// first. Nothing else may use `to`. Returns the number of mailboxes. Blocks.
-    pub(crate) fn copy_to(&self, to: &dyn Objects) -> io::Result<usize> {
+    /// first. Nothing else may use `to`. Returns the names of all mailboxes. Blocks.
+    pub(crate) fn copy_to(&self, to: &dyn Objects) -> io::Result<HashSet<Name>> {
         let from = &self.folder;
         let first_bytes = from.first_bytes()?;
-        let mut count = 0;
+        let mut names = HashSet::new();
         for (done, &first_byte) in (1..).zip(&first_bytes) {
             let found = from.list(first_byte)?.into_iter().map(|(name, ids)| Ok((name, ids?)));
             let found: Vec<_> = found.collect::<io::Result<_>>()?;
@@ -56,11 +57,11 @@ impl Original {
                     .into_iter()
                     .try_for_each(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
             })?;
-            count += found.len();
-            tracing::info!("copied {count} mailboxes, {} %", 100 * done / first_bytes.len());
+            names.extend(found.iter().map(|(name, _)| *name));
+            tracing::info!("copied {} mailboxes, {} %", names.len(), 100 * done / first_bytes.len());
         }
         to.write_record(index::encode(&self.record))?;
-        Ok(count)
+        Ok(names)
     }
 }
 

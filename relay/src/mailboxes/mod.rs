@@ -131,6 +131,9 @@ impl Mailboxes {
     pub(crate) async fn respond(self: &Arc<Self>, bytes: Vec<u8>, payer: Payer, now: u64) -> Result<Reply, Refusal> {
         let (request, _) = Request::decode(&bytes)?;
         let only_reads = visit::only_reads(&request.action);
+        if !only_reads {
+            self.quota.check_puts(&payer)?;
+        }
         let access = Access {
             name: Name::of(&request.access, request.store),
             account: payer.account.clone(),
@@ -150,9 +153,10 @@ impl Mailboxes {
                 payer,
                 now,
             };
-            let content = visit.execute(mailbox)?;
+            let content = visit.execute(mailbox);
+            mailboxes.quota.charge_puts(mailbox.put_cost, payer);
             Ok((
-                Reply::new(&bytes, content, &mailboxes.key)?,
+                Reply::new(&bytes, content?, &mailboxes.key)?,
                 mailbox.has_unrecorded_visit(),
             ))
         };

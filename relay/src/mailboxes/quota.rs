@@ -20,6 +20,14 @@ const UPLOAD_RATE: Rate = Rate {
     per_second: 2 * GIB / (24 * 60 * 60),
 };
 
+/// The cost of the objects that one address, or one subject there, may have written: 16 GiB at
+/// once, then as much a day. Appending a byte rewrites a short piece and a table of files, and adds
+/// nothing to the size of a mailbox, so no other limit sees that.
+const PUT_RATE: Rate = Rate {
+    burst: 16 * GIB,
+    per_second: 16 * GIB / (24 * 60 * 60),
+};
+
 /// A membership log that takes a right away may exceed the quota of a subject by so many bytes. It
 /// may exceed the limit of the relay by so many bytes plus 1/64 of that limit.
 const REVOCATION_RESERVE: u64 = 64 * 1024;
@@ -53,6 +61,7 @@ pub(super) struct Quota {
     storage: Arc<dyn Objects>,
     ledger: Arc<Ledger>,
     uploads: SiteBuckets,
+    puts: SiteBuckets,
 }
 
 impl Payer {
@@ -78,6 +87,7 @@ impl Quota {
             storage,
             ledger,
             uploads: SiteBuckets::new(UPLOAD_RATE),
+            puts: SiteBuckets::new(PUT_RATE),
         }
     }
 
@@ -119,6 +129,16 @@ impl Quota {
             true => Err(Refusal::RelayFull),
             false => self.check_disk(added).and_then(|()| self.charge(added, payer)),
         }
+    }
+
+    /// Checks that the sender's earlier changes leave room for another one.
+    pub(super) fn check_puts(&self, payer: &Payer) -> Result<(), Refusal> {
+        let has_room = self.puts.try_take(payer.source, 0, Instant::now());
+        has_room.then_some(()).ok_or(Refusal::OverQuota)
+    }
+
+    pub(super) fn charge_puts(&self, cost: u64, payer: &Payer) {
+        self.puts.take(payer.source, cost, Instant::now());
     }
 
     fn check_subject(&self, growth: Growth, payer: &Payer, stored: Stored) -> Result<(), Refusal> {

@@ -203,7 +203,7 @@ impl fmt::Display for Refusal {
             Self::RelayFull | Self::LowDisk | Self::StorageFull => write!(f, "the relay has no room for more data"),
             Self::Stopping => write!(f, "the relay is stopping"),
             Self::Storage(error) if storage::is_unavailable(error) => {
-                write!(f, "the relay's database is unavailable; try again later")
+                write!(f, "the relay's storage is unavailable; try again later")
             }
             // The client must not learn paths of the relay's machine.
             Self::Storage(_) => write!(f, "the relay's storage failed"),

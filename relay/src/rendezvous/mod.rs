@@ -77,8 +77,13 @@ pub(crate) struct Rendezvous {
 
 /// A valid request for the other members under a namespace.
 #[derive(Debug)]
+#[cfg_attr(
+    not(feature = "cluster"),
+    expect(dead_code, reason = "only a cluster needs all fields")
+)]
 pub(crate) struct Search {
     pub(crate) member: PeerId,
+    pub(crate) source: Source,
     pub(crate) namespace: Namespace,
     pub(crate) limit: usize,
 }
@@ -204,13 +209,14 @@ impl Rendezvous {
 
     /// Checks and counts a request for members, whose answer may come from elsewhere.
     pub(crate) fn begin_search(&mut self, member: PeerId, request: &Discover, now: Instant) -> Result<Search, Refusal> {
-        self.try_charge(&member, now)?;
+        let source = self.try_charge(&member, now)?;
         // A namespace is required: a client that does not know a store's namespace must not learn
         // that the store exists.
         let namespace = namespace(request.namespace.clone())?;
         self.record_namespace(&member, &namespace, now);
         Ok(Search {
             member,
+            source,
             namespace,
             limit: request.limit.unwrap_or(u64::MAX).min(DISCOVERED_MAX as u64) as usize,
         })

@@ -10,6 +10,7 @@ pub(crate) enum Catalog {
     /// It can only name its mailboxes. The relay reads them all, and counts in memory.
     Listing(Arc<dyn Listing>),
     /// It keeps the [`Summary`] of each index, and searches those.
+    #[cfg_attr(not(feature = "cluster"), expect(dead_code, reason = "only a database does"))]
     Queries(Arc<dyn Queries>),
 }
 

@@ -142,6 +142,10 @@ impl Objects for Measured<dyn Objects> {
         self.storage.new_id()
     }
 
+    fn cost_of_put(&self, length: usize) -> u64 {
+        self.storage.cost_of_put(length)
+    }
+
     fn inline_bytes_max(&self) -> usize {
         self.storage.inline_bytes_max()
     }

@@ -101,6 +101,12 @@ pub(crate) trait Objects: fmt::Debug + Send + Sync {
         ObjectId::random()
     }
 
+    /// Returns the cost of an object that its size in a mailbox does not show, as a number of
+    /// bytes.
+    fn cost_of_put(&self, _length: usize) -> u64 {
+        0
+    }
+
     /// Returns how many bytes of packs, tables and the log a commit may write again unchanged in an
     /// index, apart from the newest pack.
     fn inline_bytes_max(&self) -> usize;
@@ -129,7 +135,8 @@ pub(crate) fn is_outdated(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|cause| cause.is::<Outdated>())
 }
 
-/// Returns whether an error says that the database cannot be reached, or takes no writes.
+/// Returns whether an error says that the database or the bucket cannot be reached, or takes no
+/// writes.
 pub(crate) fn is_unavailable(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotConnected
 }

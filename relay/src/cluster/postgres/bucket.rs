@@ -5,7 +5,10 @@
 use std::{
     io::{self, Read},
     ops::Range,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -16,7 +19,10 @@ use object_store::{
     aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey},
     path::Path,
 };
-use tokio::{runtime::Handle, sync::Semaphore};
+use tokio::{
+    runtime::Handle,
+    sync::{Semaphore, SemaphorePermit},
+};
 
 use crate::storage::{Name, ObjectId};
 
@@ -35,12 +41,28 @@ const DOWNLOAD_TIMEOUT: &str = "10m";
 const STREAMS_MAX: usize = 64;
 const SLICE_BYTES: u64 = 128 * 1024;
 
+/// How many uploads, and how many requests for downloads, are under way at once, and how long
+/// another one waits for its turn.
+const CALLS_MAX: usize = 24;
+const TURN_TIMEOUT: Duration = Duration::from_secs(2);
+
 #[derive(Clone, Debug)]
 pub(super) struct Bucket {
     store: AmazonS3,
     prefix: Path,
     streams: Arc<Semaphore>,
+    puts: Arc<Bulkhead>,
+    gets: Arc<Bulkhead>,
     runtime: Handle,
+}
+
+/// Limits the calls that wait for the bucket. Each holds a thread of the mailboxes, and a bucket
+/// that hangs must leave some to the requests that do not need it.
+#[derive(Debug)]
+struct Bulkhead {
+    permits: Semaphore,
+    /// Whether the last call has found no permit in time. Further ones then do not wait.
+    is_jammed: AtomicBool,
 }
 
 impl Bucket {
@@ -64,6 +86,8 @@ impl Bucket {
             store: builder.build().map_err(io::Error::other)?,
             prefix: Path::parse(prefix).map_err(io::Error::other)?,
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            puts: Bulkhead::new(),
+            gets: Bulkhead::new(),
             runtime: Handle::current(),
         })
     }
@@ -79,11 +103,13 @@ impl Bucket {
     }
 
     pub(super) async fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
+        let _permit = self.puts.enter().await?;
         self.write(&self.path(name, id), bytes).await
     }
 
     /// Opens a part of an object. `None` if the object does not exist. Blocks, as the reader does.
     pub(super) fn open(&self, name: Name, id: ObjectId, range: Range<u64>) -> io::Result<Option<Box<dyn Read + Send>>> {
+        let _permit = self.runtime.block_on(self.gets.enter())?;
         let mut download = Download {
             store: self.store.clone(),
             path: self.path(name, id),
@@ -114,6 +140,27 @@ impl Bucket {
         let timeout = OPERATION_TIMEOUT * (1 + bytes.len() / BYTES_PER_TIMEOUT) as u32;
         let written = within(timeout, self.store.put(path, bytes.into())).await?;
         written.map(drop).map_err(io::Error::other)
+    }
+}
+
+impl Bulkhead {
+    fn new() -> Arc<Self> {
+        Arc::new(Self {
+            permits: Semaphore::new(CALLS_MAX),
+            is_jammed: false.into(),
+        })
+    }
+
+    async fn enter(&self) -> io::Result<SemaphorePermit<'_>> {
+        let permit = match self.is_jammed.load(Ordering::Relaxed) {
+            true => self.permits.try_acquire().ok(),
+            false => within(TURN_TIMEOUT, self.permits.acquire())
+                .await
+                .ok()
+                .and_then(Result::ok),
+        };
+        self.is_jammed.store(permit.is_none(), Ordering::Relaxed);
+        permit.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "too many calls wait for the bucket"))
     }
 }
 

@@ -1,21 +1,17 @@
-//! The connections to PostgreSQL, with their settings, timeouts and errors.
+//! The pools of connections to PostgreSQL, with their timeouts and errors.
 
 use std::{
-    error::Error as _,
     fmt, io,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
 };
 
-use deadpool_postgres::{Manager, Object, Pool, PoolError};
+use deadpool::managed::{self, Metrics, Object, Pool, PoolError, RecycleError, RecycleResult};
+use deadpool_postgres::ClientWrapper;
 use tokio::time::timeout;
-use tokio_postgres::{
-    Client, Config, Connection, Row, Socket, config::TargetSessionAttrs, error::SqlState, tls::TlsStream, types::ToSql,
-};
-use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_postgres::{Client, Connection, Row, Socket, error::SqlState, tls::TlsStream, types::ToSql};
+
+use super::connector::{Connector, describe};
 
 /// Time for a statement, with the wait for a connection. Members wait longer for an answer.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
@@ -23,81 +19,53 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for a request of the operator, which may read a row for each subject.
 const LONG_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Time for each host of the URL to accept a connection. After a failover the next one gets its
-/// turn within [`TIMEOUT`].
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-
 /// The pause before a lost connection is made again.
 pub(super) const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 
-/// An answer is a promise that a write is durable, whatever the server's default is. The statements
-/// rely on a row's condition being checked again after a wait for its lock. The server ends a
-/// statement that this side has given up.
-const SETTINGS: &str = "-c search_path=gossipstore -c synchronous_commit=on \
-    -c default_transaction_isolation=read\\ committed -c statement_timeout=120s -c jit=off";
+/// A write that ends only when a synchronous standby has it, and so all earlier ones. It is one row
+/// for all processes: while the standby is away, one such write waits for it, and the others time
+/// out at the row's lock.
+pub(super) const SYNC_STANDBY: &str = "UPDATE relay SET synced = now()";
 
 pub(super) type Parameters<'a> = &'a [&'a (dyn ToSql + Sync)];
 
 /// A pool of connections. Clones share it.
 #[derive(Clone)]
 pub(super) struct Database {
-    config: Arc<Config>,
-    tls: MakeRustlsConnect,
-    pool: Pool,
-    /// While this is false, statements fail at once. Otherwise requests would pile up, each waiting
-    /// for its timeout.
-    is_available: Arc<AtomicBool>,
+    pool: Pool<Manager>,
+}
+
+#[derive(Clone)]
+struct Manager {
+    connector: Connector,
+    /// The end of the last outage. During one it is `None`, and statements fail at once. Otherwise
+    /// requests would pile up, each waiting for its timeout.
+    available_since: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Database {
     /// Parses a URL. It does not connect yet.
     pub(super) fn new(url: &str, connections: usize) -> io::Result<Self> {
-        // This client verifies the certificate in each mode that has TLS.
-        let url = url.replace("sslmode=verify-full", "sslmode=require");
-        let mut config: Config = url
-            .parse()
-            .map_err(|error| io::Error::other(format!("--database: {}", describe(&error))))?;
-        let options = format!("{} {SETTINGS}", config.get_options().unwrap_or_default());
-        config
-            .options(options)
-            .application_name("gossipstore-relay")
-            .target_session_attrs(TargetSessionAttrs::ReadWrite)
-            .connect_timeout(CONNECT_TIMEOUT);
-        // A database without TLS needs no certificates, so their lack is no error here.
-        let mut roots = rustls::RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        let tls = rustls::ClientConfig::builder().with_root_certificates(roots);
-        let tls = MakeRustlsConnect::new(tls.with_no_client_auth());
-        Ok(Self {
-            pool: pool(&config, &tls, connections),
-            config: Arc::new(config),
-            tls,
-            is_available: Arc::new(true.into()),
-        })
+        Ok(Manager::new(Connector::new(url)?).into_pool(connections))
     }
 
     /// Returns the same database with other connections.
     pub(super) fn with_own_pool(&self, connections: usize) -> Self {
-        Self {
-            pool: pool(&self.config, &self.tls, connections),
-            ..self.clone()
-        }
+        self.pool.manager().clone().into_pool(connections)
     }
 
     /// Returns the same database with one connection, which is also tried during an outage.
     pub(super) fn probe(&self) -> Self {
-        Self {
-            is_available: Arc::new(true.into()),
-            ..self.with_own_pool(1)
-        }
+        Manager::new(self.pool.manager().connector.clone()).into_pool(1)
     }
 
     pub(super) fn is_available(&self) -> bool {
-        self.is_available.load(Ordering::Relaxed)
+        self.pool.manager().available_since().is_some()
     }
 
     pub(super) fn set_available(&self, is_available: bool) {
-        self.is_available.store(is_available, Ordering::Relaxed);
+        let since = &self.pool.manager().available_since;
+        *since.lock().unwrap_or_else(PoisonError::into_inner) = is_available.then(Instant::now);
     }
 
     /// Runs one statement as a transaction of its own.
@@ -114,7 +82,10 @@ impl Database {
     pub(super) async fn connect(
         &self,
     ) -> io::Result<(Client, Connection<Socket, impl TlsStream + Send + Unpin + use<>>)> {
-        within(TIMEOUT, self.config.connect(self.tls.clone())).await
+        let connected = timeout(TIMEOUT, self.pool.manager().connector.connect()).await;
+        connected
+            .map_err(|_| unavailable("no connection in time"))?
+            .map_err(unavailable)
     }
 
     async fn query_within(&self, time: Duration, statement: &str, parameters: Parameters<'_>) -> io::Result<Vec<Row>> {
@@ -122,10 +93,10 @@ impl Database {
             return Err(unavailable("it has missed the last heartbeat"));
         }
         let client = timeout(TIMEOUT, self.pool.get()).await;
-        let client = client.map_err(|_| unavailable("no connection in time"))?;
+        let client = client.map_err(|_| unavailable("no connection in time, or a synchronous standby is away"))?;
         let client = client.map_err(|error| match error {
             // Whatever the server's reason is, this process cannot use it.
-            PoolError::Backend(error) => unavailable(describe(&error)),
+            PoolError::Backend(reason) => unavailable(reason),
             error => unavailable(error),
         })?;
         let query = async { client.query(&client.prepare_cached(statement).await?, parameters).await };
@@ -135,6 +106,53 @@ impl Database {
             drop(Object::take(client));
         }
         rows
+    }
+}
+
+impl Manager {
+    fn new(connector: Connector) -> Self {
+        let available_since = Arc::new(Mutex::new(Some(Instant::now())));
+        Self {
+            connector,
+            available_since,
+        }
+    }
+
+    fn into_pool(self, connections: usize) -> Database {
+        let pool = Pool::builder(self).max_size(connections).build();
+        Database {
+            pool: pool.expect("a pool without timeouts needs no runtime"),
+        }
+    }
+
+    fn available_since(&self) -> Option<Instant> {
+        *self.available_since.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl managed::Manager for Manager {
+    type Type = ClientWrapper;
+    type Error = String;
+
+    async fn create(&self) -> Result<ClientWrapper, String> {
+        let (client, connection) = self.connector.connect().await?;
+        // If it fails, so does the next statement.
+        let client = ClientWrapper::new(client, tokio::spawn(async { drop(connection.await) }));
+        // After a crash, a server shows the commits that were still waiting for its standby. A
+        // device takes what it reads for saved, so nothing is read until the standby has those.
+        client
+            .batch_execute(SYNC_STANDBY)
+            .await
+            .map_err(|error| describe(&error))?;
+        Ok(client)
+    }
+
+    /// A connection from before an outage may hang, or lead to a former primary.
+    async fn recycle(&self, client: &mut ClientWrapper, metrics: &Metrics) -> RecycleResult<String> {
+        let is_current = self.available_since().is_some_and(|since| metrics.created >= since);
+        (is_current && !client.is_closed())
+            .then_some(())
+            .ok_or(RecycleError::message("it is outdated"))
     }
 }
 
@@ -152,15 +170,16 @@ pub(super) async fn within<T>(
 ) -> io::Result<T> {
     let result = timeout(time, call)
         .await
-        .map_err(|_| unavailable("no answer in time"))?;
+        .map_err(|_| unavailable("no answer in time, from the server or its synchronous standby"))?;
     result.map_err(|error| {
         let kind = match error.code() {
             Some(&SqlState::DISK_FULL) => io::ErrorKind::StorageFull,
             // The row that a new one refers to has just been deleted.
             Some(&SqlState::FOREIGN_KEY_VIOLATION) => io::ErrorKind::NotFound,
-            // Lost connections, a standby, a lack of resources, and a server that stops or starts.
+            // Lost connections, a standby, a lack of resources, a lock that is held for too long,
+            // and a server that stops or starts.
             Some(code)
-                if !["08", "25", "53", "57"]
+                if !["08", "25", "53", "55", "57"]
                     .iter()
                     .any(|class| code.code().starts_with(class)) =>
             {
@@ -179,19 +198,4 @@ pub(super) fn unavailable(reason: impl fmt::Display) -> io::Error {
 /// Returns a number that no other process chooses.
 pub(super) fn random_id() -> io::Result<i64> {
     getrandom::u64().map(u64::cast_signed).map_err(io::Error::other)
-}
-
-/// Returns the message of an error with its cause. The details that a server adds are left out,
-/// because they quote rows.
-fn describe(error: &tokio_postgres::Error) -> String {
-    match (error.as_db_error(), error.source()) {
-        (Some(error), _) => error.message().into(),
-        (None, Some(cause)) => format!("{error}: {cause}"),
-        (None, None) => error.to_string(),
-    }
-}
-
-fn pool(config: &Config, tls: &MakeRustlsConnect, connections: usize) -> Pool {
-    let builder = Pool::builder(Manager::new(config.clone(), tls.clone())).max_size(connections);
-    builder.build().expect("a pool without timeouts needs no runtime")
 }

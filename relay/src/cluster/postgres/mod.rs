@@ -1,12 +1,13 @@
 //! The cluster on PostgreSQL and a bucket. `migrations/` has the tables.
 //!
-//! * `database` and `bucket` are the two clients, and `setup` prepares both.
+//! * `database` with its `connector`, and `bucket` are the two clients, and `setup` prepares both.
 //! * `storage` keeps the mailboxes there, and `garbage` deletes from the bucket.
 //! * The `publisher` writes who is connected to this process, and the `directory` reads that of
 //!   all. `tunnels` carry circuits between processes.
 //! * `hints` shares the changes of mailboxes, and `traffic` the daily use of subjects.
 
 mod bucket;
+mod connector;
 mod database;
 mod directory;
 mod garbage;
@@ -97,7 +98,11 @@ pub(crate) async fn import(options: &ClusterOptions, identity: &Identity, data: 
     let original = Original::claim(folder, identity)?;
     let (database, bucket) = open(options, identity, Purpose::Import).await?;
     let storage = PostgresStorage::new(database.clone(), bucket);
-    let copy = tokio::task::spawn_blocking(move || original.copy_to(&storage));
+    let copy = tokio::task::spawn_blocking(move || {
+        let names = original.copy_to(&storage)?;
+        // The relay may have run since an interrupted import, and have deleted some.
+        storage.retain(&names).map(|()| names.len())
+    });
     let count = copy.await.map_err(io::Error::other)??;
     setup::finish_import(&database).await?;
     Ok(count)
@@ -138,7 +143,7 @@ impl Cluster for PostgresCluster {
         let directory = self.directory.clone();
         let tunnels = self.tunnels.clone();
         Box::pin(async move {
-            let address = directory.process_of(call.to).await?.ok_or(io::ErrorKind::NotFound)?;
+            let address = directory.process_of(&call).await?.ok_or(io::ErrorKind::NotFound)?;
             tunnels.open(&address, call, namespaces).await
         })
     }

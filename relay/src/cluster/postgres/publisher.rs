@@ -24,7 +24,7 @@ use tokio::{
 };
 
 use super::{
-    database::{Database, RECONNECT_DELAY, random_id, unavailable},
+    database::{Database, RECONNECT_DELAY, SYNC_STANDBY, random_id, unavailable},
     tunnels::Tunnels,
 };
 use crate::rendezvous::{self, Namespace};
@@ -244,6 +244,8 @@ impl Publisher {
             while Instant::now() < heartbeat_at && timeout_at(heartbeat_at, self.has_work.notified()).await.is_ok() {
                 self.write_batch(id).await?;
             }
+            // The other statements change only unlogged tables, which would hide that writes hang.
+            self.database.query(SYNC_STANDBY, &[]).await?;
             if self.database.query(HEARTBEAT, &[&id]).await?.is_empty() {
                 return Err(unavailable("it has restarted, or this process was silent for too long"));
             }

@@ -57,6 +57,7 @@ pub(super) async fn finish_import(database: &Database) -> io::Result<()> {
 }
 
 async fn migrate(transaction: &Transaction<'_>) -> Result<(), tokio_postgres::Error> {
+    transaction.batch_execute("SET LOCAL lock_timeout = '120s'").await?;
     transaction
         .execute("SELECT pg_advisory_xact_lock($1)", &[&LOCK])
         .await?;
@@ -132,7 +133,9 @@ async fn begin_import(transaction: &Transaction<'_>) -> io::Result<()> {
 
 fn with_remedy(error: io::Error) -> io::Error {
     let remedy = match error.to_string().contains("TLS") {
-        true => "name the certificate of its authority in SSL_CERT_FILE, or add sslmode=disable to --database",
+        true => {
+            "add sslrootcert=<the PEM file of its authority> to --database, or sslmode=disable in a trusted network"
+        }
         false => "check --database",
     };
     io::Error::other(format!("{error}; {remedy}"))

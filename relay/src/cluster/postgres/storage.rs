@@ -5,7 +5,7 @@
 //! failed uploads without listing the bucket.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     io::{self, Read},
     ops::Range,
     sync::Arc,
@@ -26,6 +26,7 @@ use crate::storage::{
 /// A shorter object stays in the database. A bucket charges as much for a PUT as for keeping
 /// 200 KB for a month.
 const BUCKET_BYTES_MIN: usize = 16 * 1024;
+const PUT_COST_MIN: u64 = 128 * 1024;
 
 /// The parameters are the name, the new version, the size, the index, and the three columns of the
 /// shares. `swapped` has a row if the index was replaced. Unchanged shares are left alone, because
@@ -99,6 +100,16 @@ impl PostgresStorage {
             bucket,
             runtime,
         }
+    }
+
+    /// Deletes all other mailboxes. Blocks.
+    pub(super) fn retain(&self, kept: &HashSet<Name>) -> io::Result<()> {
+        let all = names(&self.query_long("SELECT name FROM mailboxes", &[])?)?;
+        for name in all.into_iter().filter(|name| !kept.contains(name)) {
+            self.delete(name, &self.objects(name)?)?;
+            self.query("DELETE FROM mailboxes WHERE name = $1", &[&key(&name)])?;
+        }
+        Ok(())
     }
 
     fn query(&self, statement: &str, parameters: Parameters<'_>) -> io::Result<Vec<Row>> {
@@ -191,6 +202,14 @@ impl Objects for PostgresStorage {
 
     fn write_record(&self, bytes: Vec<u8>) -> io::Result<()> {
         self.query("UPDATE relay SET record = $1", &[&bytes]).map(drop)
+    }
+
+    /// The bucket bills each PUT, and keeps an object for a day after it was replaced.
+    fn cost_of_put(&self, length: usize) -> u64 {
+        match length < BUCKET_BYTES_MIN {
+            true => 0,
+            false => PUT_COST_MIN.max(length as u64),
+        }
     }
 
     fn inline_bytes_max(&self) -> usize {

@@ -46,6 +46,8 @@ pub(super) struct Mailbox {
     /// The objects that the stored index refers to, and the changed one does not.
     dropped: Vec<ObjectId>,
     deletions: Vec<Deletion>,
+    /// The sum of `Objects::cost_of_put` for its new objects.
+    pub(super) put_cost: u64,
 }
 
 /// Whether the work on a mailbox holds its lock, and so may commit.
@@ -72,6 +74,7 @@ impl Mailbox {
             is_visited: false,
             dropped: Vec::new(),
             deletions: Vec::new(),
+            put_cost: 0,
         }
     }
 
@@ -315,6 +318,7 @@ impl Mailbox {
         let (kept, rewritten) = blob.split_at(blob.len() - usize::from(short.is_some()));
         let mut object = short.unwrap_or_default();
         object.extend_from_slice(bytes);
+        self.put_cost += self.blobs.storage.cost_of_put(object.len());
         let piece = self.blobs.put(object)?;
         self.drop_blob(rewritten);
         Ok([kept, &[piece]].concat())

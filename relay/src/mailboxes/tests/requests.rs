@@ -271,3 +271,18 @@ fn a_lost_index_is_reported_when_a_member_makes_a_new_one() {
     respond(&fixture, owner.create()).unwrap();
     assert!(fixture.has_metric("damaged_mailboxes_total 1"));
 }
+
+#[test]
+fn an_address_whose_writes_have_cost_too_much_can_still_read_and_holds_up_no_other() {
+    let owner = Owner::new();
+    let fixture = with_long_log(&owner);
+    let payer = |name| Payer {
+        source: Source::subject(name),
+        account: None,
+        is_guest: false,
+    };
+    fixture.mailboxes.quota.charge_puts(17 << 30, &payer(""));
+    assert!(matches!(respond(&fixture, owner.append(0)), Err(Refusal::OverQuota)));
+    respond(&fixture, owner.list(TODAY)).unwrap();
+    complete(fixture.mailboxes.respond(owner.append(0), payer("other"), TODAY)).unwrap();
+}

@@ -500,9 +500,15 @@ async fn clients_that_do_not_read_a_long_list_hold_little_memory() {
     let stall = || {
         let sockets = [(); 100].map(|()| mailbox.send_unread(&relay, list_all(), ""));
         assert!(sockets.iter().all(|socket| socket.peek(&mut [0]).unwrap() == 1));
-        // The relay reads on until the buffers of all sockets are full. A whole list takes longer.
-        let mut reader = mailbox.send_unread(&relay, list_all(), "");
-        reader.read_to_end(&mut Vec::new()).unwrap();
+        // The relay reads on until the buffers of all sockets are full. Then two more whole lists
+        // add the same to its reads.
+        let read_list = || {
+            let before = relay.metric("storage_read_bytes_total");
+            let mut reader = mailbox.send_unread(&relay, list_all(), "");
+            reader.read_to_end(&mut Vec::new()).unwrap();
+            relay.metric("storage_read_bytes_total") - before
+        };
+        assert!((0..100).any(|_| read_list() == read_list()));
         sockets
     };
     // In a cluster, a fixed number of downloads may hold more.

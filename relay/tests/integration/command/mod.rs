@@ -130,6 +130,16 @@ impl RelayProcess {
         std::io::read_to_string(socket).unwrap()
     }
 
+    #[cfg(target_os = "linux")]
+    fn metric(&self, name: &str) -> u64 {
+        let metrics = self.get("/metrics", "");
+        let prefix = format!("gossipstore_relay_{name} ");
+        metrics
+            .lines()
+            .find_map(|line| line.strip_prefix(&prefix)?.parse().ok())
+            .unwrap()
+    }
+
     /// Repeats a GET request until its answer contains a text.
     fn until(&self, path: &str, text: &str) {
         for _ in 0..3_000 {

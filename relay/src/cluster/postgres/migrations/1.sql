@@ -7,6 +7,8 @@ CREATE TABLE relay (
     mark text NOT NULL,
     -- While a folder is partly copied, no process starts.
     is_importing boolean NOT NULL DEFAULT false,
+    -- Only written, to wait for a synchronous standby.
+    synced timestamptz,
     record bytea
 );
 

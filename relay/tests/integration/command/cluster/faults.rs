@@ -17,7 +17,12 @@ use super::{
     parts::{Balancer, eventually, free_port},
     pass_write, settings, until_in_mailbox,
 };
-use crate::command::{RelayProcess, admission::put, command, mailboxes::Mailbox};
+use crate::command::{
+    RelayProcess,
+    admission::put,
+    command,
+    mailboxes::{Mailbox, list_all},
+};
 
 const WRITERS: usize = 4;
 
@@ -272,4 +277,42 @@ async fn without_the_database_mailboxes_answer_503_links_go_on_and_no_saved_writ
     ] {
         assert_eq!(log.matches(text).count(), 2, "{text} in {log}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_is_confirmed_while_a_synchronous_standby_is_away_also_after_a_crash() {
+    let mut cluster = Cluster::start(Postgres::own());
+    let mailbox = Mailbox::at(cluster.process(0), 1).await;
+    let set_standby = |postgres: &Postgres, name: &str| {
+        postgres.query(
+            "postgres",
+            &format!("ALTER SYSTEM SET synchronous_standby_names = '{name}'"),
+        );
+        postgres.query("postgres", "SELECT pg_reload_conf()");
+    };
+    set_standby(&cluster.postgres, "away");
+    block_in_place(|| cluster.process(0).until("/readyz", "the database is unavailable"));
+    assert_eq!(mailbox.put(1, None, &[]).await, Err(Some(503)));
+
+    // The server now shows the commits that had been waiting. Not even a read may pass.
+    cluster.postgres.kill();
+    cluster.postgres.start();
+    let waiting = "SELECT count(*) > 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' OR wait_event_type = 'Lock'";
+    block_in_place(|| eventually(|| cluster.postgres.query("postgres", waiting) == "t"));
+    assert_eq!(mailbox.send(list_all()).await, Err(Some(503)));
+    set_standby(&cluster.postgres, "");
+    block_in_place(|| cluster.process(0).until("/readyz", "200 OK"));
+    mailbox.put(1, None, &[]).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_host_that_hangs_does_not_hide_the_next_one_of_the_url() {
+    let (data, hanging) = (
+        tempfile::tempdir().unwrap(),
+        std::net::TcpListener::bind("127.0.0.1:0").unwrap(),
+    );
+    let [(_, url), ..] = settings(&Postgres::shared(), data.path());
+    let url = url.replace('@', &format!("@{},", hanging.local_addr().unwrap()));
+    let relay = RelayProcess::alone(data.path(), &[&format!("--database={url}")]);
+    Mailbox::at(&relay, 1).await.put(1, None, &[]).await.unwrap();
 }

@@ -255,6 +255,20 @@ async fn the_traffic_at_one_process_counts_at_the_others() {
     }
 }
 
+#[tokio::test]
+#[expect(clippy::await_holding_lock, reason = "the lock makes the bucket hang")]
+async fn short_edits_go_on_while_many_uploads_wait_for_a_hanging_bucket() {
+    let (data, outage) = (tempfile::tempdir().unwrap(), Outage::start());
+    let relay = RelayProcess::spawn(command_with_data(data.path(), &["-q"]).env("AWS_ENDPOINT", &outage.endpoint));
+    let mailboxes = futures::future::join_all((0..=70).map(|access| Mailbox::at(&relay, access))).await;
+    let _hanging = outage.plan.lock().unwrap();
+    let uploads = mailboxes[1..].iter().map(|mailbox| Box::pin(mailbox.put(1, None, &[])));
+    // The others fail only after their timeout, and with another status.
+    let (first, _, _waiting) = futures::future::select_all(uploads).await;
+    assert_eq!(first, Err(Some(503)));
+    mailboxes[0].put_whole(1, &[], b"pack", b"").await;
+}
+
 #[track_caller]
 fn assert_fails(command: &mut Command, reason: &str) {
     let output = command.output().unwrap();
@@ -282,7 +296,15 @@ fn a_process_with_a_wrong_setting_does_not_start_and_names_the_remedy() {
         ),
         (
             "--database=postgresql://relay:hunter2@127.0.0.1/relay?no=such",
-            "unknown option",
+            "unknown options",
+        ),
+        (
+            "--database='postgresql://relay:hunter2@db/relay?sslmode=require'",
+            "stray quotes",
+        ),
+        (
+            "--database=postgresql://relay:hunter2@db/relay?sslrootcert=missing.pem",
+            "missing.pem",
         ),
         ("--bucket=s3://test/another", "not that of this database"),
         ("--listen-cluster=0.0.0.0:9092", "the other processes dial this address"),
@@ -361,6 +383,8 @@ async fn an_interrupted_import_continues_and_the_cluster_serves_the_mailboxes_of
     outage.set(30, u128::MAX);
     assert_fails(import().env("AWS_ENDPOINT", &outage.endpoint), "mailbox ");
     assert_fails(&mut command_with_data(data.path(), &[]), "an import has not finished");
+    // This stands for a mailbox that the relay has deleted since.
+    query(&data, "INSERT INTO mailboxes VALUES (sha256(''), 0, 4096, now(), '')");
     let output = import().output().unwrap();
     assert!(
         output.status.success() && output.stdout.starts_with(b"imported 21 mailboxes"),
