@@ -56,8 +56,8 @@ pub(super) struct Bucket {
     runtime: Handle,
 }
 
-/// Limits the calls that wait for the bucket. Each holds a thread of the mailboxes, and a bucket
-/// that hangs must leave some to the requests that do not need it.
+/// Limits the calls that wait for the bucket. Each holds a thread, and a bucket that hangs must
+/// leave some to the requests that do not need it. Each also needs a connection with its buffers.
 #[derive(Debug)]
 struct Bulkhead {
     permits: Semaphore,
@@ -109,7 +109,6 @@ impl Bucket {
 
     /// Opens a part of an object. `None` if the object does not exist. Blocks, as the reader does.
     pub(super) fn open(&self, name: Name, id: ObjectId, range: Range<u64>) -> io::Result<Option<Box<dyn Read + Send>>> {
-        let _permit = self.runtime.block_on(self.gets.enter())?;
         let mut download = Download {
             store: self.store.clone(),
             path: self.path(name, id),
@@ -117,6 +116,7 @@ impl Bucket {
             chunks: stream::empty().boxed(),
             chunk: Bytes::new(),
             streams: Arc::clone(&self.streams),
+            gets: Arc::clone(&self.gets),
             runtime: self.runtime.clone(),
         };
         Ok(download.request()?.then(|| Box::new(download) as _))
@@ -173,6 +173,7 @@ struct Download {
     chunks: BoxStream<'static, object_store::Result<Bytes>>,
     chunk: Bytes,
     streams: Arc<Semaphore>,
+    gets: Arc<Bulkhead>,
     runtime: Handle,
 }
 
@@ -181,6 +182,7 @@ impl Download {
     /// requests all remaining bytes as a stream, which holds the permit until it is dropped.
     /// Without one, it reads only the next `SLICE_BYTES` into memory.
     fn request(&mut self) -> io::Result<bool> {
+        let _turn = self.runtime.block_on(self.gets.enter())?;
         let Range { start, end } = self.rest;
         let permit = Arc::clone(&self.streams).try_acquire_owned().ok();
         self.rest.start = if permit.is_some() {
