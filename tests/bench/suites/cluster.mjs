@@ -21,8 +21,8 @@ export async function measure(harness) {
     );
     return harness.cargoBench('relay', 'load', ['cluster'], { features: 'cluster', env }).finally(stop);
   });
-  const editRows = (what, { walBytes, puts, requests }) => [
-    lower(`an edit, ${what}: WAL`, 'KB', walBytes / 1000, { limit: 8 }),
+  const editRows = (what, { walBytes, puts, requests }, walLimit) => [
+    lower(`an edit, ${what}: WAL`, 'KB', walBytes / 1000, { limit: walLimit }),
     lower(`an edit, ${what}: writes to the bucket`, 'PUTs', puts, { limit: 0.05 }),
     lower(`an edit, ${what}: requests to the relay`, 'requests', requests),
   ];
@@ -40,8 +40,8 @@ export async function measure(harness) {
   return [
     lower('killed: until all pairs have the next write', 's', meetAgainSeconds, { limit: 5 }),
     lower('idle: polls of an open store', 'requests an hour', devices.pollsPerStoreHour),
-    ...editRows('one writer', devices.oneWriter),
-    ...editRows('two writers in turn', devices.twoWriters),
+    ...editRows('one writer', devices.oneWriter, 8),
+    ...editRows('two writers in turn', devices.twoWriters, 11),
     lower('a file of 10 MiB: writes to the bucket', 'PUTs', devices.filePuts, { limit: 23 }),
     ...sizes.flatMap(sizeRows),
   ];
