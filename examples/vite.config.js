@@ -22,7 +22,7 @@ const excalidrawFonts = {
 
 export default defineConfig({
   base: './',
-  plugins: [excalidrawFonts, preloadEngine(), securityPolicy],
+  plugins: [excalidrawFonts, preloadEngine({ compress: false }), securityPolicy],
   build: {
     target: 'es2022',
     chunkSizeWarningLimit: 5_000,

@@ -46,7 +46,7 @@ export default defineConfig({
   },
   plugins: [
     placeholder,
-    preloadEngine(),
+    preloadEngine({ compress: false }),
     securityPolicy,
     accountCache,
     VitePWA({

@@ -1,7 +1,7 @@
 // Measures the bytes that a page downloads of the built package.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { brotliCompressSync, constants } from 'node:zlib';
+import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
 import { Failure, kilobytes } from '../../scripts/console.mjs';
 import { ROOT } from '../../scripts/paths.mjs';
 
@@ -22,37 +22,41 @@ const ROUNDING_BYTES = 100;
 
 /**
  * Returns sizes in bytes: the wasm file (`raw`), and with Brotli the same file (`wasm`), the file
- * with the minified JavaScript of `GossipStore` (`store`), and `LRUCache` (`cache`).
+ * with the minified JavaScript of `GossipStore` (`store`), and `LRUCache` (`cache`). `gzip` is
+ * `store` with gzip.
  */
 export async function measureDownload(folder) {
   const file = readFileSync(join(folder, 'gossipstore_bg.wasm'));
   const wasm = brotliBytes(file);
-  const store = wasm + (await scriptBytes(folder, 'GossipStore'));
-  return { raw: file.length, wasm, store, cache: await scriptBytes(folder, 'LRUCache') };
+  const script = await bundle(folder, 'GossipStore');
+  const gzip = gzipSync(file).length + gzipSync(script).length;
+  const cache = brotliBytes(await bundle(folder, 'LRUCache'));
+  return { raw: file.length, wasm, store: wasm + brotliBytes(script), gzip, cache };
 }
 
 /** Prints the sizes of {@link measureDownload}, and returns them. */
 export async function printDownload(folder) {
   const sizes = await measureDownload(folder);
-  console.log(`  download of a store: ${kilobytes(sizes.store)} with Brotli; raw wasm: ${kilobytes(sizes.raw)}`);
+  const compressed = `${kilobytes(sizes.store)} with Brotli, ${kilobytes(sizes.gzip)} with gzip`;
+  console.log(`  download of a store: ${compressed}; raw wasm: ${kilobytes(sizes.raw)}`);
   return sizes;
 }
 
 /** Throws if the download is too large, or if the docs state another size. */
 export async function checkDownload(folder) {
-  const { raw, store, cache } = await printDownload(folder);
+  const { raw, store, gzip, cache } = await printDownload(folder);
   if (raw > WASM_BYTES_MAX || store > DOWNLOAD_BYTES_MAX) {
     const limits = `${kilobytes(DOWNLOAD_BYTES_MAX)} with Brotli or ${kilobytes(WASM_BYTES_MAX)} of raw wasm`;
     throw new Failure(`the download exceeds ${limits}`, '`npm run build` lists the bytes of each crate');
   }
-  checkStatedSizes(readFileSync(join(ROOT, PAGE), 'utf8'), { GossipStore: store, LRUCache: cache });
+  checkStatedSizes(readFileSync(join(ROOT, PAGE), 'utf8'), { GossipStore: store, gzip, LRUCache: cache });
 }
 
 /** Throws unless the page's table states these sizes, which are given in bytes for each import. */
 export function checkStatedSizes(page, sizes) {
   for (const [name, bytes] of Object.entries(sizes)) {
     const row = page.split('\n').find((line) => line.startsWith(`| \`${name}\``));
-    const stated = Number(row?.split('|')[2]);
+    const stated = Number(row?.split('|')[2].replace(',', ''));
     if (Math.abs(stated * 1_000 - bytes) <= Math.max(bytes * TOLERANCE, ROUNDING_BYTES)) continue;
     const measured = (bytes / 1_000).toPrecision(3);
     throw new Failure(`${name} has ${measured} KB, but ${PAGE} states ${stated || 'no size'}`, 'correct its table');
@@ -66,10 +70,10 @@ export function brotliBytes(raw) {
   return brotliCompressSync(raw, { params }).length;
 }
 
-async function scriptBytes(folder, name) {
+async function bundle(folder, name) {
   // Imported late, because this module is loaded before the npm packages are installed.
   const { build } = await import('esbuild');
   const stdin = { contents: `export { ${name} } from './index.js';`, resolveDir: folder };
   const { outputFiles } = await build({ stdin, bundle: true, minify: true, format: 'esm', write: false });
-  return brotliBytes(outputFiles[0].contents);
+  return outputFiles[0].contents;
 }

@@ -3,14 +3,15 @@
  * of Vite 5, 6 and 7. These bundle the JavaScript of dependencies and leave their other files
  * behind.
  */
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { extname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { brotliDecompressSync } from 'node:zlib';
 import { preloadEngine } from '@gossipstore/core/vite';
 import { chromium, type Page } from 'playwright-core';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
 import { findChromium } from '../../scripts/paths.mjs';
 
@@ -49,7 +50,7 @@ it.each([
 it('downloads the preloaded engine once, and before the script has arrived', async () => {
   const { build, preview } = await vite(7);
   const config = { root: createApp('.', ''), configFile: false, logLevel: 'error' };
-  await build({ ...config, plugins: [preloadEngine()] });
+  await build({ ...config, plugins: [preloadEngine({ compress: false })] });
   const server = await preview({ ...config, preview: { host: '127.0.0.1', port: 0 } });
   onTestFinished(() => server.close());
   const page = await newPage();
@@ -59,6 +60,21 @@ it('downloads the preloaded engine once, and before the script has arrived', asy
   page.on('request', (request) => urls.push(request.url()));
   await expectOpens(page, server.resolvedUrls.local[0]);
   expect(urls.filter((url) => url.endsWith('.wasm'))).toHaveLength(1);
+});
+
+it('writes compressed files, and warns if there is no page to preload from', async () => {
+  const { build, createLogger } = await vite(7);
+  const root = createApp('.', '');
+  // The real engine would take many seconds, and the plug-in does not look inside.
+  writeFileSync(join(root, 'node_modules/@gossipstore/core/gossipstore_bg.wasm'), Buffer.alloc(100_000, 'engine'));
+  const customLogger = { ...createLogger('error'), warn: vi.fn() };
+  const rollupOptions = { input: join(root, 'src/main.js') };
+  await build({ root, configFile: false, customLogger, build: { rollupOptions }, plugins: [preloadEngine()] });
+  expect(customLogger.warn.mock.calls.join()).toContain('not preloaded');
+  const read = (name: string) => readFileSync(join(root, 'dist/assets', name));
+  const names = readdirSync(join(root, 'dist/assets')).filter((name) => !name.endsWith('.br'));
+  expect(names.map((name) => extname(name)).sort()).toEqual(['.js', '.wasm']);
+  for (const name of names) expect(brotliDecompressSync(read(`${name}.br`)).equals(read(name))).toBe(true);
 });
 
 /** Returns the folder of a new app. `installed` is the folder of its packages, relative to it. */

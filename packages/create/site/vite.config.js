@@ -35,7 +35,7 @@ export default defineConfig({
   // Relative, so that the site can be served from any path.
   base: './',
   resolve: { alias: { './relays': join(HERE, 'relays.ts') } },
-  plugins: [navigation, preloadEngine(), securityPolicy, VitePWA(pwa)],
+  plugins: [navigation, preloadEngine({ compress: false }), securityPolicy, VitePWA(pwa)],
   build: {
     outDir: NOTES_DIST,
     emptyOutDir: true,
