@@ -78,6 +78,8 @@ const REMEDIES: ReadonlyMap<string, string> = new Map([
   ['Error', 'store its name and message'],
   ['DataView', 'store a Uint8Array of its bytes'],
   ['SharedArrayBuffer', 'store a copy: new Uint8Array(buffer).slice()'],
+  ['File', 'it lacks `arrayBuffer`, as in jsdom; use the File of node:buffer'],
+  ['Blob', 'it lacks `arrayBuffer`, as in jsdom; use the Blob of node:buffer'],
   ['FileList', 'store each of its files under a key or field of its own'],
   ['Float16Array', 'store a Float32Array: not every browser has Float16Array'],
   ['Number', 'store the number that it holds: valueOf()'],

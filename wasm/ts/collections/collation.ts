@@ -21,7 +21,9 @@ export class Collation {
     try {
       if (locale !== undefined) this.#collator = new Intl.Collator(checkText(method, 'locale', locale));
     } catch (cause) {
-      throw invalidOptions(method, "`locale` must be a language tag, such as 'sv' or `navigator.language`", { cause });
+      // Some browsers on Linux report a locale of POSIX, such as `C`, and then mean their default.
+      if (locale === globalThis.navigator?.language) this.#collator = new Intl.Collator();
+      else throw invalidOptions(method, "`locale` must be a language tag, such as 'sv'", { cause });
     }
   }
 

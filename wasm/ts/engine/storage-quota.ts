@@ -12,7 +12,7 @@ export class StorageQuota {
   #persisted = false;
   #quotaBytes: number | undefined;
   #refreshedAt = Number.NEGATIVE_INFINITY;
-  #hasWritten = false;
+  #hasAsked = false;
 
   /** @param onChange called when one of the answers has changed */
   constructor(onChange: () => void) {
@@ -25,13 +25,13 @@ export class StorageQuota {
   }
 
   /**
-   * Records a write. The first one requests persistent storage, so that the browser does not evict
-   * the data when the disk is full. Not earlier, because some browsers ask the user, who should
-   * have used the store by then.
+   * Records a write. The first one after a click or a key requests persistent storage, so that the
+   * browser does not evict the data when the disk is full. Not earlier, because some browsers ask
+   * the user, who should have used the app by then.
    */
   onWrite(): void {
-    if (!this.#hasWritten) {
-      this.#hasWritten = true;
+    if (!this.#hasAsked && globalThis.navigator?.userActivation?.hasBeenActive !== false) {
+      this.#hasAsked = true;
       query((storage) => storage.persist?.()).then((persisted) => this.#update({ persisted }), ignore);
     }
     if (performance.now() - this.#refreshedAt >= REFRESH_INTERVAL_MS) this.#refresh();

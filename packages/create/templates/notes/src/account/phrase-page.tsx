@@ -24,6 +24,11 @@ export function useUnconfirmedPhrase() {
   return [phrase, setPhrase] as const;
 }
 
+/** The button that had the focus is gone, so a screen reader would not announce this page. */
+function focus(heading: HTMLElement | null) {
+  heading?.focus();
+}
+
 export function PhrasePage({
   account,
   phrase,
@@ -45,7 +50,9 @@ export function PhrasePage({
   if (!phrase) {
     return (
       <main className="sheet stack">
-        <h1>Do you have your recovery phrase?</h1>
+        <h1 tabIndex={-1} ref={focus}>
+          Do you have your recovery phrase?
+        </h1>
         <p>
           This page was closed while it showed the twelve words. They are stored nowhere, so it cannot show them again.
         </p>
@@ -56,7 +63,9 @@ export function PhrasePage({
   }
   return (
     <main className="sheet stack">
-      <h1>Your recovery phrase</h1>
+      <h1 tabIndex={-1} ref={focus}>
+        Your recovery phrase
+      </h1>
       <p>
         These words sign you in on other devices, and lock out a lost one. Nobody can reset them, and you will not see
         them again.
