@@ -238,6 +238,7 @@ impl Opening {
             point_reader,
             totals,
             version: PreviewVersion::new(self.loading.opening().vector().digest(), totals),
+            hidden_until: self.loading.opening().hidden_until(),
             unconfirmed: self.loading.opening().unconfirmed(),
             backlog: self.loading.opening().backlog(),
             reader: self.writer.storage().reader(),
@@ -253,8 +254,12 @@ impl Opening {
     /// # Errors
     /// Fails like [`open_stored`].
     pub async fn finish(mut self) -> Result<(Node, Handle), OpenError> {
-        let replica = match self.loading.finish(self.writer.storage()).await? {
-            Some(Opened { mut replica, planner }) => {
+        let opened = self.loading.finish(self.writer.storage()).await?;
+        let totals = opened.as_ref().and_then(|opened| opened.totals);
+        let replica = match opened {
+            Some(Opened {
+                mut replica, planner, ..
+            }) => {
                 if let Some(last) = self.resume_from {
                     replica.resume_after(last);
                 }
@@ -266,6 +271,7 @@ impl Opening {
         let referenced = replica.store().files().map(|entry| entry.file);
         self.catalog.rebuild(referenced, self.clock.now());
         let (node, handle) = start(self.validated, replica, self.clock, Some((self.writer, self.catalog)));
+        handle.shared().set_opened_totals(totals);
         if self.has_left_relay {
             // That relay may have been the only one to confirm a write or a file. So all count as
             // unsent until a present mailbox or a member shows them. The new store is not closed.

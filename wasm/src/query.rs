@@ -23,6 +23,13 @@ pub(crate) struct RowQueryRequest {
     /// The stored names of the fields, each with its encoded default.
     #[tsify(type = "readonly (readonly [field: string, fallback: Uint8Array | undefined, isDescending: boolean])[]")]
     columns: Vec<(String, Option<InputBytes>, bool)>,
+    /// The alternatives for the sort keys of the first columns, which the other positions lack.
+    /// Default: only the empty one.
+    #[tsify(optional, type = "readonly string[]")]
+    prefixes: Option<Vec<String>>,
+    /// The parts of the range that are read, in ascending order. Default: all of it.
+    #[tsify(optional, type = "readonly (readonly [from: string, until: string])[]")]
+    ranges: Option<Vec<(String, String)>>,
     /// The first position of the range.
     from: String,
     /// The first position after the range.
@@ -41,6 +48,8 @@ impl FromInput for RowQueryRequest {
         Self {
             collection: input.field("collection"),
             columns: input.field("columns"),
+            prefixes: input.field("prefixes"),
+            ranges: input.field("ranges"),
             from: input.field("from"),
             until: input.field("until"),
             reverse: input.field("reverse"),
@@ -119,8 +128,16 @@ impl From<RowQueryRequest> for Query {
             default: default.map(|default| default.0),
             is_descending,
         };
+        let all = Self::all(&request.collection);
+        let range = |(from, until)| (bytes(from), bytes(until));
         Self {
-            collection: request.collection.into(),
+            collection: all.collection,
+            prefixes: request
+                .prefixes
+                .map_or(all.prefixes, |prefixes| prefixes.into_iter().map(bytes).collect()),
+            ranges: request
+                .ranges
+                .map_or(all.ranges, |ranges| ranges.into_iter().map(range).collect()),
             columns: request.columns.into_iter().map(column).collect(),
             from: bytes(request.from),
             until: bytes(request.until),

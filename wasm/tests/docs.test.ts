@@ -36,6 +36,7 @@ for (const name of [
   'classic-level',
   'keyv',
   'minisearch',
+  'papaparse',
   'react',
   'react-dom',
   'yjs',

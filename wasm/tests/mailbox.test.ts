@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { GossipStore, type StoredFile } from '@gossipstore/core';
+import { GossipStore, increment, type StoredFile } from '@gossipstore/core';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Relay } from './accounts.js';
 import { failure, imported, open } from './store.js';
@@ -139,4 +139,28 @@ it('sends requests that pass a login and work in a Cloudflare Worker, and aborts
   expect(requests.filter(({ credentials, redirect }) => credentials || redirect !== 'manual')).toEqual([]);
   await ada.disconnect();
   await expect.poll(() => requests.filter(isWait).every(({ signal }) => signal?.aborted)).toBe(true);
+});
+
+it('names the rows that are unsent, by a field or by a file, until a mailbox has them', async () => {
+  const { relay, device, ada } = await start();
+  type Part = { name?: string; qty?: number; photo?: File | StoredFile };
+  const parts = ada.collection<Part>('parts');
+  await parts.insertMany(['sent', 'renamed', 'counted', 'cleared'].map((id) => ({ id, name: 'bolt' })));
+  await ada.synced();
+  expect(await parts.unsent().ready).toEqual(new Set());
+
+  await relay.stop();
+  await parts.update('renamed', { name: 'nut' });
+  await parts.update('counted', { qty: increment(1) });
+  await parts.update('cleared', { name: undefined });
+  await parts.insert({ id: 'new', photo: new File([randomBytes(100_000)], 'photo') });
+  await ada.collection('others').insert({ id: 'other' });
+  const expected = new Set(['renamed', 'counted', 'cleared', 'new']);
+  await expect.poll(() => parts.unsent().current).toEqual(expected);
+  await ada.close();
+
+  const unsent = (await open(device, 'list')).collection('parts').unsent();
+  expect(await unsent.ready).toEqual(expected);
+  await relay.start();
+  await new Promise<void>((resolve) => unsent.subscribe((ids) => ids.size === 0 && resolve()));
 });

@@ -1,6 +1,6 @@
 /** The stored first pages of views: shown before the store is loaded, and never out of date. */
 import { cpSync } from 'node:fs';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { member, temporaryFolder } from './store.js';
 
 type Store = Awaited<ReturnType<typeof member>>;
@@ -73,4 +73,31 @@ it('includes an earlier write to its collection, and follows later ones', async 
   expect((await view.ready)[0]?.id).toBe('3');
   await cards.upsert('top', { likes: 1e6 });
   expect(view.current.slice(0, 3).map(({ id }) => id)).toEqual(['top', '3', '29999']);
+});
+
+it('is kept with a view for each of many cards and a key that expires, until a shown row expires', async () => {
+  const { directory, model } = await filled();
+  const DAY = 86_400_000;
+  const commentsOf = (store: Store, card: number) => store.collection('comments').view({ where: { card } }).ready;
+  {
+    await using store = await open(directory);
+    await cardsOf(store).view(QUERY).ready;
+    await Promise.all(Array.from({ length: 100 }, (_, card) => commentsOf(store, card)));
+    // Closing stores only pages that it can read at once. So this loads them, as a pause would.
+    await cardsOf(store).find({ ...QUERY, limit: 100 });
+    await store.set('draft', 'x', { ttl: DAY });
+    await cardsOf(store).insert({ likes: 1e6 }, { ttl: 3 * DAY });
+  }
+  vi.useFakeTimers({ toFake: ['Date'], shouldAdvanceTime: true });
+  onTestFinished(() => void vi.useRealTimers());
+  for (const wait of [0, 2 * DAY, 0]) {
+    vi.setSystemTime(Date.now() + wait);
+    await using store = await open(directory);
+    const screen = [shownWhileLoading(store), ...Array.from({ length: 20 }, (_, card) => commentsOf(store, card))];
+    const first = await Promise.race([store.collection('others').count(), Promise.all(screen)]);
+    expect(first, `after ${wait} ms`).toEqual([[1e6, ...top(model).slice(0, -1)], ...Array(20).fill([])]);
+  }
+  vi.setSystemTime(Date.now() + 2 * DAY);
+  const view = cardsOf(await open(directory)).view(QUERY);
+  expect((await view.ready).map(({ likes }) => likes)).toEqual(top(model));
 });

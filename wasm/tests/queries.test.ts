@@ -1,12 +1,12 @@
 /** Queries and views of rows: their order, their ranges, and their contents and reports. */
 import { readFileSync } from 'node:fs';
 import { increment, type Query } from '@gossipstore/core';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { decodeValue } from '../ts/codec/codec.js';
 import { sortKey } from '../ts/collections/sort-key.js';
 import { type Card, engineOf, person, two } from './cards.js';
 import { fromHex } from './codec.js';
-import { errorsOf, failure, meet, member, temporaryFolder } from './store.js';
+import { errorsOf, failure, meet, member, open, temporaryFolder } from './store.js';
 
 const ids = (rows: readonly { readonly id: string }[]) => rows.map(({ id }) => id).join('');
 
@@ -44,6 +44,13 @@ it.each<[Query<Card>['where'], string]>([
   [{ any: { gt: 4, lte: 5n } }, 'ab'],
   [{ id: { startsWith: 'c' } }, 'c'],
   [{ id: { gt: 'b', lte: 'd' } }, 'cd'],
+  [{ any: { in: [null, 5, 5, new Date(7)] } }, 'bfgh'],
+  [{ any: { in: new Set([5n, 5]), gt: 5 }, done: { in: [true, false] } }, 'a'],
+  [{ any: { in: [] } }, ''],
+  [{ id: { in: ['h', 'a', 'none'] }, any: null }, 'h'],
+  [{ any: { not: null } }, 'abcdef'],
+  [{ any: { not: { in: [5, null] } }, id: { not: 'a' } }, 'cdef'],
+  [{ any: { not: { has: 'x' } }, done: { not: true } }, 'abdefgh'],
 ])('selects by %o', async (where, expected) => {
   const { cards } = await person({ defaults: { done: false } });
   const view = cards.view({ where });
@@ -98,7 +105,10 @@ it.each([
   { after: { id: 'r', any: new Date(0).toJSON() }, orderBy: 'any' },
   { filter: {} },
   { filter: async () => false },
-  { where: { likes: { in: [1] } } },
+  { where: { likes: { in: 1 } } },
+  { where: { likes: { in: [undefined] } } },
+  { where: { likes: { not: { $gt: 1 } } } },
+  { where: { $or: [{ likes: 1 }] } },
 ])('refuses the query %#', async (query) => {
   const { cards } = await person();
   for (const method of ['view', 'find', 'count'] as const)
@@ -151,6 +161,45 @@ describe('a view', () => {
     await cards.insertMany(Array.from({ length: 3_000 }, (_, likes) => ({ likes })));
     const view = cards.view({ orderBy: '-likes', limit: 10, filter: ({ id }) => seen.add(id) });
     expect([(await view.ready)[0]?.likes, view.hasMore, seen.size]).toEqual([2_999, true, 10 + 16]);
+  });
+
+  it.each([{ any: { in: [1, 5, 7] } }, { id: { in: ['17', '2001', '2995'] } }])(
+    'reads only the rows of %o',
+    async (where) => {
+      const seen = new Set<string>();
+      const { cards } = await person();
+      const all = Array.from({ length: 3_000 }, (_, likes) => ({ id: `${likes}`, likes, any: likes % 10 }));
+      await cards.insertMany(all);
+      const selected = all.filter((row) => (where.id ? where.id.in.includes(row.id) : where.any.in.includes(row.any)));
+      const view = cards.view({ where, orderBy: '-likes', limit: 10, filter: ({ id }) => seen.add(id) });
+      expect(ids(await view.ready)).toBe(ids(selected.toReversed().slice(0, 10)));
+      expect([seen.size <= 10 + 16, await cards.count({ where })]).toEqual([true, selected.length]);
+      expect(ids(await cards.find({ where, orderBy: 'likes' }))).toBe(ids(selected));
+    },
+  );
+
+  it('grows without losing a row, and passes its growth only to those who share it meanwhile', async () => {
+    const { store, cards } = await person();
+    await cards.insertMany(Array.from({ length: 2_500 }, (_, likes) => ({ likes })));
+    const query = { orderBy: '-likes', limit: 50 } as const;
+    const view = cards.view(query);
+    let shown = await view.ready;
+    const stop = view.subscribe((rows) => {
+      expect(shown.every((row, i) => row === rows[i])).toBe(true);
+      shown = rows;
+    });
+    await Promise.all([view.loadMore(50), view.loadMore(1_500)]);
+    expect([ids(shown), view.hasMore]).toEqual([ids(await cards.find({ ...query, limit: 1_600 })), true]);
+    expect(cards.view(query)).toBe(view);
+    stop();
+    expect([(await cards.view(query).ready).length, view.current.length]).toEqual([50, 1_600]);
+    await failure('InvalidOptions', () => view.loadMore({} as never));
+    await view.loadMore(Number.POSITIVE_INFINITY);
+    expect([view.current.length, view.hasMore]).toEqual([2_500, false]);
+
+    const closed = cards.view(query);
+    await store.close();
+    await failure('Closed', () => closed.loadMore(100));
   });
 
   it('follows rows whose values the cache has evicted', async () => {
@@ -236,4 +285,12 @@ it.each([1, 9])('finds the rows that another opening moves backwards between the
     return true;
   };
   expect(await store.collection('rows').find({ orderBy: 'rank', filter })).toHaveLength(count);
+});
+
+it.each(['C', 'en-US@posix'])('sorts by the default locale if the browser reports %s', async (language) => {
+  vi.stubGlobal('navigator', Object.create(globalThis.navigator ?? null, { language: { value: language } }));
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const rows = (await open()).collection<{ name: string }>('names');
+  await rows.insertMany([{ name: 'Zebra' }, { name: 'apple' }]);
+  expect(await rows.find({ orderBy: 'name', locale: language })).toMatchObject([{ name: 'apple' }, { name: 'Zebra' }]);
 });

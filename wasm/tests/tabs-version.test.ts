@@ -26,6 +26,7 @@ const HASHES: Record<number, string> = {
   29: '7002e957497e5a55',
   30: 'b80cb6dd58e6a8d6',
   31: 'd893d21fdb8d1952',
+  32: '7f87c08d16385c91',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

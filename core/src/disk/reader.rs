@@ -273,6 +273,11 @@ impl DiskReader {
         &self.backlog
     }
 
+    /// Returns by how many milliseconds the clock of a relay was last ahead.
+    pub fn relay_ahead_ms(&self) -> i64 {
+        self.relay_ahead_ms
+    }
+
     /// Returns the version vector, once all commits are read.
     pub fn vector(&self) -> &VersionVector {
         &self.vector

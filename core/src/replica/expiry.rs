@@ -39,6 +39,13 @@ struct Deletion {
 }
 
 impl Expiry {
+    pub(super) fn with_relay_ahead(relay_ahead_ms: i64) -> Self {
+        Self {
+            relay_ahead_ms,
+            ..Self::default()
+        }
+    }
+
     /// Returns the time for writing and hiding.
     pub(super) fn later(&self, now: Timestamp) -> Timestamp {
         Timestamp(

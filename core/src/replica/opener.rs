@@ -3,7 +3,7 @@
 
 use core::fmt;
 
-use super::{Config, Replica, VersionVector, backlog::Backlog};
+use super::{Config, Replica, VersionVector, backlog::Backlog, expiry::Expiry};
 use crate::{
     budget::Budget,
     disk::{DiskContents, DiskEntry, DiskError, DiskReader, PointReader, StoragePlanner},
@@ -42,6 +42,9 @@ pub struct Opened {
     pub replica: Replica,
     /// Tracks the records on its disk and plans the transactions.
     pub planner: StoragePlanner,
+    /// The totals that the disk states. Those of the replica lack the entries that have expired
+    /// since.
+    pub totals: Option<Totals>,
 }
 
 impl Opener {
@@ -113,6 +116,12 @@ impl Opener {
         self.reader.unconfirmed()
     }
 
+    /// Returns in the same way the time up to which the loaded replica hides expired entries. It
+    /// reports later ones as changes.
+    pub fn hidden_until(&self) -> Timestamp {
+        Expiry::with_relay_ahead(self.reader.relay_ahead_ms()).later(self.now)
+    }
+
     /// Returns [`Replica::backlog`] in the same way.
     pub fn backlog(&self) -> Option<Progress> {
         Backlog::decode(self.reader.backlog(), self.vector()).map(|backlog| backlog.progress())
@@ -145,6 +154,7 @@ impl Opener {
     /// If the records do not form a valid replica.
     pub fn finish(self) -> Result<Option<Opened>, OpeningError> {
         let backlog = Backlog::decode(self.reader.backlog(), self.vector());
+        let totals = self.reader.totals();
         let Some(DiskContents {
             sync_points,
             vector,
@@ -175,7 +185,11 @@ impl Opener {
         replica
             .store
             .hide_until(replica.upkeep.expiry.later(self.now), usize::MAX);
-        Ok(Some(Opened { replica, planner }))
+        Ok(Some(Opened {
+            replica,
+            planner,
+            totals,
+        }))
     }
 
     /// Opens a replica from all its records at once. Returns `None` if there are none.

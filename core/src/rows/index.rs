@@ -230,23 +230,51 @@ impl Index {
 
     fn page(&self, store: &Store, query: &Query, source: ValueSource<'_>) -> Option<Page> {
         let by_position = &self.rows.by_position;
+        let bounds = query.bounds();
+        let under = |prefix: &Vec<u8>| {
+            Vec::from_iter(
+                bounds
+                    .iter()
+                    .map(|(from, until)| [from, until].map(|bound| [prefix, *bound].concat())),
+            )
+        };
+        let ranges = Vec::from_iter(query.prefixes.iter().map(under));
         if query.selection == Selection::Count {
-            let count = by_position
-                .rank(&query.until)
-                .saturating_sub(by_position.rank(&query.from));
+            let counts = ranges
+                .iter()
+                .flatten()
+                .map(|[from, until]| by_position.rank(until) - by_position.rank(from));
             return Some(Page {
-                count,
+                count: counts.sum(),
                 ..Page::default()
             });
         }
-        let mut range = by_position.range(&query.from, &query.until);
-        let positions = core::iter::from_fn(|| if query.reverse { range.next_back() } else { range.next() });
-        let mut rows = positions.filter_map(|(position, id_offset)| {
+        let mut cursors = Vec::from_iter(ranges.iter().zip(&query.prefixes).map(|(ranges, prefix)| {
+            let pairs = ranges.iter().flat_map(|[from, until]| {
+                let mut range = by_position.range(from, until);
+                core::iter::from_fn(move || if query.reverse { range.next_back() } else { range.next() })
+            });
+            (pairs.peekable(), prefix.len())
+        }));
+        // A merge of the rows under all prefixes, which are few.
+        let mut rows = core::iter::from_fn(|| {
+            let mut first: Option<(usize, &[u8])> = None;
+            for (at, (pairs, skipped)) in cursors.iter_mut().enumerate() {
+                let next = pairs.peek().map(|(position, _)| (at, &position[*skipped..]));
+                first = next
+                    .filter(|next| first.is_none_or(|first| (next.1 < first.1) != query.reverse))
+                    .or(first);
+            }
+            let at = first?.0;
+            let (pairs, skipped) = &mut cursors[at];
+            Some((pairs.next()?, *skipped))
+        })
+        .filter_map(|((position, id_offset), skipped)| {
             let id_offset = Reader::new(&id_offset).varint().ok()?;
             let id = str::from_utf8(&position[id_offset as usize..]).ok()?;
             let row = RowKey::new(&self.collection, id)?;
             let entries = entries_of(store, &row);
-            Some((row, entries, position))
+            Some((row, entries, position[skipped..].into()))
         });
         let mut page = query.read_page(store, &mut rows, source)?;
         let unreadable = self.rows.unreadable.iter().take(UNREADABLE_REPORTED_MAX);

@@ -20,16 +20,23 @@ const PAGE_BYTES_MAX: usize = 1024 * 1024;
 /// The most rows that are visited for a page. It matters in a search for conflicts.
 const PAGE_VISITS_MAX: usize = 8_000;
 
-/// A range of the rows of a collection.
+/// Some ranges of the rows of a collection.
 ///
 /// The *position* of a row is the [sort key](super::write_sort_key) of each column, followed by its
-/// id. No position contains a first byte 255, so `[255]` is an upper bound of all.
+/// id. No position contains a first byte 255, so `[255]` is an upper bound of all. In this type and
+/// in a [`Page`], a position lacks the prefix by which its row was selected.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Query {
     /// The name of the collection.
     pub collection: Key,
     /// The fields by which the rows are sorted before their ids.
     pub columns: Vec<Column>,
+    /// The alternatives for the sort keys of the first columns. The rows of all are merged in the
+    /// order of the rest of their positions. Without columns, there is only the empty one.
+    pub prefixes: Vec<Vec<u8>>,
+    /// The parts between `from` and `until` that are read: the first position of each, and the
+    /// first one after it. They ascend, and do not overlap.
+    pub ranges: Vec<(Vec<u8>, Vec<u8>)>,
     /// The first position of the range.
     pub from: Vec<u8>,
     /// The first position after the range.
@@ -86,6 +93,8 @@ impl Query {
         Self {
             collection: collection.into(),
             columns: Vec::new(),
+            prefixes: [Vec::new()].into(),
+            ranges: [(Vec::new(), [u8::MAX].into())].into(),
             from: Vec::new(),
             until: [u8::MAX].into(),
             reverse: false,
@@ -93,6 +102,19 @@ impl Query {
             selection: Selection::Rows,
             is_declared: false,
         }
+    }
+
+    /// Returns the parts of the ranges between `from` and `until`, in the order of reading.
+    pub(super) fn bounds(&self) -> Vec<(&[u8], &[u8])> {
+        let clipped = self
+            .ranges
+            .iter()
+            .map(|(from, until)| (&from.max(&self.from)[..], &until.min(&self.until)[..]));
+        let mut bounds = Vec::from_iter(clipped.filter(|(from, until)| from < until));
+        if self.reverse {
+            bounds.reverse();
+        }
+        bounds
     }
 
     /// Reads a page in the order of the ids, which needs no index. `None` if values are pending.
@@ -113,15 +135,18 @@ impl Query {
             ),
             id => Some([&prefix[..], &String::from_utf8_lossy(id)].concat()),
         };
-        let (from, until) = (key_at(&self.from), key_at(&self.until));
-        let scan = Scan {
-            prefix: &prefix,
-            gte: from.as_deref(),
-            lt: until.as_deref(),
-            reverse: self.reverse,
-            ..Scan::default()
-        };
-        let mut rows = rows_in(store, &scan).map(|(key, entries)| {
+        let rows = self.bounds().into_iter().flat_map(|(from, until)| {
+            let (from, until) = (key_at(from), key_at(until));
+            let scan = Scan {
+                prefix: &prefix,
+                gte: from.as_deref(),
+                lt: until.as_deref(),
+                reverse: self.reverse,
+                ..Scan::default()
+            };
+            rows_in(store, &scan)
+        });
+        let mut rows = rows.map(|(key, entries)| {
             let position = key.id().into();
             (key, entries, position)
         });

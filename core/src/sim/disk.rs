@@ -183,7 +183,7 @@ impl Disk {
         // Large values are read on demand.
         let is_small = |(key, _): &(&Vec<u8>, &Vec<u8>)| key.first().is_none_or(|kind| *kind < BODY);
         let records = self.records.iter().filter(is_small);
-        let Some(Opened { replica, planner }) = opener.open_all(records).map_err(unreadable)? else {
+        let Some(Opened { replica, planner, .. }) = opener.open_all(records).map_err(unreadable)? else {
             *self = Self::new(sizes);
             return Ok(Replica::new(config, now));
         };

@@ -64,12 +64,12 @@ impl Store {
     }
 
     /// Returns the time up to which expired entries are hidden.
-    pub(crate) fn hidden_until(&self) -> Timestamp {
+    pub fn hidden_until(&self) -> Timestamp {
         self.expiries.hidden_until
     }
 
     /// Iterates over the live entries that expire up to a time, the earliest first.
-    pub(crate) fn expiring_until(&self, time: Timestamp) -> impl Iterator<Item = EntryRef<'_>> {
+    pub fn expiring_until(&self, time: Timestamp) -> impl Iterator<Item = EntryRef<'_>> {
         self.expiries
             .by_time
             .range(..=(time, Slot::MAX))

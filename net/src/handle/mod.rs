@@ -9,7 +9,7 @@ use gossipstore_core::{
     membership::Membership,
     presence::PresenceDiff,
     replica::{Command, Input, Key, Outcome, Replica, RequestId, Value, ValueRef, ValueState, Write, WriteBatch},
-    rows::{Loaded, Page, Query},
+    rows::{Loaded, Page, Query, RowKey},
     wire::PRESENCE_BYTES_MAX,
 };
 
@@ -210,6 +210,12 @@ impl Handle {
         }
     }
 
+    /// Returns the rows of a collection with a value or a file of this device that has no copy yet,
+    /// in the order of their ids. The rule is that of [`Status::pending`](crate::Status::pending).
+    pub fn unsent_rows(&self, collection: &str) -> Vec<RowKey> {
+        self.replica.unsent_rows(collection)
+    }
+
     /// Stores bytes that the next opening reads while it loads, unless a key under `prefixes` has
     /// changed: see [`PartialStore::preview`](crate::PartialStore::preview). Without a `base`, the
     /// last one stays. Each commit writes the `patch` again.
@@ -218,7 +224,7 @@ impl Handle {
     }
 
     /// Returns the keys changed under the prefixes of [`Self::save_preview`] since. `None`
-    /// if they are too many, if entries expire, or if this opening has saved no preview.
+    /// if they are too many, if one of them has expired, or if this opening has saved no preview.
     pub fn preview_changes(&self) -> Option<Vec<Key>> {
         self.replica.preview_changes()
     }

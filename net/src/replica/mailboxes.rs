@@ -3,12 +3,15 @@
 use std::{fmt, sync::Arc};
 
 use gossipstore_core::{
-    causality::VersionVector,
+    causality::{Key, VersionVector},
     files::Reference,
     id::AuthorId,
     mailbox::Packs,
     membership::{LogDigest, Names, OperationId},
+    ordered::OrderedSet,
+    replica::Rights,
     roster::Change,
+    rows::RowKey,
 };
 use gossipstore_relay_protocol::admission::STATUS_REFUSED;
 
@@ -210,6 +213,27 @@ impl SharedReplica {
         self.lock().status_up_to(goal)
     }
 
+    /// See [`Handle::unsent_rows`](crate::Handle::unsent_rows).
+    pub(crate) fn unsent_rows(&self, collection: &str) -> Vec<RowKey> {
+        let state = self.lock();
+        let store = state.replica.store();
+        let mut rows = OrderedSet::new();
+        let mut add = |key: &Key| rows.extend(RowKey::of(key).filter(|row| row.collection() == collection));
+        for (author, copied) in state.copied() {
+            let written = store.vector().get(&author);
+            store
+                .live(author, copied.min(written), written)
+                .for_each(|entry| add(entry.key));
+        }
+        for (file, _) in state.files.catalog.unsent() {
+            let own = store
+                .references_to(&file)
+                .filter(|entry| store.own_authors().contains(&entry.dot.author));
+            own.filter_map(|entry| store.key_of(&entry.dot)).for_each(&mut add);
+        }
+        rows.iter().cloned().collect()
+    }
+
     /// Returns whether a writer is linked.
     pub(crate) fn has_writers(&self) -> bool {
         let state = self.lock();
@@ -319,20 +343,27 @@ impl State {
         !missing.any(|(author, _)| own.contains(&author))
     }
 
-    /// Returns the number of this device's events that no mailbox holds. Until a mailbox has been
-    /// read, these are the events that neither a mailbox nor a member has ever confirmed.
+    /// Returns the number of this device's events that have no copy.
     pub(super) fn uncopied_count(&self) -> usize {
-        let lists = self
-            .relays
-            .mailboxes
+        let missing = |(author, copied)| self.replica.vector().get(&author).saturating_sub(copied);
+        usize::try_from(self.copied().map(missing).fold(0, u64::saturating_add)).unwrap_or(usize::MAX)
+    }
+
+    /// Iterates over the own authors, each with the number of its events that a mailbox holds.
+    ///
+    /// Until a mailbox has been read, it is the number that a mailbox or a member has ever
+    /// confirmed. So it is after a removal, when mailboxes show this device nothing.
+    fn copied(&self) -> impl Iterator<Item = (AuthorId, u64)> {
+        let is_shown = self.roster.rights() != Rights::Removed;
+        let mailboxes = self.relays.mailboxes.iter().filter(move |_| is_shown);
+        let lists = mailboxes.filter_map(|mailbox| mailbox.stored.as_ref());
+        self.replica
+            .store()
+            .own_authors()
             .iter()
-            .filter_map(|mailbox| mailbox.stored.as_ref());
-        let missing = |author: AuthorId| {
-            let stored = lists.clone().map(|stored| stored.get(&author)).max()?;
-            Some(self.replica.vector().get(&author).saturating_sub(stored))
-        };
-        let own_authors = self.replica.store().own_authors().iter();
-        let count = own_authors.map(|(author, _)| missing(author)).sum::<Option<u64>>();
-        usize::try_from(count.unwrap_or_else(|| self.replica.unconfirmed())).unwrap_or(usize::MAX)
+            .map(move |(author, delivery)| {
+                let stored = lists.clone().map(|stored| stored.get(&author)).max();
+                (author, stored.unwrap_or(delivery.confirmed))
+            })
     }
 }

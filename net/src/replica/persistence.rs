@@ -5,7 +5,7 @@ use std::{collections::VecDeque, sync::Arc};
 use gossipstore_core::{
     id::Peer,
     replica::{BatchId, CommandError, Input, Replica, StorageFailure, ValueRef},
-    store::{Batch, Store},
+    store::{Batch, Store, Totals},
 };
 
 use super::{Phase, SharedReplica, preview::TrackedPreview, waiters::reply_channel};
@@ -23,6 +23,8 @@ pub(super) struct DiskState {
     storage: Option<(StorageKind, Arc<dyn StorageReader>)>,
     batches: Vec<(BatchId, Batch)>,
     pub(super) preview: Option<TrackedPreview>,
+    /// The totals of the last commit. Those of the store also change when an entry expires.
+    pub(super) totals: Option<Totals>,
     loads: VecDeque<Load>,
     problem: Option<StorageFailure>,
 }

@@ -1,9 +1,12 @@
 //! Tracks which changes concern the preview, and keeps it valid across all others.
 
+use std::ops::Range;
+
 use gossipstore_core::{
     causality::Key,
     disk::{Preview, PreviewVersion},
-    store::Batch,
+    store::{Batch, Store, Totals},
+    time::Timestamp,
 };
 
 use super::{SharedReplica, State, events::is_watched};
@@ -15,6 +18,8 @@ const CHANGED_KEYS_MAX: usize = 256;
 pub(super) struct TrackedPreview {
     /// The prefixes of the keys that it depends on.
     prefixes: Vec<String>,
+    /// The times between which none of those keys expires.
+    valid: Range<Timestamp>,
     /// The base, until the storage writer has it.
     base: Option<Vec<u8>>,
     patch: Vec<u8>,
@@ -26,13 +31,25 @@ pub(super) struct TrackedPreview {
 
 impl TrackedPreview {
     /// Notes the changes of a batch. Returns `false` if the preview has to be given up.
-    fn follow(&mut self, batch: &Batch) -> bool {
+    fn follow(&mut self, batch: &Batch, store: &Store) -> bool {
+        for entry in &batch.entries {
+            self.note_expiry(&entry.key, entry.expires, store);
+        }
         let written = batch.entries.iter().chain(&batch.restored).map(|entry| &entry.key);
         let keys = written.chain(batch.removed.iter().map(|entry| &entry.key));
         let keys = keys.filter(|key| is_watched(&self.prefixes, key));
         self.changed.extend(keys.take(CHANGED_KEYS_MAX).cloned());
         self.is_current &= batch.vector.is_empty() && batch.removed.is_empty();
         self.changed.len() < CHANGED_KEYS_MAX && !batch.is_reset
+    }
+
+    /// Narrows the valid times to one side of an entry's expiry.
+    fn note_expiry(&mut self, key: &Key, expires: Option<Timestamp>, store: &Store) {
+        match expires.filter(|_| is_watched(&self.prefixes, key)) {
+            Some(at) if store.is_expired(expires) => self.valid.start = self.valid.start.max(at),
+            Some(at) => self.valid.end = self.valid.end.min(at),
+            None => {}
+        }
     }
 
     pub(super) fn is_due(&self) -> bool {
@@ -44,20 +61,40 @@ impl SharedReplica {
     /// See [`Handle::save_preview`](crate::Handle::save_preview).
     pub(crate) fn save_preview(&self, prefixes: Vec<String>, base: Option<Vec<u8>>, patch: Vec<u8>) {
         let state = &mut *self.lock();
-        let unsaved = state.disk.preview.take().and_then(|preview| preview.base);
-        state.disk.preview = state.may_have_preview().then(|| TrackedPreview {
+        let before = state.disk.preview.take();
+        // A patch has the prefixes of its base.
+        let valid = before
+            .as_ref()
+            .filter(|_| base.is_none())
+            .map(|before| before.valid.clone());
+        let mut preview = TrackedPreview {
             prefixes,
-            base: base.or(unsaved),
+            valid: valid.clone().unwrap_or(Timestamp(0)..Timestamp(u64::MAX)),
+            base: base.or(before.and_then(|before| before.base)),
             patch,
             changed: Vec::new(),
             is_current: false,
-        });
+        };
+        let store = state.replica.store();
+        for entry in store.expiring_until(preview.valid.end).take_while(|_| valid.is_none()) {
+            preview.note_expiry(entry.key, entry.expires, store);
+        }
+        state.disk.preview = Some(preview);
         self.node.wake();
+    }
+
+    /// Notes the totals that the disk had at the opening, unless a commit has come since.
+    pub(crate) fn set_opened_totals(&self, totals: Option<Totals>) {
+        let disk = &mut self.lock().disk;
+        disk.totals = disk.totals.or(totals);
     }
 
     /// See [`Handle::preview_changes`](crate::Handle::preview_changes).
     pub(crate) fn preview_changes(&self) -> Option<Vec<Key>> {
-        Some(self.lock().disk.preview.as_ref()?.changed.clone())
+        let state = self.lock();
+        let preview = state.disk.preview.as_ref()?;
+        let is_valid = preview.valid.contains(&state.replica.store().hidden_until());
+        is_valid.then(|| preview.changed.clone())
     }
 
     /// Takes the records that wait for the storage writer.
@@ -65,21 +102,22 @@ impl SharedReplica {
         let state = &mut *self.lock();
         let preview = state.disk.preview.as_mut().filter(|preview| preview.is_due())?;
         preview.is_current = true;
-        let version = PreviewVersion::new(state.replica.digest(), state.replica.store().totals());
-        Some(Preview::new(&version, preview.base.take(), &preview.patch))
+        let version = PreviewVersion::new(state.replica.digest(), state.disk.totals.unwrap_or_default());
+        Some(Preview::new(
+            &version,
+            &preview.valid,
+            preview.base.take(),
+            &preview.patch,
+        ))
     }
 }
 
 impl State {
     pub(super) fn update_preview(&mut self, batch: &Batch) {
-        let may_stay = self.disk.preview.is_some() && self.may_have_preview();
-        self.disk
-            .preview
-            .take_if(|preview| !(may_stay && preview.follow(batch)));
-    }
-
-    /// The next opening could not tell which results have expired.
-    fn may_have_preview(&self) -> bool {
-        self.replica.store().first_expiry().is_none()
+        if batch.roster.is_none() && batch.backlog.is_none() {
+            self.disk.totals = Some(batch.totals);
+        }
+        let store = self.replica.store();
+        self.disk.preview.take_if(|preview| !preview.follow(batch, store));
     }
 }

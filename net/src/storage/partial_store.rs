@@ -6,6 +6,7 @@ use gossipstore_core::{
     replica::Value,
     store::Totals,
     sync::Progress,
+    time::Timestamp,
 };
 
 use crate::{
@@ -28,6 +29,8 @@ pub struct PartialStore {
     pub(crate) point_reader: PointReader,
     pub(crate) totals: Totals,
     pub(crate) version: PreviewVersion,
+    /// See `Opener::hidden_until`.
+    pub(crate) hidden_until: Timestamp,
     /// The number of own events without a confirmed copy.
     pub(crate) unconfirmed: u64,
     pub(crate) backlog: Option<Progress>,
@@ -59,7 +62,7 @@ impl PartialStore {
     }
 
     /// Returns the bytes of [`Handle::save_preview`](crate::Handle::save_preview), unless the data
-    /// has changed since.
+    /// has changed or expired since.
     ///
     /// # Errors
     /// Fails if the storage cannot be read.
@@ -67,7 +70,7 @@ impl PartialStore {
         let [base, patch] = Preview::record_keys();
         let (base, patch) = futures::future::join(self.last(&base), self.last(&patch)).await;
         let [base, patch] = [base?, patch?].map(|found| found.unwrap_or_default().1);
-        Ok(Preview::read([&base, &patch], &self.version).map(|records| records.map(Into::into)))
+        Ok(Preview::read([&base, &patch], &self.version, self.hidden_until).map(|records| records.map(Into::into)))
     }
 
     async fn last(&self, upto: &[u8]) -> Result<Option<Record>, OpenError> {

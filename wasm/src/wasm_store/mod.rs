@@ -201,6 +201,13 @@ impl WasmStore {
         }))
     }
 
+    /// See [`Handle::unsent_rows`].
+    #[wasm_bindgen(js_name = unsentRows)]
+    pub fn unsent_rows(&self, collection: &str) -> Result<Vec<String>, Failure> {
+        let rows = self.handle()?.unsent_rows(collection);
+        Ok(rows.iter().map(|row| row.id().into()).collect())
+    }
+
     /// Resolves to the bytes of [`WasmStore::save_preview`], if there are any for the stored data.
     /// `undefined` if the store was loaded from the beginning.
     #[wasm_bindgen(unchecked_return_type = "Promise<Bytes[] | undefined> | undefined")]

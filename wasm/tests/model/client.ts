@@ -1,5 +1,5 @@
 /** One tab's collection and views in one schedule, with assertions against the model. */
-import type { Collection, GossipStore, ListView, RowsView } from '@gossipstore/core';
+import type { Collection, GossipStore, ListView, Row, RowsView } from '@gossipstore/core';
 import type { Dice } from '../../../scripts/random.mjs';
 import { describe, encoded, expectEqual, type Fields, isFile, type Model, type ModelQuery, orderOf } from './model.js';
 import { FIELDS, type Plan } from './plan.js';
@@ -28,7 +28,7 @@ export class Client {
   readonly rows: Collection<Fields>;
   readonly keys: ListView<ReadonlyMap<string, unknown>, unknown>;
   readonly #scene: Scene;
-  readonly #views: { readonly query: ModelQuery; readonly view: RowsView<Fields> }[] = [];
+  readonly #views: { readonly query: ModelQuery; readonly view: RowsView<Fields>; readonly grown: unknown }[] = [];
   readonly #subscriptions: (() => void)[] = [];
 
   constructor({ core, store, validated }: Tab, scene: Scene, dice: Dice) {
@@ -45,10 +45,17 @@ export class Client {
 
   addView(dice: Dice): void {
     const query = queryOf(dice);
-    const view = this.rows.view({ ...query.options, count: query.hasTotal });
+    const { limit } = query.options;
+    // A view that has grown is like one with the larger limit. An own filter keeps it from being
+    // shared.
+    const more = limit !== undefined && dice.chance(0.3) ? 1 + dice.below(limit) : 0;
+    const filter = more > 0 ? (row: Row<Fields>) => query.options.filter?.(row) ?? true : query.options.filter;
+    const view = this.rows.view({ ...query.options, filter, limit: limit && limit - more, count: query.hasTotal });
+    const grown = more > 0 ? view.ready.then(() => view.loadMore(more)) : undefined;
+    grown?.catch(() => {});
     const copy = new Map<string, Fields>();
     const likes = new Map<object, number>();
-    this.#views.push({ query, view });
+    this.#views.push({ query, view, grown });
     const onChanged: Parameters<typeof view.subscribe>[0] = (rows, { changed, removed }) => {
       for (const id of removed) copy.delete(id);
       for (const row of changed) copy.set(row.id, row);
@@ -81,8 +88,8 @@ export class Client {
   /** Checks all views and a query, when all members are in sync. */
   async checkAll(query: ModelQuery): Promise<void> {
     const { model, name } = this.#scene;
-    for (const { query, view } of this.#views) {
-      await view.ready;
+    for (const { query, view, grown } of this.#views) {
+      await Promise.all([view.ready, grown]);
       const all = model.find(query);
       const { limit = all.length } = query.options;
       const what = `the view ${JSON.stringify(query.options, (_, value) => (typeof value === 'bigint' ? `${value}n` : value))}`;

@@ -114,6 +114,17 @@ export function queryOf(dice: Dice): ModelQuery {
     where.tags = { has };
     tests.push(({ tags }) => (tags as Set<unknown> | undefined)?.has(has) === true);
   }
+  const lists = { id: ['r0', 'r1', 'r2', 'r5', 'none'], group: [0, 1, null], rank: RANKS, likes: [0, 1, 2, 3] };
+  for (const [field, values] of Object.entries(lists)) {
+    const condition = where[field] ?? {};
+    if (typeof condition !== 'object' || !dice.chance(0.2)) continue;
+    const some = Array.from({ length: dice.below(5) }, () => dice.pick<unknown>(values) ?? null);
+    const isIn = (row: Fields) => some.some((value) => compare(row[field], value) === 0);
+    const isNegated = dice.chance(0.3);
+    const not = some.length === 1 ? some[0] : { in: some };
+    where[field] = { ...condition, ...(isNegated ? { not } : { in: some }) };
+    tests.push((row) => isIn(row) !== isNegated);
+  }
   const filter = dice.chance(0.2) ? ({ likes }: Fields) => (likes as number) % 2 === 0 : undefined;
   if (filter) tests.push(filter);
   const options = {

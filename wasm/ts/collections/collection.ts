@@ -44,6 +44,7 @@ import {
   upsertMethod,
 } from './row-writes.js';
 import { type Change, TransactionCollection, toChange } from './transaction-collection.js';
+import { UnsentRows, type UnsentSource } from './unsent-rows.js';
 
 /** Which rows a view has. */
 export interface ViewQuery<T> extends Query<T> {
@@ -61,7 +62,7 @@ export interface RowsView<T> extends ListView<readonly Row<T>[], Row<T>> {
 }
 
 /** The parts of a store that a collection uses. */
-export interface CollectionStore extends RowStore {
+export interface CollectionStore extends RowStore, UnsentSource {
   readonly scheduler: Scheduler;
   readonly writer: Writer;
   readonly updates: Updates;
@@ -89,6 +90,7 @@ export class Collection<T = Record<string, unknown>, New = T> {
   readonly #format: RowFormat;
   readonly #reads: RowReads;
   readonly #writes: RowWrites;
+  #unsent: UnsentRows | undefined;
 
   /** @internal */
   constructor(name: string, format: RowFormat, store: CollectionStore) {
@@ -296,6 +298,18 @@ export class Collection<T = Record<string, unknown>, New = T> {
   row(id: string | undefined): View<Row<T> | undefined> {
     if (id === undefined) return NO_ROW;
     return this.#reads.row(this.#writes.checkId('row', id)) as View<Row<T> | undefined>;
+  }
+
+  /**
+   * Returns a live view of the ids of the rows with a value or a file that this device has written,
+   * and of which no other has a copy yet: those that `status.pending` and `status.files.pending`
+   * count. It follows a write a moment later; its `ready` includes all earlier calls.
+   *
+   * A removal leaves no value, so it counts only in `status.pending`.
+   */
+  unsent(): View<ReadonlySet<string>> {
+    this.#unsent ??= new UnsentRows(this.name, this.#store);
+    return this.#unsent;
   }
 
   /**

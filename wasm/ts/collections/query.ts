@@ -30,12 +30,13 @@ export type Order<T> = (keyof Queryable<T> & string) | `-${keyof Queryable<T> & 
 /** Which rows to return, and in which order. */
 export interface Query<T> {
   /**
-   * A condition for each field: a value; a range by `gt`, `gte`, `lt` and `lte`; `startsWith` for a
-   * text; or `has` for a member of a set or array. `null` also matches a missing field, and
-   * `undefined` is refused. A value may have up to 1 KiB.
+   * A condition for each field: a value; a range by `gt`, `gte`, `lt` and `lte`; `in` for any of
+   * some values; `not` with a value or a condition; `startsWith` for a text; or `has` for a member
+   * of a set or array. `null` also matches a missing field, and `undefined` is refused. A value may
+   * have up to 1 KiB.
    *
-   * An index answers equal values, and a range or prefix of the first key of `orderBy`. The tab
-   * checks all other conditions row by row.
+   * An index answers equal values, `in` up to 1,000 combinations of values, and a range or prefix
+   * of the first key of `orderBy`. The tab checks all other conditions row by row.
    */
   where?: { [K in keyof Queryable<T>]?: ConditionOn<Queryable<T>[K]> } | undefined;
   /**
@@ -64,6 +65,9 @@ const JSON_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 
 const BY_ID: OrderKey = { name: 'id', isDescending: false };
 
+/** The most ranges that an index merges for `in`. A page compares the next row of each. */
+const RANGES_MAX = 1_000;
+
 /** A field of an index. */
 interface Column extends OrderKey {
   readonly field: string;
@@ -71,14 +75,22 @@ interface Column extends OrderKey {
   valueIn(cell: RowCell): unknown;
 }
 
-/** A checked query. The position of a row is the sort key of each column, and then its id. */
+/**
+ * A checked query. Its index has the columns whose values `where` lists, and then those of the
+ * order. The sort keys of the former are the *prefix* of a row. Those of the latter and its id are
+ * its *position*.
+ */
 export class QueryPlan {
   readonly #collection: string;
   readonly #format: RowFormat;
-  readonly #columns: readonly Column[];
+  readonly #listed: readonly Column[];
+  readonly #sorted: readonly Column[];
   /** Names the index. */
   readonly #index: string;
-  readonly #range: KeyRange;
+  readonly #prefixes: ReadonlySet<string>;
+  /** The positions that `where` selects, and those that `after` does. */
+  readonly #ranges: readonly KeyRange[];
+  readonly #bounds: KeyRange = EVERYTHING;
   /** Whether the index is read backwards. Its ids always ascend. */
   readonly #isReverse: boolean;
   /** The conditions that the index does not answer. */
@@ -110,37 +122,43 @@ export class QueryPlan {
       columnOf(method, definition, { ...BY_ID, name });
     // No index holds a field with an upgrade, because only the tab can convert its old values.
     const isIndexed = locale === undefined && !order.some(({ name }) => definition.upgrades.has(name));
-    this.collation = isIndexed && !sortsInTab ? undefined : new Collation(method, locale, order);
+    // Rows with listed ids are read directly, and sorted in the tab.
+    const hasListedIds = this.#residual.get('id')?.isValues === true;
+    const isSortedInTab = !isIndexed || sortsInTab || (hasListedIds && order.length > 1);
+    this.collation = isSortedInTab ? new Collation(method, locale, order) : undefined;
     this.usesIndexOrder = !this.collation && order.length > 1;
 
     const indexed = this.collation ? [BY_ID] : order;
     this.#isReverse = indexed.at(-1)?.isDescending === true;
     const sorted = sortColumns(method, definition, indexed);
     const first = sorted[0] ?? BY_ID;
-    const equal = [...this.#residual].filter(
-      ([name, { equals }]) => equals && name !== first.name && !definition.upgrades.has(name),
+    this.#ranges = (!first.isDescending && this.#takeRanges(first.name)) || [EVERYTHING];
+    const listed: Column[] = [];
+    let prefixes = [''];
+    for (const [name, { isValues, ranges }] of this.#residual) {
+      const isFew = ranges.length <= 1 || ranges.length * prefixes.length * this.#ranges.length <= RANGES_MAX;
+      if (!isValues || !isFew || hasListedIds || name === first.name || definition.upgrades.has(name)) continue;
+      this.#takeRanges(name);
+      listed.push(columnOf(method, definition, { ...BY_ID, name }));
+      prefixes = prefixes.flatMap((prefix) => ranges.map(([key]) => prefix + key));
+    }
+    this.#listed = listed;
+    this.#sorted = sorted;
+    this.#prefixes = new Set(prefixes);
+    this.#index = JSON.stringify(
+      [listed, sorted].map((columns) => columns.map(({ field, isDescending }) => [field, isDescending])),
     );
-    for (const [name] of equal) this.#residual.delete(name);
-    this.#columns = [...equal.map(([name]) => columnOf(method, definition, { ...BY_ID, name })), ...sorted];
-    this.#index = JSON.stringify(this.#columns.map(({ field, isDescending }) => [field, isDescending]));
-    const prefix = equal.map(([, { equals }]) => equals).join('');
-    let range = this.#takeRange(first);
 
     if (after !== undefined) {
       const cell = checkAfter(method, format, after, order);
       this.#after = this.collation?.positionOf(after);
       // The row may show a value that the validator has filled in, and the index has none.
-      const position = positionIn(sorted, after.id, (column) =>
-        cell ? column.valueIn(cell) : own(after, column.name),
-      );
-      if (!this.collation)
-        range = intersect(
-          range,
-          this.#isReverse ? { from: '', until: position } : { from: `${position}\0`, until: END },
-        );
+      const position =
+        keysIn(sorted, (column) => (cell ? column.valueIn(cell) : own(after, column.name))) + idKey(after.id);
+      if (!this.collation) this.#bounds = this.#boundsAfter(position);
     }
-    this.#range = { from: prefix + range.from, until: prefix + range.until };
-    this.key = JSON.stringify([this.#index, this.#range, order, locale, this.#after, [...this.#residual], this.limit]);
+    const selected = [this.#index, prefixes, this.#ranges, this.#bounds, [...this.#residual]];
+    this.key = JSON.stringify([selected, order, locale, this.#after, this.limit]);
   }
 
   /** Whether the tab may leave out rows of the index, so that the engine cannot count them. */
@@ -164,10 +182,13 @@ export class QueryPlan {
   /** Returns the position of a row, or `undefined` if it is not in the range. */
   positionOf(cell: RowCell): string | undefined {
     if (cell.index !== this.#index) {
-      cell.position = positionIn(this.#columns, cell.id, (column) => column.valueIn(cell));
+      const read = (column: Column) => column.valueIn(cell);
+      cell.prefix = keysIn(this.#listed, read);
+      cell.position = keysIn(this.#sorted, read) + idKey(cell.id);
       cell.index = this.#index;
     }
-    if (!contains(this.#range, cell.position as string)) return undefined;
+    const isIn = (ranges: readonly KeyRange[]) => contains(ranges, cell.position as string);
+    if (!this.#prefixes.has(cell.prefix as string) || !isIn(this.#ranges) || !isIn([this.#bounds])) return undefined;
     if (!this.collation) return cell.position;
     const row = this.#format.rowOf(cell);
     return row && this.collation.positionOf(row as Fields);
@@ -175,24 +196,29 @@ export class QueryPlan {
 
   /** Returns the request for the page after a position of the index. */
   request(select: RowQueryRequest['select'], limit: number, after?: string): RowQueryRequest {
-    const reverse = this.#isReverse;
+    const [from, until] = after === undefined ? this.#bounds : this.#boundsAfter(after);
     return {
       collection: this.#collection,
-      columns: encodeColumns(this.#columns),
-      from: after === undefined || reverse ? this.#range.from : `${after}\0`,
-      until: after === undefined || !reverse ? this.#range.until : after,
-      reverse,
+      columns: encodeColumns([...this.#listed, ...this.#sorted]),
+      prefixes: [...this.#prefixes],
+      ranges: this.#ranges,
+      from,
+      until,
+      reverse: this.#isReverse,
       limit,
       select,
     };
   }
 
-  /** Takes the condition on the first sort key out of the residual ones, if it is a range there. */
-  #takeRange({ name, isDescending }: OrderKey): KeyRange {
+  #boundsAfter(position: string): KeyRange {
+    return intersect(this.#bounds, this.#isReverse ? ['', position] : [`${position}\0`, END]);
+  }
+
+  /** Takes the ranges of a field out of the residual conditions. Its other tests stay there. */
+  #takeRanges(name: string): readonly KeyRange[] | undefined {
     const condition = this.#residual.get(name);
-    if (!condition || condition.has !== undefined || isDescending) return EVERYTHING;
-    this.#residual.delete(name);
-    return condition;
+    if (condition?.has === undefined && !condition?.not) this.#residual.delete(name);
+    return condition?.ranges;
   }
 }
 
@@ -247,9 +273,9 @@ function encodeColumns(columns: readonly Column[]): RowQueryRequest['columns'] {
   return columns.map(({ field, fallback, isDescending }) => [field, fallback, isDescending]);
 }
 
-function positionIn(columns: readonly Column[], id: string, read: (column: Column) => unknown): string {
+function keysIn(columns: readonly Column[], read: (column: Column) => unknown): string {
   const keys = columns.map((column) => (column.isDescending ? inverted(sortKey(read(column))) : sortKey(read(column))));
-  return [...keys, idKey(id)].join('');
+  return keys.join('');
 }
 
 function checkFilter<F>(method: string, filter: F): F {

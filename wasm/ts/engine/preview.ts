@@ -1,13 +1,14 @@
 /**
- * Keeps the first pages of recent views beside the data. The next opening shows them at once, while
- * it still loads the store and builds the indexes.
+ * Keeps the first pages of the first views of an opening beside the data. The next opening shows
+ * them at once, while it still loads the store and builds the indexes.
  */
 import { isStorePartial } from '../errors.js';
 import type { WasmStore } from '../gossipstore.js';
 import { setRealTimeout } from '../platform/timers.js';
 import { type AnyPage, keyOf, type PageRequest, readPage, StoredPages } from './stored-pages.js';
 
-const QUERIES_MAX = 16;
+/** A list, and a view for each of its cards. Later requests are not of the first screen. */
+const QUERIES_MAX = 64;
 
 /** How long after the last change the pages are read again. */
 const IDLE_MS = 1_000;
@@ -19,7 +20,7 @@ export class Preview {
   readonly #store: WasmStore;
   readonly #onError: (error: unknown) => void;
   #pages: StoredPages | undefined;
-  /** The latest requests of this opening, the oldest first. */
+  /** The first requests of this opening. */
   readonly #requests = new Map<string, PageRequest>();
   /** Whether `#pages` lacks one of them. */
   #hasNewRequest = false;
@@ -52,11 +53,11 @@ export class Preview {
   find(request: PageRequest): AnyPage | undefined {
     if (!request.isFirstPage) return undefined;
     const key = keyOf(request);
-    this.#requests.delete(key);
-    const [oldest] = this.#requests.set(key, request).keys();
-    if (this.#requests.size > QUERIES_MAX) this.#requests.delete(oldest as string);
+    // A request that had to wait for the load comes a second time.
+    const isKept = this.#requests.has(key) || this.#requests.size < QUERIES_MAX;
+    if (isKept) this.#requests.set(key, request);
     if (this.#phase === 'loading') return this.#pages?.find(request, 0);
-    this.#hasNewRequest ||= !this.#pages?.has(request);
+    if (isKept) this.#hasNewRequest ||= !this.#pages?.has(request);
     this.#rewriteWhenIdle();
     return this.#store.previewChanges()?.length === 0 ? this.#pages?.find(request, this.#store.revision) : undefined;
   }
@@ -132,7 +133,5 @@ export class Preview {
   #save(pages: StoredPages | undefined): void {
     this.#pages = pages;
     this.#burstBytesLeft -= pages?.save(this.#store) ?? 0;
-    // The engine keeps no preview of a store with entries that expire.
-    if (pages && !this.#store.previewChanges()) this.#burstBytesLeft = 0;
   }
 }

@@ -20,6 +20,8 @@ export function read(store: WasmStore, request: ReadRequest): unknown {
       return store.scan(request);
     case 'query':
       return store.query(request);
+    case 'unsent':
+      return store.unsentRows(request.collection);
     case 'document':
       return store.document(request.collection, request.id, request.field, request.known);
     case 'catchUp':

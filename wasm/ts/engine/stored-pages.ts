@@ -12,8 +12,9 @@ import { rowRequest } from '../requests/row-request.js';
 export type PageRequest = Extract<Request, { call: 'scan' | 'query' }>;
 export type AnyPage = Page | RowPage;
 
-/** The highest size of a stored page, in bytes. Each opening reads all of them. */
+/** The highest size of a stored page, and of all, in bytes. Each opening reads all of them. */
 const PAGE_BYTES_MAX = 64 * 1024;
+const BASE_BYTES_MAX = 1024 * 1024;
 
 /** The most rows of a patch. Each commit writes it again. */
 const PATCH_ROWS_MAX = 32;
@@ -49,11 +50,13 @@ export class StoredPages {
 
   static of(requests: readonly PageRequest[], pages: readonly AnyPage[]): StoredPages {
     const [id = 0] = crypto.getRandomValues(new Uint32Array(1));
-    return new StoredPages({
-      id,
-      requests,
-      pages: new Map(requests.map((request, i) => [keyOf(request), encodePage(pages[i])])),
-    });
+    let bytesLeft = BASE_BYTES_MAX;
+    const entryOf = (request: PageRequest, i: number) => {
+      const bytes = encodePage(pages[i]);
+      bytesLeft -= bytes?.length ?? 0;
+      return [keyOf(request), bytesLeft < 0 ? undefined : bytes] as const;
+    };
+    return new StoredPages({ id, requests, pages: new Map(requests.map(entryOf)) });
   }
 
   static decode(records: readonly Uint8Array[]): StoredPages | undefined {

@@ -89,7 +89,7 @@ export class Scheduler {
    * that insert waits until the view has loaded. The view misses nothing, because it shows this
    * tab's pending writes by itself, and gets an event when they are executed.
    */
-  async callForView<R extends RequestOf<'query' | 'scan'>>(request: R): Promise<Reply<R>> {
+  async callForView<R extends RequestOf<'query' | 'scan' | 'unsent'>>(request: R): Promise<Reply<R>> {
     try {
       return await this.#forward(request);
     } catch (error) {

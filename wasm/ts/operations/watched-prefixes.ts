@@ -1,5 +1,8 @@
 import { covers, shortestPrefixes } from '../requests/prefixes.js';
 
+/** With more prefixes, all plain keys are watched. Each new one would send the whole list again. */
+const PREFIXES_MAX = 64;
+
 /**
  * The prefixes under which a store needs the values of changes. The engine reports other changes
  * without values, because a first sync may change 100,000 keys that nobody is watching.
@@ -31,10 +34,15 @@ export class WatchedPrefixes {
     const count = (this.#counts.get(prefix) ?? 0) + delta;
     if (count === 0) this.#counts.delete(prefix);
     else this.#counts.set(prefix, count);
+    const isBackToFew = this.#counts.size === PREFIXES_MAX / 2 && this.#watched.includes('') && !this.#counts.has('');
     const isUnchanged =
-      count === 0 ? !this.#watched.includes(prefix) : this.#watched.some((other) => covers(other, prefix));
+      count === 0
+        ? !this.#watched.includes(prefix) && !isBackToFew
+        : this.#watched.some((other) => covers(other, prefix));
     if (isUnchanged) return;
-    this.#watched = shortestPrefixes(this.#counts.keys());
+    const needed = shortestPrefixes(this.#counts.keys());
+    const isTooMany = needed.filter((other) => covers('', other)).length > PREFIXES_MAX;
+    this.#watched = isTooMany ? shortestPrefixes(['', ...needed]) : needed;
     this.#watch(this.#watched);
   }
 }

@@ -35,14 +35,14 @@ import type {
 } from '../gossipstore.js';
 import type { SharedOptions, TokenProvider } from '../options.js';
 import type { Environment } from '../platform/environment.js';
-import { everything, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWrite, type Scope } from './scope.js';
+import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWrite, type Scope } from './scope.js';
 
 /**
  * The version of the messages between tabs, which carry these requests, replies and events. Tabs
  * with different versions cannot share a store, so the newer one takes it over.
  * `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
  */
-export const TABS_VERSION = 31;
+export const TABS_VERSION = 32;
 
 import type { Place } from '../directory/place.js';
 
@@ -165,6 +165,8 @@ export interface Calls {
   scan: { request: ScanRequest & PageOptions; reply: Page };
   /** Reads rows. `isExpected` as in `siblings`. */
   query: { request: RowQueryRequest & PageOptions & { isExpected?: boolean }; reply: RowPage };
+  /** The ids of the rows with a value or a file of this device that has no copy yet. */
+  unsent: { request: { collection: string }; reply: readonly string[] };
   /** The updates of a document, without the bytes of those that are `known`. */
   document: { request: { collection: string; id: string; field: string; known: string[] }; reply: EncodedDocument };
   /** When the value of a key, or the row with this head, expires. */
@@ -255,6 +257,7 @@ const CALLS = {
   catchUp: { kind: 'read', scope: ofPrefix },
   scan: { kind: 'read', scope: ofPrefix },
   query: { kind: 'read', scope: ofQuery },
+  unsent: { kind: 'read', scope: ofCollection },
   document: { kind: 'read', scope: ofRow },
   expiry: { kind: 'read', scope: ofKey },
   vector: { kind: 'read', scope: everything },

@@ -12,10 +12,14 @@ export const ofKeys = ({ keys }: { keys: readonly string[] }): Scope => keys;
 export const ofRow = ({ collection, id }: { collection: string; id: string }): Scope => [rowKey(collection, id)];
 export const ofPrefix = ({ prefix = '' }: { prefix?: string | undefined }): Scope => ({ prefixes: [prefix] });
 
+export const ofCollection = ({ collection }: { collection: string }): Scope => ({
+  prefixes: [collectionPrefix(collection)],
+});
+
 export function ofQuery({ collection, columns, from, until }: RowQueryRequest): Scope {
   // A position is the id itself if that is ASCII.
   const isOneRow = columns.length === 0 && until === `${from}\0` && /^[ -~]+$/.test(from);
-  return isOneRow ? [rowKey(collection, from)] : { prefixes: [collectionPrefix(collection)] };
+  return isOneRow ? [rowKey(collection, from)] : ofCollection({ collection });
 }
 
 export function ofWrite({ operations, expectedKeys = [], expectedRows = [] }: WriteRequest): Scope {

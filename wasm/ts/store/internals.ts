@@ -103,7 +103,10 @@ export function assemble(
     presences: acquired.presence,
     nameOf: (member) => target.members.get(member)?.name,
   });
-  const collections = new Collections({ ...base, writer, updates, documents, transactions }, definition);
+  const collections = new Collections(
+    { ...base, writer, updates, documents, transactions, onHostEvent: (listener) => void host.subscribe(listener) },
+    definition,
+  );
   const isShared = state.status.storage.kind === 'indexeddb';
   const streams = new ChangeStreams(
     watched,

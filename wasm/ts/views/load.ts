@@ -40,8 +40,11 @@ export class Load<C extends Cell> {
     return this.#missedRevision > this.#firstRevision;
   }
 
-  /** Reads until `count` selected cells are found, or there are no more. */
-  async run(selection: Selection<C>, count: number): Promise<void> {
+  /**
+   * Reads until `count` selected cells are found, or there are no more. A first page need only have
+   * more than `limit`.
+   */
+  async run(selection: Selection<C>, count: number, limit: number): Promise<void> {
     const slice = new TimeSlice();
     let last = this.after;
     // A filter or a schema may leave out most cells, so the pages grow.
@@ -61,7 +64,7 @@ export class Load<C extends Cell> {
       }
       if (
         last === undefined ||
-        this.#cells.size >= (isFirst && !selection.holdsAll ? Math.min(count, selection.limit + 1) : count)
+        this.#cells.size >= (isFirst && !selection.holdsAll ? Math.min(count, limit + 1) : count)
       ) {
         if (last !== undefined && this.kind !== 'refill') this.counted = await selection.count?.(isFirst);
         this.result = { last, revision: page.revision };

@@ -131,6 +131,12 @@ export class Table<C extends Cell> {
     window.close(this.#moved);
   }
 
+  /** Raises the limit of a window. The next `place` loads the cells that it lacks. */
+  grow(window: Window<C>, count: number): void {
+    window.grow(count);
+    this.#dirtyWindows.add(window);
+  }
+
   /** Forgets all that events have told. A table that is unused gets no events, so it would age. */
   reset(): void {
     this.#slots.clear();
@@ -304,17 +310,19 @@ export class Table<C extends Cell> {
     const load = new Load<C>(kind, kind === 'refill' ? window.end : undefined);
     this.#loads.set(window, load);
     const { selection } = window;
-    const count = selection.limit + SPARE_ITEMS - (kind === 'refill' ? window.size : 0);
+    window.failure = undefined;
+    const count = window.limit + SPARE_ITEMS - (kind === 'refill' ? window.size : 0);
     const onDone = () => {
       if (load.isCancelled) return;
       if (load.isOutdated) this.#load(window, kind);
       else this.#host.update();
     };
     const changedAt = this.#changedAt;
-    load.run(selection, selection.holdsAll ? Number.POSITIVE_INFINITY : count).then(onDone, (error) => {
+    load.run(selection, selection.holdsAll ? Number.POSITIVE_INFINITY : count, window.limit).then(onDone, (error) => {
       if (load.isCancelled) return;
       this.#cancelLoad(window);
       if (!isStorePartial(error)) {
+        window.failure = error;
         window.rejectLoaded(error);
         this.#host.reportError(error);
       } else if (changedAt === this.#changedAt) this.#suspend(window);

@@ -1,4 +1,5 @@
 /** Live data that is read synchronously, for rendering. */
+import { invalidOptions } from '../check.js';
 import { afterFirstCall } from '../platform/listeners.js';
 import type { Arrival } from './arrival.js';
 import { Signal } from './signal.js';
@@ -46,6 +47,15 @@ export interface ViewChanges<Item> {
 export interface ListView<T, Item> extends View<T> {
   /** Whether there are more items beyond `limit`. */
   readonly hasMore: boolean;
+  /**
+   * Raises the `limit` by `count`. The shown items stay, and the next ones join them. Resolves when
+   * those are shown, or there are no more. Rejects if the store is closed before, or its storage
+   * cannot be read. It is bound, so it can be passed on.
+   *
+   * Equal queries share a view, and so its growth. Once it has no subscribers, the same query
+   * begins with its own `limit` again.
+   */
+  readonly loadMore: (count: number) => Promise<void>;
   /** As in `View`. Listeners are also called when `loaded`, `hasMore` or `total` changes. */
   readonly subscribe: (listener: (current: T, changes: ViewChanges<Item>) => void) => () => void;
 }
@@ -59,9 +69,12 @@ export interface Projection<T, Item> {
 }
 
 /** The parts of a window that a view reads. */
-type Source = Pick<Window<unknown>, 'isLoaded' | 'isSubscribed' | 'loaded' | 'hasMore' | 'total' | 'onChange'> & {
+type Source = Pick<
+  Window<unknown>,
+  'limit' | 'isLoaded' | 'isSubscribed' | 'loaded' | 'hasMore' | 'total' | 'onChange'
+> & {
   readonly visible: readonly Placed[];
-  readonly selection: Pick<Window<unknown>['selection'], 'compare' | 'count' | 'id' | 'filter'>;
+  readonly selection: Pick<Window<unknown>['selection'], 'limit' | 'compare' | 'count' | 'id' | 'filter'>;
 };
 
 /** The view of a window. */
@@ -70,6 +83,7 @@ export class LiveView<T, Item> implements ListView<T, Item> {
   readonly #window: Source;
   readonly #projection: Projection<T, Item>;
   readonly #subscribed: Set<object>;
+  readonly #grow: (count: number) => Promise<void>;
   readonly #signal = new Signal();
   readonly initial: T;
   #current: T;
@@ -77,7 +91,14 @@ export class LiveView<T, Item> implements ListView<T, Item> {
   #projected: readonly Placed[] | undefined;
 
   /** @param subscribed holds the view while it has subscribers */
-  constructor(window: Source, projection: Projection<T, Item>, subscribed: Set<object>, arrival: Arrival) {
+  constructor(
+    window: Source,
+    projection: Projection<T, Item>,
+    subscribed: Set<object>,
+    arrival: Arrival,
+    grow: (count: number) => Promise<void>,
+  ) {
+    this.#grow = grow;
     this.arrival = arrival;
     this.#window = window;
     this.#projection = projection;
@@ -114,6 +135,20 @@ export class LiveView<T, Item> implements ListView<T, Item> {
   get total(): number | undefined {
     return this.#window.selection.count && this.#window.total;
   }
+
+  /**
+   * Whether an equal query may get this view. The growth of one without subscribers must not pass
+   * to it, because the garbage collector decides how long such a view lasts.
+   */
+  get isShared(): boolean {
+    return this.#window.isSubscribed || this.#window.limit === this.#window.selection.limit;
+  }
+
+  readonly loadMore = async (count: number): Promise<void> => {
+    if (!(count >= 0 && (Number.isInteger(count) || count === Number.POSITIVE_INFINITY)))
+      throw invalidOptions('loadMore', 'pass the number of further items, as in `loadMore(50)`');
+    await this.#grow(count);
+  };
 
   readonly subscribe = (listener: (current: T, changes: ViewChanges<Item>) => void): (() => void) => {
     let entries: readonly Placed[] = [];

@@ -43,7 +43,7 @@ export class Views implements TableHost {
   #answered: Waiter[] = [];
   #settling: Waiter[] = [];
   #isUpdateScheduled = false;
-  #hasEnded = false;
+  #endedBy: GossipStoreError | undefined;
 
   /** @param revision the revision of the last event before this opening */
   constructor(revision: number, watched: WatchedPrefixes, arrival: Arrival, reportError: (error: unknown) => void) {
@@ -64,10 +64,10 @@ export class Views implements TableHost {
     selection: Selection<C>,
     projection: Projection<T, D>,
   ): LiveView<T, D> {
-    const existing = this.#views.get(key)?.deref();
-    if (existing) return existing as LiveView<T, D>;
+    const existing = this.#views.get(key)?.deref() as LiveView<T, D> | undefined;
+    if (existing?.isShared) return existing;
     const window = new Window(selection);
-    const view = new LiveView(window, projection, this.#subscribed, this.#arrival);
+    const view = new LiveView(window, projection, this.#subscribed, this.#arrival, this.#grower(table, window));
     // Watched first, so that the events after the first page have the changes.
     const unwatch = this.#watched.add(selection.prefix);
     this.#tables.add(table as unknown as AnyTable);
@@ -119,7 +119,7 @@ export class Views implements TableHost {
    * @param includesLoading whether it also waits for the views that are not loaded yet
    */
   settled({ includesLoading = false } = {}): Promise<void> | undefined {
-    if (this.isEmpty || this.#hasEnded) return undefined;
+    if (this.isEmpty || this.#endedBy) return undefined;
     this.#scheduleUpdate();
     return new Promise((proceed) => this.#settling.push({ revision: this.#expected, includesLoading, proceed }));
   }
@@ -142,7 +142,7 @@ export class Views implements TableHost {
 
   /** Handles the end of the store: no more events will come. */
   end(reason: GossipStoreError): void {
-    this.#hasEnded = true;
+    this.#endedBy = reason;
     for (const table of this.#tables) table.end(reason);
     for (const { proceed } of this.#settling.splice(0)) proceed();
   }
@@ -151,7 +151,7 @@ export class Views implements TableHost {
     // A total or an index is computed again when the rows arrive.
     if (isStorePartial(error)) return;
     // Not at once, because a listener may write while the views are being updated.
-    if (!this.#hasEnded) queueMicrotask(() => this.#reportError(error));
+    if (!this.#endedBy) queueMicrotask(() => this.#reportError(error));
   }
 
   update(): void {
@@ -181,6 +181,18 @@ export class Views implements TableHost {
     const windows = [...this.#tables].flatMap((table) => table.place());
     for (const table of this.#tables) if (table.isUnused && this.#tables.delete(table)) table.reset();
     for (const window of windows) window.onChange();
+  }
+
+  #grower<C extends Cell>(table: Table<C>, window: Window<C>): (count: number) => Promise<void> {
+    return async (count) => {
+      table.grow(window, count);
+      do {
+        await window.loaded;
+        await this.settled();
+        const failure = this.#endedBy ?? window.failure;
+        if (failure && window.isShort(0)) throw failure;
+      } while (!window.isLoaded || window.isShort(0));
+    };
   }
 
   /** A method of its own, so that the function it returns cannot refer to the view. */

@@ -41,6 +41,7 @@ export interface Selection<C> {
   readonly id?: string | undefined;
   /** The prefix of the keys whose changes it needs. */
   readonly prefix: string;
+  /** The limit with which a window begins. */
   readonly limit: number;
   /** Whether the window needs all cells, to sort or count them. Pages may then have any order. */
   readonly holdsAll?: boolean;
@@ -82,6 +83,10 @@ const SINGLE_MOVES_MAX = 32;
 
 export class Window<C> {
   readonly selection: Selection<C>;
+  /** The most items that the view shows. */
+  limit: number;
+  /** The error of the last load, until another one begins. */
+  failure: unknown;
   #entries: Entry<C>[] = [];
   #visible: readonly Entry<C>[] = [];
   /** Whether entries have moved since `#visible` was made. */
@@ -105,13 +110,14 @@ export class Window<C> {
 
   constructor(selection: Selection<C>) {
     this.selection = selection;
+    this.limit = selection.limit;
     this.loaded = this.#promiseLoaded();
   }
 
   /** Returns whether an item is in the result, and not one of the spare items. */
   shows(id: string): boolean {
     const entry = this.#byId.get(id);
-    const firstSpare = this.#entries[this.selection.limit];
+    const firstSpare = this.#entries[this.limit];
     return entry !== undefined && (!firstSpare || this.selection.compare(entry.position, firstSpare.position) < 0);
   }
 
@@ -127,7 +133,7 @@ export class Window<C> {
   get visible(): readonly Entry<C>[] {
     if (!this.#hasMoved) return this.#visible;
     this.#hasMoved = false;
-    const entries = this.#entries.slice(0, this.selection.limit);
+    const entries = this.#entries.slice(0, this.limit);
     const isSame =
       entries.length === this.#visible.length && entries.every(({ item }, i) => item === this.#visible[i]?.item);
     if (!isSame) this.#visible = entries;
@@ -135,7 +141,7 @@ export class Window<C> {
   }
 
   get hasMore(): boolean {
-    return this.size > this.selection.limit || this.end !== undefined;
+    return this.size > this.limit || this.end !== undefined;
   }
 
   /** The number of all selected items, as far as it is known. */
@@ -145,7 +151,7 @@ export class Window<C> {
 
   /** Whether there are more items, and the window has fewer than its limit plus `spare`. */
   isShort(spare: number): boolean {
-    return this.end !== undefined && this.size < this.selection.limit + spare;
+    return this.end !== undefined && this.size < this.limit + spare;
   }
 
   /**
@@ -178,10 +184,16 @@ export class Window<C> {
     return true;
   }
 
+  /** Raises the limit. The spare items are shown at once. */
+  grow(count: number): void {
+    this.limit += count;
+    this.#hasMoved = true;
+  }
+
   /** Releases the last items, if the window has far more than it needs. */
   trim(released: Set<Slot<C>>): void {
-    const { limit, holdsAll } = this.selection;
-    if (!this.isLoaded || holdsAll || this.size <= limit + 2 * SPARE_ITEMS) return;
+    const { limit } = this;
+    if (!this.isLoaded || this.selection.holdsAll || this.size <= limit + 2 * SPARE_ITEMS) return;
     for (const entry of this.#entries.splice(limit + SPARE_ITEMS)) this.#release(entry, released);
     this.end = this.#entries.at(-1)?.position;
   }

@@ -58,8 +58,10 @@ export const CardView = memo((props: Props) => {
   const { ref } = useSortable({ id, index, group: day, data, disabled: !canEdit });
   const { data: items = [] } = useView(board.itemsOf(id));
   const note = useText(card.note).data?.slice(0, EXCERPT_CHARS).trim() ?? '';
-  const { unsentSince = Infinity } = useDelivery();
-  const isUnsent = [card, ...items].some((row) => row.updatedBy === board.store.me && row.updatedAt > unsentSince);
+  const { isOffline } = useDelivery();
+  const [unsentCards, unsentItems] = useView([board.cards.unsent(), board.items.unsent()]);
+  // Online, each edit is unsent for a second, and the mark would only flicker.
+  const isUnsent = isOffline && (unsentCards?.data?.has(id) || items.some((item) => unsentItems?.data?.has(item.id)));
   const title = titleOf(card);
   const titleButton = useRef<HTMLButtonElement>(null);
   const focusTitle = () => requestAnimationFrame(() => titleButton.current?.focus({ preventScroll: true }));

@@ -1,15 +1,13 @@
-// Which of this device's changes have left it, and who lacks them. `status` counts the changes that
-// wait; this remembers since when, and who was away meanwhile.
+// Who lacks this device's changes: this remembers who was away when they were made.
 import type { Status } from '@gossipstore/core';
 import type { Board } from '../data/board.js';
-import { load, save } from '../page/saved.js';
 
 /** The status may report the end of a link this much later than a write that came after it. */
 const STATUS_DELAY_MS = 1_000;
 
 export interface DeliveryState {
-  /** While nobody can be reached: the time after which this device's changes are not sent yet. */
-  readonly unsentSince: number | undefined;
+  /** Whether there are changes, and nobody can be reached to take them. */
+  readonly isOffline: boolean;
   /** The people whose link has ended. Their presence lasts some seconds longer. */
   readonly unlinked: readonly string[];
   /** Those of them who have left before this device's last change. */
@@ -17,23 +15,18 @@ export interface DeliveryState {
 }
 
 export class Delivery {
-  state: DeliveryState = { unsentSince: undefined, unlinked: [], behind: [] };
+  state: DeliveryState = { isOffline: false, unlinked: [], behind: [] };
   readonly #listeners = new Set<() => void>();
   readonly #board: Board;
-  readonly #key: string;
   /** When the link to each person has ended; `Infinity` while it stands. */
   readonly #unlinkedAt = new Map<string, number>();
   #changedAt = 0;
-  #sentAt: number;
   #pending: number;
 
   constructor(board: Board) {
     const { store } = board;
     this.#board = board;
-    this.#key = `sentAt ${store.name}`;
-    this.#sentAt = load(this.#key, Date.now());
     this.#pending = store.status.pending;
-    save(this.#key, this.#sentAt);
     store.addEventListener('status', ({ status }) => this.#onStatus(status));
     this.#onStatus(store.status);
   }
@@ -55,10 +48,6 @@ export class Delivery {
 
   #onStatus({ pending, peers, sync }: Status): void {
     const isFirstLink = this.#unlinkedAt.size === 0 && peers.length > 0;
-    if (pending === 0 && this.#pending > 0) {
-      this.#sentAt = Date.now();
-      save(this.#key, this.#sentAt);
-    }
     if (pending > this.#pending) this.#changedAt = Date.now();
     for (const [by, at] of this.#unlinkedAt) this.#unlinkedAt.set(by, Math.min(at, Date.now()));
     for (const { by } of peers) this.#unlinkedAt.set(by, Infinity);
@@ -67,7 +56,7 @@ export class Delivery {
     const unlinked = leftBefore(Infinity);
     const behind = leftBefore(this.#changedAt + STATUS_DELAY_MS);
     this.#pending = pending;
-    const state = { unsentSince: sync === 'offline' ? this.#sentAt : undefined, unlinked, behind };
+    const state = { isOffline: sync === 'offline', unlinked, behind };
     if (JSON.stringify(state) === JSON.stringify(this.state)) return;
     this.state = state;
     for (const listener of this.#listeners) listener();
