@@ -28,7 +28,8 @@ export async function packDebian({ programs, version, architecture, into }) {
     add(`usr/lib/systemd/system/${UNIT}`, beside(UNIT));
     // They may contain secrets. systemd passes them to the relay.
     for (const name of SETTINGS) add(`etc/gossipstore/${name}`, beside(name), 0o600);
-    for (const name of ['alerts.yml', 'grafana.json', 'haproxy.cfg']) add(`usr/share/gossipstore-relay/${name}`, beside(name));
+    for (const name of ['alerts.yml', 'grafana.json', 'haproxy.cfg'])
+      add(`usr/share/gossipstore-relay/${name}`, beside(name));
     add('usr/share/doc/gossipstore-relay/copyright', LICENCES.map((name) => readFileSync(join(ROOT, name))).join('\n'));
     add('DEBIAN/conffiles', SETTINGS.map((name) => `/etc/gossipstore/${name}\n`).join(''));
     add('DEBIAN/postinst', script('configure', `systemctl daemon-reload; systemctl try-restart ${UNIT}`), 0o755);

@@ -77,21 +77,35 @@ export class Consumer {
   }
 }
 
-/** Visits a page until it has a title, and reloads it. Returns both titles. */
-export async function visitTwice(url) {
+/** Visits a page until it has a title, calls `between`, and reloads it. Returns both titles. */
+export async function visitTwice(url, between) {
   // Electron lets pages from the disk load modules. Chromium needs a flag for it.
   const args = [...CHROMIUM_FLAGS, '--allow-file-access-from-files'];
   const browser = await chromium.launch({ executablePath: findChromium(), args });
   try {
-    const page = await browser.newPage();
-    const titles = [];
-    for (const load of [() => page.goto(url), () => page.reload()]) {
-      await load();
-      await page.waitForFunction(() => document.title !== '');
-      titles.push(await page.title());
-    }
-    return titles;
+    return await titlesOf(await browser.newPage(), url, between);
   } finally {
     await browser.close();
   }
+}
+
+/** As {@link visitTwice}, for the popup of the extension in a folder. */
+export async function visitExtension(folder) {
+  const args = [...CHROMIUM_FLAGS, `--disable-extensions-except=${folder}`, `--load-extension=${folder}`];
+  const context = await chromium.launchPersistentContext('', { executablePath: findChromium(), args });
+  try {
+    const worker = context.serviceWorkers()[0] ?? (await context.waitForEvent('serviceworker'));
+    return await titlesOf(await context.newPage(), new URL('popup.html', worker.url()).href);
+  } finally {
+    await context.close();
+  }
+}
+
+async function titlesOf(page, url, between) {
+  const title = () => page.waitForFunction(() => document.title).then((found) => found.jsonValue());
+  await page.goto(url);
+  const first = await title();
+  await between?.(page);
+  await page.reload();
+  return [first, await title()];
 }

@@ -3,14 +3,14 @@
  * A store must keep its data over a reload.
  */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { PACKAGE_DIST, relayBinary } from '../../../scripts/paths.mjs';
+import { PACKAGE_DIST, ROOT, relayBinary } from '../../../scripts/paths.mjs';
 import { freePort, startRelay } from '../../../scripts/relay.mjs';
 import { pack } from '../../../scripts/tarballs.mjs';
-import { Consumer, visitTwice } from './consumer.mjs';
+import { Consumer, visitExtension, visitTwice } from './consumer.mjs';
 
 /**
  * The project, and its entry point: a folder with the built page, or a script of the project that
@@ -31,9 +31,9 @@ const CASES = [
   ['a page without a bundler', 'page', '.'],
   ['a page from the disk, as Electron loads it', 'page', 'file'],
   ['Next.js', 'next', 'start'],
-  ['SvelteKit', 'sveltekit', 'start'],
   ['Nuxt', 'nuxt', 'start'],
   ['Solid', 'solid', 'dist'],
+  ['Angular', 'angular', 'dist'],
   ['Node', 'node'],
   ['Bun', 'bun'],
   ['Deno', 'deno'],
@@ -73,3 +73,33 @@ for (const [name, project, entryPoint, versions] of CASES) {
     assert.deepEqual(await visitTwice(server.url), ['visit 1', 'visit 2']);
   });
 }
+
+/** Builds a project, and checks that a page of the docs shows one of its files as it is. */
+function buildDocumented(t, project, file, page) {
+  const consumer = new Consumer(project, tarball);
+  t.after(() => consumer.remove());
+  assert.ok(readFileSync(join(ROOT, page), 'utf8').includes(readFileSync(join(consumer.folder, file), 'utf8')));
+  consumer.run('npm', 'run', 'build');
+  return consumer;
+}
+
+test('works in SvelteKit, which then starts offline @soak', async (t) => {
+  const consumer = buildDocumented(t, 'sveltekit', 'src/service-worker.js', 'docs/start/sveltekit.md');
+  const built = readdirSync(join(consumer.folder, '.svelte-kit/output/client'), { recursive: true });
+  assert.ok(built.some((name) => name.endsWith('.wasm.br')));
+  const server = await consumer.serve('start');
+  let isServed = true;
+  t.after(() => isServed && server.close());
+  const goOffline = async (page) => {
+    await page.evaluate(() => navigator.serviceWorker.ready.then(() => {}));
+    await page.context().setOffline(true);
+    isServed = false;
+    server.close();
+  };
+  assert.deepEqual(await visitTwice(server.url, goOffline), ['visit 1', 'visit 2']);
+});
+
+test('works in an extension @soak', async (t) => {
+  const { folder } = buildDocumented(t, 'extension', 'manifest.json', 'docs/start/extensions.md');
+  assert.deepEqual(await visitExtension(join(folder, 'dist')), ['visit 1', 'visit 2']);
+});

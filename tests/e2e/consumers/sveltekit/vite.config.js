@@ -1,3 +1,4 @@
+import { preloadEngine } from '@gossipstore/core/vite';
 import { sveltekit } from '@sveltejs/kit/vite';
 
-export default { plugins: [sveltekit()] };
+export default { plugins: [sveltekit(), preloadEngine()] };
