@@ -294,3 +294,28 @@ it.each(['C', 'en-US@posix'])('sorts by the default locale if the browser report
   await rows.insertMany([{ name: 'Zebra' }, { name: 'apple' }]);
   expect(await rows.find({ orderBy: 'name', locale: language })).toMatchObject([{ name: 'apple' }, { name: 'Zebra' }]);
 });
+
+it('does not multiply long lists of `in` beside an empty one', async () => {
+  const rows = (await open()).collection('rows');
+  const many = { in: Array.from({ length: 2_000 }, (_, n) => n) };
+  expect(await rows.find({ where: { a: { in: [] }, b: many, c: many, d: many }, orderBy: 'a' })).toEqual([]);
+});
+
+it('shares the request for unsent rows until a call or an event, and keeps its answer after `close`', async () => {
+  const store = await member();
+  const rows = store.collection('rows');
+  const unsent = rows.unsent();
+  expect(unsent.ready).toBe(unsent.ready);
+  void rows.insert({ id: 'new' });
+  expect(await unsent.ready).toEqual(new Set(['new']));
+  await store.close();
+  expect(await unsent.ready).toEqual(new Set(['new']));
+});
+
+it('follows thousands of views of keys', async () => {
+  const store = await member();
+  const views = Array.from({ length: 2_000 }, (_, n) => store.view(`key ${n};`));
+  await Promise.all(views.map(({ ready }) => ready));
+  await store.setMany(views.map((_, n) => [`key ${n};`, n]));
+  expect(views.map(({ current }) => current)).toEqual(views.map((_, n) => n));
+});

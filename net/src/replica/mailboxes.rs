@@ -223,6 +223,7 @@ impl SharedReplica {
             let written = store.vector().get(&author);
             store
                 .live(author, copied.min(written), written)
+                .filter(|entry| !store.is_expired(entry.expires))
                 .for_each(|entry| add(entry.key));
         }
         for (file, _) in state.files.catalog.unsent() {

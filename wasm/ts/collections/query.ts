@@ -136,7 +136,7 @@ export class QueryPlan {
     const listed: Column[] = [];
     let prefixes = [''];
     for (const [name, { isValues, ranges }] of this.#residual) {
-      const isFew = ranges.length <= 1 || ranges.length * prefixes.length * this.#ranges.length <= RANGES_MAX;
+      const isFew = ranges.length <= 1 || ranges.length * prefixes.length * (this.#ranges.length || 1) <= RANGES_MAX;
       if (!isValues || !isFew || hasListedIds || name === first.name || definition.upgrades.has(name)) continue;
       this.#takeRanges(name);
       listed.push(columnOf(method, definition, { ...BY_ID, name }));

@@ -10,6 +10,9 @@ import { type AnyPage, keyOf, type PageRequest, readPage, StoredPages } from './
 /** A list, and a view for each of its cards. Later requests are not of the first screen. */
 const QUERIES_MAX = 64;
 
+/** A request is stored with its page, and a list for `in` may have any length. */
+const REQUEST_CHARS_MAX = 8 * 1024;
+
 /** How long after the last change the pages are read again. */
 const IDLE_MS = 1_000;
 
@@ -53,6 +56,7 @@ export class Preview {
   find(request: PageRequest): AnyPage | undefined {
     if (!request.isFirstPage) return undefined;
     const key = keyOf(request);
+    if (key.length > REQUEST_CHARS_MAX) return undefined;
     // A request that had to wait for the load comes a second time.
     const isKept = this.#requests.has(key) || this.#requests.size < QUERIES_MAX;
     if (isKept) this.#requests.set(key, request);

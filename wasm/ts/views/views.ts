@@ -24,7 +24,7 @@ interface Waiter {
 }
 
 export class Views implements TableHost {
-  readonly #arrival: Arrival;
+  readonly arrival: Arrival;
   readonly #watched: WatchedPrefixes;
   readonly #reportError: (error: unknown) => void;
   /** The tables that have windows or patches. */
@@ -47,7 +47,7 @@ export class Views implements TableHost {
 
   /** @param revision the revision of the last event before this opening */
   constructor(revision: number, watched: WatchedPrefixes, arrival: Arrival, reportError: (error: unknown) => void) {
-    this.#arrival = arrival;
+    this.arrival = arrival;
     this.#reported = revision;
     this.#watched = watched;
     this.#reportError = reportError;
@@ -67,7 +67,7 @@ export class Views implements TableHost {
     const existing = this.#views.get(key)?.deref() as LiveView<T, D> | undefined;
     if (existing?.isShared) return existing;
     const window = new Window(selection);
-    const view = new LiveView(window, projection, this.#subscribed, this.#arrival, this.#grower(table, window));
+    const view = new LiveView(window, projection, this.#subscribed, this.arrival, this.#grower(table, window));
     // Watched first, so that the events after the first page have the changes.
     const unwatch = this.#watched.add(selection.prefix);
     this.#tables.add(table as unknown as AnyTable);
