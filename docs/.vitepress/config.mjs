@@ -49,7 +49,7 @@ const SECTIONS = {
     'Shared text': 'guides/text',
     Presence: 'guides/presence',
     Undo: 'guides/undo',
-    'A history of changes': 'guides/history',
+    'History and audit log': 'guides/history',
   },
   Share: {
     Invitations: 'guides/invitations',

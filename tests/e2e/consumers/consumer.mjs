@@ -89,7 +89,7 @@ export async function visitTwice(url, between) {
   }
 }
 
-/** As {@link visitTwice}, for the popup of the extension in a folder. */
+/** As {@link visitTwice}, for the popup of an extension. It needs the full browser of the soak. */
 export async function visitExtension(folder) {
   const args = [...CHROMIUM_FLAGS, `--disable-extensions-except=${folder}`, `--load-extension=${folder}`];
   const context = await chromium.launchPersistentContext('', { executablePath: findChromium(), args });

@@ -24,7 +24,7 @@ test('the board leads to the docs, their search finds a guide, and they lead bac
   const { page } = await visit();
   await page.getByRole('link', { name: 'Docs' }).click();
   await page.getByRole('button', { name: 'Search' }).click();
-  const guides = { pagination: 'Long lists', 'audit log': 'A history of changes', sum: 'Totals', csv: 'Import a CSV' };
+  const guides = { pagination: 'Long lists', 'audit log': 'History and audit', sum: 'Totals', csv: 'Import a CSV' };
   for (const [words, title] of Object.entries(guides)) {
     await page.getByRole('searchbox').fill(words);
     await expect(page.getByRole('option').first()).toContainText(title);
