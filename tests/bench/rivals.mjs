@@ -2,7 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 
-const { devDependencies } = JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8'));
+const pinsOf = (path) => JSON.parse(readFileSync(new URL(path, import.meta.url), 'utf8')).devDependencies;
+const VERSIONS = { ...pinsOf('package.json'), ...pinsOf('suites/peers/package.json') };
 
 /** By the name of their column: the npm packages, and how the suites use them. */
 export const RIVALS = {
@@ -16,6 +17,8 @@ export const RIVALS = {
     packages: ['tinybase'],
     usage: 'with an index and its persister for IndexedDB; single edits are not saved',
   },
+  Evolu: { packages: ['@evolu/web', '@evolu/common'], usage: 'one table, with an index for the first screen' },
+  Jazz: { packages: ['jazz-tools'], usage: 'a list with a map for each row, all in one group' },
   Loro: { packages: ['loro-crdt'], usage: 'a top-level map, as wasm in Node' },
   PouchDB: { packages: ['pouchdb-browser'], usage: 'with its default adapter' },
   'idb-keyval': { packages: ['idb-keyval'], usage: 'with its default database' },
@@ -30,5 +33,5 @@ export const RIVALS = {
 
 /** Returns the packages of a rival, each as `name@version`. */
 export function packagesOf(rival) {
-  return RIVALS[rival].packages.map((name) => `${name}@${devDependencies[name]}`);
+  return RIVALS[rival].packages.map((name) => `${name}@${VERSIONS[name]}`);
 }

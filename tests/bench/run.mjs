@@ -23,6 +23,7 @@ const NAMES = [
   'sync',
   'api',
   'rows',
+  'peers',
   'text',
   'durable',
   'files',

@@ -1,5 +1,6 @@
 /** The stored first pages of views: shown before the store is loaded, and never out of date. */
 import { cpSync } from 'node:fs';
+import { ClassicLevel } from 'classic-level';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { member, temporaryFolder } from './store.js';
 
@@ -24,6 +25,35 @@ async function filled() {
 function shownWhileLoading(store: Store) {
   const shown = cardsOf(store).view(QUERY).ready;
   return Promise.race([store.collection('others').count(), shown.then((rows) => rows.map(({ likes }) => likes))]);
+}
+
+/**
+ * Holds back the disk's pages of entries. `release` returns how many the engine has got until then.
+ * So that a test fails and does not hang, the pages come after some seconds anyway.
+ */
+function holdBackPages() {
+  const PAGE_KIND = 3;
+  let [count, open] = [0, () => {}];
+  const opened = new Promise<void>((resolve) => (open = resolve));
+  const timer = setTimeout(open, 10_000);
+  const { iterator } = ClassicLevel.prototype;
+  const spy = vi.spyOn(ClassicLevel.prototype, 'iterator').mockImplementation(function (this: never, range) {
+    const records = iterator.call(this, range);
+    const next = records.next.bind(records) as () => Promise<[Uint8Array, Uint8Array] | undefined>;
+    const held = async () => {
+      const record = await next();
+      if (record?.[0][0] === PAGE_KIND) await opened.then(() => (count += 1));
+      return record;
+    };
+    return Object.assign(records, { next: held });
+  });
+  const release = () => {
+    spy.mockRestore();
+    clearTimeout(timer);
+    open();
+    return count;
+  };
+  return { release };
 }
 
 const top = (model: Map<string, number>) => [...model.values()].sort((a, b) => b - a).slice(0, QUERY.limit);
@@ -75,7 +105,9 @@ it('includes an earlier write to its collection, and follows later ones', async 
   expect(view.current.slice(0, 3).map(({ id }) => id)).toEqual(['top', '3', '29999']);
 });
 
-it('is kept with a view for each of many cards and a key that expires, until a shown row expires', async () => {
+it('is kept with a view for each of many cards and a key that expires, until a shown row expires', {
+  timeout: 60_000,
+}, async () => {
   const { directory, model } = await filled();
   const DAY = 86_400_000;
   const commentsOf = (store: Store, card: number) => store.collection('comments').view({ where: { card } }).ready;
@@ -92,10 +124,15 @@ it('is kept with a view for each of many cards and a key that expires, until a s
   onTestFinished(() => void vi.useRealTimers());
   for (const wait of [0, 2 * DAY, 0]) {
     vi.setSystemTime(Date.now() + wait);
+    const pages = holdBackPages();
     await using store = await open(directory);
-    const screen = [shownWhileLoading(store), ...Array.from({ length: 20 }, (_, card) => commentsOf(store, card))];
-    const first = await Promise.race([store.collection('others').count(), Promise.all(screen)]);
-    expect(first, `after ${wait} ms`).toEqual([[1e6, ...top(model).slice(0, -1)], ...Array(20).fill([])]);
+    const list = await cardsOf(store).view(QUERY).ready;
+    const comments = await Promise.all(Array.from({ length: 20 }, (_, card) => commentsOf(store, card)));
+    expect(pages.release(), `after ${wait} ms`).toBe(0);
+    expect(list.map(({ likes }) => likes)).toEqual([1e6, ...top(model).slice(0, -1)]);
+    expect(comments).toEqual(Array(20).fill([]));
+    // The opening stores the first pages again when it has loaded.
+    await store.collection('others').count();
   }
   vi.setSystemTime(Date.now() + 2 * DAY);
   const view = cardsOf(await open(directory)).view(QUERY);

@@ -7,7 +7,7 @@ import { addressOf, CONTENDERS, IDLE_MS, originOf, serveRows, serveSites } from 
 export const title = 'A return visit';
 export const description = `The page of [the first visit](#the-first-visit) is opened again, and shows 50 rows from the
 disk. The time counts from the navigation. The processor is throttled four times, the scripts are in the browser's cache, and
-GossipStore connects to a relay.`;
+GossipStore connects to a relay. In the last row, it also has a view for each of 20 cards, and a key that expires.`;
 export const parts = ['package', 'relay'];
 
 export async function measure(harness) {
@@ -15,12 +15,12 @@ export async function measure(harness) {
   const relays = [`ws://127.0.0.1:${(await harness.startMailboxRelay()).port}`];
 
   /** Returns a browser that has visited a contender's page, and has stored so many rows. */
-  async function firstVisit(name, count) {
+  async function firstVisit(name, count, hasCards) {
     const files = originOf(await serveRows(harness, count));
     const args = [`${files}/rows.json`, 1, { relays }];
     const source = name === OURS ? await harness.callOnce(originOf(sites[OURS]), 'publish', { args }) : files;
     const context = await harness.newContext(mkdtempSync(join(harness.folder, 'profile-')));
-    const tab = await harness.openTab(addressOf(sites[name], { source }), context);
+    const tab = await harness.openTab(addressOf(sites[name], { source, hasCards }), context);
     await tab.call('firstRows');
     while ((await tab.call('count')) < count) await setTimeout(100);
     await setTimeout(harness.scale(IDLE_MS, 0));
@@ -28,10 +28,10 @@ export async function measure(harness) {
     return context;
   }
 
-  async function returnVisit(name, context) {
+  async function returnVisit(name, context, hasCards) {
     const page = await context.newPage();
     await (await context.newCDPSession(page)).send('Emulation.setCPUThrottlingRate', { rate: 4 });
-    await page.goto(addressOf(sites[name], { relays }));
+    await page.goto(addressOf(sites[name], { relays, hasCards }));
     const { shownAt } = await page.evaluate(() => window.loaded.firstRows());
     await setTimeout(harness.scale(1_000, 0));
     await page.close();
@@ -39,11 +39,14 @@ export async function measure(harness) {
   }
 
   const rows = [];
-  for (const count of harness.scale([200, 1_000, 5_000], [200])) {
+  for (const count of harness.scale([200, 1_000, 5_000, 20_000], [200])) {
+    const hasCards = count === 20_000;
     const label = `${count.toLocaleString('en')} rows`;
     const contexts = {};
-    for (const name of CONTENDERS) contexts[name] = await firstVisit(name, count);
-    const { shownAt } = await harness.rounds(label, 7, CONTENDERS, (name) => returnVisit(name, contexts[name]));
+    for (const name of CONTENDERS) contexts[name] = await firstVisit(name, count, hasCards);
+    const { shownAt } = await harness.rounds(label, 7, CONTENDERS, (name) =>
+      returnVisit(name, contexts[name], hasCards),
+    );
     for (const context of Object.values(contexts)) await context.close();
     rows.push(lower(label, 'ms', shownAt, { rival: 'Dexie' }));
   }

@@ -2,6 +2,9 @@ import { GossipStore } from '@gossipstore/core';
 import { wasmBytes } from '../../harness/wasm-memory.mjs';
 import { LIMIT, start } from './page.mjs';
 
+const CARDS = 20;
+const DAY_MS = 86_400_000;
+
 let store;
 const placesOf = (store) => store.collection('places');
 
@@ -19,15 +22,21 @@ start({
     if (options.mailbox !== false) await store.synced().then(() => store.close());
     return invitation;
   },
-  async open({ source, relays, writesFirst }, show, showTitle) {
+  async open({ source, relays, writesFirst, hasCards }, show, showTitle) {
     if (source && GossipStore.previewLink(source)?.title) showTitle();
     store = await (source
       ? GossipStore.join(source, { name: 'bench', relays })
       : GossipStore.open('bench', { relays }));
     if (writesFirst) void store.set('last opened', Date.now());
-    placesOf(store)
-      .view({ where: { isVisited: false }, orderBy: 'name', limit: LIMIT })
-      .subscribe(show);
+    const list = placesOf(store).view({ where: { isVisited: false }, orderBy: 'name', limit: LIMIT });
+    list.subscribe(show);
+    if (!hasCards) return;
+    if (source) await store.synced().then(() => store.set('draft', 'x', { ttl: DAY_MS }));
+    await list.ready;
+    for (const { id } of list.current.slice(0, CARDS)) {
+      const comments = store.collection('comments').view({ where: { place: id } });
+      comments.subscribe(() => {});
+    }
   },
   async count() {
     await store.synced();

@@ -1,0 +1,48 @@
+import { co, z } from 'jazz-tools';
+import { JazzBrowserContextManager } from 'jazz-tools/browser';
+import { LIMIT, start } from './page.mjs';
+
+const fields = (type, names) => Object.fromEntries(names.map((name) => [name, type]));
+const Place = co.map({
+  ...fields(z.string(), ['name', 'altName', 'country', 'featureCode', 'adminCode', 'muni']),
+  ...fields(z.number(), ['population', 'longitude', 'latitude']),
+  isVisited: z.boolean(),
+});
+const Places = co.list(Place);
+const WITHOUT_LIMIT = { timeout: 1e9 };
+
+let account;
+let places = [];
+const first = (rows, compare) => rows.toSorted(compare).slice(0, LIMIT);
+
+start({
+  async open({ server, invitation }) {
+    const manager = new JazzBrowserContextManager();
+    await manager.createContext({ sync: server ? { peer: server } : { when: 'never' } });
+    account = manager.getCurrentValue().me;
+    const id = invitation ?? localStorage.places;
+    // It has no queries, so sorting needs all rows. A new device may ask before the server has them.
+    while (id && !places.$isLoaded) places = await Places.load(id, { resolve: { $each: true } });
+  },
+  async insert(rows) {
+    const owner = co.group().create().makePublic();
+    places = Places.create(
+      rows.map(({ id: _, ...row }) => Place.create(row, owner)),
+      owner,
+    );
+    localStorage.places = places.$jazz.id;
+    await account.$jazz.waitForAllCoValuesSync(WITHOUT_LIMIT);
+  },
+  edit(place, population) {
+    place.$jazz.set('population', population);
+    return place.$jazz.waitForSync();
+  },
+  byName: async () =>
+    first(
+      places.filter((place) => !place.isVisited),
+      (a, b) => (a.name < b.name ? -1 : 1),
+    ),
+  largest: async () => first([...places], (a, b) => b.population - a.population),
+  count: async () => places.length,
+  invite: () => account.$jazz.waitForAllCoValuesSync(WITHOUT_LIMIT).then(() => places.$jazz.id),
+});
