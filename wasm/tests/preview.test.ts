@@ -1,5 +1,6 @@
 /** The stored first pages of views: shown before the store is loaded, and never out of date. */
 import { cpSync } from 'node:fs';
+import { GossipStore } from '@gossipstore/core';
 import { ClassicLevel } from 'classic-level';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { member, temporaryFolder } from './store.js';
@@ -29,6 +30,7 @@ function shownWhileLoading(store: Store) {
 
 /**
  * Holds back the disk's pages of entries. `release` returns how many the engine has got until then.
+ * The request that reads the end of the journal is filled up with the first pages, and passes.
  * So that a test fails and does not hang, the pages come after some seconds anyway.
  */
 function holdBackPages() {
@@ -40,9 +42,12 @@ function holdBackPages() {
   const spy = vi.spyOn(ClassicLevel.prototype, 'iterator').mockImplementation(function (this: never, range) {
     const records = iterator.call(this, range);
     const next = records.next.bind(records) as () => Promise<[Uint8Array, Uint8Array] | undefined>;
+    let isJournal = false;
     const held = async () => {
       const record = await next();
-      if (record?.[0][0] === PAGE_KIND) await opened.then(() => (count += 1));
+      const kind = record?.[0][0] ?? 0;
+      isJournal ||= kind < PAGE_KIND;
+      if (kind === PAGE_KIND && !isJournal) await opened.then(() => (count += 1));
       return record;
     };
     return Object.assign(records, { next: held });
@@ -125,7 +130,7 @@ it('is kept with a view for each of many cards and a key that expires, until a s
   for (const wait of [0, 2 * DAY, 0]) {
     vi.setSystemTime(Date.now() + wait);
     const pages = holdBackPages();
-    await using store = await open(directory);
+    await using store = await GossipStore.open('large', { relays: [], storage: { directory } });
     const list = await cardsOf(store).view(QUERY).ready;
     const comments = await Promise.all(Array.from({ length: 20 }, (_, card) => commentsOf(store, card)));
     expect(pages.release(), `after ${wait} ms`).toBe(0);
