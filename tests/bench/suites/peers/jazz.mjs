@@ -21,15 +21,15 @@ start({
     await manager.createContext({ sync: server ? { peer: server } : { when: 'never' } });
     account = manager.getCurrentValue().me;
     const id = invitation ?? localStorage.places;
-    // It has no queries, so sorting needs all rows. A new device may ask before the server has them.
+    // Jazz has no queries, so sorting needs all rows. A new device may have to ask again.
     while (id && !places.$isLoaded) places = await Places.load(id, { resolve: { $each: true } });
   },
   async insert(rows) {
     const owner = co.group().create().makePublic();
-    places = Places.create(
-      rows.map(({ id: _, ...row }) => Place.create(row, owner)),
-      owner,
-    );
+    places = Places.create([], owner);
+    // One transaction may have 1 MiB.
+    for (let at = 0; at < rows.length; at += 1_000)
+      places.$jazz.push(...rows.slice(at, at + 1_000).map(({ id: _, ...row }) => Place.create(row, owner)));
     localStorage.places = places.$jazz.id;
     await account.$jazz.waitForAllCoValuesSync(WITHOUT_LIMIT);
   },
