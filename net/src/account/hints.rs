@@ -32,9 +32,15 @@ impl Account {
     /// # Errors
     /// Fails if the storage refuses them.
     pub async fn set_hints(&self, hints: Vec<(String, Option<Value>)>) -> Result<(), AccountError> {
+        for (key, _) in &hints {
+            self.store.with_hint_cache(|cache| cache.former.remove(key));
+        }
+        self.write_hints(hints).await
+    }
+
+    async fn write_hints(&self, hints: Vec<(String, Option<Value>)>) -> Result<(), AccountError> {
         let mut writes = Vec::new();
         for (key, value) in hints {
-            self.store.with_hint_cache(|cache| cache.former.remove(&key));
             let (key, context) = (key.into(), None);
             writes.push(match value {
                 Some(value) => Write::Put { key, value, context },
@@ -99,7 +105,7 @@ impl Account {
         self.handle
             .read(|replica| former.retain(|key, _| replica.get(key).is_none()));
         let absent = former.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
-        self.set_hints(absent.collect()).await?;
+        self.write_hints(absent.collect()).await?;
         self.store.with_hint_cache(|cache| cache.former = Hints::new());
         Ok(())
     }

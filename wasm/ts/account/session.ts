@@ -63,12 +63,16 @@ export class Session {
     this.replicas = replicas;
     this.store = store;
     store.internals.watched.add('');
+    let isSaved = false;
     store.internals.host.subscribe((event) => {
-      const isNews = ['changed', 'members', 'reopened'].includes(event.event);
+      const wasSaved = isSaved;
+      if (event.event === 'status') isSaved = event.status.mailboxes.some(({ state }) => state === 'saved');
+      // After a lock-out, a reading writes this device's hints again, but only once it has a
+      // mailbox's.
+      const isNews = ['changed', 'members', 'reopened'].includes(event.event) || (isSaved && !wasSaved);
       // A failure leaves the last list standing, and the next call of the account reports it.
       if (isNews && !store.internals.host.endedBy) this.refresh().catch(() => {});
-      if (event.event === 'status' && event.status.mailboxes.some(({ state }) => state === 'saved'))
-        this.visits.start();
+      if (event.event === 'status' && isSaved) this.visits.start();
     });
   }
 
