@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { build } from 'vite';
-import { Failure, run, start } from '../../../scripts/console.mjs';
+import { dim, Failure, run, start } from '../../../scripts/console.mjs';
 import { PACKAGE_DIST } from '../../../scripts/paths.mjs';
 import { freePort } from '../../../scripts/relay.mjs';
 import { serve } from '../../../scripts/serve.mjs';
@@ -57,7 +57,10 @@ export async function measure(harness) {
     await device.close();
     const arrivedAt = await arrive();
     server.stop();
-    return { insert, shownAt, query, edit, arrivedAt };
+    const times = { insert, shownAt, query, edit, arrivedAt };
+    // A round takes minutes.
+    console.log(dim(`    ${name}: ${Object.values(times).map(Math.round).join(', ')} ms`));
+    return times;
   }
 
   const samples = await harness.rounds('visits', 3, Object.keys(MODULES), measureOne);
