@@ -8,7 +8,7 @@ use gossipstore_core::{
     files::Catalog,
     id::{Dot, StoreId},
     membership::Secret,
-    replica::{Input, Opened, Opener as Records, Replica},
+    replica::{Input, Opened, Opener, Replica},
     time::Timestamp,
 };
 
@@ -73,7 +73,13 @@ pub fn open_simulated(
     let membership = membership::in_memory(&options)?;
     let validated = ValidatedOptions::new(options, membership, now)?.seeded(seed);
     let replica = Replica::new(validated.config(), now);
-    let replica = Arc::new(SharedReplica::new(replica, validated.roster, clock, None, Vec::new()));
+    let replica = Arc::new(SharedReplica::new(
+        replica,
+        validated.roster,
+        clock,
+        Default::default(),
+        Vec::new(),
+    ));
     replica.with_files(|files, _, _| files.limit = validated.files);
     let node = SimulatedNode::new(Arc::clone(&replica), system);
     let handle = Handle::new(replica, validated.name);
@@ -195,12 +201,12 @@ impl Opening {
         // The planner for an empty storage. `finish` replaces it if there are records.
         let planner = StoragePlanner::new(validated.disk_id, sizes);
         let mut writer = StorageWriter::new(storage, planner, clock.environment().clone());
-        let records = Records::new(
+        let opener = Opener::new(
             validated.stored_config(),
             clock.now(),
             DiskReader::new(validated.disk_id, sizes),
         );
-        let mut loading = Loading::begin(writer.storage(), records).await?;
+        let mut loading = Loading::begin(writer.storage(), opener).await?;
         Ok(Self {
             validated,
             resume_from,
@@ -224,10 +230,12 @@ impl Opening {
         self.is_new
     }
 
-    /// Returns a view that can read single keys before everything is loaded. Returns `None` if an
-    /// older version wrote the data, or if there is so little to load that a view is not
-    /// worthwhile.
+    /// Returns a view that can read single keys before everything is loaded. Returns `None` if
+    /// the storage has no commit yet, or if only the loaded store can tell what is unsent.
     pub fn partial_store(&mut self) -> Option<PartialStore> {
+        if self.has_left_relay || self.catalog.is_damaged() {
+            return None;
+        }
         let (point_reader, totals) = self.loading.opening().point_reader()?;
         Some(PartialStore {
             store: self.store(),
@@ -255,7 +263,7 @@ impl Opening {
     /// Fails like [`open_stored`].
     pub async fn finish(mut self) -> Result<(Node, Handle), OpenError> {
         let opened = self.loading.finish(self.writer.storage()).await?;
-        let totals = opened.as_ref().and_then(|opened| opened.totals);
+        let totals = opened.as_ref().and_then(|opened| opened.totals).unwrap_or_default();
         let replica = match opened {
             Some(Opened {
                 mut replica, planner, ..
@@ -270,8 +278,8 @@ impl Opening {
         };
         let referenced = replica.store().files().map(|entry| entry.file);
         self.catalog.rebuild(referenced, self.clock.now());
-        let (node, handle) = start(self.validated, replica, self.clock, Some((self.writer, self.catalog)));
-        handle.shared().set_opened_totals(totals);
+        let stored = Some((self.writer, self.catalog, totals));
+        let (node, handle) = start(self.validated, replica, self.clock, stored);
         if self.has_left_relay {
             // That relay may have been the only one to confirm a write or a file. So all count as
             // unsent until a present mailbox or a member shows them. The new store is not closed.

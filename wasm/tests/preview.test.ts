@@ -30,7 +30,6 @@ function shownWhileLoading(store: Store) {
 
 /**
  * Holds back the disk's pages of entries. `release` returns how many the engine has got until then.
- * The request that reads the end of the journal is filled up with the first pages, and passes.
  * So that a test fails and does not hang, the pages come after some seconds anyway.
  */
 function holdBackPages() {
@@ -42,12 +41,9 @@ function holdBackPages() {
   const spy = vi.spyOn(ClassicLevel.prototype, 'iterator').mockImplementation(function (this: never, range) {
     const records = iterator.call(this, range);
     const next = records.next.bind(records) as () => Promise<[Uint8Array, Uint8Array] | undefined>;
-    let isJournal = false;
     const held = async () => {
       const record = await next();
-      const kind = record?.[0][0] ?? 0;
-      isJournal ||= kind < PAGE_KIND;
-      if (kind === PAGE_KIND && !isJournal) await opened.then(() => (count += 1));
+      if (record?.[0][0] === PAGE_KIND) await opened.then(() => (count += 1));
       return record;
     };
     return Object.assign(records, { next: held });

@@ -56,8 +56,6 @@ pub struct DiskReader {
     /// The first key of the next page, as the last page names it; `Some(None)` if that was the last
     /// one. `None` before the first page.
     next_page: Option<Option<Key>>,
-    /// Whether all commits are read.
-    past_commits: bool,
     /// Whether all pages are read.
     past_pages: bool,
     /// The errors that were skipped, when rescuing a damaged disk. `None` if an error ends the
@@ -127,7 +125,6 @@ impl DiskReader {
             backlog: Vec::new(),
             page: Vec::new(),
             next_page: None,
-            past_commits: false,
             past_pages: false,
             skipped: None,
         }
@@ -185,7 +182,6 @@ impl DiskReader {
             self.skip_or_fail(DiskError::StateMissing)?;
             self.state = Some(State::empty(self.store));
         }
-        self.past_commits = !is_first && !matches!(parsed, RecordKey::Commit(_));
         if matches!(parsed, RecordKey::Body(_)) {
             self.end_pages()?;
         }
@@ -315,16 +311,6 @@ impl DiskReader {
     /// Returns the large values that were read since the last call.
     pub fn take_bodies(&mut self) -> Vec<(Dot, Value)> {
         mem::take(&mut self.bodies)
-    }
-
-    /// Returns whether everything is read except large values. Those can be read later, on demand.
-    pub fn is_past_pages(&self) -> bool {
-        self.past_pages
-    }
-
-    /// Returns whether all commits are read. This is known once a record that follows them is read.
-    pub fn is_past_commits(&self) -> bool {
-        self.past_commits
     }
 
     /// Returns the transaction that takes the disk over from any other process: a fence, that is,

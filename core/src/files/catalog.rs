@@ -140,6 +140,11 @@ impl Catalog {
         self.damaged |= 1 << (number % BUCKETS);
     }
 
+    /// Returns whether files may be missing until [`Self::rebuild`].
+    pub fn is_damaged(&self) -> bool {
+        self.damaged != 0
+    }
+
     /// Lists the referenced files of damaged buckets again. Any of them may be the only copy, so
     /// each counts as complete and unsent. A read finds the parts that are not on the disk.
     pub fn rebuild(&mut self, referenced: impl Iterator<Item = Reference>, now: Timestamp) {

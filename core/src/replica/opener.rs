@@ -78,40 +78,24 @@ impl Opener {
         Ok(loaded)
     }
 
-    /// Whether all commits are read.
-    pub fn is_past_commits(&self) -> bool {
-        self.reader.is_past_commits()
-    }
-
-    /// Whether all required records are read. Large values may follow, or can be read on demand.
-    pub fn is_complete(&self) -> bool {
-        self.reader.is_past_pages()
-    }
-
     /// Returns a reader for single keys, to answer reads while the rest is being loaded, and the
-    /// totals of the store. Call it when [`Self::is_past_commits`] becomes `true`, before the next
-    /// record is taken. `None` before that, if an older version wrote the disk without totals, or
-    /// if the disk has no pages: the entries of the journal are loaded then, and nothing is left to
-    /// read.
+    /// totals of the store. Call it *after the journal*: when exactly the records before
+    /// [`JOURNAL_END`](crate::disk::JOURNAL_END) are read. `None` for an empty disk.
     pub fn point_reader(&self) -> Option<(PointReader, Totals)> {
-        let is_between = self.is_past_commits() && !self.is_complete();
-        let totals = self.reader.totals().filter(|_| is_between)?;
-        Some((self.reader.point_reader(), totals))
+        Some((self.reader.point_reader(), self.reader.totals()?))
     }
 
-    /// Takes the catalog of files, once [`Self::is_past_commits`] is `true` or all records are
-    /// read.
+    /// Takes the catalog of files, after the journal.
     pub fn take_catalog(&mut self) -> Catalog {
         self.reader.take_catalog()
     }
 
-    /// Returns the version vector, once [`Self::is_past_commits`] is `true`.
+    /// Returns the version vector, after the journal.
     pub fn vector(&self) -> &VersionVector {
         self.reader.vector()
     }
 
-    /// Returns [`Replica::unconfirmed`] of the replica that is being loaded, once
-    /// [`Self::is_past_commits`] is `true`.
+    /// Returns [`Replica::unconfirmed`] of the replica that is being loaded, after the journal.
     pub fn unconfirmed(&self) -> u64 {
         self.reader.unconfirmed()
     }

@@ -7,13 +7,14 @@ mod persistence;
 use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll};
 
 use futures::future::{join3, select};
-use gossipstore_core::{files::Catalog, replica::Replica};
+use gossipstore_core::{files::Catalog, replica::Replica, store::Totals};
 
 use self::attachment::Attachment;
 use crate::{
     endpoint::Endpoints,
     files::Files,
     handle::Handle,
+    replica::persistence::DiskState,
     replica::{Phase, SharedReplica, simulated_node::SimulatedNode},
     runtime::{clock::Clock, simulated_system::SimulatedSystem, timer::Timer, yield_now::YieldNow},
     storage::{
@@ -35,9 +36,12 @@ pub(crate) fn start(
     options: ValidatedOptions,
     replica: Replica,
     clock: Clock,
-    stored: Option<(StorageWriter, Catalog)>,
+    stored: Option<(StorageWriter, Catalog, Totals)>,
 ) -> (Node, Handle) {
-    let (mut writer, catalog) = stored.unzip();
+    let (mut writer, catalog, totals) = match stored {
+        Some((writer, catalog, totals)) => (Some(writer), catalog, totals),
+        None => Default::default(),
+    };
     let initial_relay_status = options.initial_relay_status();
     // A visitor has no links, so that a public link costs a relay only requests to its mailbox.
     let relays = if options.roster.is_visitor() || options.is_log_only {
@@ -51,12 +55,12 @@ pub(crate) fn start(
         replica,
         options.roster,
         clock,
-        storage,
+        DiskState::new(storage, totals),
         initial_relay_status,
     ));
     let mutated = replica.mutated();
     replica.with_files(|files, _, _| {
-        files.catalog = catalog.unwrap_or_default();
+        files.catalog = catalog;
         files.catalog.mutate(mutated);
         files.limit = options.files;
     });

@@ -17,7 +17,7 @@ pub(crate) mod network;
 mod outgoing;
 mod outputs;
 mod peer_numbers;
-mod persistence;
+pub(crate) mod persistence;
 mod preview;
 pub(crate) mod replays;
 mod roster;
@@ -55,7 +55,7 @@ use crate::{
     replica::events::{Events, NodeEvent, Subscribers, WatchedPrefixes},
     runtime::{clock::Clock, environment::Environment},
     status::{RelayStatus, Status},
-    storage::{Pending, Storage},
+    storage::Pending,
 };
 
 /// The life cycle of an open store.
@@ -131,7 +131,7 @@ impl SharedReplica {
         replica: Replica,
         roster: Roster,
         clock: Clock,
-        storage: Option<&dyn Storage>,
+        disk: DiskState,
         relays: Vec<RelayStatus>,
     ) -> Self {
         let has_relays = !relays.is_empty();
@@ -142,7 +142,7 @@ impl SharedReplica {
                 roster,
                 clock,
                 phase: Phase::Open,
-                disk: DiskState::new(storage),
+                disk,
                 files: FileState::default(),
                 links: Links::default(),
                 outgoing: OutgoingQueue::default(),

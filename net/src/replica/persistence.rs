@@ -18,20 +18,21 @@ use crate::{
 
 /// The work that waits for the storage, and the storage's health.
 #[derive(Debug, Default)]
-pub(super) struct DiskState {
+pub(crate) struct DiskState {
     /// `None` if the data is in memory only.
     storage: Option<(StorageKind, Arc<dyn StorageReader>)>,
     batches: Vec<(BatchId, Batch)>,
     pub(super) preview: Option<TrackedPreview>,
     /// The totals of the last commit. Those of the store also change when an entry expires.
-    pub(super) totals: Option<Totals>,
+    pub(super) totals: Totals,
     loads: VecDeque<Load>,
     problem: Option<StorageFailure>,
 }
 
 impl DiskState {
-    pub(super) fn new(storage: Option<&dyn Storage>) -> Self {
+    pub(crate) fn new(storage: Option<&dyn Storage>, totals: Totals) -> Self {
         Self {
+            totals,
             storage: storage.map(|storage| (storage.kind(), storage.reader().into())),
             ..Self::default()
         }

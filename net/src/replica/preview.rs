@@ -5,7 +5,7 @@ use std::ops::Range;
 use gossipstore_core::{
     causality::Key,
     disk::{Preview, PreviewVersion},
-    store::{Batch, Store, Totals},
+    store::{Batch, Store},
     time::Timestamp,
 };
 
@@ -76,17 +76,13 @@ impl SharedReplica {
             is_current: false,
         };
         let store = state.replica.store();
-        for entry in store.expiring_until(preview.valid.end).take_while(|_| valid.is_none()) {
-            preview.note_expiry(entry.key, entry.expires, store);
+        if valid.is_none() {
+            for entry in store.expiring_until(preview.valid.end) {
+                preview.note_expiry(entry.key, entry.expires, store);
+            }
         }
         state.disk.preview = Some(preview);
         self.node.wake();
-    }
-
-    /// Notes the totals that the disk had at the opening, unless a commit has come since.
-    pub(crate) fn set_opened_totals(&self, totals: Option<Totals>) {
-        let disk = &mut self.lock().disk;
-        disk.totals = disk.totals.or(totals);
     }
 
     /// See [`Handle::preview_changes`](crate::Handle::preview_changes).
@@ -102,7 +98,7 @@ impl SharedReplica {
         let state = &mut *self.lock();
         let preview = state.disk.preview.as_mut().filter(|preview| preview.is_due())?;
         preview.is_current = true;
-        let version = PreviewVersion::new(state.replica.digest(), state.disk.totals.unwrap_or_default());
+        let version = PreviewVersion::new(state.replica.digest(), state.disk.totals);
         Some(Preview::new(
             &version,
             &preview.valid,
@@ -115,7 +111,7 @@ impl SharedReplica {
 impl State {
     pub(super) fn update_preview(&mut self, batch: &Batch) {
         if batch.roster.is_none() && batch.backlog.is_none() {
-            self.disk.totals = Some(batch.totals);
+            self.disk.totals = batch.totals;
         }
         let store = self.replica.store();
         self.disk.preview.take_if(|preview| !preview.follow(batch, store));

@@ -4,7 +4,7 @@ use std::vec;
 
 use gossipstore_core::{
     budget::Budget,
-    disk::PAGES_END,
+    disk::{JOURNAL_END, PAGES_END},
     files::Catalog,
     replica::{Opened, Opener, OpeningError},
 };
@@ -18,7 +18,7 @@ use crate::{
 /// How many entries are loaded before yielding: some milliseconds of work, even in a slow browser.
 pub(crate) const ENTRIES_PER_TURN: usize = 500;
 
-/// Iterates over the records of a storage before a key.
+/// Iterates over the records of a storage between two keys.
 pub(crate) struct Records {
     end: &'static [u8],
     buffered: vec::IntoIter<Record>,
@@ -27,11 +27,11 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    pub(crate) fn new(storage: &mut dyn Storage, end: &'static [u8]) -> Self {
+    pub(crate) fn new(storage: &mut dyn Storage, after: Option<&[u8]>, end: &'static [u8]) -> Self {
         Self {
             end,
             buffered: Vec::new().into_iter(),
-            prefetch: Some(storage.read(None, end)),
+            prefetch: Some(storage.read(after, end)),
         }
     }
 
@@ -49,20 +49,19 @@ impl Records {
     }
 }
 
-/// The replica loaded so far, and the records still to be read.
+/// A replica whose journal is loaded.
 pub(crate) struct Loading {
     opening: Opener,
-    records: Records,
 }
 
 impl Loading {
-    /// Starts to load: reads until the journal, or the whole storage, has been read.
-    pub(crate) async fn begin(storage: &mut dyn Storage, opening: Opener) -> Result<Self, OpenError> {
-        // Large values are not loaded here. They are read on demand.
-        let records = Records::new(storage, PAGES_END);
-        let mut loading = Self { opening, records };
-        while !loading.opening.is_past_commits() && loading.load_next(storage).await?.is_some() {}
-        Ok(loading)
+    /// Reads the records up to the end of the journal, and no page of entries.
+    pub(crate) async fn begin(storage: &mut dyn Storage, mut opening: Opener) -> Result<Self, OpenError> {
+        let mut records = Records::new(storage, None, JOURNAL_END);
+        while let Some((key, record)) = records.next(storage).await? {
+            opening.push(&key, &record)?;
+        }
+        Ok(Self { opening })
     }
 
     pub(crate) fn opening(&self) -> &Opener {
@@ -78,23 +77,17 @@ impl Loading {
         let mut yield_now = YieldNow::default();
         // Yield first: the caller may have read the first rows, and is about to show them.
         yield_now.wait().await;
+        // Large values are not loaded here. They are read on demand.
+        let mut records = Records::new(storage, Some(JOURNAL_END), PAGES_END);
         let mut loaded = 0;
-        while let Some(entries) = self.load_next(storage).await? {
-            loaded += entries;
+        while let Some((key, record)) = records.next(storage).await? {
+            loaded += self.opening.push(&key, &record)?;
             if loaded >= ENTRIES_PER_TURN {
                 loaded = 0;
                 yield_now.wait().await;
             }
         }
         Ok(finish(self.opening).await?)
-    }
-
-    /// Loads the next record, if there is one. Returns the number of entries that it contained.
-    async fn load_next(&mut self, storage: &mut dyn Storage) -> Result<Option<usize>, OpenError> {
-        let Some((key, record)) = self.records.next(storage).await? else {
-            return Ok(None);
-        };
-        Ok(Some(self.opening.push(&key, &record)?))
     }
 }
 

@@ -52,7 +52,7 @@ pub(crate) async fn take_over(storage: &mut dyn Storage, store: StoreId) -> Resu
 
 async fn read_until(storage: &mut dyn Storage, store: StoreId, end: &'static [u8]) -> Result<DiskReader, OpenError> {
     let mut reading = DiskReader::new(store, Sizes::default());
-    let mut records = Records::new(storage, end);
+    let mut records = Records::new(storage, None, end);
     while let Some((key, record)) = records.next(storage).await? {
         reading.push(&key, &record)?;
     }

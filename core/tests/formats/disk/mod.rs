@@ -254,18 +254,16 @@ pub(crate) fn every_kind() -> StoredReplica {
 }
 
 #[test]
-fn offers_no_point_reader_that_lacks_the_journal() {
+fn reads_single_keys_of_a_disk_without_pages() {
     let mut stored = StoredReplica::new(Sizes::default());
     stored.transact([put("small", [1]), put("large", vec![2; 100_000])]);
     while stored.flush(false) {}
     // The kinds of records: state, commit and body, but no page.
     assert!(stored.records.keys().all(|key| [0, 1, 4].contains(&key[0])));
     let mut opener = Opener::new(config(2), stored.driver.now, DiskReader::new(store(), Sizes::default()));
-    for (key, record) in &stored.records {
+    for (key, record) in stored.records.iter().filter(|(key, _)| key[0] < 2) {
         opener.push(key, record).expect("an undamaged disk");
-        if let Some((reader, _)) = opener.point_reader() {
-            assert_ne!(reader.read("small", None), Ok(PointRead::Value(None)));
-        }
     }
-    assert!(opener.is_past_commits());
+    let (reader, _) = opener.point_reader().expect("the disk has a commit");
+    assert_eq!(reader.read("small", None), Ok(PointRead::Value(Some([1].into()))));
 }
