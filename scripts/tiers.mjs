@@ -4,6 +4,7 @@
 // With `isPublished` it uses the published engine. Those kinds come last, so that the package and
 // its pages are replaced only once.
 import { checkDownload } from '../wasm/scripts/download.mjs';
+import { findBugs } from './mutation.mjs';
 import { PACKAGE_DIST } from './paths.mjs';
 import { passed } from './results.mjs';
 import {
@@ -61,7 +62,7 @@ const chaos = (...args) => e2e('--project=chaos', '--workers=3', ...args);
 const FIREFOX_SHARDS = 8;
 
 const quick = {
-  scripts: { run: nodeTests(['scripts', 'wasm/scripts', 'tests/bench/harness']) },
+  scripts: { run: nodeTests(['scripts', 'wasm/scripts', 'tests/bench/harness', 'tests/bugs']) },
   rust: { run: rust(...skip(...HEAVY)) },
   api: { ...IN_NODE, run: api(BELOW_GATE, 'quick') },
   demo: { parts: ['package'], run: vitest('web-demo') },
@@ -85,8 +86,7 @@ const merge = {
 
 /** It follows `merge`. If a kind takes over 15 minutes, its slowest tests move to the soak. */
 const gate = {
-  rust: { run: cargo(['--tests'], ['--ignored', ...skip('bug', LARGE_SCOPE, ...LARGE_NETWORKS)]) },
-  bugs: { run: cargo(['--tests'], ['--ignored', 'bug']) },
+  rust: { run: cargo(['--tests'], ['--ignored', ...skip(LARGE_SCOPE, ...LARGE_NETWORKS)]) },
   simulations: { run: inRounds(6, simulations()) },
   cluster: {
     tools: ['postgres', 's3', 'haproxy', 'faketime'],
@@ -133,6 +133,7 @@ const soak = {
       )(context),
   },
   consumers: { ...CONSUMERS, run: consumers('@soak') },
+  bugs: { run: findBugs },
   takeover: { ...gate.api, run: api('@soak') },
 };
 

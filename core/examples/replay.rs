@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! cargo run -p gossipstore-core --features sim --example replay -- \
-//!     --seed 123 [--mutation DotEvicted | --hostile claimant] [--replica 2]
+//!     --seed 123 [--hostile claimant] [--replica 2]
 //! ```
 //!
 //! Each line has the number of the step, the simulated time, the replica, and the action.
@@ -15,16 +15,12 @@ use std::{
     process::ExitCode,
 };
 
-use gossipstore_core::{
-    mutation::Mutation,
-    sim::{self, Hostility},
-};
+use gossipstore_core::sim::{self, Hostility};
 
-const USAGE: &str = "replay --seed NUMBER [--mutation NAME | --hostile KIND] [--replica NUMBER]";
+const USAGE: &str = "replay --seed NUMBER [--hostile KIND] [--replica NUMBER]";
 
 struct Options {
     seed: u64,
-    mutation: Option<Mutation>,
     hostility: Option<Hostility>,
     replica: Option<usize>,
 }
@@ -51,7 +47,7 @@ fn replay(options: &Options) -> ExitCode {
     };
     let outcome = match options.hostility {
         Some(hostility) => sim::replay_hostile(options.seed, hostility, &mut tracer),
-        None => sim::replay(options.seed, options.mutation, &mut tracer),
+        None => sim::replay(options.seed, &mut tracer),
     };
     let (last, code) = match outcome {
         Ok(outcome) => (format!("no violation: {}", outcome.stats), ExitCode::SUCCESS),
@@ -62,21 +58,19 @@ fn replay(options: &Options) -> ExitCode {
 }
 
 fn options(args: impl Iterator<Item = String>) -> Result<Options, String> {
-    let (mut seed, mut mutation, mut hostility, mut replica) = (None, None, None, None);
+    let (mut seed, mut hostility, mut replica) = (None, None, None);
     let mut args = args;
     while let Some(name) = args.next() {
         let value = args.next().ok_or_else(|| format!("{name} needs a value"))?;
         match name.as_str() {
             "--seed" => seed = Some(number(&value)?),
             "--replica" => replica = Some(number(&value)? as usize),
-            "--mutation" => mutation = Some(mutation_by_name(&value)?),
             "--hostile" => hostility = Some(hostility_by_name(&value)?),
             _ => return Err(format!("unknown option {name}")),
         }
     }
     Ok(Options {
         seed: seed.ok_or("--seed is missing")?,
-        mutation,
         hostility,
         replica,
     })
@@ -96,11 +90,4 @@ fn hostility_by_name(name: &str) -> Result<Hostility, String> {
 
 fn number(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("{text} is not a number"))
-}
-
-fn mutation_by_name(name: &str) -> Result<Mutation, String> {
-    let found = Mutation::OF_REPLICATION
-        .into_iter()
-        .find(|mutation| format!("{mutation:?}").eq_ignore_ascii_case(name));
-    found.ok_or_else(|| format!("unknown mutation {name}; use one of {:?}", Mutation::OF_REPLICATION))
 }

@@ -23,7 +23,6 @@
 //! * [`account`]: the list of a person's stores, and the root that replaces their keys.
 //! * [`roster`]: keeps the membership log, and decides which peers and messages reach the replica.
 //! * [`mailbox`]: encrypted copies of a store at relays, for members who are never online together.
-//! * [`mutation`]: deliberate bugs for the tests. Every module may ask for them.
 //!
 //! Architecture invariant: `store` and `sync` never import each other; `replica` adapts one to the
 //! other.
@@ -45,7 +44,6 @@ pub mod id;
 pub mod limits;
 pub mod mailbox;
 pub mod membership;
-pub mod mutation;
 pub mod pack;
 pub mod presence;
 pub mod rate_meter;

@@ -6,7 +6,6 @@ use gossipstore_core::{
     cache::Limits,
     id::Dot,
     membership::{Invitation, Membership, Secret},
-    mutation::Mutated,
 };
 use gossipstore_relay_protocol::admission::TOKEN_BYTES_MAX;
 
@@ -65,8 +64,6 @@ pub struct Options {
     pub needs_token: bool,
     /// The clocks and the random bytes. Only simulations replace them.
     pub environment: Environment,
-    /// A deliberate bug that a simulation has to find. Published builds have none.
-    pub mutated: Mutated,
     /// A lower [`Config::bundle_bytes`](gossipstore_core::replica::Config::bundle_bytes), so that
     /// a simulation gets long transfers from few writes.
     pub bundle_bytes: Option<usize>,

@@ -1,8 +1,7 @@
 //! The options after validation.
 
 use gossipstore_core::{
-    cache::Limits, disk::StoredMembership, id::StoreId, mutation::Mutated, replica::Config, roster::Roster,
-    time::Timestamp,
+    cache::Limits, disk::StoredMembership, id::StoreId, replica::Config, roster::Roster, time::Timestamp,
 };
 
 use crate::{
@@ -25,7 +24,6 @@ pub(crate) struct ValidatedOptions {
     pub(crate) is_disconnected: bool,
     pub(crate) needs_token: bool,
     pub(crate) is_log_only: bool,
-    mutated: Mutated,
     bundle_bytes: Option<usize>,
     seed: [u8; 32],
 }
@@ -48,7 +46,6 @@ impl ValidatedOptions {
         let roster = Roster::open(stored.membership, &stored.roster, options.member_name, now);
         let mut roster = roster.map_err(|error| damaged(&error))?;
         let relays = address::parse(&roster.membership().relays)?;
-        roster.mutate(options.mutated);
         if let Some(delegation) = options.membership.as_ref().and_then(|given| given.delegation()) {
             roster.use_delegation(delegation, now);
         }
@@ -66,7 +63,6 @@ impl ValidatedOptions {
             is_disconnected: options.is_disconnected,
             needs_token: options.needs_token,
             is_log_only: options.is_log_only,
-            mutated: options.mutated,
             bundle_bytes: options.bundle_bytes,
             seed: options
                 .environment
@@ -94,7 +90,6 @@ impl ValidatedOptions {
             },
             member: self.roster.me(),
             values: self.cache,
-            mutated: self.mutated,
             bundle_bytes: self.bundle_bytes.unwrap_or(usize::MAX).clamp(1, config.bundle_bytes),
             value_bytes_max: cache_bytes.clamp(SESSION_VALUE_BYTES_MIN, config.value_bytes_max),
             ..config

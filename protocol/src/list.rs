@@ -16,7 +16,7 @@ pub use crate::log_offer::LogOffer;
 use crate::{
     bytes::{DecodeError, Reader, Writer as _},
     mailbox::{FilesDigest, Request, RequestSignature},
-    members::{Identity, LOG_BYTES_MAX, Log, LogBug, LogDigest, MEMBERS_MAX, OperationId, PublicKeys, Role},
+    members::{Identity, LOG_BYTES_MAX, Log, LogDigest, MEMBERS_MAX, OperationId, PublicKeys, Role},
 };
 
 /// By how many seconds the time of a request may differ from the relay's. That limits replays.
@@ -117,10 +117,6 @@ impl Log {
             .invitation(&request.signer)
             .filter(|link| link.terms.is_public() && link.is_usable(now));
         let (keys, role) = member.or(link.map(|link| (link.keys, Some(Role::Reader))))?;
-        let role = match role {
-            Some(Role::Reader) if self.bugs.has(LogBug::RelayTakesReaders) => Some(Role::Writer),
-            role => role,
-        };
         role.filter(|_| is_signed(request, signature, &keys, now))
     }
 

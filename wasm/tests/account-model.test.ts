@@ -27,7 +27,7 @@ const OPTIONS = { concurrent: true, timeout: 300_000 };
 
 const on = (device: number, ...actions: Step['action'][]) => actions.map((action) => ({ action, device }));
 
-/** Deliberate bugs in the account's bundle. Those of the engine are in `core/src/mutation.rs`. */
+/** Deliberate bugs in the account's bundle. Those of the engine are in `tests/bugs`. */
 const BUGS: [name: string, code: RegExp, replacement: string, steps: Step[], violation: RegExp][] = [
   [
     'a device signs out without uploading',

@@ -26,7 +26,7 @@ const LAWS = {
 const STORIES_PER_SEED = 12;
 
 /**
- * Deliberate bugs in the tab's code. Those of the engine are in `core/src/mutation.rs`. Without a
+ * Deliberate bugs in the tab's code. Those of the engine are in `tests/bugs`. Without a
  * law, the schedules have to find the bug.
  */
 const BUGS: [name: string, code: RegExp, replacement: string, difference: RegExp, law?: keyof typeof LAWS][] = [

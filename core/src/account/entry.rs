@@ -23,7 +23,6 @@ use crate::{
         keys::identity_key,
         secret::derive,
     },
-    mutation::{Mutated, Mutation},
     wire::bytes::{Reader, Writer as _},
 };
 
@@ -142,17 +141,15 @@ impl Entry {
     }
 
     /// Returns the membership with the keys of all generations that a device of the account has.
-    pub fn membership(&self, account: &Keys, rekey: Option<Arc<Operation>>, mutated: Mutated) -> Membership {
+    pub fn membership(&self, account: &Keys, rekey: Option<Arc<Operation>>) -> Membership {
         let mut membership = self.membership.clone();
         if let KeySource::Delegation(keys) = &mut membership.source {
-            let is_kept =
-                |generation: u64| generation == account.generation() || !mutated.is(Mutation::OldSeedsDropped);
             for (generation, seed) in &account.delegation().later {
-                if *generation > self.generation && is_kept(*generation) {
+                if *generation > self.generation {
                     keys.add_seed(*generation, store_seed(seed, keys.identity_key));
                 }
             }
-            keys.rekey = rekey.filter(|_| !mutated.is(Mutation::RekeyNotRepeated));
+            keys.rekey = rekey;
         }
         membership
     }

@@ -10,7 +10,6 @@ use crate::{
     cache::Limits,
     causality::{Entry, Key, Value, ValueRef},
     id::Dot,
-    mutation::Mutated,
     ordered::OrderedSet,
     store::{BLOCK_DOTS_MAX, Origin, Store},
 };
@@ -68,7 +67,7 @@ impl PointReader {
             return Ok(PointRead::Expiring);
         }
         // Choose the winner, or add up the counters, as a store does.
-        let mut store = Store::new(0, BLOCK_DOTS_MAX, usize::MAX, 0, Limits::NONE, Mutated::default());
+        let mut store = Store::new(0, BLOCK_DOTS_MAX, usize::MAX, 0, Limits::NONE);
         let mut edit = store.edit();
         entries.into_iter().for_each(|entry| edit.put(entry));
         edit.finish(Origin::Remote);

@@ -21,7 +21,6 @@ use gossipstore_relay_protocol::bytes::{DecodeError, Reader, Writer as _};
 use super::{FILE_BYTES_MAX, FileId, FileKey, Reference};
 use crate::{
     id::ContentHash,
-    mutation::{Mutated, Mutation},
     ordered::{self, OrderedMap, OrderedSet},
     time::Timestamp,
 };
@@ -60,7 +59,6 @@ pub struct Catalog {
     /// The buckets whose records are damaged, until [`Self::rebuild`].
     damaged: u64,
     bytes: u64,
-    mutated: Mutated,
 }
 
 /// One file of a [`Catalog`].
@@ -91,19 +89,6 @@ pub enum Update {
 }
 
 impl Catalog {
-    /// Returns an empty catalog with a deliberate bug.
-    pub fn new(mutated: Mutated) -> Self {
-        Self {
-            mutated,
-            ..Self::default()
-        }
-    }
-
-    /// Selects a deliberate bug.
-    pub fn mutate(&mut self, mutated: Mutated) {
-        self.mutated = mutated;
-    }
-
     /// Adds the files of a stored bucket.
     ///
     /// # Errors
@@ -261,10 +246,7 @@ impl Catalog {
     }
 
     /// Notes that a member has the whole file. It is not unsent any more, but it stays.
-    pub fn on_held(&mut self, id: FileId, now: Timestamp) {
-        if self.mutated.is(Mutation::MemberAllowsEviction) {
-            self.on_confirmed(id, now);
-        }
+    pub fn on_held(&mut self, id: FileId) {
         self.dirty |= u64::from(self.unsent.remove(&id)) << bucket_of(&id);
     }
 
@@ -315,10 +297,6 @@ impl Catalog {
             let Some(record) = self.files.get(&id) else { continue };
             let is_removed = match is_referenced {
                 true => bytes > bytes_max && self.is_confirmed(&id, now),
-                false if self.mutated.is(Mutation::GarbageKept) => false,
-                false if bytes > bytes_max && self.mutated.is(Mutation::GarbageAgedByUse) => {
-                    used_at + GARBAGE_RETENTION_MIN <= now
-                }
                 false if !is_in_sync && bytes <= bytes_max && record.note.is_empty() => false,
                 false => {
                     // A limit of 0 stands for a full disk.
@@ -443,11 +421,9 @@ impl Catalog {
 
     /// Returns whether a mailbox has just confirmed a file, so that it may leave this device.
     fn is_confirmed(&self, id: &FileId, now: Timestamp) -> bool {
-        let is_recent = self
-            .confirmed
+        self.confirmed
             .get(id)
-            .is_some_and(|at| now < *at + CONFIRMATION_LIFETIME);
-        is_recent || self.mutated.is(Mutation::UnconfirmedFileEvicted)
+            .is_some_and(|at| now < *at + CONFIRMATION_LIFETIME)
     }
 }
 

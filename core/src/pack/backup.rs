@@ -13,7 +13,6 @@ use crate::{
     budget::Budget,
     causality::{Value, ValueRef, VersionVector},
     id::{Dot, StoreId},
-    mutation::Mutated,
     ordered::OrderedMap,
     replica::Replay,
     store::{Scan, Store},
@@ -183,7 +182,7 @@ impl Import {
         if fields.rest() != shorten(blake3::hash(&head[..HEAD_BYTES - CHECKSUM_BYTES]).as_bytes()) {
             return Err(WireError::OutOfRange("checksum"));
         }
-        let mut reader = PackReader::new(None, root, Arc::default(), &VersionVector::new(), Mutated::default())?;
+        let mut reader = PackReader::new(None, root, Arc::default(), &VersionVector::new())?;
         reader.read_index(&pack[reader.index_range().start as usize..])?;
         Ok(Self {
             id,

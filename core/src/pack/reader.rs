@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     causality::VersionVector,
-    mutation::{Mutated, Mutation},
     replica::{Replay, Replica},
     sync::Recording,
     wire::{BUNDLE_BYTES_MAX, Bundle, DotSet, WireError},
@@ -38,7 +37,6 @@ pub struct PackReader {
     session_ends: Vec<u64>,
     /// The first chunk that was neither skipped nor put into a span.
     next: usize,
-    mutated: Mutated,
 }
 
 /// Adjacent chunks of a pack.
@@ -82,7 +80,6 @@ impl PackReader {
         root: PackRoot,
         since: Arc<VersionVector>,
         vector: &VersionVector,
-        mutated: Mutated,
     ) -> Result<Self, WireError> {
         let last_length = if root.index_length > 0 {
             root.index_length
@@ -104,7 +101,6 @@ impl PackReader {
             chunks: Vec::from_iter(only_chunk),
             session_ends: Vec::new(),
             next: 0,
-            mutated,
         })
     }
 
@@ -179,6 +175,15 @@ impl PackReader {
         })
     }
 
+    /// Gives each chunk of the index the hash of its bytes in `pack`, as a hostile writer can.
+    #[cfg(feature = "sim")]
+    pub(crate) fn rehash(&mut self, pack: &[u8]) {
+        for chunk in &mut self.chunks {
+            let bytes = pack.get(chunk.range.start as usize..chunk.range.end as usize);
+            chunk.hash = shorten(blake3::hash(bytes.unwrap_or_default()).as_bytes());
+        }
+    }
+
     /// Returns whether the replica has to read chunk `at`. It needs a session if it lacks an event
     /// of that segment. It also needs it if it has an event of the segment without the value, and
     /// the event is in none of the segment's bundles: then only the session can contain the value.
@@ -190,7 +195,7 @@ impl PackReader {
             missing.iter().any(|dot| !bundled.contains(dot))
         };
         match &self.chunks[at].contents {
-            Contents::Bundle(contents) => replica.needs(contents) || self.mutated.is(Mutation::KnownBundlesRead),
+            Contents::Bundle(contents) => replica.needs(contents),
             Contents::Session(counts) => {
                 !store.vector().dominates(counts) || store.missing_count() > 0 && has_missing(counts)
             }
@@ -222,7 +227,7 @@ impl PackReader {
 
     fn open(&self, offset: u64, hash: ChunkHash, sealed: &[u8], bytes_max: usize) -> Result<Vec<u8>, WireError> {
         // Readers have the key too, so only the signed hash shows that a writer has made the bytes.
-        if shorten(blake3::hash(sealed).as_bytes()) != hash && !self.mutated.is(Mutation::PackHashUnchecked) {
+        if shorten(blake3::hash(sealed).as_bytes()) != hash {
             return Err(WireError::OutOfRange("hash of a chunk"));
         }
         match &self.cipher {

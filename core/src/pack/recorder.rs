@@ -13,7 +13,6 @@ use crate::{
     budget::Budget,
     causality::{Value, ValueRef, VersionVector},
     id::Dot,
-    mutation::Mutated,
     replica::StoreAt,
     store::{Store, SyncPoint},
     sync::{AnswerOptions, Outgoing, Source},
@@ -250,7 +249,6 @@ impl Phase {
             leaves_bytes_max: usize::MAX,
             salt: 0,
             sample_rate: SampleRate::default(),
-            mutated: Mutated::default(),
         };
         let staged = (bundled.into(), LiveDots::default());
         let vector = Arc::new(source.vector().clone());

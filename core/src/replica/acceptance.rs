@@ -16,7 +16,6 @@ use super::{Replica, recent_hashes::RecentHashes};
 use crate::{
     causality::{Frontier, Txn, VersionVector},
     id::Peer,
-    mutation::Mutation,
     ordered::OrderedMap,
     sync::{Delta, STAGED_EVENT_BYTES, SessionError},
     time::Timestamp,
@@ -137,9 +136,7 @@ impl Replica {
         // transaction, and so they are visible here. An honest replica never makes a transaction
         // that violates this. Applying one would give different results on different replicas.
         let removed = txn.events.iter().flat_map(|event| &event.removes);
-        if let Some(dot) = removed.into_iter().find(|dot| !self.store.vector().covers(dot))
-            && !self.config.mutated.is(Mutation::VectorOverGaps)
-        {
+        if let Some(dot) = removed.into_iter().find(|dot| !self.store.vector().covers(dot)) {
             return Err(SessionError::UnexpectedEvent(*dot));
         }
         Ok(())
@@ -148,7 +145,7 @@ impl Replica {
     /// Checks that the merged frontier stays within [`Config::tips_max`](super::Config::tips_max).
     fn accept_frontier(&self, delta: &Delta) -> Result<(), SessionError> {
         let (vector, own, max) = (self.store.vector(), self.store.frontier(), self.config.tips_max);
-        if own.tips().len() + delta.frontier.tips().len() <= max || self.config.mutated.is(Mutation::TipsUnlimited) {
+        if own.tips().len() + delta.frontier.tips().len() <= max {
             return Ok(());
         }
         let joined = |mut frontier: Frontier, theirs: &VersionVector| {
@@ -165,7 +162,7 @@ impl Replica {
 
     /// Charges `new` authors to the rate limit of a peer. `None` stands for gossip.
     fn accept_authors(&mut self, peer: Option<Peer>, new: usize, now: Timestamp) -> Result<(), SessionError> {
-        if new == 0 || self.config.mutated.is(Mutation::AuthorsUnlimited) {
+        if new == 0 {
             return Ok(());
         }
         let known = self.store.vector().len();

@@ -20,10 +20,10 @@ impl Replica {
         can_resume
     }
 
-    /// Continues under this author id although that violates the protocol: a deliberate bug.
-    #[cfg(feature = "mutations")]
-    pub fn resume_author(&mut self, author: Option<AuthorId>) {
-        self.commands.author = author;
+    /// Sets the author id, as the model check and a forger do. Reusing one violates the protocol.
+    #[cfg(feature = "sim")]
+    pub fn set_author(&mut self, author: AuthorId) {
+        self.commands.author = Some(author);
     }
 
     /// Returns the author id of the next event.

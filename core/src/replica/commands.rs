@@ -9,8 +9,7 @@ use super::{
     write_job::WriteJob,
 };
 use crate::{
-    budget::Budget, causality::TxnHasher, id::AuthorId, limits::TXN_EVENTS_MAX, mutation::Mutation, time::Timestamp,
-    wire::TxnWriter,
+    budget::Budget, causality::TxnHasher, id::AuthorId, limits::TXN_EVENTS_MAX, time::Timestamp, wire::TxnWriter,
 };
 
 /// The commands that are not executed yet, and the author that writes their events.
@@ -66,8 +65,7 @@ impl Replica {
             }
         }
         // Only these events of others can become visible before a command that has arrived.
-        let is_overtaken = (self.merge.is_some() || self.pending_txns.has_work())
-            && !self.config.mutated.is(Mutation::WinnersReadLate);
+        let is_overtaken = self.merge.is_some() || self.pending_txns.has_work();
         let view = |operations: &[Operation]| is_overtaken.then(|| self.causal_view(operations));
         Ok(match command {
             Command::Write(mut batch) => {

@@ -6,7 +6,6 @@ use crate::{
     cache::Limits,
     id::{MemberId, StoreId},
     limits::{AUTHORS_MAX, FRONTIER_MAX},
-    mutation::Mutated,
     store::BLOCK_DOTS_MAX,
     wire::{BUNDLE_BYTES, Frame},
 };
@@ -93,8 +92,6 @@ pub struct Config {
     /// The limits of the values held in memory. Values that are not on the disk yet count towards
     /// them, but are never evicted.
     pub values: Limits,
-    /// A deliberate bug, to check that the tests find it.
-    pub mutated: Mutated,
     /// A session fails when nothing has arrived for this long.
     pub session_timeout: Duration,
 }
@@ -132,7 +129,6 @@ impl Config {
             capacity: None,
             tips_max: FRONTIER_MAX,
             values: Limits::default(),
-            mutated: Mutated::default(),
             session_timeout: Duration::from_secs(30),
         }
     }

@@ -14,7 +14,6 @@ use super::{Event, Output, Replica, pending_command::CommandKind};
 use crate::{
     causality::{Key, Kind, distinct},
     id::Dot,
-    mutation::Mutation,
     ordered::{OrderedMap, OrderedSet},
     rows::{Part, Place, RowKey},
     store::Scan,
@@ -121,10 +120,8 @@ impl Replica {
     /// Returns how many different values a key keeps.
     fn values_max(&self, key: &Key) -> usize {
         // Different heads hold different fields, and different subtotals are no conflict.
-        let keeps_all = RowKey::of(key).is_some_and(|row| match row.place(key) {
-            Place::Head => !self.config.mutated.is(Mutation::HeadsDropped),
-            place => matches!(place, Place::Field(_, Part::Subtotal)),
-        });
+        let keeps_all =
+            RowKey::of(key).is_some_and(|row| matches!(row.place(key), Place::Head | Place::Field(_, Part::Subtotal)));
         if keeps_all {
             usize::MAX
         } else {

@@ -8,7 +8,7 @@
 use alloc::vec::Vec;
 
 use super::{Origin, Replica, link::PeerKind};
-use crate::{causality::VersionVector, id::AuthorId, mutation::Mutation, store::Delivery};
+use crate::{causality::VersionVector, id::AuthorId, store::Delivery};
 
 impl Replica {
     /// Returns the number of own events that no member or mailbox has confirmed.
@@ -19,11 +19,7 @@ impl Replica {
     /// Gives up an author id that others know, if the next write cannot be sent.
     pub(super) fn renew_author_if_offline(&mut self) {
         let is_sent = |author| self.store.own_authors().get(&author).is_some_and(|own| own.is_sent);
-        if self.commands.author.is_some_and(is_sent)
-            && !self.inbox.has_mailbox
-            && !self.has_members()
-            && !self.config.mutated.is(Mutation::AuthorKeptOffline)
-        {
+        if self.commands.author.is_some_and(is_sent) && !self.inbox.has_mailbox && !self.has_members() {
             self.commands.author = None;
         }
     }

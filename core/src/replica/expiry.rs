@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{Origin, Replica, pending_command::CommandKind};
-use crate::{id::Dot, mutation::Mutation, rows, time::Timestamp};
+use crate::{id::Dot, rows, time::Timestamp};
 
 /// The wait before expired entries are deleted. A random delay of up to the same length is added,
 /// so that mostly one replica writes the event. It also covers the error of a relay's time.
@@ -82,10 +82,8 @@ impl Replica {
 
     /// Handles [`super::Input::ClockSetBack`].
     pub(super) fn on_clock_set_back(&mut self, by_ms: u64, now: Timestamp) {
-        if !self.config.mutated.is(Mutation::ClockKeepsJump) {
-            self.upkeep.expiry.set_back_ms = by_ms;
-            self.hide_expired(now);
-        }
+        self.upkeep.expiry.set_back_ms = by_ms;
+        self.hide_expired(now);
     }
 
     /// Handles [`super::Input::RelayClock`].
@@ -129,12 +127,7 @@ impl Replica {
 
     /// Deletes expired entries, if that is due. A replica that cannot write leaves them to others.
     pub(super) fn delete_expired(&mut self, now: Timestamp) {
-        let is_trusting = self.config.mutated.is(Mutation::OneClockDeletes);
-        let time = if is_trusting {
-            now
-        } else {
-            self.upkeep.expiry.earlier(now)
-        };
+        let time = self.upkeep.expiry.earlier(now);
         let can_write = self.check_writable().is_ok();
         let Some(deletion) = self.upkeep.expiry.deletion.as_mut().filter(|_| can_write) else {
             return;
@@ -155,15 +148,7 @@ impl Replica {
     }
 
     /// Writes an event that removes these entries. It names dots, so a renewal of their keys stays.
-    fn remove_dots(&mut self, mut dots: Vec<Dot>) {
-        #[cfg(feature = "mutations")]
-        if self.config.mutated.is(Mutation::ExpiredWithoutEvent) {
-            return dots.iter().for_each(|dot| self.drop_entry(dot));
-        }
-        if self.config.mutated.is(Mutation::ExpiredByKey) {
-            let keys: Vec<_> = dots.iter().filter_map(|dot| self.store.key_of(dot)).collect();
-            dots.extend(keys.into_iter().flat_map(|key| self.store.dots(key)));
-        }
+    fn remove_dots(&mut self, dots: Vec<Dot>) {
         if !dots.is_empty() {
             self.queue_own_command(CommandKind::Remove(dots));
         }

@@ -11,7 +11,6 @@ use crate::{
     budget::Budget,
     causality::{Equivocation, Op, Tip, Txn, TxnHasher},
     id::Peer,
-    mutation::Mutation,
     sync::SessionError,
     time::Timestamp,
     wire::Gossip,
@@ -48,7 +47,7 @@ impl Replica {
             self.check_duplicate(&txn, now);
             return;
         }
-        if !is_ready(&txn, applied) && !self.config.mutated.is(Mutation::VectorOverGaps) {
+        if !is_ready(&txn, applied) {
             self.pending_txns.push(txn, peer, self.store.vector(), now);
             self.schedule_gap(now);
             return;

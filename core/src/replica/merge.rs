@@ -12,7 +12,6 @@ use crate::{
     budget::Budget,
     causality::{Dots, Entry, Op, Tip, Txn, Value},
     id::{AuthorId, Dot, Peer, TxnHash},
-    mutation::Mutation,
     store::{Edit, Store},
     sync::{Deletions, Delta, EventCounts},
     time::{Hlc, Timestamp},
@@ -154,9 +153,7 @@ impl Replica {
                     if merge.remove(&mut edit, budget) {
                         // Two different live entries under one dot are both removed (see
                         // `equivocation`).
-                        if !self.config.mutated.is(Mutation::ForkUnresolved) {
-                            merge.delta.conflicts.iter().for_each(|dot| edit.remove(dot));
-                        }
+                        merge.delta.conflicts.iter().for_each(|dot| edit.remove(dot));
                         merge.phase = Phase::InferRemovals(None);
                     }
                 }

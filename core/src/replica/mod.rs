@@ -199,8 +199,8 @@ impl Replica {
         }
     }
 
-    /// Drops a live entry without an event although that violates the protocol: a deliberate bug.
-    #[cfg(feature = "mutations")]
+    /// Drops a live entry without an event, as a faulty replica might.
+    #[cfg(feature = "sim")]
     pub fn drop_entry(&mut self, dot: &crate::id::Dot) {
         let mut edit = self.store.edit();
         edit.remove(dot);
@@ -414,7 +414,6 @@ fn empty_store(config: &Config, random: &mut Random) -> Store {
         config.siblings_max,
         random.next_u64(),
         config.values,
-        config.mutated,
     )
     .with_sync_points(config.step_bytes(), config.tips_max)
 }

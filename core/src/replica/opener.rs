@@ -8,7 +8,6 @@ use crate::{
     budget::Budget,
     disk::{DiskContents, DiskEntry, DiskError, DiskReader, PointReader, StoragePlanner},
     files::Catalog,
-    mutation::Mutation,
     store::{LoadError, Loader, Totals},
     sync::Progress,
     time::{Clock, Timestamp},
@@ -159,12 +158,8 @@ impl Opener {
         replica.upkeep.backlog = backlog.map(|backlog| backlog.resume(&replica.store));
         replica.end_complete_backlog();
         replica.clock = self.clock;
-        if !replica.config.mutated.is(Mutation::RequestForgotten) {
-            replica.store.idempotency_log = idempotency_log;
-        }
-        if !replica.config.mutated.is(Mutation::ClockDifferenceForgotten) {
-            replica.upkeep.expiry.relay_ahead_ms = relay_ahead_ms;
-        }
+        replica.store.idempotency_log = idempotency_log;
+        replica.upkeep.expiry.relay_ahead_ms = relay_ahead_ms;
         // No reader has seen the expired entries, so there are no changes to report.
         replica
             .store

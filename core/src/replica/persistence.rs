@@ -37,7 +37,7 @@ impl Replica {
     /// Tells the indexes and the callers about the changes of a step.
     pub(super) fn report_changes(&mut self, changes: Vec<Change>) {
         if !changes.is_empty() {
-            self.indexes.get_mut().on_changes(&self.store, &changes);
+            self.indexes.get_mut().on_changes(&changes);
             self.outputs.push_back(Output::Emit(Event::Changed(changes)));
         }
     }

@@ -11,7 +11,7 @@ use super::{
     Event, Origin, Output, Replica, Rights, VersionVector, empty_store,
     link::{Link, PeerKind},
 };
-use crate::{id::Dot, mutation::Mutation, store::Batch, time::Timestamp};
+use crate::{id::Dot, store::Batch, time::Timestamp};
 
 /// How long a writer may lack events that a reader has, because they are still on their way.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
@@ -59,13 +59,11 @@ impl ReloadState {
 impl Replica {
     /// Handles [`Input::WriterRemoved`](super::Input::WriterRemoved).
     pub(super) fn on_writer_removed(&mut self, now: Timestamp) {
-        if self.commands.rights != Rights::Write && !self.config.mutated.is(Mutation::ReaderNeverReloads) {
+        if self.commands.rights != Rights::Write {
             self.upkeep.reload = ReloadState::Unchecked;
         }
         self.mark_backlog_stale();
-        if !self.config.mutated.is(Mutation::StageSurvivesRemoval) {
-            self.restart_sessions(now);
-        }
+        self.restart_sessions(now);
     }
 
     /// Handles [`Input::MailboxRead`](super::Input::MailboxRead).
@@ -139,9 +137,7 @@ impl Replica {
         let differs = |link: &Link| {
             link.kind == PeerKind::Writer && self.audit_state(link).is_some_and(|state| link.audit.has_failed(state))
         };
-        let has_diverged = self.commands.rights == Rights::Read
-            && self.links.values().any(differs)
-            && !self.config.mutated.is(Mutation::ReaderKeepsLies);
+        let has_diverged = self.commands.rights == Rights::Read && self.links.values().any(differs);
         has_diverged.then_some(self.upkeep.reload_backoff.until)
     }
 

@@ -35,7 +35,7 @@ impl Replica {
             Replay::Session(recording) => self
                 .replay_session(recording)
                 .and_then(|delta| self.merge_replayed(peer, delta, now)),
-            Replay::Backup(recording, staged) => match recording.replay(staged, &self.store, self.config.mutated) {
+            Replay::Backup(recording, staged) => match recording.replay(staged, &self.store) {
                 Ok(Some(delta)) if lacks_values(&delta) => Err(SessionError::Protocol("backup without all values")),
                 replayed => replayed.and_then(|delta| self.merge_replayed(peer, delta, now)),
             },
@@ -86,7 +86,7 @@ impl Replica {
     fn replay_session(&mut self, recording: Recording) -> Result<Option<Delta>, SessionError> {
         let mut staged = self.sessions.stages.kept().clone();
         staged.limit(self.config.capacity);
-        let replayed = recording.replay(staged, &self.store, self.config.mutated);
+        let replayed = recording.replay(staged, &self.store);
         // Another source may have staged an invented event.
         if matches!(replayed, Err(SessionError::UnexpectedEvent(_))) {
             self.discard_stage();

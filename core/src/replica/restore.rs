@@ -11,7 +11,6 @@ use super::{
 use crate::{
     causality::{Entry, Key, Value, VersionVector, counter},
     limits::TXN_EVENTS_MAX,
-    mutation::{Mutated, Mutation},
     ordered::{self, OrderedSet},
     rows::{self, DocumentVersion, Field, Fields, Part, Place, RowKey, Total, cbor},
     store::{Scan, Store},
@@ -199,22 +198,22 @@ impl Restore {
             return siblings.filter(|entry| !store.is_expired(entry.expires)).collect();
         };
         let mut wanted = rows::live_entries(self.backup.store(), &row);
-        rows::take_expired(store, &row, &mut wanted, store.hidden_until());
-        if !row.exists(&wanted, Mutated::default()) {
+        rows::take_expired(&row, &mut wanted, store.hidden_until());
+        if !row.exists(&wanted) {
             return wanted;
         }
         // Concurrent operators go on from the present subtotals and starts, so these stay.
-        let backup = Fields::new(&row, &wanted, Mutated::default());
+        let backup = Fields::new(&row, &wanted);
         let is_kept = |entry: &&Entry| match row.place(&entry.key) {
             _ if entry.value.loaded().is_none() || !self.seen.covers(&entry.dot) => false,
-            Place::Field(_, Part::Subtotal) => !store.mutated().is(Mutation::RestoreCopiesSubtotals),
+            Place::Field(_, Part::Subtotal) => true,
             Place::Field(name, Part::Start) => !depends_on_start(&backup.get(name)),
             _ => false,
         };
         let kept = Vec::from_iter(present.iter().filter(is_kept).cloned());
         match kept.is_empty() {
             true => wanted,
-            false => with_kept(&row, &backup, kept, &Fields::new(&row, present, Mutated::default())),
+            false => with_kept(&row, &backup, kept, &Fields::new(&row, present)),
         }
     }
 }
@@ -269,7 +268,7 @@ fn with_kept(row: &RowKey, backup: &Fields<'_>, kept: Vec<Entry>, present: &Fiel
     entries.extend_from_slice(&kept);
     ordered::sort_by(&mut entries, rows::rank_order);
 
-    let merged = Fields::new(row, &entries, Mutated::default());
+    let merged = Fields::new(row, &entries);
     let (mut compensated, mut wholes) = (Vec::new(), Vec::new());
     for of_field in kept.chunk_by(|one, other| row.field_of(&one.key) == row.field_of(&other.key)) {
         let name = row.field_of(&of_field[0].key).unwrap_or_default();

@@ -4,7 +4,6 @@
 use crate::{
     causality::{Dots, EntryRef, Equivocation, Frontier, Key, VersionVector},
     id::{AuthorId, Dot},
-    mutation::Mutation,
     store::{Store, SyncPoint},
     sync::Source,
     wire::{Bits, LiveBlock, masked},
@@ -43,7 +42,7 @@ impl Source for Store {
         // The store applies a large change (a step) in slices, and a pack may be recorded between
         // two of them. The bitmaps then include dots that readers do not see yet, or no longer.
         // `key_of` finds only visible dots, so it tells which bits to clear.
-        let has_invisible = !self.is_idle() && !self.mutated().is(Mutation::InvisibleDotsNamed);
+        let has_invisible = !self.is_idle();
         self.blocks(None).map(move |(author, block, mut live)| {
             if has_invisible {
                 for bit in 0..self.block_dots() {

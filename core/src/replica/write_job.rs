@@ -16,7 +16,6 @@ use crate::{
     causality::{Dots, Entry, Key, Tip},
     id::{AuthorId, Dot},
     limits::{REMOVES_MAX, TXN_EVENTS_MAX},
-    mutation::Mutation,
     ordered,
     rows::is_metadata,
     store::Scan,
@@ -294,7 +293,7 @@ impl Replica {
         // A request may be retried at another process if this one dies, so nothing may leave before
         // it is durable.
         let is_gated = job.request.is_some() && self.durability.failure().is_none();
-        if is_gated && !self.config.mutated.is(Mutation::GossipBeforeDurable) {
+        if is_gated {
             self.durability.hold_until(id);
         }
         // The gossip of a plain command need not wait until the write is durable. After a crash the

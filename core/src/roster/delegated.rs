@@ -6,7 +6,6 @@ use super::{MemberError, Roster, RosterOutput};
 use crate::{
     account::Note,
     membership::{Authority, Delegation, KeySource, Member, Operation, PackHash, Role, Table, keys::device_seed},
-    mutation::Mutation,
     time::Timestamp,
 };
 
@@ -91,12 +90,11 @@ impl Roster {
     /// # Errors
     /// If modified software has used the last generation.
     pub fn next_generation(&self, others: &[u64], random: u32, now: Timestamp) -> Result<u64, MemberError> {
-        let unless = |bug, value| if self.mutated.is(bug) { 0 } else { value };
         let others = others.iter().copied().filter(|other| !self.is_from_future(*other, now));
         let last = others.fold(self.last_generation(), u64::max);
-        let seconds = unless(Mutation::GenerationIsCounter, self.earliest_seconds(now)).max((last >> 32) + 1);
+        let seconds = self.earliest_seconds(now).max((last >> 32) + 1);
         let high = seconds.checked_mul(1 << 32).ok_or(MemberError::Overruled)?;
-        Ok(high | unless(Mutation::GenerationNotRandom, random.into()))
+        Ok(high | u64::from(random))
     }
 
     /// Returns the notes that a rekey has dropped from the log, or that a relay has and the log has
@@ -132,7 +130,7 @@ impl Roster {
 
     /// Keeps those notes of an account that its log lacks.
     pub(super) fn keep_lost_notes(&mut self, before: &Table) {
-        if !self.is_account() || self.mutated.is(Mutation::NoteNotRepeated) {
+        if !self.is_account() {
             return;
         }
         let is_kept = |note: &[u8]| self.log.has_note(note) || self.lost_notes().iter().any(|lost| lost == note);

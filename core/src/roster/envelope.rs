@@ -13,7 +13,6 @@ use super::Roster;
 use crate::{
     id::{MemberId, Peer},
     membership::{Identity, Names, Purpose, Role, Signature, SigningKey},
-    mutation::Mutation,
     wire::{
         Frame, Gossip, WireError,
         bytes::{Reader, Writer as _},
@@ -141,9 +140,8 @@ impl Roster {
     /// events.
     pub fn is_in_turn(&self, peer: Peer, envelope: &Envelope<'_>) -> bool {
         let link = self.links.get(&peer).filter(|link| link.authorized.is_some());
-        link.and_then(|link| link.received).is_some_and(|last| {
-            last.version.wrapping_sub(envelope.version) < 128 || self.mutated.is(Mutation::GossipOvertakesLog)
-        })
+        link.and_then(|link| link.received)
+            .is_some_and(|last| last.version.wrapping_sub(envelope.version) < 128)
     }
 
     /// Returns the messages of an envelope, if its signer may send them. `is_forwarded` says
@@ -172,7 +170,6 @@ impl Roster {
             .is_some_and(|link| link.authorized.is_some() && link.credential.identity == signer.identity);
         let invalid = |field| EnvelopeError::Invalid(WireError::OutOfRange(field));
         if (is_forwarded || !is_direct)
-            && !self.mutated.is(Mutation::GossipUnverified)
             && !signer
                 .keys
                 .signing
@@ -189,7 +186,7 @@ impl Roster {
                 EnvelopeError::Unauthorized
             });
         }
-        let may_write = signer.role >= Some(Role::Writer) || self.mutated.is(Mutation::ReaderGossipApplied);
+        let may_write = signer.role >= Some(Role::Writer);
         let open = |bytes: &&[u8]| {
             let mut message = Gossip::decode(bytes).map_err(EnvelopeError::Invalid)?;
             let author = match &mut message {
@@ -202,7 +199,7 @@ impl Roster {
             };
             if !may_write {
                 Err(EnvelopeError::Unauthorized)
-            } else if author.member() != envelope.member && !self.mutated.is(Mutation::ForeignAuthorGossiped) {
+            } else if author.member() != envelope.member {
                 Err(invalid("author"))
             } else {
                 Ok(message)

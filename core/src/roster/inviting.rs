@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use super::{MemberError, Roster};
 use crate::{
     membership::{Edit, Invitation, LoggedInvitation, MEMBERS_MAX, OperationId, PublicKey, Role, Terms, Ticket, Value},
-    mutation::Mutation,
     time::Timestamp,
 };
 
@@ -136,10 +135,6 @@ impl Roster {
             let is_usable = invitation.is_usable(self.seconds(now));
             if is_usable && invitation.inviter == self.keys.identity() {
                 self.add_witnesses(&mut edit, invitation.id);
-            } else if !is_usable && self.mutated.is(Mutation::DeviceClosesInvitations) {
-                edit.close(invitation.id);
-            } else if self.mutated.is(Mutation::DeviceConfirmsJoins) {
-                edit.confirm_enrollments(invitation.id);
             }
         }
         // With a full policy, newcomers wait until an admin accepts them.

@@ -13,7 +13,6 @@ use crate::{
         Credential, LOG_BYTES_MAX, Log, LogDigest, LogError, Names, OFFER_BYTES_MAX, OperationId, Role, read_ids,
         read_offer,
     },
-    mutation::Mutation,
     replica::Input,
     time::Timestamp,
     wire::{FileFrame, LogFrame, LogState, Message, PartKind, WireError, bytes::Reader},
@@ -268,12 +267,9 @@ impl Roster {
         // peer's log, and while the log of a relay is awaited. The wait for a relay does not
         // interrupt a link whose roles are already reported.
         let is_waiting = !link.is_merged || self.is_awaiting_relay && link.sent.is_none_or(|sent| sent.roles.is_none());
-        let stays = link
-            .authorized
-            .filter(|_| self.mutated.is(Mutation::RemovedStaysLinked));
         let roles = own.zip(self.log.role_of(&link.credential)).map(<[Role; 2]>::from);
         let state = LogState {
-            roles: roles.filter(|_| !is_waiting).or(stays),
+            roles: roles.filter(|_| !is_waiting),
             ..state
         };
         let theirs = link

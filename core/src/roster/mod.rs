@@ -38,7 +38,6 @@ use crate::{
     membership::{
         Body, KeySource, Keys, Log, LogError, Member, Membership, Names, Operation, PublicKey, Refusal, Role,
     },
-    mutation::Mutated,
     ordered::OrderedMap,
     replica::{Input, Rights},
     time::Timestamp,
@@ -90,7 +89,6 @@ pub struct Roster {
     revocations: u64,
     relay_ahead_ms: i64,
     outputs: VecDeque<RosterOutput>,
-    mutated: Mutated,
     /// See [`Self::take_changes`].
     changes: Option<Vec<(Arc<Log>, bool)>>,
 }
@@ -149,7 +147,6 @@ impl Roster {
             revocations: 0,
             relay_ahead_ms: 0,
             outputs: VecDeque::new(),
-            mutated: Mutated::default(),
             changes: None,
         };
         roster.update_claim();
@@ -163,15 +160,6 @@ impl Roster {
         // they have run with an empty list of relays.
         roster.relay_witnesses = None;
         Ok(roster)
-    }
-
-    /// Selects the deliberate bug.
-    pub fn mutate(&mut self, mutated: Mutated) {
-        self.mutated = mutated;
-        #[cfg(feature = "mutations")]
-        if let Some(crate::mutation::Mutation::OfLog(bug)) = mutated.get() {
-            self.log = Arc::new(self.log.with_bug(bug));
-        }
     }
 
     /// Returns each state of the log since the last call, and whether an own call has caused it.

@@ -37,7 +37,7 @@ impl Document {
     pub fn read(store: &Store, row: &RowKey, field: &str) -> Self {
         let entries = entries_of(store, row);
         Self {
-            has_row: row.exists(&entries, store.mutated()),
+            has_row: row.exists(&entries),
             updates: updates_in(row, field, &entries),
         }
     }

@@ -37,7 +37,7 @@ pub type ValueSource<'a> = &'a mut dyn FnMut(&ValueRef) -> Loaded;
 /// Returns the entries of a row that readers see: by key, and the winner of each key first.
 pub(crate) fn entries_of(store: &Store, row: &RowKey) -> Vec<Entry> {
     let mut entries = live_entries(store, row);
-    take_expired(store, row, &mut entries, store.hidden_until());
+    take_expired(row, &mut entries, store.hidden_until());
     entries
 }
 
@@ -66,7 +66,7 @@ pub(super) fn rows_in<'a>(store: &'a Store, scan: &Scan<'_>) -> impl Iterator<It
             let keys = entries.chunk_by_mut(|one, other| one.key == other.key);
             keys.for_each(<[Entry]>::reverse);
         }
-        take_expired(store, &row, &mut entries, store.hidden_until());
+        take_expired(&row, &mut entries, store.hidden_until());
         Some((row, entries))
     });
     rows.filter(|(_, entries)| !entries.is_empty())

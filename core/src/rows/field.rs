@@ -6,11 +6,10 @@ use alloc::{borrow::Cow, vec::Vec};
 use super::{
     Candidate, Item, Part, Place, Register, RowKey, Subtotal, Total, Unreadable,
     cbor::{self, Pair},
-    digest, is_marker, is_of_pin, siblings_in,
+    digest, is_of_pin, siblings_in,
 };
 use crate::{
     causality::{Entry, counter, first_occurrences},
-    mutation::{Mutated, Mutation},
     ordered,
     time::Hlc,
 };
@@ -30,7 +29,6 @@ pub(crate) struct Field<'a> {
     hidden_seeds: Vec<Candidate<'a>>,
     /// Why the heads cannot be read, if they cannot.
     pub(crate) heads_problem: Option<Unreadable>,
-    mutated: Mutated,
 }
 
 /// A value of a field as a reader gets it, and the entry that it is attributed to.
@@ -55,12 +53,7 @@ pub(crate) struct Container<'a> {
 }
 
 impl<'a> Field<'a> {
-    pub(super) fn new(
-        row: &'a RowKey,
-        entries: &'a [Entry],
-        initial: Result<Vec<Candidate<'a>>, Unreadable>,
-        mutated: Mutated,
-    ) -> Self {
+    pub(super) fn new(row: &'a RowKey, entries: &'a [Entry], initial: Result<Vec<Candidate<'a>>, Unreadable>) -> Self {
         let is_whole = |entry: &&Entry| matches!(row.place(&entry.key), Place::Field(_, Part::Whole));
         let mut whole = Register::new(row, entries.iter().take_while(is_whole).collect());
         let heads_problem = initial.as_ref().err().copied();
@@ -76,7 +69,6 @@ impl<'a> Field<'a> {
             whole,
             hidden_seeds,
             heads_problem,
-            mutated,
         }
     }
 
@@ -108,9 +100,6 @@ impl<'a> Field<'a> {
 
     /// Returns the values of [`Self::whole`], without items and increments.
     pub(crate) fn whole_values(&self) -> Result<Vec<Candidate<'a>>, Unreadable> {
-        if self.mutated.is(Mutation::RemovalWins) && self.whole.entries.iter().any(|entry| is_marker(entry)) {
-            return Ok(Vec::new());
-        }
         self.heads_problem.map_or_else(|| self.whole.values(), Err)
     }
 
@@ -148,10 +137,7 @@ impl<'a> Field<'a> {
 
     /// Iterates over the siblings of each subtotal.
     pub(crate) fn subtotals(&self) -> impl Iterator<Item = &'a [Entry]> {
-        let is_added = self.mutated.is(Mutation::SubtotalCopiesAdded);
-        let keys = self
-            .parts()
-            .chunk_by(move |one, other| one.key == other.key && !is_added);
+        let keys = self.parts().chunk_by(|one, other| one.key == other.key);
         keys.filter(|siblings| self.part(&siblings[0]) == Part::Subtotal)
     }
 

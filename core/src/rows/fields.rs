@@ -3,11 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{Candidate, Field, RowKey, Unreadable, cbor};
-use crate::{
-    causality::Entry,
-    mutation::{Mutated, Mutation},
-    ordered,
-};
+use crate::{causality::Entry, ordered};
 
 /// The CBOR tag 128 in front of the map of a head that a seed has written.
 pub(crate) const SEED_TAG: &[u8] = &[0xd8, 128];
@@ -20,23 +16,17 @@ pub(crate) struct Fields<'a> {
     pub(crate) later: &'a [Entry],
     /// The initial values by their encoded names, and by the rank of their heads.
     initial: Result<Vec<(&'a [u8], Candidate<'a>)>, Unreadable>,
-    mutated: Mutated,
 }
 
 impl<'a> Fields<'a> {
     /// Takes the entries in the order of [`super::entries_of`].
-    pub(crate) fn new(row: &'a RowKey, entries: &'a [Entry], mutated: Mutated) -> Self {
+    pub(crate) fn new(row: &'a RowKey, entries: &'a [Entry]) -> Self {
         let (heads, later) = entries.split_at(entries.partition_point(|entry| entry.key == *row.head()));
-        let read_heads = match mutated.is(Mutation::OnlyWinningHead) {
-            true => &heads[..heads.len().min(1)],
-            false => heads,
-        };
         Self {
             row,
             heads,
             later,
-            initial: initial_values(read_heads),
-            mutated,
+            initial: initial_values(heads),
         }
     }
 
@@ -67,7 +57,7 @@ impl<'a> Fields<'a> {
             let found = initial[from..].iter().take_while(|(other, _)| *other == name);
             found.map(|(_, candidate)| *candidate).collect()
         });
-        Field::new(self.row, entries, initial, self.mutated)
+        Field::new(self.row, entries, initial)
     }
 }
 

@@ -16,7 +16,6 @@ use super::{
 };
 use crate::{
     causality::{Entry, Key, counter, is_reserved},
-    mutation::Mutation,
     ordered::{OrderedMap, OrderedSet},
     store::{Change, Scan, Store},
     time::Timestamp,
@@ -70,19 +69,12 @@ impl Indexes {
     }
 
     /// Marks the rows that a step has changed.
-    pub fn on_changes(&mut self, store: &Store, changes: &[Change]) {
+    pub fn on_changes(&mut self, changes: &[Change]) {
         if self.indexes.is_empty() {
             return;
         }
         let changes = changes.iter().filter(|change| is_reserved(&change.key));
         for change in changes {
-            let is_evicted = change
-                .current
-                .as_ref()
-                .is_some_and(|winner| winner.value.is_evictable());
-            if store.mutated().is(Mutation::EvictedRowKeepsPosition) && is_evicted {
-                continue;
-            }
             self.indexes.iter_mut().for_each(|index| index.mark_dirty(&change.key));
         }
     }
@@ -174,7 +166,7 @@ impl Index {
             };
             let (step, is_last) = take_step(&mut rows_in(store, &scan));
             let last = step.last().filter(|_| !is_last).map(|(row, _)| row.clone());
-            if self.place_all(store, step, source) {
+            if self.place_all(step, source) {
                 self.rows.progress = last.map_or(Progress::Complete, Progress::Upto);
             }
             if self.rows.progress != Progress::Complete {
@@ -182,12 +174,12 @@ impl Index {
             }
         }
         let (step, _) = take_step(&mut self.rows.dirty.iter().map(|row| (row.clone(), entries_of(store, row))));
-        self.place_all(store, step, source);
+        self.place_all(step, source);
         self.rows.dirty.is_empty()
     }
 
     /// Moves rows to their present positions. Returns `false` if values are pending.
-    fn place_all(&mut self, store: &Store, mut step: Vec<(RowKey, Vec<Entry>)>, source: ValueSource<'_>) -> bool {
+    fn place_all(&mut self, mut step: Vec<(RowKey, Vec<Entry>)>, source: ValueSource<'_>) -> bool {
         let mut is_complete = true;
         for (row, entries) in &mut step {
             // Only merging tells whether such a row is too large, and so is not counted.
@@ -201,19 +193,17 @@ impl Index {
             is_complete &= load(entries, is_indexed, source);
         }
         if is_complete {
-            step.iter().for_each(|(row, entries)| self.place(store, row, entries));
+            step.iter().for_each(|(row, entries)| self.place(row, entries));
         }
         is_complete
     }
 
-    fn place(&mut self, store: &Store, row: &RowKey, entries: &[Entry]) {
+    fn place(&mut self, row: &RowKey, entries: &[Entry]) {
         let rows = &mut self.rows;
         let id = row.id().as_bytes();
         rows.dirty.remove(row);
         rows.unreadable.remove(row);
-        let sort_keys = row
-            .exists(entries, store.mutated())
-            .then(|| sort_keys(store, &self.columns, row, entries));
+        let sort_keys = row.exists(entries).then(|| sort_keys(&self.columns, row, entries));
         let sort_keys = sort_keys.transpose().unwrap_or_else(|problem| {
             rows.unreadable.insert(row.clone(), problem);
             None
@@ -276,7 +266,7 @@ impl Index {
             let entries = entries_of(store, &row);
             Some((row, entries, position[skipped..].into()))
         });
-        let mut page = query.read_page(store, &mut rows, source)?;
+        let mut page = query.read_page(&mut rows, source)?;
         let unreadable = self.rows.unreadable.iter().take(UNREADABLE_REPORTED_MAX);
         page.rows
             .extend(unreadable.map(|(row, problem)| (row.clone(), Err(*problem))));
@@ -300,11 +290,11 @@ fn take_step(rows: &mut dyn Iterator<Item = (RowKey, Vec<Entry>)>) -> (Vec<(RowK
 }
 
 /// Returns the position of a row without its id.
-fn sort_keys(store: &Store, columns: &[Column], row: &RowKey, entries: &[Entry]) -> Result<Vec<u8>, Unreadable> {
+fn sort_keys(columns: &[Column], row: &RowKey, entries: &[Entry]) -> Result<Vec<u8>, Unreadable> {
     if stored_size(entries) > ROW_BYTES_MAX {
-        Row::merge(store, row, entries)?;
+        Row::merge(row, entries)?;
     }
-    let fields = Fields::new(row, entries, store.mutated());
+    let fields = Fields::new(row, entries);
     let latest = || fields.latest().ok_or(Unreadable::Malformed);
     let mut keys = Vec::with_capacity(64);
     for Column {
@@ -319,11 +309,8 @@ fn sort_keys(store: &Store, columns: &[Column], row: &RowKey, entries: &[Entry])
             "updatedBy" => Some(cbor::encode_text(&latest()?.dot.author.member().to_string()).into()),
             name => fields.get(name).values()?.into_iter().next().map(|(value, _)| value),
         };
-        let default = default
-            .as_deref()
-            .filter(|_| !store.mutated().is(Mutation::DefaultsNotIndexed));
         let start = keys.len();
-        write_sort_key(value.as_deref().or(default), &mut keys);
+        write_sort_key(value.as_deref().or(default.as_deref()), &mut keys);
         if *is_descending {
             keys[start..].iter_mut().for_each(|byte| *byte = !*byte);
         }

@@ -22,7 +22,6 @@ use super::{cbor, digest};
 use crate::{
     causality::{Entry, Key},
     id::Dot,
-    mutation::{Mutated, Mutation},
 };
 
 const SEPARATOR: char = '\0';
@@ -90,9 +89,8 @@ impl RowKey {
     }
 
     /// Returns whether the row exists, given its entries: whether it has a head.
-    pub(crate) fn exists(&self, entries: &[Entry], mutated: Mutated) -> bool {
-        let is_head = |entry: &Entry| entry.key == self.0 || mutated.is(Mutation::RowWithoutHead);
-        entries.first().is_some_and(is_head)
+    pub(crate) fn exists(&self, entries: &[Entry]) -> bool {
+        entries.first().is_some_and(|entry| entry.key == self.0)
     }
 
     /// Returns the first text after all keys of the row.

@@ -8,7 +8,6 @@ use super::{RowKey, entries::live_entries, entries_of};
 use crate::{
     causality::Entry,
     id::Dot,
-    mutation::Mutation,
     ordered::OrderedSet,
     store::{FileEntry, Store},
     time::Timestamp,
@@ -16,13 +15,13 @@ use crate::{
 
 /// Takes the entries that have expired at a time out of those of a row, and returns them. An entry
 /// that only the row keeps alive gets the row's expiry.
-pub(crate) fn take_expired(store: &Store, row: &RowKey, entries: &mut Vec<Entry>, time: Timestamp) -> Vec<Entry> {
+pub(crate) fn take_expired(row: &RowKey, entries: &mut Vec<Entry>, time: Timestamp) -> Vec<Entry> {
     let is_over = |entry: &Entry, time| entry.expires.is_some_and(|at| at <= time);
     if !entries.iter().any(|entry| is_over(entry, time)) {
         return Vec::new();
     }
     let heads = &entries[..entries.partition_point(|entry| entry.key == *row.head())];
-    if heads.is_empty() || store.mutated().is(Mutation::RowExpiresInPart) {
+    if heads.is_empty() {
         return entries.extract_if(.., |entry| is_over(entry, time)).collect();
     } else if heads.iter().all(|head| is_over(head, time)) {
         return core::mem::take(entries);
@@ -56,7 +55,7 @@ pub(crate) fn expired_dots(store: &Store, time: Timestamp, count: usize) -> Vec<
             _ if dots.len() >= count => break,
             None => dots.push(entry.dot),
             Some(row) if rows.insert(row.clone()) => {
-                let expired = take_expired(store, &row, &mut live_entries(store, &row), time);
+                let expired = take_expired(&row, &mut live_entries(store, &row), time);
                 dots.extend(expired.iter().map(|entry| entry.dot));
             }
             Some(_) => {}

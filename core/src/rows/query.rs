@@ -150,16 +150,11 @@ impl Query {
             let position = key.id().into();
             (key, entries, position)
         });
-        self.read_page(store, &mut rows, source)
+        self.read_page(&mut rows, source)
     }
 
     /// Reads rows until the page is full. `None` if values are pending.
-    pub(super) fn read_page(
-        &self,
-        store: &Store,
-        rows: &mut dyn Iterator<Item = Visit>,
-        source: ValueSource<'_>,
-    ) -> Option<Page> {
+    pub(super) fn read_page(&self, rows: &mut dyn Iterator<Item = Visit>, source: ValueSource<'_>) -> Option<Page> {
         let mut page = Page::default();
         let (mut count, mut bytes, mut is_complete) = (0, 0_usize, true);
         let mut last = None;
@@ -169,14 +164,14 @@ impl Query {
                 break;
             }
             last = Some(position);
-            if !self.may_select(store, &key, &entries) {
+            if !self.may_select(&key, &entries) {
                 continue;
             }
             count += 1;
             bytes = bytes.saturating_add(stored_size(&entries));
             // All pending values of the page are requested at once.
             is_complete &= load(&mut entries, |entry| key.update_of(&entry.key).is_none(), source);
-            let row = is_complete.then(|| Row::merge(store, &key, &entries));
+            let row = is_complete.then(|| Row::merge(&key, &entries));
             let is_selected = |row: &Result<Row, _>| {
                 self.selection != Selection::Conflicts || !row.as_ref().is_ok_and(|row| !row.has_conflict())
             };
@@ -186,8 +181,8 @@ impl Query {
     }
 
     /// Returns whether a row may be selected, as far as that is known without its values.
-    fn may_select(&self, store: &Store, key: &RowKey, entries: &[Entry]) -> bool {
-        let exists = key.exists(entries, store.mutated());
+    fn may_select(&self, key: &RowKey, entries: &[Entry]) -> bool {
+        let exists = key.exists(entries);
         match self.selection {
             // Any entry beside a head may be in conflict with an initial value.
             Selection::Conflicts => !exists || entries.len() > 1,

@@ -87,11 +87,11 @@ impl Row {
     /// row.
     pub fn read(store: &Store, key: &RowKey, source: ValueSource<'_>) -> Option<Result<Option<Self>, Unreadable>> {
         let mut entries = entries_of(store, key);
-        if !key.exists(&entries, store.mutated()) {
+        if !key.exists(&entries) {
             return Some(Ok(None));
         }
         load(&mut entries, |entry| key.update_of(&entry.key).is_none(), source)
-            .then(|| Self::merge(store, key, &entries).map(Some))
+            .then(|| Self::merge(key, &entries).map(Some))
     }
 
     pub(super) fn has_conflict(&self) -> bool {
@@ -99,11 +99,11 @@ impl Row {
     }
 
     /// Merges the entries of a row, whose values are loaded as far as they can be.
-    pub(super) fn merge(store: &Store, key: &RowKey, entries: &[Entry]) -> Result<Self, Unreadable> {
+    pub(super) fn merge(key: &RowKey, entries: &[Entry]) -> Result<Self, Unreadable> {
         if stored_size(entries) > STORED_BYTES_MAX {
             return Err(Unreadable::TooLarge);
         }
-        let fields = Fields::new(key, entries, store.mutated());
+        let fields = Fields::new(key, entries);
         let (names, latest) = (fields.names()?, fields.latest().ok_or(Unreadable::Malformed)?);
         let mut conflicts = Vec::new();
         let mut authors = Vec::new();

@@ -60,7 +60,7 @@ mod writes;
 pub use oracle::{Failure, Moment, Oracle};
 pub use profile::{Hostility, Lie, Profile};
 pub use random::Random;
-pub use run::{Outcome, Violation, replay, replay_hostile, run, run_hostile, run_mutated};
+pub use run::{Outcome, Violation, replay, replay_hostile, run, run_hostile};
 pub use seeds::{chosen_seeds, seeds};
 pub use stats::Stats;
 pub use sweep::sweep;

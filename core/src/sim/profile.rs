@@ -8,7 +8,6 @@ use crate::{
     disk,
     id::StoreId,
     limits::{AUTHORS_MAX, FRONTIER_MAX},
-    mutation::{Mutated, Mutation},
     replica::Config,
     wire::BUNDLE_BYTES,
 };
@@ -146,8 +145,6 @@ pub struct Profile {
     pub immediate_writes_max: usize,
     /// The behaviour of the last replica, if it is hostile.
     pub hostility: Option<Hostility>,
-    /// The deliberate bug in the replicas, if any.
-    pub mutation: Option<Mutation>,
 }
 
 impl Profile {
@@ -198,7 +195,6 @@ impl Profile {
             expiry_percent: random.pick(&[0, 30]),
             immediate_writes_max: random.pick(&[1, 1_000, 1_000]),
             bundle_bytes: random.pick(&[8, 32, BUNDLE_BYTES]),
-            mutation: None,
         }
     }
 
@@ -229,10 +225,6 @@ impl Profile {
         }
     }
 
-    pub(super) fn is(&self, mutation: Mutation) -> bool {
-        self.mutation == Some(mutation)
-    }
-
     pub(super) fn config(&self, seed: [u8; 32]) -> Config {
         let (authors_max, tips_max) = self.causality_limits();
         Config {
@@ -252,7 +244,6 @@ impl Profile {
             bundle_bytes: self.bundle_bytes,
             slice_events: self.slice_events,
             immediate_writes_max: self.immediate_writes_max,
-            mutated: Mutated::new(self.mutation),
             anti_entropy_interval: Duration::from_secs(20),
             ..Config::new(store(), seed)
         }

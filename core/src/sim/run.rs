@@ -11,7 +11,6 @@ use super::{
     tracer::Tracer,
     world::{World, trace},
 };
-use crate::mutation::Mutation;
 
 /// The result of a run without a violation.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -56,15 +55,7 @@ impl Violation {
 /// # Errors
 /// Returns the first violation.
 pub fn run(seed: u64) -> Result<Outcome, Violation> {
-    run_mutated(seed, None)
-}
-
-/// Runs the schedule of a seed with replicas that have a deliberate bug.
-///
-/// # Errors
-/// Returns the first violation.
-pub fn run_mutated(seed: u64, mutation: Option<Mutation>) -> Result<Outcome, Violation> {
-    execute(seed, |profile| Profile { mutation, ..profile }, None)
+    execute(seed, |profile| profile, None)
 }
 
 /// Runs the schedule of a seed with a hostile member of this kind.
@@ -80,8 +71,8 @@ pub fn run_hostile(seed: u64, hostility: Hostility) -> Result<Outcome, Violation
 ///
 /// # Errors
 /// Returns the first violation.
-pub fn replay(seed: u64, mutation: Option<Mutation>, tracer: Tracer<'_>) -> Result<Outcome, Violation> {
-    execute(seed, |profile| Profile { mutation, ..profile }, Some(tracer))
+pub fn replay(seed: u64, tracer: Tracer<'_>) -> Result<Outcome, Violation> {
+    execute(seed, |profile| profile, Some(tracer))
 }
 
 /// Does the same as [`replay`], with a hostile member of this kind.

@@ -11,7 +11,6 @@ use super::{
 };
 use crate::{
     id::PresenceId,
-    mutation::Mutation,
     replica::{Input, RequestId, Value},
 };
 
@@ -36,9 +35,6 @@ impl World<'_> {
         }
         if roll >= 1_000 - self.profile.late_per_mille {
             return self.deliver_late();
-        }
-        if self.profile.is(Mutation::DotEvicted) && self.random.chance(2) {
-            return self.evict(node);
         }
         if self.hostile.is_some() && self.random.chance(15) {
             self.attack();
@@ -209,16 +205,6 @@ impl World<'_> {
         self.feed(at, Input::RelayClock { ahead_ms })
     }
 
-    /// Implements the bug [`Mutation::DotEvicted`]. The oracle notices it at the next input.
-    fn evict(&mut self, at: usize) -> Result<(), Failure> {
-        let dot = self.nodes[at].replica.live_dots().next();
-        if let Some(dot) = dot {
-            trace!(self, Some(at), "evicts {dot:?}");
-            self.nodes[at].replica.drop_entry(&dot);
-        }
-        Ok(())
-    }
-
     /// Crashes the process. The transaction on its way to the disk may reach it although its
     /// completion was never reported.
     fn crash(&mut self, at: usize) -> Result<(), Failure> {
@@ -312,10 +298,6 @@ impl World<'_> {
         let disk = &self.nodes[from].disk;
         let image = disk.image(disk.len());
         self.replace_disk(to, image)?;
-        if self.profile.is(Mutation::AuthorCloned) {
-            let author = self.nodes[from].replica.author();
-            self.nodes[to].replica.resume_author(author);
-        }
         Ok(())
     }
 
@@ -335,12 +317,8 @@ impl World<'_> {
         let config = self.profile.config(self.random.bytes());
         let node = &mut self.nodes[at];
         node.clock.reopen();
-        let author = node.replica.author();
         let opened = node.disk.open(config, node.clock.read(self.now), self.profile.disk);
-        let mut replica = opened.map_err(|failure| failure.at_replica(at))?;
-        if self.profile.is(Mutation::AuthorResumed) {
-            replica.resume_author(author);
-        }
+        let replica = opened.map_err(|failure| failure.at_replica(at))?;
         node.reopen(replica);
         trace!(self, Some(at), "opens with {}", self.describe_state(at));
         self.check(at)?;

@@ -12,7 +12,6 @@ use crate::{
     causality::{Dots, Entry, Equivocation, Event, Frontier, Op, Tip, Txn, Value, VersionVector, is_reserved},
     id::{AuthorId, Dot, TxnHash},
     limits::FORKS_MAX,
-    mutation::Mutation,
 };
 
 /// The cost of removing an entry, where any other work on an entry costs 1. Removal is slower
@@ -262,16 +261,6 @@ impl<'a> Edit<'a> {
         store.vector.advance_all(&step.batch.vector);
         if let Some(frontier) = step.frontier.take() {
             store.frontier = frontier;
-        }
-        if store.mutated.is(Mutation::AuthorForgotten) {
-            let live = |author| {
-                store
-                    .authors
-                    .number(&author)
-                    .and_then(|number| store.live_dots.get(number as usize))
-                    .is_some_and(|index| !index.is_empty())
-            };
-            store.vector = store.vector.iter().filter(|(author, _)| live(*author)).collect();
         }
         let forks = step.batch.forks.iter().map(|fork| (fork.dot.author, *fork));
         store.forks.extend(forks);

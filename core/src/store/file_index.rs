@@ -5,7 +5,6 @@ use crate::{
     causality::Value,
     files::{FileId, Reference},
     id::Dot,
-    mutation::Mutation,
     ordered::OrderedSet,
 };
 
@@ -77,9 +76,6 @@ impl Store {
 
     fn file_entry(&self, &(id, slot): &(FileId, Slot)) -> Option<FileEntry<'_>> {
         let entry = &self.slots[slot];
-        if self.mutated.is(Mutation::SiblingFilesIgnored) && self.keys.get(entry.key).head != slot {
-            return None;
-        }
         Some(FileEntry {
             id,
             file: entry.value.file()?,

@@ -79,7 +79,6 @@ use crate::{
     cache::Limits,
     causality::{Dots, Entry, EntryRef, Equivocation, Frontier, Key, Kind, StoredValue, VersionVector},
     id::{AuthorId, Dot},
-    mutation::{Mutated, Mutation},
     ordered::{OrderedMap, OrderedSet},
 };
 
@@ -156,7 +155,6 @@ pub struct Store {
     loss_count: u64,
     recovery_count: u64,
     step: StagedChanges,
-    mutated: Mutated,
 }
 
 impl Store {
@@ -167,14 +165,7 @@ impl Store {
     /// siblings are reported by [`Self::take_crowded`]. `hash_seed` must be secret: with it,
     /// users could choose keys that collide. `values` limits the values in memory; only those that
     /// are on a disk can be evicted.
-    pub fn new(
-        ring_records: usize,
-        block_dots: u64,
-        siblings_max: usize,
-        hash_seed: u64,
-        values: Limits,
-        mutated: Mutated,
-    ) -> Self {
+    pub fn new(ring_records: usize, block_dots: u64, siblings_max: usize, hash_seed: u64, values: Limits) -> Self {
         Self {
             vector: VersionVector::new(),
             frontier: Frontier::default(),
@@ -205,7 +196,6 @@ impl Store {
             loss_count: 0,
             recovery_count: 0,
             step: StagedChanges::default(),
-            mutated,
         }
     }
 
@@ -296,11 +286,6 @@ impl Store {
         self.step.is_empty()
     }
 
-    /// Returns the deliberate bug of the replica.
-    pub(crate) fn mutated(&self) -> Mutated {
-        self.mutated
-    }
-
     fn slot(&self, dot: &Dot) -> Option<Slot> {
         self.live_dots
             .get(self.authors.number(&dot.author)? as usize)?
@@ -370,10 +355,8 @@ impl Store {
     /// Removes an entry from the indexes and adds the record of its event to the ring.
     fn remove_entry(&mut self, slot: Slot) {
         let entry = self.unlink(slot);
-        if !self.mutated.is(Mutation::RingOfDeletes) {
-            let removed = self.removals.dots(entry.dot(), entry.removes);
-            self.ring.push(entry.dot(), removed);
-        }
+        let removed = self.removals.dots(entry.dot(), entry.removes);
+        self.ring.push(entry.dot(), removed);
         self.removals.remove(entry.dot(), entry.removes);
     }
 
@@ -392,7 +375,7 @@ impl Store {
             next: NO_SLOT,
             state,
             kind: entry.kind,
-            persisted: persisted || self.mutated.is(Mutation::ValueEvictedEarly),
+            persisted,
             is_expiring: entry.expires.is_some(),
         });
         entry.expires.into_iter().for_each(|at| self.expiries.insert(slot, at));

@@ -16,7 +16,6 @@ use crate::{
     causality::{Frontier, VersionVector},
     id::Dot,
     limits::FRONTIER_MAX,
-    mutation::Mutation,
     wire::{
         AuthorTable, WireError,
         bytes::{Reader, Writer as _},
@@ -107,7 +106,6 @@ impl Store {
             .steps
             .iter()
             .any(|step| step.number == sync_point.number)
-            || self.mutated.is(Mutation::LostSyncPointSent)
     }
 
     /// Takes the stored sync points that still have all their entries.
@@ -169,7 +167,7 @@ impl Store {
 
     /// Drops the sync points that have an entry which is being removed.
     pub(super) fn drop_sync_points_with(&mut self, dot: &Dot) {
-        if self.sync_points.vector.covers(dot) && !self.mutated.is(Mutation::SyncPointOutlivesEntry) {
+        if self.sync_points.vector.covers(dot) {
             self.sync_points.base_size = self.size();
             let steps = &mut self.sync_points.steps;
             steps.truncate(steps.iter().take_while(|step| !step.counts.covers(dot)).count());

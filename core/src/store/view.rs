@@ -15,7 +15,6 @@ use crate::{
         distinct,
     },
     id::{AuthorId, Dot},
-    mutation::Mutation,
     ordered,
 };
 
@@ -142,7 +141,7 @@ impl Store {
     pub fn records_since(&self, pushed: u64) -> impl Iterator<Item = (Dot, Dots)> + '_ {
         self.ring.since(pushed).filter_map(|(event, removes)| {
             let event = self.authors.dot(event);
-            let is_visible = self.vector.covers(&event) || self.mutated.is(Mutation::InvisibleDotsNamed);
+            let is_visible = self.vector.covers(&event);
             is_visible.then(|| (event, removes.map(|dot| self.authors.dot(dot)).collect()))
         })
     }
@@ -152,9 +151,6 @@ impl Store {
     /// entries. Valid only while no step is under way. The lowest bit is 0, because HELLO and
     /// DIGEST use it as a flag (`wire::INCOMPLETE`).
     pub fn content_digest(&self) -> u64 {
-        if self.mutated.is(Mutation::ContentsIgnored) {
-            return 0;
-        }
         let mut hasher = blake3::Hasher::new_derive_key("gossipstore 1 contents");
         hasher.update(&self.frontier.digest().to_le_bytes());
         let indexes = (0..)

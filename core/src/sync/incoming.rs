@@ -234,15 +234,6 @@ impl Incoming {
         self.stage.bytes()
     }
 
-    /// Returns the events received so far, as if the session were complete.
-    pub(crate) fn staged(&self) -> Delta {
-        Delta {
-            vector: self.stage.vector(),
-            events: self.stage.events().to_vec(),
-            ..Delta::default()
-        }
-    }
-
     /// Ends the session and returns the staged data that the next session can use.
     pub fn into_staged(self) -> Staged {
         self.stage.into_staged()

@@ -5,7 +5,6 @@ use alloc::{sync::Arc, vec::Vec};
 use super::{Delta, Incoming, SessionError, Source, Staged};
 use crate::{
     causality::VersionVector,
-    mutation::{Mutated, Mutation},
     ordered::{OrderedMap, OrderedSet},
     wire::{DotSet, FRAME_BYTES_MAX, Frame, SampleRate, Tag, WireError, bytes::Reader},
 };
@@ -26,16 +25,14 @@ impl Recording {
     ///
     /// # Errors
     /// If the answer is invalid, or omits events that are neither applied nor staged.
-    pub fn replay(self, staged: Staged, source: &impl Source, mutated: Mutated) -> Result<Option<Delta>, SessionError> {
+    pub fn replay(self, staged: Staged, source: &impl Source) -> Result<Option<Delta>, SessionError> {
         // Missing events would count as deleted.
-        let has_bundled =
-            self.bundled.is_within(source.vector(), &staged.live) || mutated.is(Mutation::BundlesNotRequired);
+        let has_bundled = self.bundled.is_within(source.vector(), &staged.live);
         if !has_bundled || !source.vector().dominates(&self.since) {
             return Err(SessionError::NotStaged);
         }
         // The answer does not say which other staged events are dead, and sends values whole.
         let staged = match self.bundled.block_count() {
-            _ if mutated.is(Mutation::UnbundledEventsResumed) => staged,
             0 => Staged {
                 bytes_max: staged.bytes_max,
                 ..Staged::default()

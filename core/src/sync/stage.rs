@@ -356,11 +356,6 @@ impl Stage {
             .map(EventRecord::dot)
     }
 
-    /// Returns the events received so far, grouped by frame.
-    pub(super) fn events(&self) -> &[Vec<EventRecord>] {
-        &self.events
-    }
-
     /// Returns the numbers of events received, by kind.
     pub(super) fn counts(&self) -> EventCounts {
         self.counts
@@ -456,7 +451,7 @@ mod tests {
     fn frames_without_events_take_no_memory() {
         let mut stage = stage(Staged::default());
         (0..100).for_each(|_| stage.begin_frame());
-        assert_eq!(stage.events().len(), 1);
+        assert_eq!(stage.events.len(), 1);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Packs without encryption whose hashes are not checked, as if a writer had signed any bytes.
+//! Packs without encryption whose hashes always fit, as if a writer had signed any bytes.
 
 use alloc::{sync::Arc, vec::Vec};
 use core::iter;
@@ -6,7 +6,6 @@ use core::iter;
 use crate::{
     budget::Budget,
     causality::VersionVector,
-    mutation::{Mutated, Mutation},
     pack::{Chunk, PackReader, PackRoot, Recorder},
     replica::Replica,
     wire::WireError,
@@ -28,14 +27,16 @@ pub fn record_plain_pack(replica: &Replica) -> Vec<u8> {
 /// If it is malformed.
 pub fn read_plain_pack(bytes: &[u8]) -> Result<Vec<Chunk>, WireError> {
     let (index_length, pack) = bytes.split_first_chunk().ok_or(WireError::Truncated)?;
+    let index_length = usize::from(u16::from_le_bytes(*index_length));
+    let index = &pack[pack.len().saturating_sub(index_length)..];
     let root = PackRoot {
         length: pack.len() as u64,
-        index_length: u16::from_le_bytes(*index_length).into(),
-        hash: [0; 32],
+        index_length: index_length as u64,
+        hash: blake3::hash(index).into(),
     };
-    let unchecked = Mutated::new(Some(Mutation::PackHashUnchecked));
-    let mut reader = PackReader::new(None, root, Arc::default(), &VersionVector::new(), unchecked)?;
-    reader.read_index(&pack[reader.index_range().start as usize..])?;
+    let mut reader = PackReader::new(None, root, Arc::default(), &VersionVector::new())?;
+    reader.read_index(index)?;
+    reader.rehash(pack);
     let next = || {
         let span = reader.next_span(None, 0)?;
         Some(reader.read_chunk(&span, &pack[span.bytes.start as usize..], span.chunks.start))

@@ -5,7 +5,6 @@ use gossipstore_core::{
     account::{Entry, EntryHead, Note, Root},
     disk::RecordCipher,
     membership::{Keys, Log, Membership, Secret},
-    mutation::Mutated,
     roster::{Change, Roster},
     sim::Random,
     time::Timestamp,
@@ -44,7 +43,7 @@ impl Story {
         };
         let note = Entry::seal(&head, &owner, &owner.keys(), list.keys(), &[2; 32]).unwrap();
         let entry = Entry::read(Note::open(&note, list.keys()).unwrap()).unwrap();
-        let first = entry.membership(list.keys(), None, Mutated::default());
+        let first = entry.membership(list.keys(), None);
         let mut store = Roster::open(first, &[], None, NOW).unwrap();
         list.apply(&Change::LockOut(root.own_authority(GENERATION)), &[], NOW)
             .unwrap();
@@ -62,7 +61,7 @@ impl Story {
     /// Returns the membership that the account gives to its other devices.
     fn delegated(&self) -> Membership {
         let rekey = self.store.last_rekey().cloned();
-        self.entry.membership(&self.account, rekey, Mutated::default())
+        self.entry.membership(&self.account, rekey)
     }
 }
 

@@ -7,7 +7,6 @@
 use gossipstore_core::{
     mailbox::{Action, Keyring, ListQuery, PackId, Packs, Request},
     membership::{Log, Membership, Names, Role, Secret},
-    mutation::Mutated,
     roster::{Change, Roster},
     time::Timestamp,
 };
@@ -56,7 +55,7 @@ fn derived_values() -> Vectors {
     record("ben removes ann", ben.log());
 
     let log = ann.log();
-    let packs = Packs::new(&[], &Keyring::default(), log, Mutated::default());
+    let packs = Packs::new(&[], &Keyring::default(), log);
     let (key_pack, header) = packs
         .rotate(PackId([3; 16]), &[4; 32], log, TODAY)
         .step(ann.keys(), log)

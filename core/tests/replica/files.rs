@@ -3,26 +3,21 @@
 use gossipstore_core::{
     files::{Catalog, FileKey, Reference, Update},
     id::ContentHash,
-    mutation::{Mutated, Mutation},
     time::Timestamp,
 };
 
 #[test]
 fn the_copy_of_a_member_allows_no_eviction() {
-    let evicted_count = |bug| {
-        let file = Reference {
-            key: FileKey([1; 32]),
-            hash: ContentHash([1; 32]),
-            size: 1,
-        };
-        let now = Timestamp(1_700_000_000_000);
-        let mut catalog = Catalog::new(Mutated::new(bug));
-        catalog.apply(&Update::Add(file, 0), now);
-        catalog.on_held(file.id(), now);
-        catalog.tidy(Some(&|_| true), true, 0, now).0.len()
+    let file = Reference {
+        key: FileKey([1; 32]),
+        hash: ContentHash([1; 32]),
+        size: 1,
     };
-    assert_eq!(evicted_count(None), 0);
-    assert_eq!(evicted_count(Some(Mutation::MemberAllowsEviction)), 1);
+    let now = Timestamp(1_700_000_000_000);
+    let mut catalog = Catalog::default();
+    catalog.apply(&Update::Add(file, 0), now);
+    catalog.on_held(file.id());
+    assert_eq!(catalog.tidy(Some(&|_| true), true, 0, now).0.len(), 0);
 }
 
 #[test]
@@ -32,7 +27,7 @@ fn old_garbage_stays_while_others_may_have_brought_its_reference_back() {
         hash: ContentHash([1; 32]),
         size: 1,
     };
-    let mut catalog = Catalog::new(Mutated::default());
+    let mut catalog = Catalog::default();
     catalog.apply(&Update::Add(file, 0), Timestamp(1));
     let mut removed_count = |is_in_sync, bytes_max, days: u64| {
         let now = Timestamp(1 + days * 24 * 60 * 60 * 1_000);

@@ -7,7 +7,6 @@ use gossipstore_core::{
     budget::Budget,
     causality::{Dots, EntryRef, Equivocation, Frontier, Key, VersionVector},
     id::{AuthorId, Dot},
-    mutation::Mutated,
     store::Store,
     sync::{AnswerOptions, Outgoing, Source},
     wire::{LiveBlock, LiveDots, SampleRate, Tag},
@@ -83,7 +82,6 @@ fn an_answer_searches_for_missing_values_within_the_limit_of_its_turn() {
         leaves_bytes_max: 60_000,
         salt: 1,
         sample_rate: SampleRate::default(),
-        mutated: Mutated::default(),
     };
     let sets = (LiveDots::default(), lost);
     let mut answer = Outgoing::new(Tag(1), Arc::clone(&vector), sets, vector, options);

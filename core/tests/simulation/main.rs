@@ -2,7 +2,6 @@
 
 mod expiry;
 mod model;
-mod mutations;
 mod rows;
 mod schedules;
 #[path = "../support/mod.rs"]

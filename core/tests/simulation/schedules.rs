@@ -77,7 +77,7 @@ fn the_same_seed_gives_the_same_bytes() {
 fn a_replay_gives_the_same_run() {
     for seed in 0..20 {
         let mut lines = 0;
-        let watched = sim::replay(seed, None, &mut |_| lines += 1);
+        let watched = sim::replay(seed, &mut |_| lines += 1);
         assert_eq!(watched, sim::run(seed), "seed {seed}");
         assert!(lines > 60, "seed {seed}: {lines} lines");
     }

@@ -156,7 +156,7 @@ impl Account {
                 slot: entry.slot,
                 name: entry.head.name.clone(),
                 is_exposed: entry.generation < generation && rekey.is_none(),
-                membership: entry.membership(&keys, rekey, self.store.mutated()),
+                membership: entry.membership(&keys, rekey),
                 follows_account,
                 // No hint decides this, or a thief could make a device forget a relay.
                 has_moved: follows_account && own.iter().any(|relay| !entry.relays().contains(relay)),

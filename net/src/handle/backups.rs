@@ -5,7 +5,6 @@ use std::sync::Arc;
 use futures::TryFutureExt as _;
 use gossipstore_core::{
     causality::VersionVector,
-    mutation::Mutation,
     pack::Export,
     replica::{Replica, Restore, Restored, Value, ValueState},
     rows::{is_metadata, unexpired_files},
@@ -165,7 +164,7 @@ impl Handle {
             let mut yield_now = YieldNow::default();
             let mut restored = None;
             // The backup has events that are still on their way. Their copies would count twice.
-            if is_behind && !handle.replica.mutated().is(Mutation::RestoreBeforeMerge) {
+            if is_behind {
                 let mut dry_run = begin(backup);
                 while handle.read(|replica| dry_run.next_batch(replica)).is_some() {
                     yield_now.wait().await;

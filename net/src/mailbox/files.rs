@@ -13,7 +13,6 @@ use gossipstore_core::{
     files::{CONFIRMATION_LIFETIME, FileId, Reference},
     id::Dot,
     mailbox::{Action, FilesDigest, ListDigest, NAMED_FILES_MAX, Packs},
-    mutation::Mutation,
     ordered::{OrderedMap, OrderedSet},
     store::Store,
     time::Timestamp,
@@ -456,7 +455,7 @@ async fn read_part(client: &Client, file: Reference, part: u32) -> Result<Option
     let Client { store, route, .. } = client;
     let stored = client.files().read_stored(&file, part).await?;
     let is_elsewhere = store.with_files(|files, _, _| files.copies.has(&file.id()));
-    if stored.is_some() || !is_elsewhere || store.mutated().is(Mutation::FilesNotCopied) {
+    if stored.is_some() || !is_elsewhere {
         return Ok(stored);
     }
     for mailbox in store.reachable_mailboxes() {

@@ -2,7 +2,6 @@
 
 use gossipstore_core::{
     mailbox::{Action, FileId, KnownList, ListDigest, ListHead, ListQuery, Listed, PART_BYTES_MAX, Packs},
-    mutation::Mutation,
     wire::WireError,
 };
 
@@ -104,12 +103,7 @@ impl Client {
             return Err(SyncError::Denied(access));
         }
         let list = known.decode_next(items)?;
-        Ok(Packs::new(
-            &list.listed(),
-            &self.visits().keyring,
-            &log,
-            self.store.mutated(),
-        ))
+        Ok(Packs::new(&list.listed(), &self.visits().keyring, &log))
     }
 
     /// Asks the relay to compare each invalid header or key pack with its checksums. If it finds
@@ -150,11 +144,10 @@ impl Client {
             // The lock keeps other visits from using the keys before the log is merged.
             let keyring = &mut self.visits().keyring;
             let operations = keyring.read(listed, &bytes, &own);
-            if !self.store.mutated().is(Mutation::KeyPackLogIgnored)
-                && self
-                    .store
-                    .update_roster(|roster, now| roster.merge(&operations, now))?
-                    .is_err()
+            if self
+                .store
+                .update_roster(|roster, now| roster.merge(&operations, now))?
+                .is_err()
             {
                 keyring.reject(listed.id);
             }
@@ -179,7 +172,7 @@ impl Client {
         let (log, seconds) = self
             .store
             .read_roster(|roster, now| (roster.log().clone(), roster.latest_seconds(now)));
-        let mut packs = Packs::new(list, keyring, &log, self.store.mutated());
+        let mut packs = Packs::new(list, keyring, &log);
         previous
             .into_iter()
             .flat_map(Packs::damaged)

@@ -13,7 +13,6 @@ use futures::{
 use gossipstore_core::{
     files::Reference,
     mailbox::{Action, Descriptor, Packs},
-    mutation::Mutation,
     roster::Change,
 };
 use libp2p::PeerId;
@@ -141,7 +140,7 @@ impl Mailbox for RemoteMailbox {
             let bytes = file
                 .key
                 .open(part, client.download_parts(range.clone(), &read).await.ok()??);
-            if bytes.is_none() && !client.store.mutated().is(Mutation::DamagedFileUnreported) {
+            if bytes.is_none() {
                 let (offset, length) = (range.start, (range.end - range.start) as usize);
                 client.request(Action::Verify { id, offset, length }, 0).await.ok()?;
                 client.doubt_files();
@@ -190,7 +189,7 @@ async fn list_with_notice(client: &Client, change: &Change) -> Result<Packs, Syn
         .store
         .read_roster(|roster, now| roster.preview(change, now))
         .unwrap_or_default();
-    if !impact.demoted.is_empty() && !client.store.mutated().is(Mutation::RemovalWithoutNotice) {
+    if !impact.demoted.is_empty() {
         client.request(Action::Notice(impact.demoted), 0).await?;
         listed = client.list(Some(listed)).await?;
     }

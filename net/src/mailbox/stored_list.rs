@@ -14,7 +14,6 @@ use futures::future::join;
 use gossipstore_core::{
     mailbox::{KnownList, Listed},
     membership::LogDigest,
-    mutation::Mutation,
 };
 
 use super::client::{Client, StoredList};
@@ -47,9 +46,7 @@ impl Client {
     /// Changes the known packs, and stores them. If that fails, the next opening gets them again.
     pub(super) fn update_known_list(&self, update: impl FnOnce(&mut KnownList)) {
         update(&mut self.visits().list.get_or_insert_default().known);
-        if !self.store.mutated().is(Mutation::ListNotStored) {
-            self.save_known_list();
-        }
+        self.save_known_list();
     }
 
     fn save_known_list(&self) {

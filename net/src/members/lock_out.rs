@@ -25,7 +25,6 @@ use std::{sync::Arc, time::Duration};
 use gossipstore_core::{
     id::MemberId,
     membership::{Authority, Membership, Operation},
-    mutation::Mutation,
     roster::{Access, Change},
 };
 
@@ -85,13 +84,9 @@ impl Members {
     pub async fn lock_out(&self, member: &ListedMember, options: LockOutOptions) -> Result<LockedOut, MembersError> {
         let authority = &member.authority;
         let ask = |question, grace| self.ask(question, &member.account_relays, options.is_first_pass.then_some(grace));
-        let is_blind = self.store.mutated().is(Mutation::LockOutWithoutReading);
-        let mut urls = Vec::new();
-        if !is_blind {
-            let reading = ask(Question::Log(None), LOG_GRACE).await;
-            reading.require_for(options)?;
-            urls = reading.urls;
-        }
+        let reading = ask(Question::Log(None), LOG_GRACE).await;
+        reading.require_for(options)?;
+        let mut urls = reading.urls;
         let access = self.store.update_roster(|roster, now| {
             roster.use_authority(authority, now);
             roster.access()
@@ -102,7 +97,7 @@ impl Members {
         // `access` alone is not enough here: a member that has left also counts as waiting, if the
         // thief has asked to join in its name. The log has that member, and stores its rekey.
         let is_logged = log.member(&me).is_some();
-        if !is_logged && matches!(access, Access::Joining | Access::Waiting) && !is_blind {
+        if !is_logged && matches!(access, Access::Joining | Access::Waiting) {
             // No log would store the rekey, and the old keys would count once it is accepted.
             return Err(MembersError::NotAccepted);
         }
@@ -116,7 +111,7 @@ impl Members {
         // get no list: no log stores the rekey of a removed member, relays show no packs to a
         // device that is signed out, an account keeps no packs, and a rekey is signed only once.
         let mut packs = Vec::new();
-        if is_logged && access != Access::SignedOut && !log.is_account() && !self.has_rekey_of(authority) && !is_blind {
+        if is_logged && access != Access::SignedOut && !log.is_account() && !self.has_rekey_of(authority) {
             let has_others = urls
                 .iter()
                 .any(|url| member.account_relays.iter().all(|own| mailbox_url(own) != *url));

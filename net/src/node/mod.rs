@@ -58,10 +58,8 @@ pub(crate) fn start(
         DiskState::new(storage, totals),
         initial_relay_status,
     ));
-    let mutated = replica.mutated();
     replica.with_files(|files, _, _| {
         files.catalog = catalog;
-        files.catalog.mutate(mutated);
         files.limit = options.files;
     });
     replica.find_stored_stage();

@@ -35,7 +35,6 @@ use std::{
 
 use futures::{FutureExt as _, future::OptionFuture, task::AtomicWaker};
 use gossipstore_core::{
-    mutation::Mutated,
     replica::{Input, Replica},
     roster::Roster,
     time::Timestamp,
@@ -170,10 +169,6 @@ impl SharedReplica {
 
     pub(crate) fn environment(&self) -> &Environment {
         &self.environment
-    }
-
-    pub(crate) fn mutated(&self) -> Mutated {
-        self.lock().replica.config().mutated
     }
 
     /// See [`Environment::sleep`].

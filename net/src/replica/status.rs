@@ -6,7 +6,6 @@ use futures::future::{Either, select};
 use gossipstore_core::{
     causality::VersionVector,
     id::Peer,
-    mutation::Mutation,
     replica::{Event, Rights},
     wire::WireError,
 };
@@ -134,9 +133,7 @@ impl State {
         let has_received = self.roster.log().members().len() > 1
             || self.replica.vector().iter().any(|(author, _)| !own.contains(&author));
         let is_synced = is_synced && (has_received || !self.has_unread_mailbox());
-        let is_mistaken =
-            self.replica.config().mutated.is(Mutation::ArrivedWhenRefused) && self.roster.refusal().is_some();
-        if is_synced && Access::from(self.roster.access()).is_reader() || is_mistaken {
+        if is_synced && Access::from(self.roster.access()).is_reader() {
             self.roster.on_arrived();
         }
     }
@@ -160,7 +157,6 @@ impl State {
         let files = self.files_status();
         // After a removal, all files on the device count as unsent, also those of others.
         let has_rejected_files = files.pending > 0 && self.roster.rights() == Rights::Read;
-        let is_hidden = has_rejected_files && self.replica.config().mutated.is(Mutation::FormerWriterKeepsSaving);
         let status = Status {
             sync: SyncState::Checking,
             partial: self.replica.backlog().map(Into::into),
@@ -169,8 +165,7 @@ impl State {
             tab: TabRole::Leader,
             access: self.roster.access().into(),
             invitation_refused: self.roster.refusal().map(Into::into),
-            writes_rejected: (self.has_rejected_writes && !self.has_mailbox_with_own_writes() || has_rejected_files)
-                && !is_hidden,
+            writes_rejected: self.has_rejected_writes && !self.has_mailbox_with_own_writes() || has_rejected_files,
             network,
             disconnected: is_disconnected,
             peers: self

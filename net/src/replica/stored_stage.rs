@@ -13,7 +13,6 @@ use futures::{FutureExt as _, future::OptionFuture};
 use gossipstore_core::{
     files::{CHUNK_BYTES, FileKey, Reference, Update},
     id::ContentHash,
-    mutation::Mutation,
     ordered::OrderedMap,
     replica::{Input, Replay, Replica, ValueState},
     wire::{
@@ -103,7 +102,7 @@ impl State {
         bytes: Vec<u8>,
         contents: BundleContents,
     ) -> Option<Pending<Result<(), StoreError>>> {
-        if !self.disk.has_storage() || self.replica.config().mutated.is(Mutation::StageNotStored) {
+        if !self.disk.has_storage() {
             return None;
         }
         let stage = &mut self.files.stage;

@@ -10,7 +10,6 @@ use gossipstore_core::{
     causality::VersionVector,
     files::Reference,
     id::{Dot, MemberId},
-    mutation::{Mutated, Mutation},
     sim::Random,
     time::Timestamp,
 };
@@ -68,11 +67,6 @@ const KINDS: &[(&str, usize, Step)] = &[
     ("wait for minutes", 2, World::pause),
     ("stay away", 1, World::stay_away),
 ];
-
-#[derive(Clone, Copy, Default, Debug)]
-pub struct Setup {
-    pub bug: Option<Mutation>,
-}
 
 pub struct World {
     pub random: Random,
@@ -162,10 +156,10 @@ impl World {
         }
     }
 
-    pub fn run(&mut self, setup: Setup) {
+    pub fn run(&mut self) {
         self.network.has_links = self.random.chance(60);
         let people = 2 + self.random.below(3);
-        self.begin(setup, people);
+        self.begin(people);
         let share = self.random.pick(&[35, 50, 80]);
         let kinds = KINDS.iter().filter(|_| self.random.chance(share));
         let kinds = Vec::from_iter(
@@ -235,10 +229,9 @@ impl World {
         self.check()
     }
 
-    fn begin(&mut self, setup: Setup, people: usize) {
+    fn begin(&mut self, people: usize) {
         for device in 0..people {
             let mut options = Options::new("store").secret(Secret::new(self.random.bytes()));
-            options.mutated = Mutated::new(setup.bug);
             options.bundle_bytes = self.bundle_bytes;
             options.files = self.random.pick(&[
                 FileLimit::Bytes(0),
@@ -559,7 +552,7 @@ fn a_change_of_their_author_gives_up_no_stranded_writes() {
     };
     let mut world = World::new(0);
     world.relays = vec![0];
-    world.begin(Setup::default(), 3);
+    world.begin(3);
     world.open(AUTHOR);
     world.open(REMOVED);
     world.wait(2 * MINUTE);

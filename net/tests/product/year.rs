@@ -1,12 +1,7 @@
 //! A mailbox after a year. Five members visit on each working day, and write offline three times.
 //! Each week a guest joins, and the last one is removed.
 
-use gossipstore_core::{
-    id::MemberId,
-    mutation::{Mutated, Mutation},
-    replica::Write,
-    testing::put,
-};
+use gossipstore_core::{id::MemberId, replica::Write, testing::put};
 use gossipstore_net::{FileWriter, Options, RemoveOptions, SyncState};
 
 use crate::{
@@ -44,19 +39,14 @@ fn visits_and_ticks_take_no_more_after_a_year() {
 }
 
 fn assert_cheap_after(weeks: u64) {
-    let costs = run(weeks, None);
+    let costs = run(weeks);
     report(&format!("{weeks} weeks: {costs:?}"));
     assert!(costs.visit_without_news.max(costs.own_tick).max(costs.tick_of_another) <= BYTES_MAX);
 }
 
 #[test]
-fn a_list_that_is_not_stored_takes_more() {
-    assert!(run(1, Some(Mutation::ListNotStored)).visit_without_news > BYTES_MAX);
-}
-
-#[test]
 fn a_visit_without_news_does_not_name_the_files() {
-    let mut year = Year::new(None);
+    let mut year = Year::new();
     year.open(0);
     for number in 0..200 {
         let store = year.network.app(0).store.clone();
@@ -82,7 +72,7 @@ fn a_visit_without_news_does_not_name_the_files() {
 
 #[test]
 fn a_newcomer_reads_a_small_store_in_two_requests_before_libp2p_has_connected() {
-    let mut year = Year::new(None);
+    let mut year = Year::new();
     year.work(0);
     year.open(0);
     let network = &mut year.network;
@@ -98,8 +88,8 @@ fn a_newcomer_reads_a_small_store_in_two_requests_before_libp2p_has_connected() 
     assert_eq!(network.devices[newcomer].line.requests, 2);
 }
 
-fn run(weeks: u64, bug: Option<Mutation>) -> Costs {
-    let mut year = Year::new(bug);
+fn run(weeks: u64) -> Costs {
+    let mut year = Year::new();
     for _ in 1..MEMBERS {
         year.invite();
     }
@@ -131,13 +121,10 @@ fn run(weeks: u64, bug: Option<Mutation>) -> Costs {
 }
 
 impl Year {
-    fn new(bug: Option<Mutation>) -> Self {
+    fn new() -> Self {
         let mut year = Self {
             network: Network::new(0, 20_000 * DAY, vec![Relay::new(0)]),
-            options: Options {
-                mutated: Mutated::new(bug),
-                ..Options::new("store")
-            },
+            options: Options::new("store"),
             writes: 0,
         };
         year.network.add_member(year.options.clone());

@@ -3,7 +3,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Body, Column, Credential, Draft, Enrollment, Identity, Invitation, Log, LogBug, Member, Operation, OperationId,
+    Body, Column, Credential, Draft, Enrollment, Identity, Invitation, Log, Member, Operation, OperationId,
     POLICY_BYTES_MAX, PackHash, PublicKey, Role, Statement, Table, Value,
     groups::Groups,
     limits::{GRANT_BYTES_MAX, NOTES_BYTES_MAX, POLICY_PACKS_MAX},
@@ -91,9 +91,7 @@ impl Edit<'_> {
             .any(|policy| policy.table().state(invitation) == Some(Value::Open));
         if is_open && self.added.state(invitation).is_none() {
             self.set(Enrollment::of_invitation(invitation), Value::Closed);
-            if !self.log.bugs.has(LogBug::ClosingKeepsNobody) {
-                self.confirm_enrollments(invitation);
-            }
+            self.confirm_enrollments(invitation);
         }
     }
 
@@ -164,7 +162,7 @@ impl Edit<'_> {
         }
         for &enrollment in &enrollments {
             let has_enrollment = member.is_some_and(|member| member.enrollments().any(|own| own == enrollment));
-            if !has_enrollment && !log.bugs.has(LogBug::AcceptKeepsNobody) {
+            if !has_enrollment {
                 // Each log gives the uses of an invitation to the joins in the order of their
                 // arrival. In another log, this newcomer may take the last use from a member that
                 // is enrolled here. A statement with its role keeps that member in every log.
@@ -295,9 +293,7 @@ impl Edit<'_> {
         self.set(enrollment, Value::Removed);
         // An appointment overrides `Removed`, and another device of the owner may concurrently
         // appoint this member. So the owner also writes `NeverAdmin`, even if it is no admin here.
-        let is_spared =
-            self.log.bugs.has(LogBug::StaleRemovalSparesAdmin) && !is_admin(self.log.member(&enrollment.member));
-        if self.admin == self.log.owner() && !is_spared {
+        if self.admin == self.log.owner() {
             self.set(enrollment, Value::NeverAdmin);
         }
     }
@@ -306,9 +302,6 @@ impl Edit<'_> {
     /// those by which it has joined, and it can attest late joins for those that name it a witness.
     fn close_known_to(&mut self, identity: &Identity) {
         let log = self.log;
-        if log.bugs.has(LogBug::InvitationStaysOpen) {
-            return;
-        }
         log.enrollments_of(identity)
             .iter()
             .for_each(|enrollment| self.close(enrollment.invitation));
@@ -352,13 +345,8 @@ impl Edit<'_> {
         let replaced = base
             .get(enrollment, value.column())
             .map_or(0, |statement| statement.time);
-        let now = if self.log.bugs.has(LogBug::CounterAsTime) {
-            0
-        } else {
-            self.now
-        };
         Statement {
-            time: now.max(replaced.saturating_add(1)),
+            time: self.now.max(replaced.saturating_add(1)),
             ..Statement::new(enrollment, value)
         }
     }

@@ -10,8 +10,8 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Body, Column, Enrollment, HANDOVERS_MAX, Handover, Identity, Log, LogBug, LogError, Member, Operation, OperationId,
-    Role, RootKeys, Statement, Table, Value, WAITING_MAX,
+    Body, Column, Enrollment, HANDOVERS_MAX, Handover, Identity, Log, LogError, Member, Operation, OperationId, Role,
+    RootKeys, Statement, Table, Value, WAITING_MAX,
     groups::Groups,
     limits::{APPOINTMENTS_MAX, CANDIDATES_MAX, ENROLLMENTS_MAX, QUOTA_BYTES, QUOTA_POLICIES, STORED_NOTES_BYTES_MAX},
 };
@@ -20,10 +20,7 @@ use super::{
 /// all but the policies.
 pub(super) fn evaluate(before: &Log, offered: &[Arc<Operation>]) -> Result<Log, LogError> {
     // The stored operations come first, so that they keep their places.
-    let pool = match before.bugs.has(LogBug::OfferedFirst) {
-        false => [before.operations(), offered].concat(),
-        true => [offered, before.operations()].concat(),
-    };
+    let pool = [before.operations(), offered].concat();
     let mut by_member = Groups::default();
     let mut by_id = Groups::default();
     for (at, operation) in pool.iter().enumerate() {
@@ -41,7 +38,6 @@ pub(super) fn evaluate(before: &Log, offered: &[Arc<Operation>]) -> Result<Log, 
         admin_enrollments: Vec::new(),
         log: Log::new(before.store()),
     };
-    evaluation.log.bugs = before.bugs;
     evaluation.find_owner()?;
     if evaluation.find_admins()? {
         let enrolled = evaluation.find_enrollments();
@@ -82,9 +78,7 @@ impl<'a> Evaluation<'a> {
             owner = handover.to.member;
             let policy = self.by_id.first(&handover.policy).map(|at| &self.pool[at]);
             let policy = policy.filter(|policy| policy.is_policy());
-            if (policy.is_some() || self.log.bugs.has(LogBug::HandoverWithoutPolicy))
-                && self.root_at(handover.to).is_some()
-            {
+            if policy.is_some() && self.root_at(handover.to).is_some() {
                 self.log.handovers.clone_from(&chain);
                 handover_policy = policy;
                 self.log.owner = handover.to;
@@ -116,9 +110,7 @@ impl<'a> Evaluation<'a> {
         // Two handovers by one owner have no order that all logs would agree on. So the offer is
         // refused, and the log keeps the one that it has. A forged one must not look like that
         // case.
-        if let [(one, _), (rival, _), ..] = all[..]
-            && !self.log.bugs.has(LogBug::LaterHandoverWins)
-        {
+        if let [(one, _), (rival, _), ..] = all[..] {
             let is_signed = [one, rival].iter().all(|one| one.verify(self.log.store()));
             return Err(if is_signed {
                 LogError::OwnerConflict
@@ -199,8 +191,7 @@ impl<'a> Evaluation<'a> {
     /// Returns the policies by the present key and the present tenure of an admin that fit its
     /// quota.
     fn quota_of(&self, admin: &Member) -> Result<Vec<Arc<Operation>>, LogError> {
-        let bugs = self.log.bugs;
-        let is_present_key = |policy: &Operation| policy.signer == admin.keys.signing || bugs.has(LogBug::OldKeyCounts);
+        let is_present_key = |policy: &Operation| policy.signer == admin.keys.signing;
         let mut quota = Vec::new();
         let mut candidates = 0;
         for policy in self
@@ -209,7 +200,6 @@ impl<'a> Evaluation<'a> {
         {
             let policy = self.before.open_policy(policy)?;
             if self.log.is_of_present_tenure(&policy) {
-                quota.retain(|_| !bugs.has(LogBug::NewestPolicyWins));
                 add_to_quota(&mut quota, &policy);
                 candidates += 1;
             }
@@ -222,7 +212,6 @@ impl<'a> Evaluation<'a> {
 
     /// Returns the joins that get an enrollment, with its role.
     fn find_enrollments(&mut self) -> Vec<(&'a Arc<Operation>, Role)> {
-        let bugs = self.log.bugs;
         let mut enrolled: Vec<(&Arc<Operation>, Role)> = Vec::new();
         // The API names a member by half its identity. So that half is unique, and admins own
         // theirs.
@@ -239,7 +228,7 @@ impl<'a> Evaluation<'a> {
             let has_twin = by_half
                 .first(&half(&enrollment.member))
                 .is_some_and(|at| holders[at] != enrollment.member);
-            if !is_admin && (has_twin || is_removed && !bugs.has(LogBug::RemovedStayStored)) {
+            if !is_admin && (has_twin || is_removed) {
                 continue;
             }
             let join = self.best_attested(first);
@@ -280,7 +269,7 @@ impl<'a> Evaluation<'a> {
                 // A member waits only for a higher role than it has.
                 Some(role) => is_attested && role < invitation.map_or(Role::Writer, |invitation| invitation.terms.role),
             };
-            if waits && !log.bugs.has(LogBug::NobodyWaits) {
+            if waits {
                 // Made-up invitations cost nothing, so they must not displace the others.
                 let doubt = if log.table.state(enrollment.invitation).is_none() {
                     2
@@ -297,10 +286,10 @@ impl<'a> Evaluation<'a> {
 
     /// Returns the role of a join by its statement, or else by its attestation while a use is left.
     fn role_of(&self, join: &Operation) -> Option<Role> {
-        let Log { table, bugs, .. } = &self.log;
+        let table = &self.log.table;
         table.role(join.enrollment()).or_else(|| {
             let invitation = self.log.invitation(&join.enrollment().invitation)?;
-            let has_use = !invitation.is_used_up() || bugs.has(LogBug::UsesUnchecked);
+            let has_use = !invitation.is_used_up();
             table.attested_role(join).filter(|_| has_use)
         })
     }
@@ -320,7 +309,7 @@ impl<'a> Evaluation<'a> {
             for (join, role) in positions.iter().map(|at| enrolled[*at]) {
                 member.granted = member.granted.max(role);
                 member.joins.push(Arc::clone(join));
-                let has_lapsed = member.rekey.is_some() && !self.log.bugs.has(LogBug::NoLapse);
+                let has_lapsed = member.rekey.is_some();
                 if let Some(invitation) = self.log.invitation_mut(&join.enrollment().invitation) {
                     invitation.has_lapsed |= has_lapsed;
                 }
@@ -338,7 +327,7 @@ impl<'a> Evaluation<'a> {
             let is_present_key = operation.signer == member.keys.signing;
             match operation.draft.body {
                 Body::Leave(_)
-                    if (is_present_key || self.log.bugs.has(LogBug::OldKeyLeaves))
+                    if is_present_key
                         && member.identity != self.log.owner()
                         && member
                             .enrollments()
@@ -360,7 +349,6 @@ impl<'a> Evaluation<'a> {
     /// Returns a member with its present keys, and without enrollments.
     fn new_member(&self, root: RootKeys, granted: Role) -> Member {
         let identity = root.id();
-        let bugs = self.log.bugs;
         let mut member = Member {
             identity,
             root,
@@ -386,7 +374,7 @@ impl<'a> Evaluation<'a> {
             let key = next.id();
             // The rekey waits until the new key's policy is here, or another admin has seen it.
             let is_complete = !(has_statements && rekey.has_policy) || signers.contains(&key) || self.names_key(key);
-            if is_complete && (greatest < (rekey.generation, operation.id) || bugs.has(LogBug::LastRekeyWins)) {
+            if is_complete && greatest < (rekey.generation, operation.id) {
                 greatest = (rekey.generation, operation.id);
                 member.keys = rekey.keys;
                 member.rekey = Some(Arc::clone(operation));
@@ -398,7 +386,6 @@ impl<'a> Evaluation<'a> {
     /// Returns whether the table names a key, whose policy was therefore seen by another admin.
     fn names_key(&self, key: OperationId) -> bool {
         self.log.table.get(Enrollment::uninvited(key), Column::Key).is_some()
-            || self.log.bugs.has(LogBug::RekeyWithoutPolicy)
     }
 
     /// Returns the first copy of a join with the attestation of a witness, or else with any

@@ -4,8 +4,8 @@ use alloc::{sync::Arc, vec::Vec};
 use core::fmt;
 
 use super::{
-    Column, Credential, Enrollment, Identity, Invitation, LogBug, Member, Operation, OperationId, PackHash, Role,
-    Statement, Table, Value, bug::Bugs, evaluation::evaluate, groups::Groups, read_operations, statement::note_id,
+    Column, Credential, Enrollment, Identity, Invitation, Member, Operation, OperationId, PackHash, Role, Statement,
+    Table, Value, evaluation::evaluate, groups::Groups, read_operations, statement::note_id,
 };
 use crate::bytes::{DecodeError, Writer as _};
 
@@ -62,7 +62,6 @@ pub struct Log {
     pub(super) invitations: Vec<Invitation>,
     waiting: Vec<Arc<Operation>>,
     needs_newer_version: bool,
-    pub(crate) bugs: Bugs,
 }
 
 /// How much an operation matters.
@@ -137,9 +136,8 @@ impl Log {
     pub(super) fn check_signature(&self, operation: &Arc<Operation>) -> Result<(), LogError> {
         let stored = self.index.first(&operation.id);
         let stored = stored.or_else(|| self.index.first(&waiting_id(operation)));
-        let is_signed = stored.is_some_and(|at| Arc::ptr_eq(&self.operations[at], operation))
-            || self.bugs.has(LogBug::SignatureUnchecked)
-            || operation.verify(self.store);
+        let is_signed =
+            stored.is_some_and(|at| Arc::ptr_eq(&self.operations[at], operation)) || operation.verify(self.store);
         is_signed.then_some(()).ok_or(LogError::Signature)
     }
 
@@ -391,7 +389,7 @@ impl Log {
             .policies
             .iter()
             .chain(writers.filter_map(|member| member.rekey.as_ref()));
-        !self.bugs.has(LogBug::PacksIgnored) && lists.any(|operation| operation.packs().contains(pack))
+        lists.any(|operation| operation.packs().contains(pack))
     }
 
     /// Returns whether a key has lost at least this role since an earlier state of the log.
@@ -492,11 +490,9 @@ impl Log {
     /// Returns whether the owner has taken the statements of the last handover into its own policy.
     pub(super) fn has_reissued_handover(&self) -> bool {
         let mut policies = self.policies_of(self.owner());
-        !self.bugs.has(LogBug::HandoverPolicyStays)
-            && self
-                .handovers
-                .last()
-                .is_some_and(|last| policies.any(|policy| policy.table().tenure(last.id).is_some()))
+        self.handovers
+            .last()
+            .is_some_and(|last| policies.any(|policy| policy.table().tenure(last.id).is_some()))
     }
 
     /// Returns whether a policy was signed in its admin's present tenure. The owner writes a tenure
@@ -504,7 +500,7 @@ impl Log {
     /// earlier policies, which lack it, stay void if the admin is appointed again.
     pub(super) fn is_of_present_tenure(&self, policy: &Operation) -> bool {
         let admin = policy.draft.member;
-        policy.table().tenure(admin) >= self.table.tenure(admin) || self.bugs.has(LogBug::FormerTenureCounts)
+        policy.table().tenure(admin) >= self.table.tenure(admin)
     }
 
     fn invitation_position(&self, id: &OperationId) -> Option<usize> {

@@ -29,7 +29,6 @@
 //! * `log`: its result. `witness` lets newcomers in, and `undone` reports lost decisions.
 //! * `edit`: the statements for each call of an admin. `reissue` saves those of a key that ends.
 
-mod bug;
 mod edit;
 mod evaluation;
 mod groups;
@@ -45,7 +44,6 @@ mod table;
 mod undone;
 mod witness;
 
-pub use bug::LogBug;
 pub use edit::Edit;
 pub use invitation::{Invitation, Terms};
 pub use keys::{Credential, EncryptionKey, PublicKey, PublicKeys, Purpose, RootKeys, Signature, SigningKey};

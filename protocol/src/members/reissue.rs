@@ -10,7 +10,7 @@
 use alloc::vec::Vec;
 
 use super::{
-    Column, Credential, Edit, Enrollment, LogBug, Member, Statement, Table, UNTRIMMED_BYTES_MAX, Value, groups::Groups,
+    Column, Credential, Edit, Enrollment, Member, Statement, Table, UNTRIMMED_BYTES_MAX, Value, groups::Groups,
 };
 
 /// A purge trims statements above this length, because they are probably made up.
@@ -72,7 +72,6 @@ impl Edit<'_> {
                     Some(Statement::new(statement.enrollment, Value::Banned))
                 }
                 Value::Open => Some(Statement::new(statement.enrollment, Value::Closed)),
-                Value::Removed if log.bugs.has(LogBug::RemovalsNotReissued) => None,
                 // A statement that has counted only from the owner must not gain that power here.
                 value => (is_ended(log.owner()) || !value.needs_owner()).then(|| statement.clone()),
             });
@@ -100,7 +99,7 @@ impl Edit<'_> {
     }
 
     fn add_reissued(&mut self, statements: &Table, purges: bool, others: &[&Table]) {
-        if purges && !self.log.bugs.has(LogBug::PurgeReissuesAll) {
+        if purges {
             self.add_within(&self.without_grants(statements, others), PURGED_BYTES_MAX, others);
         } else {
             self.add_within(statements, UNTRIMMED_BYTES_MAX, others);
@@ -110,9 +109,7 @@ impl Edit<'_> {
     /// Returns the statements that another key may repeat, with plausible times.
     fn repeatable(&self, statements: &Table) -> Table {
         let log = self.log;
-        let is_seen = |enrollment: Enrollment| {
-            log.enrollments_of(&enrollment.member).contains(&enrollment) || log.bugs.has(LogBug::UnseenGrantReissued)
-        };
+        let is_seen = |enrollment: Enrollment| log.enrollments_of(&enrollment.member).contains(&enrollment);
         statements.filter_map(&mut |statement| match statement.value {
             // Closed invitations need no witness, and a revision orders only its signer's policies.
             Value::Witness | Value::Revision => None,
@@ -183,12 +180,9 @@ impl Edit<'_> {
         let grants = others.iter().flat_map(|table| table.statements());
         let granted = grants.filter(|statement| statement.value == Value::Open || statement.value.role().is_some());
         let mut enrollments: Vec<Enrollment> = log.members.iter().flat_map(Member::enrollments).collect();
-        let present_count = enrollments.len();
         enrollments.extend(granted.map(|statement| statement.enrollment));
         for (at, enrollment) in enrollments.iter().enumerate() {
-            if at < present_count || !log.bugs.has(LogBug::TrimmingForgetsNamed) {
-                members.add(enrollment.member, at);
-            }
+            members.add(enrollment.member, at);
             invitations.add(enrollment.invitation, at);
         }
         let mut key_count = 0;

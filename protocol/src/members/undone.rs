@@ -6,7 +6,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Column, Edit, Enrollment, Log, LogBug, LogError, Member, Operation, Role, Statement, Table, Value,
+    Column, Edit, Enrollment, Log, LogError, Member, Operation, Role, Statement, Table, Value,
     evaluation::{add_to_quota, insert_sorted},
     groups::Groups,
     limits::CANDIDATES_MAX,
@@ -29,11 +29,7 @@ impl Log {
     /// Stores the void policies that may have a lost decision.
     pub(super) fn keep_void_policies(&mut self, pool: &[Arc<Operation>], before: &Log) -> Result<(), LogError> {
         let mut rekeys = Groups::default();
-        for (at, rekey) in pool
-            .iter()
-            .enumerate()
-            .filter(|_| !self.bugs.has(LogBug::UnseenKeyUnreported))
-        {
+        for (at, rekey) in pool.iter().enumerate() {
             rekey
                 .next_credential()
                 .into_iter()
@@ -68,7 +64,6 @@ impl Log {
                     .statements()
                     .iter()
                     .any(|statement| self.is_lost(statement))
-                    && !self.bugs.has(LogBug::VoidPolicyDropped)
                 {
                     // Policies that would lower a present member get room first. Only those are
                     // reported, and admins can mute only reported keys. Otherwise unreported

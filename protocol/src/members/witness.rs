@@ -4,8 +4,7 @@
 use alloc::{sync::Arc, vec::Vec};
 
 use super::{
-    Column, Enrollment, Log, LogBug, LogError, MEMBERS_MAX, Operation, OperationId, PublicKey, SigningKey,
-    groups::Groups,
+    Column, Enrollment, Log, LogError, MEMBERS_MAX, Operation, OperationId, PublicKey, SigningKey, groups::Groups,
 };
 
 /// Why an invitation lets nobody in.
@@ -57,11 +56,6 @@ impl Log {
     ) -> Result<Option<Self>, LogError> {
         let merged = self.merge(offered)?;
         let log = merged.as_ref().unwrap_or(self);
-        let now = if self.bugs.has(LogBug::WitnessIgnoresExpiry) {
-            0
-        } else {
-            now
-        };
         let mut attested = Vec::new();
         let mut by_invitation = Groups::default();
         for join in offered

@@ -46,8 +46,6 @@ pub struct SimulatedMailboxes {
     metrics: Arc<Metrics>,
     identity: crate::Identity,
     has_injected_damage: AtomicBool,
-    /// A deliberate bug is not stored with its log, so only the first process knows it.
-    has_injected_log: AtomicBool,
 }
 
 /// Lets one of the busy processes run at a time, in an order that follows from a seed.
@@ -103,16 +101,13 @@ impl SimulatedMailboxes {
     /// The same.
     pub fn respond_to(&self, client: &str, request: &[u8], now: u64) -> Answer {
         // A request ends with its checksum.
-        let process = match self.has_injected_log.load(Ordering::Relaxed) {
-            true => 0,
-            false => usize::from(request.last().copied().unwrap_or(0)) % Self::PROCESSES,
-        };
+        let process = usize::from(request.last().copied().unwrap_or(0)) % Self::PROCESSES;
         self.respond_at(process, client, request, now)
     }
 
     /// Like [`Self::respond`] for up to [`Self::PROCESSES`] requests, each at another process.
     pub fn respond_together(&self, requests: &[&[u8]], now: u64) -> Vec<Answer> {
-        if requests.len() == 1 || self.has_injected_log.load(Ordering::Relaxed) {
+        if requests.len() == 1 {
             return requests.iter().map(|request| self.respond(request, now)).collect();
         }
         let seed = blake3::hash(&requests.concat());
@@ -154,9 +149,8 @@ impl SimulatedMailboxes {
         )
     }
 
-    /// Replaces the log of a mailbox, for example by one with a deliberate bug.
+    /// Replaces the log of a mailbox, as a relay can that helps an attacker.
     pub fn set_log(&self, access: &AccessKey, log: &Arc<Log>, now: u64) {
-        self.has_injected_log.store(true, Ordering::Relaxed);
         let (name, log) = (Name::of(access, log.store()), Arc::clone(log));
         self.update(name, now, move |mailboxes: &Mailboxes, mailbox: &mut Mailbox| {
             Ok(mailboxes.logs.write(mailbox, &log)?)
@@ -219,7 +213,6 @@ impl SimulatedMailboxes {
     pub(super) fn restarted(&self, options: &MailboxOptions) -> Self {
         Self {
             has_injected_damage: self.has_injected_damage.load(Ordering::Relaxed).into(),
-            has_injected_log: self.has_injected_log.load(Ordering::Relaxed).into(),
             ..Self::start(options, self.identity.clone(), self.contents().clone())
         }
     }
@@ -276,7 +269,6 @@ impl SimulatedMailboxes {
             metrics,
             identity,
             has_injected_damage: AtomicBool::new(false),
-            has_injected_log: AtomicBool::new(false),
         }
     }
 

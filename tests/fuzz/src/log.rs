@@ -10,7 +10,6 @@ use gossipstore_core::{
         Body, Draft, Enrollment, Keys, Log, LogError, LoggedInvitation, Membership, Names, Operation, Role, Secret,
         Statement, Table, Terms, Ticket, Value, read_operations,
     },
-    mutation::Mutated,
     roster::{Change, Envelope, Roster},
     time::Timestamp,
     wire::Message,
@@ -178,7 +177,7 @@ fn play_messages(input: &[u8]) {
         while let Some(listed) = keyring.next_to_read(&list) {
             keyring.read(listed, listed.pack.unwrap_or_default(), &roster.decryption_keys());
         }
-        Packs::new(&list, &keyring, roster.log(), Mutated::default()).choose_key(roster.log(), 0);
+        Packs::new(&list, &keyring, roster.log()).choose_key(roster.log(), 0);
         known.complete(&known.clone(), &Default::default(), &keyring, roster.log());
     }
 }

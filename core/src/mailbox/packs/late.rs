@@ -13,7 +13,6 @@ use crate::{
     id::{AuthorId, MemberId},
     mailbox::{KeyId, Listed, header::Header, summary::Counts},
     membership::{Log, PackHash, Role},
-    mutation::Mutation,
 };
 
 /// A void pack that a former writer has signed.
@@ -90,7 +89,7 @@ impl Packs {
         for pack in self.late.iter().rev() {
             let is_needed = pack.counts.as_ref().is_none_or(|counts| counts.iter().any(is_missing))
                 || stranded.iter().any(|child| child.parent == Some(pack.id));
-            if is_needed && !self.mutated.is(Mutation::StrandedPackReplaced) {
+            if is_needed {
                 stranded.push(pack);
             }
         }

@@ -15,7 +15,6 @@ use crate::{
         summary::Summary,
     },
     membership::{Log, PackHash, Role},
-    mutation::{Mutated, Mutation},
     pack::PackRoot,
     wire::WireError,
 };
@@ -29,12 +28,11 @@ const ENDED_COUNTS_MAX: usize = 2_000_000;
 impl Packs {
     /// Evaluates a list, after its key packs were read and their logs merged. Packs that cannot be
     /// read are not an error. Call [`Self::choose_key`] before an upload is planned.
-    pub fn new(list: &[Listed<'_>], keyring: &Keyring, log: &Log, mutated: Mutated) -> Self {
+    pub fn new(list: &[Listed<'_>], keyring: &Keyring, log: &Log) -> Self {
         let mut packs = Self {
             log: log.rights_digest(),
             keys: keyring.keys(),
             needs_newer_version: log.needs_newer_version(),
-            mutated,
             ..Self::default()
         };
         let mut events = Vec::new();
@@ -49,8 +47,7 @@ impl Packs {
                 packs.void.push(listed.id);
                 continue;
             };
-            let role = Some(Role::Writer).filter(|_| !mutated.is(Mutation::FormerWritersPackRead));
-            let is_signed = || header.is_signed(listed.summary, listed.id, listed.parent, log, role);
+            let is_signed = || header.is_signed(listed.summary, listed.id, listed.parent, log, Some(Role::Writer));
             if let Contents::Keys { log, expires, keys } = header.contents {
                 let opened = keyring.opened(listed.id);
                 let is_damaged = matches!(opened, Some(Opened::Damaged));
@@ -141,9 +138,7 @@ impl Packs {
 
     /// Returns whether a key is only in key packs for others.
     fn is_locked(&self, key: &KeyId) -> bool {
-        self.key(key).is_none()
-            && self.key_packs.iter().any(|pack| pack.keys.contains(key))
-            && !self.mutated.is(Mutation::LockedPackReplaced)
+        self.key(key).is_none() && self.key_packs.iter().any(|pack| pack.keys.contains(key))
     }
 
     fn add_unread(&mut self, listed: &Listed<'_>, hash: PackHash) {
@@ -219,7 +214,7 @@ mod tests {
         let roster = Roster::open(membership, &[], None, Timestamp::default()).unwrap();
         let (keys, log, ids) = (roster.keys(), roster.log(), [PackId([1; 16]), PackId([2; 16])]);
         let mut keyring = Keyring::default();
-        let mut packs = Packs::new(&[], &keyring, log, Mutated::default());
+        let mut packs = Packs::new(&[], &keyring, log);
         let mut rotation = packs.rotate(ids[0], &[7; 32], log, 0);
         let (key_pack, key_header) = rotation.step(keys, log).unwrap();
         packs.on_rotated(rotation, &mut keyring);
@@ -243,14 +238,14 @@ mod tests {
             pack: None,
         });
 
-        let packs = Packs::new(&list, &keyring, log, Mutated::default());
+        let packs = Packs::new(&list, &keyring, log);
         assert_eq!((packs.void, packs.unread), (vec![ids[1]], vec![]));
 
         let mut table = Table::default();
         table.insert(Statement::new(Enrollment::default(), Value::NeedsNewerVersion));
         let policy = Draft::new(keys.identity(), Body::Policy(table, Vec::new()));
         let log = log.merge(&[policy.sign(&keys.pair.signing, log.store())]);
-        let packs = Packs::new(&list, &keyring, &log.unwrap().unwrap(), Mutated::default());
+        let packs = Packs::new(&list, &keyring, &log.unwrap().unwrap());
         assert_eq!((packs.void, packs.unread), (vec![], vec![(ids[1], None)]));
     }
 }

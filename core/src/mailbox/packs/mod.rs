@@ -27,7 +27,6 @@ use crate::{
     causality::VersionVector,
     files::FileId,
     membership::{Identity, Log, LogDigest, PackHash},
-    mutation::{Mutated, Mutation},
     pack::{PackCipher, PackReader, PackRoot},
     replica::{Replica, ValueState},
     store::Store,
@@ -66,7 +65,6 @@ pub struct Packs {
     awaits_key: bool,
     /// The [`Store::recovery_count`] of the last [`Self::mark_lacking`].
     marked_at: u64,
-    mutated: Mutated,
     /// The other writers that are *under notice*: an admin has announced their removal to the
     /// relay. Their packs may become void with the removal, unless a valid pack builds on them.
     others_under_notice: Vec<Identity>,
@@ -159,7 +157,7 @@ impl Packs {
     /// because these always stay with their keys.
     pub fn all_files(&self, replica: &Replica) -> Option<Vec<FileId>> {
         let store = replica.store();
-        let is_level = *store.vector() == self.vector || store.mutated().is(Mutation::GarbageNamedWhileBehind);
+        let is_level = *store.vector() == self.vector;
         // The relay deletes the files that are not in the result. A pack of a writer under notice
         // may become void or stay valid, and no needed file may be missing in either case:
         // - It may delete a reference, which is live again if the pack becomes void. `self.vector`
@@ -310,10 +308,7 @@ impl Packs {
 
     /// Returns the hashes of all valid packs, which a removal has to list.
     pub fn hashes(&self) -> impl DoubleEndedIterator<Item = PackHash> + '_ {
-        let unread = self
-            .unread_hashes
-            .iter()
-            .filter(|_| !self.mutated.is(Mutation::LockedPackUnlisted));
+        let unread = self.unread_hashes.iter();
         self.packs.iter().map(|pack| pack.hash).chain(unread.copied())
     }
 
@@ -329,13 +324,7 @@ impl Packs {
     /// If the lengths in its header are impossible.
     pub fn reader(&self, pack: &Pack) -> Result<PackReader, WireError> {
         let cipher = PackCipher::new(&pack.key.0, &pack.id.0);
-        PackReader::new(
-            Some(cipher),
-            pack.root,
-            Arc::clone(&pack.since),
-            &pack.vector,
-            self.mutated,
-        )
+        PackReader::new(Some(cipher), pack.root, Arc::clone(&pack.since), &pack.vector)
     }
 
     /// Notes that the mailbox has accepted a new pack.

@@ -9,7 +9,7 @@ use core::ops::RangeInclusive;
 use gossipstore_relay_protocol::mailbox::PACKS_KEPT_UNDER_NOTICE;
 
 use super::{Health, Pack, PackId, Packs, Upload};
-use crate::{causality::VersionVector, membership::Identity, mutation::Mutation, ordered::OrderedSet, store::Store};
+use crate::{causality::VersionVector, membership::Identity, ordered::OrderedSet, store::Store};
 
 /// The most bytes of the newest packs that the pack of new events repeats and replaces. That saves
 /// a request for each few writes.
@@ -67,7 +67,7 @@ impl Packs {
         }
         // The signer may be removed already without knowing it. The new pack is void then, so it
         // must not become the only copy of another member's writes.
-        let is_own = |pack: &Pack| pack.signer == signer || self.mutated.is(Mutation::ForeignPacksRepeated);
+        let is_own = |pack: &Pack| pack.signer == signer;
         let repeated =
             newest_within(&sound, REPEATED_BYTES_MAX).take_while(|pack| is_own(pack) && is_replaceable(pack));
         let (kept, repeated) = sound.split_at(sound.len() - repeated.count());

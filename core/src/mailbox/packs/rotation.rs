@@ -12,7 +12,6 @@ use crate::{
         keyring::Opened,
     },
     membership::{Keys, Log, LogDigest},
-    mutation::Mutation,
 };
 
 /// To how many recipients a key is encrypted in one step. That takes a tab about 5 ms.
@@ -50,14 +49,8 @@ impl Packs {
         let needed = self.used_keys.iter().filter(|id| self.key(id).is_some());
         let is_current = |listed: &&ListedKeys| {
             listed.is_valid
-                && (listed.log == log.rights_digest()
-                    || self.mutated.is(Mutation::NoRotation)
-                        && log
-                            .table()
-                            .statements()
-                            .iter()
-                            .any(|statement| log.table().removes(statement.enrollment)))
-                && (now < listed.expires || self.mutated.is(Mutation::ExpiryKeepsKey))
+                && listed.log == log.rights_digest()
+                && now < listed.expires
                 && needed.clone().all(|id| listed.keys.contains(id))
         };
         let mut current = self.key_packs.iter().rev().filter(is_current);
@@ -68,11 +61,7 @@ impl Packs {
     /// Returns whether the chosen key may still be used with this log and at this time. Nothing may
     /// be recorded otherwise.
     pub fn has_current_key(&self, log: &Log, now: u64) -> bool {
-        self.is_of(log)
-            && self
-                .current
-                .as_ref()
-                .is_some_and(|(_, expires)| now < *expires || self.mutated.is(Mutation::ExpiryKeepsKey))
+        self.is_of(log) && self.current.as_ref().is_some_and(|(_, expires)| now < *expires)
     }
 
     /// Returns the newest valid key pack that has the key of a new pack.
@@ -82,9 +71,7 @@ impl Packs {
             .key_packs
             .iter()
             .rfind(|listed| listed.is_valid && listed.keys.contains(&key));
-        found
-            .map(|listed| listed.id)
-            .filter(|_| !self.mutated.is(Mutation::KeyPackNotRequired))
+        found.map(|listed| listed.id)
     }
 
     /// Begins a key pack for the members and open invitations of a log. `seed` must be random.
@@ -98,9 +85,7 @@ impl Packs {
                     .map(|invitation| (invitation.id, 0, invitation.keys.encryption)),
             )
             .map(|(id, generation, key)| Recipient { id, generation, key });
-        let is_kept = |(at, (id, _)): &(usize, &(KeyId, PackKey))| {
-            (*at < RECENT_KEYS || self.used_keys.contains(id)) && !self.mutated.is(Mutation::OldKeysDropped)
-        };
+        let is_kept = |(at, (id, _)): &(usize, &(KeyId, PackKey))| *at < RECENT_KEYS || self.used_keys.contains(id);
         let mut ring: Vec<PackKey> = self
             .keys
             .iter()

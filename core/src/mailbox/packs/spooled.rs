@@ -15,7 +15,6 @@ use crate::{
     causality::VersionVector,
     files::Reference,
     membership::RevocationDigest,
-    mutation::Mutation,
     pack::{PackRoot, Recorded},
     wire::{
         AuthorTable,
@@ -124,14 +123,13 @@ impl Packs {
     /// Returns the upload of a spooled pack, for a replica with the vector `own`. `None` if the
     /// mailbox no longer needs it, or if a holder of its key may have lost access.
     pub fn resume(&self, spooled: &Spooled, own: &VersionVector, revocations: RevocationDigest) -> Option<Upload> {
-        if revocations != spooled.revocations && !self.mutated.is(Mutation::UploadOutlivesRemoval) {
+        if revocations != spooled.revocations {
             return None;
         }
         let Spooled { since, recorded, .. } = spooled;
         // Its parent may have been merged into another pack. A self-contained pack names the vector
         // that it needs in its own index, so any pack that covers this vector can be its parent.
-        let may_move =
-            recorded.is_self_contained && !spooled.is_merge && !self.mutated.is(Mutation::UploadNeedsItsParent);
+        let may_move = recorded.is_self_contained && !spooled.is_merge;
         let is_parent = |pack: &&Pack| {
             (pack.vector == *since || may_move && pack.vector.dominates(since) && own.dominates(&pack.vector))
                 && self.is_sound(pack)

@@ -4,7 +4,6 @@
 use super::super::{BatchId, Output, Replica, credit::Writes, value_fetcher::DISK_TIMEOUT};
 use crate::{
     id::Peer,
-    mutation::Mutation,
     time::Timestamp,
     wire::{Frame, Tag},
 };
@@ -81,7 +80,7 @@ impl Replica {
 
     /// Sends the credit that the disk has made room for. A failing disk does not stop a session.
     pub(in crate::replica) fn grant_credit(&mut self) {
-        let skips_disk = self.durability.failure().is_some() || self.config.mutated.is(Mutation::CreditBeforeDisk);
+        let skips_disk = self.durability.failure().is_some();
         let is_done = |writes: &Writes| {
             skips_disk || writes.bundles <= self.sessions.saved_bundles && self.durability.is_durable(writes.batch)
         };

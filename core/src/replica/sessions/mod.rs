@@ -19,7 +19,6 @@ use super::{
 };
 use crate::{
     id::{MemberId, Peer},
-    mutation::Mutation,
     ordered,
     sync::SessionError,
     time::Timestamp,
@@ -92,8 +91,6 @@ impl Sessions {
 
 impl Replica {
     pub(super) fn on_peer_up(&mut self, peer: Peer, kind: PeerKind, member: MemberId, now: Timestamp) {
-        let is_trusted = kind == PeerKind::Reader && self.config.mutated.is(Mutation::ReaderIsSource);
-        let kind = if is_trusted { PeerKind::Writer } else { kind };
         self.links.insert(peer, Link::new(kind, member, now));
         if self.commands.rights == Rights::Write {
             self.mark_sent();

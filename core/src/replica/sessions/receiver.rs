@@ -8,7 +8,6 @@ use super::{
 };
 use crate::{
     id::Peer,
-    mutation::Mutation,
     sync::{Delta, Incoming, Outgoing, SessionError},
     time::Timestamp,
     wire::{AuthorTable, Base, Frame, Hello, HelloFlags, INCOMPLETE, Tag},
@@ -174,7 +173,6 @@ impl Replica {
         let mut replies = Vec::new();
         let received = incoming.receive(frame, &self.store, &mut replies);
         let backlog = backlog.and_then(|events| Some((incoming.goal()?.clone(), events)));
-        let tag = incoming.tag();
         let progress = incoming.progress();
         let fetched = incoming.take_fetched();
         let bundles = incoming.take_bundles(false);
@@ -194,10 +192,6 @@ impl Replica {
         if let Some((goal, events)) = backlog {
             self.expect(&goal, events.saturating_sub(overtaken), now);
             self.end_declined_session(peer, now);
-        }
-        if self.config.mutated.is(Mutation::VisibleBeforeEnd) {
-            let incoming = self.links.get(&peer).and_then(|link| link.incoming.as_ref());
-            self.merge = incoming.map(|incoming| Merge::of_session(peer, tag, incoming.staged(), now));
         }
         self.report_progress(peer, progress.done.saturating_sub(overtaken), Some(progress));
         Ok(())

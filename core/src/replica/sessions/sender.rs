@@ -12,7 +12,6 @@ use crate::{
     budget::Budget,
     causality::{Value, VersionVector},
     id::{Dot, Peer},
-    mutation::Mutation,
     sync::{AnswerOptions, Outgoing, SessionError, VectorDescent},
     time::Timestamp,
     wire::{Base, Hello, INCOMPLETE, SampleRate},
@@ -123,7 +122,6 @@ impl Replica {
             event_bytes_max: self.config.event_bytes_max,
             leaves_bytes_max: self.config.leaves_bytes_max,
             salt: self.random.next_u64(),
-            mutated: self.config.mutated,
         };
         let (backlog, sync_point) = long.map(|LongAnswer { frame, sync_point }| (frame, sync_point)).unzip();
         link.sync_point = sync_point.flatten();
@@ -140,7 +138,7 @@ impl Replica {
         );
         link.announced = Some(Arc::clone(&vector));
         link.their_hello = Some((request.tag, Arc::clone(&vector)));
-        if link.is_source() || self.config.mutated.is(Mutation::ReaderRenewsAuthor) {
+        if link.is_source() {
             self.check_vector_collision(&vector);
         }
         if !self.is_stored() || self.is_incomplete() {

@@ -154,10 +154,7 @@ impl Draft {
         let (hidden, entries): (Vec<_>, Vec<_>) = match RowKey::of(unit) {
             Some(row) => {
                 let mut entries = rows::live_entries(store, &row);
-                (
-                    rows::take_expired(store, &row, &mut entries, store.hidden_until()),
-                    entries,
-                )
+                (rows::take_expired(&row, &mut entries, store.hidden_until()), entries)
             }
             None => store
                 .live_siblings(unit)

@@ -10,7 +10,6 @@ use crate::{
     causality::{Entry, Key, counter},
     files::Reference,
     limits::KEY_BYTES_MAX,
-    mutation::Mutation,
     ordered,
     rows::{
         self, Candidate, DIGEST_BYTES_MAX, Field, Item, PIN, Part, REMINDER, RENEWAL, Register, RowKey, Subtotal,
@@ -75,13 +74,7 @@ impl FieldWriter<'_> {
         self.check_removal(value, self.field.heads_problem)?;
         self.replace_items(value, changes);
         // The start and the subtotals stay: concurrent operators go on from them.
-        if self.is(Mutation::AssignmentRemovesSubtotals) {
-            changes.remove(self.field.entries_of(Part::Subtotal));
-        }
-        let total = self
-            .field
-            .total()
-            .filter(|_| !self.is(Mutation::AssignmentRemovesSubtotals));
+        let total = self.field.total();
         let stored = match (total, integer_of(value)) {
             (Some(total), Some(integer)) => i64::try_from(i128::from(integer) - total.amount)
                 .ok()
@@ -94,9 +87,7 @@ impl FieldWriter<'_> {
         if *stored != *value {
             self.write_bases(&stored, changes);
         }
-        if value != UNDEFINED || !self.is(Mutation::NoFieldMarker) {
-            put_once(keys, &stored, changes);
-        }
+        put_once(keys, &stored, changes);
         Ok(())
     }
 
@@ -119,7 +110,7 @@ impl FieldWriter<'_> {
         ordered::sort(&mut earlier_keys);
         let (mut pins, mut renewed) = (Vec::new(), Vec::new());
         for entry in self.field.parts() {
-            if !is_seen(entry) || !self.field.part(entry).is_of_items() || self.is(Mutation::AssignmentKeepsItems) {
+            if !is_seen(entry) || !self.field.part(entry).is_of_items() {
                 continue;
             }
             // A pin protects only the object that it was written with. If the new one merely keeps
@@ -286,7 +277,7 @@ impl FieldWriter<'_> {
             // Without a marker, the item of a container would show again.
             let needs_marker =
                 || is_missing || containers.is_err() || !register.embedded.is_empty() || self.field.is_seeded(name);
-            if value != UNDEFINED || needs_marker() && !self.is(Mutation::NoItemMarker) {
+            if value != UNDEFINED || needs_marker() {
                 put_once(keys, value, changes);
             } else if changes.removes().len() > removes_before && traces < TRACES_MAX {
                 // A delete leaves no entry. The trace gives the row its time, keeps the start of
@@ -365,7 +356,7 @@ impl FieldWriter<'_> {
 
     /// Returns whether the caller is known to have had an entry.
     fn has_seen(&self, entry: &Entry) -> bool {
-        self.change.seen.covers(entry) || self.writer.owns(entry) || self.is(Mutation::UnshownReplaced)
+        self.change.seen.covers(entry) || self.writer.owns(entry)
     }
 
     /// Returns whether others have changed the field since the caller read it, and this replica has
@@ -390,10 +381,6 @@ impl FieldWriter<'_> {
     fn overflow(&self) -> CommandError {
         let key = self.change.field.clone();
         CommandError::CounterOverflow { key }
-    }
-
-    fn is(&self, mutation: Mutation) -> bool {
-        self.writer.store.mutated().is(mutation)
     }
 }
 

@@ -7,7 +7,6 @@ use super::{
 use crate::{
     causality::{Context, Entry, Key, Kind, Value, counter, is_reserved},
     limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
-    mutation::Mutation,
 };
 
 /// One change to a key.
@@ -78,13 +77,13 @@ pub(super) fn apply(draft: &mut Draft, write: &Write, writer: &Writer<'_>) -> Re
             // Of two writes of a key in one batch, the later one counts.
             changes.remove(live.filter(|entry| read.contains(&entry.dot) || is_new(entry)));
         }
-        Write::Put { .. } if !writer.store.mutated().is(Mutation::HiddenSuperseded) => {
+        Write::Put { .. } => {
             let has_read = writer.has_read(siblings.first());
             changes.remove(siblings.iter().filter(|entry| has_read(entry) || writer.owns(entry)));
             // On a device whose clock is behind, an expired value would be in conflict with this.
             changes.remove(draft.hidden.iter().filter(|entry| writer.could_see(&entry.dot)));
         }
-        Write::Put { .. } | Write::Delete { .. } => changes.remove(live.filter(|entry| writer.could_see(&entry.dot))),
+        Write::Delete { .. } => changes.remove(live.filter(|entry| writer.could_see(&entry.dot))),
         Write::Add { key, .. } if siblings.first().is_some_and(|winner| winner.kind == Kind::Value) => {
             return Err(CommandError::NotACounter { key: key.clone() });
         }

@@ -52,7 +52,7 @@ impl Needed {
             Operation::Row(row, RowAction::Insert(_) | RowAction::Delete(_) | RowAction::Append(_)) if is_undoable => {
                 let entries = rows::entries_of(store, row);
                 let is_insert = matches!(operation, Operation::Row(_, RowAction::Insert(_)));
-                if !(is_insert && row.exists(&entries, store.mutated())) {
+                if !(is_insert && row.exists(&entries)) {
                     self.for_undo
                         .extend(entries.into_iter().map(|entry| (entry.dot, entry)));
                 }

@@ -179,7 +179,7 @@ impl Drafts {
 
 fn version_of(store: &Store, row: &RowKey) -> RowVersion {
     let entries = rows::entries_of(store, row);
-    match row.exists(&entries, store.mutated()) {
+    match row.exists(&entries) {
         true => RowVersion::of(&entries),
         false => RowVersion::default(),
     }

@@ -9,7 +9,6 @@ use super::{
 };
 use crate::{
     causality::{Entry, Key, Kind, VersionVector, is_reserved},
-    mutation::Mutation,
     ordered,
     rows::{Part, Place, RowKey, siblings_in},
 };
@@ -37,8 +36,7 @@ pub(super) fn apply(
     ordered::sort(&mut keys);
     keys.dedup();
     keys.retain(|key| !row.as_ref().is_some_and(|row| is_later_update(row, key, wanted)));
-    let is_blind = writer.store.mutated().is(Mutation::RestoreRemovesConcurrent);
-    let is_seen = |entry: &Entry| seen.covers(&entry.dot) || is_blind;
+    let is_seen = |entry: &Entry| seen.covers(&entry.dot);
     // A row that was inserted or changed since is not deleted.
     if wanted.is_empty() && !draft.entries.iter().all(is_seen) {
         return Ok(());

@@ -11,7 +11,6 @@ use crate::{
     causality::{Entry, Key, Kind, Value, counter},
     files::Reference,
     limits::KEY_BYTES_MAX,
-    mutation::Mutation,
     rows::{
         self, DIGEST_BYTES_MAX, Field, Fields, Item, Part, Place, ROW_BYTES_MAX, RowKey, RowVersion, Total,
         cbor::{self, UNDEFINED},
@@ -88,10 +87,9 @@ pub(super) fn apply(
     action: &RowAction,
     writer: &Writer<'_>,
 ) -> Result<(), CommandError> {
-    let mutated = writer.store.mutated();
-    let exists = row.exists(&draft.entries, mutated);
+    let exists = row.exists(&draft.entries);
     match action {
-        RowAction::Insert(new) if !exists || mutated.is(Mutation::InsertOverRow) => insert(draft, row, new, writer),
+        RowAction::Insert(new) if !exists => insert(draft, row, new, writer),
         RowAction::Insert(new) if new.if_missing => Ok(()),
         RowAction::Insert(_) => Err(CommandError::RowExists { row: row.clone() }),
         RowAction::Append(edit) if exists => append(draft, row, edit),
@@ -115,7 +113,6 @@ pub(super) fn apply(
         }
         RowAction::Delete(version) => {
             let is_seen = |entry: &&Entry| match version {
-                _ if mutated.is(Mutation::DeleteLeavesFields) => entry.key == *row.head(),
                 Some(version) => version.covers(&entry.dot) || writer.owns(entry),
                 None => writer.could_see(&entry.dot),
             };
@@ -148,7 +145,7 @@ fn insert(draft: &mut Draft, row: &RowKey, new: &NewRow, writer: &Writer<'_>) ->
         },
         _ => false,
     }));
-    let leftovers = Fields::new(row, &draft.entries, writer.store.mutated());
+    let leftovers = Fields::new(row, &draft.entries);
     let mut initial = Vec::<(&[u8], Cow<'_, [u8]>)>::new();
     for &(name, value) in values.iter().filter(|(_, value)| *value != UNDEFINED) {
         let field = cbor::text(name).ok_or(CommandError::Malformed)?;
@@ -191,7 +188,7 @@ fn without_ended_increments<'a>(value: &'a [u8], leftover: &Field<'_>) -> Cow<'a
 }
 
 fn update(draft: &mut Draft, row: &RowKey, all: &[FieldChange], writer: &Writer<'_>) -> Result<(), CommandError> {
-    let fields = Fields::new(row, &draft.entries, writer.store.mutated());
+    let fields = Fields::new(row, &draft.entries);
     let mut changes = Changes::default();
     for change in all {
         check_name(row, &change.field)?;

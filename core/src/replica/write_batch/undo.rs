@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     causality::Entry,
-    mutation::Mutation,
     rows::{self, Fields, Item, Part, Place, Register, RowKey, Subtotal, Total, cbor},
 };
 
@@ -34,7 +33,7 @@ pub(super) fn apply(
     } = undo;
     draft.apply(changes);
     if !reset_fields.is_empty() {
-        draft.apply(keep_later_properties(draft, row, &reset_fields, differences, writer));
+        draft.apply(keep_later_properties(draft, row, &reset_fields, differences));
     }
     Ok(())
 }
@@ -79,7 +78,7 @@ impl Undo<'_, '_> {
             self.changes
                 .remove(hidden.filter(|entry| self.writer.could_see(&entry.dot)));
             // The undo of an insert has put back the markers which that had removed.
-            let is_added = |entry: &&Entry| self.may_remove(entry) && self.was_added(entry);
+            let is_added = |entry: &&Entry| self.writer.owns(entry) && self.was_added(entry);
             let added = Vec::from_iter(self.draft.entries.iter().filter(is_added));
             self.changes.remove(added);
             self.put_all_back()
@@ -113,8 +112,8 @@ impl Undo<'_, '_> {
             Place::Field(_, Part::Start) => true,
             _ => siblings.iter().all(|entry| self.was_added(entry)),
         });
-        let is_own = entries.iter().all(|entry| self.may_remove(entry));
-        let exists = self.row.exists(entries, self.writer.store.mutated());
+        let is_own = entries.iter().all(|entry| self.writer.owns(entry));
+        let exists = self.row.exists(entries);
         exists && is_own && are_all_added
     }
 
@@ -131,8 +130,7 @@ impl Undo<'_, '_> {
                 // basis. Setting the field has ended these already, and so has removing their
                 // subtotal.
                 Part::Subtotal => {
-                    let has_ended = is_field_set && !self.is(Mutation::UndoIgnoresAssignment)
-                        || self.draft.siblings(key).is_empty();
+                    let has_ended = is_field_set || self.draft.siblings(key).is_empty();
                     let opposite = Subtotal::of(&difference.removed).total - Subtotal::of(&difference.added).total;
                     if !has_ended && opposite != Total::default() {
                         let added = add_to_subtotal(&self.draft.entries, key.clone(), opposite, &mut self.changes);
@@ -158,7 +156,7 @@ impl Undo<'_, '_> {
     /// it has removed return. Returns `false` if the register was set since: nothing returns then.
     fn swap(&mut self, key: &str, difference: &Difference, puts_back: bool) -> Result<bool, CommandError> {
         let mut added = Register::find(self.row, &self.draft.entries, key).entries;
-        added.retain(|entry| self.may_remove(entry) && self.was_added(entry));
+        added.retain(|entry| self.writer.owns(entry) && self.was_added(entry));
         // Others remove traces and pins without setting their registers.
         let is_replaced = match difference.added.iter().all(rows::is_inert) {
             true => self.was_set_since(key),
@@ -184,9 +182,8 @@ impl Undo<'_, '_> {
     fn put_back(&mut self, difference: &Difference) -> Result<(), CommandError> {
         let mut removed = difference.removed.clone();
         removed.retain(|entry| !self.is_superseded(entry));
-        for entry in &mut removed {
+        for entry in &removed {
             entry.value.loaded().ok_or(CommandError::UndoValueLost)?;
-            entry.expires.take_if(|_| self.is(Mutation::UndoDropsExpiry));
         }
         self.changes.put_copies(&removed);
         Ok(())
@@ -199,7 +196,7 @@ impl Undo<'_, '_> {
         let has_later = |register: &str, counts_values: bool| {
             let entries = Register::find(self.row, &self.draft.entries, register).entries;
             entries.iter().any(|entry| {
-                let is_undone = self.may_remove(entry) && self.was_added(entry);
+                let is_undone = self.writer.owns(entry) && self.was_added(entry);
                 let replaces = counts_values || rows::is_marker(entry) && !rows::is_of_pin(entry);
                 replaces && entry.hlc > removed.hlc && !is_undone && !was_there(self.differences, register, entry)
             })
@@ -220,28 +217,14 @@ impl Undo<'_, '_> {
         let difference = self.differences.get(self.row.split_digest(&entry.key).0);
         difference.is_some_and(|difference| difference.added.iter().any(is_same))
     }
-
-    fn may_remove(&self, entry: &Entry) -> bool {
-        self.writer.owns(entry) || self.is(Mutation::UndoRemovesOthers)
-    }
-
-    fn is(&self, mutation: Mutation) -> bool {
-        self.writer.store.mutated().is(mutation)
-    }
 }
 
 /// Returns the markers by which later properties replace those of the objects that are back.
 ///
 /// Ada sets an object, Ben assigns its `font`, and Ada undoes. Ben's key has the digest of Ada's
 /// font. Without a marker, the earlier font would count as concurrent, and be in conflict with his.
-fn keep_later_properties(
-    draft: &Draft,
-    row: &RowKey,
-    names: &[&str],
-    differences: &Differences,
-    writer: &Writer<'_>,
-) -> Changes {
-    let fields = Fields::new(row, &draft.entries, writer.store.mutated());
+fn keep_later_properties(draft: &Draft, row: &RowKey, names: &[&str], differences: &Differences) -> Changes {
+    let fields = Fields::new(row, &draft.entries);
     let mut markers = Changes::default();
     for field in names.iter().map(|name| fields.get(name)) {
         // A value that cannot be read has no digests. The conflict then stays, which loses nothing.

@@ -11,7 +11,6 @@ use crate::{
     budget::Budget,
     causality::{EntryRef, Kind, StoredValue, Value, ValueRef, VersionVector},
     id::{AuthorId, Dot},
-    mutation::{Mutated, Mutation},
     ordered::OrderedMap,
     wire::{AuthorTable, End, EventWriter, Frame, LiveDots, LiveItem, SampleRate, TIMESTAMP_ORIGIN, Tag},
 };
@@ -37,8 +36,6 @@ pub struct AnswerOptions {
     pub salt: u64,
     /// The share of blocks whose event fingerprints are compared in an audit.
     pub sample_rate: SampleRate,
-    /// A deliberate bug, which the tests must find.
-    pub mutated: Mutated,
 }
 
 /// Answers one HELLO. Frames are created only as the link accepts them, so that a large store is
@@ -339,9 +336,7 @@ impl Outgoing {
             } else {
                 // A dead event without a record. It cannot be described, so the receiver learns of
                 // the deletion by LEAVES or a descent.
-                if self.options.mutated.is(Mutation::RingOfDeletes) {
-                    // The deliberate bug omits the event without any notice.
-                } else if dot.n > start {
+                if dot.n > start {
                     self.has_late_gap = true;
                 } else {
                     // END will have the flag *judged*. The receiver then removes all entries that

@@ -1,7 +1,6 @@
 //! A recorded session makes exactly the events of its own bundles visible.
 
 use gossipstore_core::{
-    mutation::{Mutated, Mutation},
     pack::Chunk,
     replica::{Config, Input},
     sync::SessionError,
@@ -26,11 +25,8 @@ fn chunks(writer: &Driver) -> Vec<Chunk> {
 }
 
 /// Returns a reader that has staged the bundles of a writer, and their session.
-fn staged(writer: &Driver, bug: Option<Mutation>) -> (Driver, Chunk) {
-    let mut reader = Driver::with(Config {
-        mutated: Mutated::new(bug),
-        ..config(2)
-    });
+fn staged(writer: &Driver) -> (Driver, Chunk) {
+    let mut reader = Driver::with(config(2));
     let mut bundles = chunks(writer);
     let session = bundles.pop().unwrap();
     bundles
@@ -41,26 +37,18 @@ fn staged(writer: &Driver, bug: Option<Mutation>) -> (Driver, Chunk) {
 
 #[test]
 fn a_session_is_refused_after_its_stage_was_dropped() {
-    let run = |bug| {
-        let (mut reader, session) = staged(&writer(), bug);
-        reader.feed(Input::WriterRemoved);
-        reader.replay(session.into())
-    };
-    assert_eq!(run(None), Err(SessionError::NotStaged));
-    assert_eq!(run(Some(Mutation::BundlesNotRequired)), Ok(true));
+    let (mut reader, session) = staged(&writer());
+    reader.feed(Input::WriterRemoved);
+    assert_eq!(reader.replay(session.into()), Err(SessionError::NotStaged));
 }
 
 #[test]
 fn a_key_that_was_deleted_after_it_was_staged_stays_deleted() {
-    let run = |bug| {
-        let mut writer = writer();
-        let (mut reader, _) = staged(&writer, bug);
-        writer.delete("7");
-        chunks(&writer)
-            .into_iter()
-            .for_each(|chunk| assert!(reader.replay(chunk.into()).is_ok()));
-        reader.replica.len()
-    };
-    assert_eq!(run(None), 28);
-    assert_eq!(run(Some(Mutation::UnbundledEventsResumed)), 29);
+    let mut writer = writer();
+    let (mut reader, _) = staged(&writer);
+    writer.delete("7");
+    chunks(&writer)
+        .into_iter()
+        .for_each(|chunk| assert!(reader.replay(chunk.into()).is_ok()));
+    assert_eq!(reader.replica.len(), 28);
 }

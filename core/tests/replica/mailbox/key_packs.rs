@@ -3,7 +3,6 @@
 use gossipstore_core::{
     mailbox::{Keyring, Listed, PackId, Packs},
     membership::{Keys, Log, Secret},
-    mutation::Mutated,
 };
 
 use super::{Member, OWNER, StoredPack};
@@ -22,7 +21,7 @@ fn listed(pack: &StoredPack) -> Listed<'_> {
 fn junk(id: PackId, seed: u8, recipients: &Log) -> StoredPack {
     let (roster, key_pack, keyring) = &*OWNER;
     let stranger = Keys::of_member(&Secret::new([1; 32]), roster.membership().store);
-    let packs = Packs::new(&[listed(key_pack)], keyring, roster.log(), Mutated::default());
+    let packs = Packs::new(&[listed(key_pack)], keyring, roster.log());
     let mut rotation = packs.rotate(id, &[seed; 32], recipients, 0);
     let (bytes, summary) = rotation.step(&stranger, recipients).unwrap();
     StoredPack {
@@ -40,7 +39,7 @@ fn read(list: &[StoredPack], keyring: &mut Keyring) -> Packs {
         let pack = list.iter().find(|pack| pack.id == next.id).unwrap();
         keyring.read(next, &pack.bytes, &roster.decryption_keys());
     }
-    Packs::new(&items, keyring, roster.log(), Mutated::default())
+    Packs::new(&items, keyring, roster.log())
 }
 
 #[test]

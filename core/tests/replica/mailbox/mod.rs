@@ -13,7 +13,6 @@ use gossipstore_core::{
     causality::{Entry, VersionVector},
     mailbox::{Keyring, Listed, PackId, Packs, Sealed, Upload},
     membership::{Membership, Secret},
-    mutation::Mutated,
     pack::Chunk,
     replica::{Config, Input, Replay, Scan, Write},
     roster::Roster,
@@ -34,7 +33,7 @@ static OWNER: LazyLock<(Roster, StoredPack, Keyring)> = LazyLock::new(|| {
     )
     .unwrap();
     let (id, mut keyring) = (PackId([255; 16]), Keyring::default());
-    let mut packs = Packs::new(&[], &keyring, roster.log(), Mutated::default());
+    let mut packs = Packs::new(&[], &keyring, roster.log());
     let mut rotation = packs.rotate(id, &[7; 32], roster.log(), 0);
     let (bytes, summary) = rotation.step(roster.keys(), roster.log()).unwrap();
     packs.on_rotated(rotation, &mut keyring);
@@ -94,7 +93,7 @@ impl Relay {
                 summary: &pack.summary,
                 pack: (at % 2 == 1).then_some(&pack.bytes),
             });
-        let mut packs = Packs::new(&Vec::from_iter(listed), keyring, roster.log(), Mutated::default());
+        let mut packs = Packs::new(&Vec::from_iter(listed), keyring, roster.log());
         assert!(packs.choose_key(roster.log(), 0));
         packs
     }

@@ -3,7 +3,6 @@
 use gossipstore_core::{
     id::Dot,
     mailbox::PackId,
-    mutation::{Mutated, Mutation},
     pack::Export,
     replica::{Command, CommandId, Config, Input, Replica, Scan},
 };
@@ -23,8 +22,7 @@ fn a_pack_that_is_recorded_between_two_slices_has_the_visible_entries() {
         relay.packs.pop();
         Some(dots(&reader.driver.replica))
     };
-    assert_eq!(count_wrong_copies(copy, None), 0);
-    assert_ne!(count_wrong_copies(copy, Some(Mutation::InvisibleDotsNamed)), 0);
+    assert_eq!(count_wrong_copies(copy), 0);
 }
 
 #[test]
@@ -35,19 +33,18 @@ fn an_export_between_two_slices_has_the_visible_entries() {
         copy.import(&file).ok()?;
         Some(dots(&copy.replica))
     };
-    assert_eq!(count_wrong_copies(copy, None), 0);
+    assert_eq!(count_wrong_copies(copy), 0);
 }
 
 /// Copies a member's store, and returns the entries of the copy if it can be read.
 type MakeCopy = fn(&Member, &mut Relay) -> Option<Vec<Dot>>;
 
 /// Makes a copy after each slice of a write.
-fn count_wrong_copies(copy: MakeCopy, bug: Option<Mutation>) -> usize {
+fn count_wrong_copies(copy: MakeCopy) -> usize {
     let mut relay = Relay::default();
     let mut writer = Member::with(Config {
         slice_events: 1,
         immediate_writes_max: 0,
-        mutated: Mutated::new(bug),
         ..config(1)
     });
     let keys = || (0..30).map(|n| n.to_string());

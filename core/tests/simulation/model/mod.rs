@@ -4,8 +4,7 @@
 //! The simulation draws some schedules of a large world. This test explores every schedule of a
 //! small one: the `stateright` checker visits every state that three replicas, run by the real
 //! code, can reach. Each scope is data, and names the situations that must occur in it, so that a
-//! run in which little happens is not mistaken for a proof. Deliberate bugs show that the check can
-//! fail.
+//! run in which little happens is not mistaken for a proof.
 //!
 //! Each run prints its numbers of states and turns. The soak explores larger scopes, one at a time:
 //! `GOSSIPSTORE_EXPLORATION=7 npm test -- scopes` takes the eighth.
@@ -19,7 +18,6 @@ mod world;
 
 use std::{env, io::Write as _};
 
-use gossipstore_core::mutation::Mutation;
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 use self::{
@@ -158,17 +156,6 @@ const LARGE_EXPLORATIONS: &[Exploration] = &[
     ),
 ];
 
-/// Small scopes in which a deliberate bug shows. The simulation finds all deliberate bugs
-/// (`mutations.rs`).
-const BUGS: &[(Mutation, Scope)] = &[
-    (Mutation::VisibleBeforeEnd, Scope::new(1, ONE_KEY).links(1)),
-    (Mutation::VectorOverGaps, Scope::new(2, ONE_KEY)),
-    (Mutation::AuthorResumed, Scope::new(2, ONE_KEY).crashes(1)),
-    (Mutation::DotEvicted, Scope::new(1, ONE_KEY)),
-    (Mutation::RingOfDeletes, Scope::new(2, ONE_KEY).links(1)),
-    (Mutation::AuthorForgotten, Scope::new(2, ONE_KEY).links(1)),
-];
-
 #[test]
 fn every_reachable_state_obeys_the_rules() {
     EXPLORATIONS.iter().for_each(explore);
@@ -179,24 +166,6 @@ fn every_reachable_state_obeys_the_rules() {
 fn every_state_of_a_large_scope_obeys_the_rules() {
     let number = env::var("GOSSIPSTORE_EXPLORATION").map_or(0, |text| text.parse().expect("a number"));
     explore(&LARGE_EXPLORATIONS[number % LARGE_EXPLORATIONS.len()]);
-}
-
-#[test]
-#[ignore = "runs in the gate"]
-fn finds_each_deliberate_bug() {
-    for (mutation, scope) in BUGS {
-        let checker = Worlds::new(scope.mutated(*mutation))
-            .checker()
-            .finish_when(HasDiscoveries::AnyFailures);
-        // Breadth first gives a short path to the bug.
-        let checker = checker.spawn_bfs().join();
-        let violation = violation(&checker);
-        report(&format!(
-            "{mutation:?}, {} states: {violation:?}",
-            checker.unique_state_count()
-        ));
-        assert!(violation.is_some(), "{mutation:?} is not found");
-    }
 }
 
 fn explore((name, scope, states_min): &Exploration) {

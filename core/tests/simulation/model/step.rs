@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossipstore_core::{
-    id::{AuthorId, Dot, Peer},
+    id::{Dot, Peer},
     replica::{Key, Operation, Replica, Value, Write, WriteBatch},
 };
 
@@ -30,20 +30,12 @@ pub(crate) enum Edit {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub(crate) enum Step {
     Edit(Edit),
-    Gossip {
-        from: Option<Peer>,
-        message: Number,
-    },
-    Receive {
-        peer: Peer,
-        frame: Number,
-    },
+    Gossip { from: Option<Peer>, message: Number },
+    Receive { peer: Peer, frame: Number },
     Drained(Peer),
     Up(Peer),
     Down(Peer),
     Tick,
-    /// Evicts the value of a live entry together with its dot, which is a deliberate bug.
-    Evict,
 }
 
 /// The parameters with which a replica is opened.
@@ -54,8 +46,6 @@ pub(crate) struct Opening {
     pub(crate) earlier: u8,
     /// The batches on its disk.
     pub(crate) disk: Vec<Number>,
-    /// The author that this opening continues as, which is a deliberate bug.
-    pub(crate) resumes: Option<AuthorId>,
     pub(crate) pauses: u8,
 }
 

@@ -21,7 +21,6 @@ use std::{
 
 use gossipstore_core::{
     id::{AuthorId, Dot, Peer, StoreId},
-    mutation::{Mutated, Mutation},
     replica::{Command, CommandId, Config, Event, Input, Output},
     sim::{Moment, Oracle},
     store::Batch,
@@ -70,7 +69,6 @@ pub(crate) struct Message {
 #[derive(Default)]
 pub(crate) struct TurnCache {
     ring_records: usize,
-    mutation: Option<Mutation>,
     snapshots: Table<Snapshot>,
     messages: Table<Message>,
     batches: Table<Batch>,
@@ -85,10 +83,9 @@ pub(crate) struct TurnCache {
 type Memo<Q, A> = RwLock<HashMap<Q, A>>;
 
 impl TurnCache {
-    pub(crate) fn new(ring_records: usize, mutation: Option<Mutation>) -> Self {
+    pub(crate) fn new(ring_records: usize) -> Self {
         Self {
             ring_records,
-            mutation,
             ..Self::default()
         }
     }
@@ -216,7 +213,6 @@ impl TurnCache {
     fn restore(&self, opening: &Opening) -> Result<Device, Fault> {
         let config = Config {
             ring_records: self.ring_records,
-            mutated: Mutated::new(self.mutation),
             // Each frame has one event, and one frame is sent at a time. Any other step can then
             // happen between two events.
             event_bytes_max: 1,
@@ -232,7 +228,7 @@ impl TurnCache {
         // Otherwise an input without any effect would make another state, by telling the time.
         replica.handle(Input::Expire, now(opening.pauses));
         let fresh = AuthorId([16 * opening.earlier + opening.replica as u8 + 1; 16]);
-        replica.resume_author(Some(opening.resumes.unwrap_or(fresh)));
+        replica.set_author(fresh);
         Ok(Device {
             replica,
             undo_record: None,
@@ -246,10 +242,6 @@ impl TurnCache {
         let mut input = self.input(step, device);
         let Device { replica, undo_record } = device;
         match step {
-            Step::Evict => {
-                let dot = replica.live_dots().next();
-                dot.inspect(|dot| replica.drop_entry(dot));
-            }
             // Without the time of a relay, a replica deletes no expired entry.
             Step::Edit(Edit::PutExpiring(_)) => replica.handle(Input::RelayClock { ahead_ms: 0 }, now(pauses)),
             _ => {}
@@ -294,7 +286,7 @@ impl TurnCache {
             Step::Drained(peer) => Input::Drained { peer },
             Step::Up(peer) => Input::writer_up(peer),
             Step::Down(peer) => Input::PeerDown { peer },
-            Step::Tick | Step::Evict => Input::Tick,
+            Step::Tick => Input::Tick,
         }
     }
 

@@ -3,7 +3,6 @@
 
 use gossipstore_core::{
     id::Dot,
-    mutation::Mutation,
     replica::{Operation, Replica, Restore, Value, Write},
     rows::{Loaded, Row},
     testing::reopen,
@@ -17,8 +16,8 @@ use crate::support::{config, put, rows, stored};
 
 const KEYS: [&str; 3] = ["a", "b", "counter"];
 
-pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
-    let mut world = World::new(seed, bug);
+pub(super) fn run(seed: u64) -> Result<(), String> {
+    let mut world = World::new(seed);
     random_steps(&mut world)?;
     let source = world.random.below(world.devices.len());
     let driver = &world.devices[source].driver;

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use gossipstore_core::{
     id::Dot,
-    mutation::Mutation,
     replica::{FieldOperation, Operation, Replica, Value},
 };
 
@@ -19,9 +18,9 @@ use crate::support::rows::{self, Cbor, object, values_of};
 const ID: &str = "r";
 const STEPS: usize = 40;
 
-pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<(), String> {
-    random_steps(World::new(seed, bug))?;
-    undone_deletes(World::new(seed, bug))
+pub(super) fn run(seed: u64) -> Result<(), String> {
+    random_steps(World::new(seed))?;
+    undone_deletes(World::new(seed))
 }
 
 fn random_steps(mut world: World) -> Result<(), String> {

@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 use gossipstore_core::{
     cache::Limits,
     id::Dot,
-    mutation::{Mutated, Mutation},
     replica::{CommandError, Config, FieldChange, FieldOperation, Input, Operation, RowAction, Seen, Value},
     rows::RowVersion,
     sim::Random,
@@ -42,14 +41,13 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn new(seed: u64, bug: Option<Mutation>) -> Self {
+    pub(super) fn new(seed: u64) -> Self {
         let mut random = Random::new(seed);
         let (size, siblings_max) = (random.pick(&[2, 3, 3, 5]), random.pick(&[2, 16]));
         let devices = (0..size).map(|at| {
             let mut device = Device::new(Config {
                 siblings_max,
                 values: Limits::new(None, Some(random.pick(&[1, 1 << 20]))).expect("not 0"),
-                mutated: Mutated::new(bug),
                 ..config(at)
             });
             device.driver.now.0 += random.pick(&[0, 0, 0, 3_600_000, 86_400_000]);
@@ -66,8 +64,8 @@ impl World {
     }
 
     /// Runs a schedule, and returns how many rows it has checked.
-    pub(super) fn run(seed: u64, bug: Option<Mutation>) -> Result<usize, String> {
-        let mut world = Self::new(seed, bug);
+    pub(super) fn run(seed: u64) -> Result<usize, String> {
+        let mut world = Self::new(seed);
         let (exchanges, deletes) = (world.random.pick(&[15, 40, 60]), world.random.pick(&[0, 4, 10]));
         let mut checked = 0;
         for step in 0..STEPS {

@@ -2,7 +2,6 @@
 
 use gossipstore_core::{
     files::{FileId, Reference},
-    mutation::Mutation,
     ordered::{OrderedMap, OrderedSet},
 };
 
@@ -112,10 +111,7 @@ impl State {
     /// each file that this device has, or can get from another mailbox.
     pub(in crate::replica) fn add_files_to(&self, status: &mut MailboxStatus, url: &str) {
         let store = self.replica.store();
-        if !self.roster.is_writer()
-            || store.files().next().is_none()
-            || self.replica.config().mutated.is(Mutation::SavedWithoutFiles)
-        {
+        if !self.roster.is_writer() || store.files().next().is_none() {
             return;
         }
         let copies = &self.files.copies;
@@ -139,7 +135,6 @@ impl State {
         let catalog = &self.files.catalog;
         let pending: Vec<_> = catalog
             .unsent()
-            .filter(|_| !self.replica.config().mutated.is(Mutation::UnsentFilesIgnored))
             .filter_map(|(id, _)| self.replica.store().file(&id))
             .collect();
         let inventories = || self.relays.working_urls().map(|url| self.files.copies.0.get(url));

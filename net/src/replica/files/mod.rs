@@ -332,7 +332,7 @@ impl State {
             FileFrame::Piece(id, part, offset, bytes) => files.exchange.on_piece(peer, (id, part), offset, bytes),
             FileFrame::Missing(id, part) => files.exchange.on_missing(peer, (id, part)),
             FileFrame::Held(id) if !self.relays.has_mailboxes() => {
-                files.catalog.on_held(id, self.clock.now());
+                files.catalog.on_held(id);
                 files.notify();
                 self.subscribers.notify(&NodeEvent::StatusChanged);
             }

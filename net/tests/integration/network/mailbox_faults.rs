@@ -18,7 +18,6 @@ use gossipstore_core::{
         read_list,
     },
     membership::{Membership, Names, PublicKey},
-    mutation::Mutated,
     pack::Export,
     roster::Roster,
     testing::Driver,
@@ -300,7 +299,7 @@ async fn upload_false_pack(relay: &RunningRelay, is_sealed: bool) {
     request(relay, &owner, Action::List(ListQuery::default(), Some(offer)))
         .await
         .unwrap();
-    let mut packs = Packs::new(&[], &keyring, log, Mutated::default());
+    let mut packs = Packs::new(&[], &keyring, log);
     let mut rotation = packs.rotate(PackId([6; 16]), &[6; 32], log, 0);
     let (bytes, header) = rotation.step(roster.keys(), log).unwrap();
     request(relay, &owner, put_whole(rotation.id(), &bytes, &header))

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Debug};
 
 use futures::{FutureExt as _, future::RemoteHandle, task::LocalSpawnExt as _};
-use gossipstore_core::{mutation::Mutated, time::Timestamp};
+use gossipstore_core::time::Timestamp;
 use gossipstore_net::{Access, AccountStore, Handle, MailboxState, Options, Secret, Sighting, Slot, Status};
 
 use super::World;
@@ -71,8 +71,7 @@ impl World {
     }
 
     /// Returns a device that is not in the network yet.
-    pub(super) fn new_device(&mut self, mut options: Options) -> Device {
-        options.mutated = Mutated::new(self.bug);
+    pub(super) fn new_device(&mut self, options: Options) -> Device {
         Device::new(options, self.random.bytes(), self.network.now)
     }
 

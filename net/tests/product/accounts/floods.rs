@@ -32,7 +32,7 @@ fn a_full_list_refuses_a_new_store_and_stops_no_lock_out() {
         world.check_secured(0);
         world.check_recovery()
     };
-    assert_kept(&run(story, 0, 1, None), "of the full log");
+    assert_kept(&run(story, 0, 1), "of the full log");
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn forged_notes_displace_neither_the_stores_nor_the_marker() {
         world.check_recovery()
     };
     for seed in seeds(1) {
-        assert_kept(&run(story, seed, 1, None), &format!("of the forged notes, seed {seed}"));
+        assert_kept(&run(story, seed, 1), &format!("of the forged notes, seed {seed}"));
     }
 }
 
@@ -74,7 +74,7 @@ fn a_device_with_a_flooded_log_still_secures_the_stores_in_that_of_a_relay() {
         let is_secured = world.spread_of_lock_out(store, 0).1;
         is_secured.then_some(()).ok_or_else(|| "the store has old keys".into())
     };
-    assert_kept(&run(story, 0, 1, None), "of the two logs");
+    assert_kept(&run(story, 0, 1), "of the two logs");
 }
 
 impl World {

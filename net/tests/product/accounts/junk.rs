@@ -4,7 +4,6 @@ use gossipstore_core::{
     id::MemberId,
     mailbox::{Action, Keyring, Listing, PackId, Packs, Part},
     membership::{Body, Draft, Enrollment, Log, OperationId, POLICY_BYTES_MAX, Statement, Table, Value},
-    mutation::Mutated,
     replica::{Config, Write},
     testing::{Driver, noise},
     time::Timestamp,
@@ -73,7 +72,7 @@ impl World {
         for at in 0..count {
             let log = self.random.pick(&logs[..if at < 15 { 3 } else { 1 }]);
             let ids = [(); 2].map(|()| PackId(self.random.bytes()[..16].try_into().unwrap()));
-            let mut packs = Packs::new(&[], &Keyring::default(), log, Mutated::default());
+            let mut packs = Packs::new(&[], &Keyring::default(), log);
             let mut rotation = packs.rotate(ids[0], &self.random.bytes(), log, time);
             let key_pack = std::iter::repeat_with(|| rotation.step(keys, log)).flatten().next();
             self.put_pack(&signer, ids[0], key_pack.unwrap());

@@ -18,7 +18,7 @@ mod thief;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use gossipstore_core::{membership::Log, mutation::Mutation, sim::Random};
+use gossipstore_core::{membership::Log, sim::Random};
 use gossipstore_net::Root;
 
 use self::{
@@ -29,7 +29,6 @@ use self::{
     thief::Loot,
 };
 use crate::{
-    is_chosen,
     network::{Network, Relay, SECOND},
     report, seeds, sweep,
 };
@@ -40,13 +39,9 @@ const CLIENTS: usize = 3;
 /// 2025-06-15, in milliseconds since 1970.
 const START: u64 = 1_750_000_000_000;
 
-/// The number of seeds, and so of message delays, that are tried for each bug.
-const BUG_SEEDS_MAX: u64 = 10;
-
 struct World {
     network: Network,
     random: Random,
-    bug: Option<Mutation>,
     root: Root,
     clients: Vec<Client>,
     stores: Vec<Store>,
@@ -65,7 +60,7 @@ struct World {
 fn every_schedule_keeps_the_promises() {
     let seeds = seeds(8);
     let counts = sweep(&seeds, |seed| {
-        let world = run(World::run_schedule, seed, 1 + seed as usize % 2, None);
+        let world = run(World::run_schedule, seed, 1 + seed as usize % 2);
         if seeds.end - seeds.start == 1 {
             println!("{}", world.log.join("\n"));
         }
@@ -89,33 +84,15 @@ fn every_schedule_keeps_the_promises() {
 
 #[test]
 fn the_stories_keep_the_promises() {
-    for (at, (story, relays, _)) in STORIES.into_iter().enumerate() {
-        seeds(1).for_each(|seed| assert_kept(&run(story, seed, relays, None), &format!("{at}, seed {seed}")));
+    for (at, (story, relays)) in STORIES.into_iter().enumerate() {
+        seeds(1).for_each(|seed| assert_kept(&run(story, seed, relays), &format!("{at}, seed {seed}")));
     }
-}
-
-#[test]
-#[ignore = "runs in the gate"]
-fn the_stories_find_every_deliberate_bug() {
-    let mut missed: Vec<&Mutation> = Vec::new();
-    for (story, relays, bugs) in STORIES {
-        for (bug, promise) in bugs.iter().filter(|(bug, _)| is_chosen(*bug)) {
-            let finds = |seed: &u64| {
-                let violations = run(story, *seed, relays, Some(*bug)).oracle.violations;
-                println!("{bug:?}: seed {seed}: {violations:?}");
-                violations.contains_key(promise)
-                    && (*seed == 0 || run(story, *seed, relays, None).oracle.violations.is_empty())
-            };
-            missed.extend((0..BUG_SEEDS_MAX).find(finds).is_none().then_some(bug));
-        }
-    }
-    assert!(missed.is_empty(), "no story finds {missed:?}");
 }
 
 #[test]
 fn repeated_lock_outs_do_not_grow_the_log() {
     assert_kept(
-        &run(stories::the_owner_locks_out_again_and_again, 0, 1, None),
+        &run(stories::the_owner_locks_out_again_and_again, 0, 1),
         "of the repetition",
     );
 }
@@ -129,20 +106,20 @@ fn a_lock_out_reaches_a_store_that_a_later_clock_has_rekeyed_before_its_adoption
         |world| stories::a_lock_out_follows_an_adoption(world, [60, 0]),
     ];
     for (at, story) in stories.into_iter().enumerate() {
-        (0..3).for_each(|seed| assert_kept(&run(story, seed, 1, None), &format!("{at}, seed {seed}")));
+        (0..3).for_each(|seed| assert_kept(&run(story, seed, 1), &format!("{at}, seed {seed}")));
     }
 }
 
 #[test]
 fn an_account_moves_to_another_relay_with_a_device_that_sleeps() {
-    (0..3).for_each(|seed| assert_kept(&run(stories::the_account_moves, seed, 1, None), &format!("seed {seed}")));
+    (0..3).for_each(|seed| assert_kept(&run(stories::the_account_moves, seed, 1), &format!("seed {seed}")));
 }
 
 #[test]
 fn two_devices_complete_one_lock_out_at_once() {
     for seed in 0..12 {
         assert_kept(
-            &run(stories::two_devices_resume_at_once, seed, 1, None),
+            &run(stories::two_devices_resume_at_once, seed, 1),
             &format!("seed {seed}"),
         );
     }
@@ -151,7 +128,7 @@ fn two_devices_complete_one_lock_out_at_once() {
 #[test]
 fn only_an_encrypted_disk_hides_the_data() {
     for is_encrypted in [false, true] {
-        let mut world = World::new(0, 1, None);
+        let mut world = World::new(0, 1);
         world.clients[0].storage_key = is_encrypted.then(|| world.root.storage_key(b"salt"));
         world.sign_in_first(0, true).unwrap();
         world.write(Some(0), 0).unwrap();
@@ -160,7 +137,7 @@ fn only_an_encrypted_disk_hides_the_data() {
 }
 
 impl World {
-    fn new(seed: u64, relays: usize, bug: Option<Mutation>) -> Self {
+    fn new(seed: u64, relays: usize) -> Self {
         let mut random = Random::new(seed);
         let phrase = random.bytes()[..16].to_vec();
         let root = Root::new(&phrase);
@@ -173,7 +150,6 @@ impl World {
             clients: (0..=CLIENTS).map(new_client).collect(),
             network: Network::new(seed, START, (0..relays).map(Relay::new).collect()),
             random,
-            bug,
             root,
             stores: vec![Store::new(own)],
             friends: Vec::new(),
@@ -191,8 +167,8 @@ impl World {
 }
 
 /// Creates the account on the first device, and goes on with a story.
-fn run(story: Story, seed: u64, relays: usize, bug: Option<Mutation>) -> World {
-    let mut world = World::new(seed, relays, bug);
+fn run(story: Story, seed: u64, relays: usize) -> World {
+    let mut world = World::new(seed, relays);
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         world.sign_in_first(0, true)?;
         world.wait(2 * SECOND);

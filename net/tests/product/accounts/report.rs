@@ -146,7 +146,7 @@ fn run(seed: u64, place: Place, acts: &[Act]) -> World {
 impl World {
     /// Creates an account with one store, and lets a thief have its only device.
     fn with_thief(seed: u64, place: Place) -> Flow<(Self, Thief)> {
-        let mut world = Self::new(seed, 2, None);
+        let mut world = Self::new(seed, 2);
         world.retired_relays = THIEFS_RELAY + 1;
         world.network.has_links = world.random.chance(50);
         world.sign_in_first(0, true)?;

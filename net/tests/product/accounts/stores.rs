@@ -5,7 +5,6 @@ use std::sync::Arc;
 use gossipstore_core::{
     id::{MemberId, StoreId},
     membership::{Identity, Log, Role},
-    mutation::Mutation,
     testing::put,
 };
 use gossipstore_net::{
@@ -14,7 +13,6 @@ use gossipstore_net::{
 };
 
 use super::{World, client::Flow, oracle::Write};
-use crate::network::SECOND;
 
 /// A store as the oracle expects it. The first is the account's own.
 pub(super) struct Store {
@@ -120,7 +118,6 @@ impl World {
     pub(super) fn join(&mut self, client: usize, role: MemberRole) -> Flow<usize> {
         let generation = self.handle(self.list(client)?).generation();
         let friend = self.add_friend(Options::new("shared"));
-        self.plant_bug(friend);
         let invitation = self.invite(friend, role)?;
         let slot = self.add(client, NewMember::Invited(invitation.into()))?;
         let at = self.track(client, slot, generation);
@@ -258,18 +255,6 @@ impl World {
         let node = self.add_node(device);
         self.friends.push(node);
         node
-    }
-
-    /// Gives the relays the log of a new store, if that has the deliberate bug.
-    fn plant_bug(&self, owner: usize) {
-        let discovery = self.handle(owner).membership().discovery;
-        if matches!(self.bug, Some(Mutation::OfLog(_))) {
-            for relay in &self.network.relays {
-                let access = discovery.mailbox_access(&relay.peer.to_bytes());
-                let now = self.network.now / SECOND;
-                relay.mailboxes.set_log(&access, &self.log_of(owner), now);
-            }
-        }
     }
 
     fn track(&mut self, client: usize, slot: Slot, generation: u64) -> usize {

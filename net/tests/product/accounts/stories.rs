@@ -1,6 +1,6 @@
-//! Schedules that chance would rarely draw. Each shows a deliberate bug to the same oracle.
+//! Schedules that chance would rarely draw. The same oracle checks them.
 
-use gossipstore_core::{membership::LogBug, mutation::Mutation, replica::Write};
+use gossipstore_core::replica::Write;
 use gossipstore_net::MemberRole;
 
 use super::{World, client::Flow, oracle::Promise, thief::Help};
@@ -8,63 +8,17 @@ use crate::network::{MINUTE, Relay, SECOND};
 
 pub(super) type Story = fn(&mut World) -> Flow;
 
-/// Deliberate bugs, each with the promise that it breaks.
-pub(super) type Bugs = &'static [(Mutation, Promise)];
-
-/// Each story, its number of relays, and the bugs that it finds by the promises that they break.
-pub(super) const STORIES: [(Story, usize, Bugs); 9] = [
-    (
-        a_device_signs_out_before_a_lock_out,
-        1,
-        &[
-            (Mutation::LockOutWithoutReading, Promise::WritesStay),
-            (Mutation::OfLog(LogBug::PacksIgnored), Promise::WritesStay),
-        ],
-    ),
-    (
-        a_reader_locks_out_twice,
-        1,
-        &[(Mutation::OldSeedsDropped, Promise::WritesStay)],
-    ),
-    (
-        a_lock_out_misses_a_note,
-        1,
-        &[(Mutation::NoteNotRepeated, Promise::RootFindsStores)],
-    ),
-    (
-        a_relay_forgets_a_rekey,
-        1,
-        &[(Mutation::RekeyNotRepeated, Promise::LastLockOutWins)],
-    ),
-    (
-        two_devices_lock_out_at_different_relays,
-        2,
-        &[(Mutation::GenerationIsCounter, Promise::LastLockOutWins)],
-    ),
-    (
-        two_devices_lock_out_at_once,
-        1,
-        &[(Mutation::GenerationNotRandom, Promise::LastLockOutWins)],
-    ),
-    (
-        a_thief_has_the_owner,
-        1,
-        &[(Mutation::OfLog(LogBug::OldKeyCounts), Promise::StolenKeysEnd)],
-    ),
-    (
-        a_thief_has_a_writer,
-        1,
-        &[
-            (Mutation::OfLog(LogBug::NoLapse), Promise::StolenKeysEnd),
-            (Mutation::OfLog(LogBug::LastRekeyWins), Promise::LastLockOutWins),
-            (Mutation::OfLog(LogBug::OldKeyLeaves), Promise::RolesStay),
-        ],
-    ),
-    (
-        a_thief_has_the_join_of_a_removed_member,
-        1,
-        &[(Mutation::OfLog(LogBug::RemovalsNotReissued), Promise::RolesStay)],
-    ),
+/// Each story and its number of relays.
+pub(super) const STORIES: [(Story, usize); 9] = [
+    (a_device_signs_out_before_a_lock_out, 1),
+    (a_reader_locks_out_twice, 1),
+    (a_lock_out_misses_a_note, 1),
+    (a_relay_forgets_a_rekey, 1),
+    (two_devices_lock_out_at_different_relays, 2),
+    (two_devices_lock_out_at_once, 1),
+    (a_thief_has_the_owner, 1),
+    (a_thief_has_a_writer, 1),
+    (a_thief_has_the_join_of_a_removed_member, 1),
 ];
 
 /// Neither the rekeys nor the policies of an owner pile up. Each lock-out adds only its sentinel.

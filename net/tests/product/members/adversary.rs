@@ -13,7 +13,6 @@ use gossipstore_core::{
         Body, Credential, DecryptionKeys, Draft, Enrollment, Identity, Keys, Log, Operation, Role, Secret, SigningKey,
         Statement, Table, Ticket, Value, read_operations,
     },
-    mutation::Mutated,
     replica::{Config, Input, Replica},
     roster::{Envelope, Roster},
     testing::Driver,
@@ -206,7 +205,7 @@ impl World {
             let keys = Vec::from_iter((0..n).map(|_| self.adversary.next_key()));
             let mut rewrite = |padding: usize| {
                 let mut driver = self.hostile_driver(author.member());
-                driver.replica.resume_author(Some(author));
+                driver.replica.set_author(author);
                 driver.feed(Input::Mailbox { is_reachable: true });
                 for (left, key) in keys.iter().enumerate().rev() {
                     driver.set(key, &"v".repeat(if left == 0 { padding } else { 0 }));
@@ -489,7 +488,7 @@ impl World {
     fn upload_hostile_pack(&mut self, by: usize) -> Checked {
         let (keys, key) = (self.adversary.intruders[by].keys.clone(), self.adversary.next_key());
         let log = self.devices[self.random.below(self.devices.len())].log();
-        let mut packs = Packs::new(&[], &Keyring::default(), &log, Mutated::default());
+        let mut packs = Packs::new(&[], &Keyring::default(), &log);
         let mut rotation = packs.rotate(self.pack_id(), &self.random.bytes(), &log, self.seconds());
         let (bytes, header) = std::iter::repeat_with(|| rotation.step(&keys, &log))
             .flatten()

@@ -7,7 +7,6 @@ use gossipstore_core::{
     causality::VersionVector,
     id::Peer,
     membership::{Identity, Keys, Log, Names, Role},
-    mutation::Mutated,
     replica::Rights,
     roster::Roster,
     testing::put,
@@ -80,7 +79,6 @@ impl Member {
 
 impl World {
     pub(super) fn new_member(&mut self, mut options: Options) -> Member {
-        options.mutated = Mutated::new(self.bug);
         // Every other device makes long transfers of a few writes.
         options.bundle_bytes = [None, Some(40)][self.devices.len() % 2];
         let mut device = Device::new(options, self.random.bytes(), self.now.0);

@@ -9,7 +9,6 @@
 //! * `intents` and `oracle` have the invariants.
 //!
 //! `GOSSIPSTORE_SEED=42 cargo test --test product members::no` prints the steps of one schedule.
-//! `GOSSIPSTORE_BUG=NoLapse,UsesUnchecked` limits the search for deliberate bugs to these.
 
 mod admins;
 mod adversary;
@@ -27,8 +26,7 @@ use std::{collections::BTreeMap, rc::Rc, time::Duration};
 
 use gossipstore_core::{
     id::Peer,
-    membership::{Invitation, LogBug, Role, Secret},
-    mutation::Mutation,
+    membership::{Invitation, Role, Secret},
     sim::{Random, chosen_seeds},
     time::Timestamp,
 };
@@ -39,75 +37,16 @@ use self::{
     adversary::Adversary, calls::Call, intents::RemovalHistory, links::Wire, member::Member, oracle::Oracle,
     packs::SentPack, relays::Relay,
 };
-use crate::{is_chosen, report, report_shift, seeds, sweep};
+use crate::{report, seeds, sweep};
 
 const STEPS: usize = 70;
 const DEVICES_MAX: usize = 6;
-
-/// The number of schedules within which each deliberate bug must be found.
-const SCHEDULES_PER_BUG: u64 = 2_000;
 
 /// Fails with the invariant that is violated.
 type Checked = Result<(), String>;
 
 /// The weight and the name of a step, and its function.
 type Step<'a> = (usize, &'a str, &'a dyn Fn(&mut World) -> Checked);
-
-/// Each deliberate bug, and the seed at which the search begins. That seed has found it last.
-const BUGS: [(Mutation, u64); 52] = [
-    (Mutation::OfLog(LogBug::NewestPolicyWins), 0),
-    (Mutation::OfLog(LogBug::VoidPolicyDropped), 0),
-    (Mutation::OfLog(LogBug::CounterAsTime), 0),
-    (Mutation::OfLog(LogBug::RemovedStayStored), 35),
-    (Mutation::OfLog(LogBug::StaleRemovalSparesAdmin), 0),
-    (Mutation::OfLog(LogBug::WitnessIgnoresExpiry), 5),
-    (Mutation::OfLog(LogBug::NoLapse), 0),
-    (Mutation::OfLog(LogBug::UsesUnchecked), 2),
-    (Mutation::OfLog(LogBug::OfferedFirst), 2),
-    (Mutation::OfLog(LogBug::ClosingKeepsNobody), 0),
-    (Mutation::OfLog(LogBug::AcceptKeepsNobody), 5),
-    (Mutation::OfLog(LogBug::NobodyWaits), 1),
-    (Mutation::OfLog(LogBug::InvitationStaysOpen), 0),
-    (Mutation::OfLog(LogBug::RemovalsNotReissued), 3),
-    (Mutation::OfLog(LogBug::PurgeReissuesAll), 3),
-    (Mutation::OfLog(LogBug::TrimmingForgetsNamed), 33),
-    (Mutation::OfLog(LogBug::OldKeyCounts), 5),
-    (Mutation::OfLog(LogBug::OldKeyLeaves), 987),
-    (Mutation::OfLog(LogBug::LastRekeyWins), 8),
-    (Mutation::OfLog(LogBug::RekeyWithoutPolicy), 0),
-    (Mutation::OfLog(LogBug::HandoverWithoutPolicy), 0),
-    (Mutation::OfLog(LogBug::LaterHandoverWins), 0),
-    (Mutation::OfLog(LogBug::HandoverPolicyStays), 7),
-    (Mutation::OfLog(LogBug::FormerTenureCounts), 44),
-    (Mutation::OfLog(LogBug::UnseenGrantReissued), 4),
-    (Mutation::OfLog(LogBug::UnseenKeyUnreported), 1182),
-    (Mutation::OfLog(LogBug::PacksIgnored), 34),
-    (Mutation::OfLog(LogBug::SignatureUnchecked), 14),
-    (Mutation::OfLog(LogBug::RelayTakesReaders), 3),
-    (Mutation::KeyPackLogIgnored, 414),
-    (Mutation::ReaderIsSource, 98),
-    (Mutation::ReaderGossipApplied, 24),
-    (Mutation::ForeignAuthorGossiped, 3),
-    (Mutation::GossipUnverified, 159),
-    (Mutation::GossipOvertakesLog, 137),
-    (Mutation::RemovedStaysLinked, 18),
-    (Mutation::ReaderNeverReloads, 37),
-    (Mutation::ReaderKeepsLies, 336),
-    (Mutation::StageSurvivesRemoval, 306),
-    (Mutation::ReaderRenewsAuthor, 33),
-    (Mutation::DeviceClosesInvitations, 0),
-    (Mutation::DeviceConfirmsJoins, 0),
-    (Mutation::FormerWritersPackRead, 53),
-    (Mutation::PackHashUnchecked, 99),
-    (Mutation::NoRotation, 6),
-    (Mutation::ExpiryKeepsKey, 36),
-    (Mutation::UploadOutlivesRemoval, 3654),
-    (Mutation::OldKeysDropped, 4),
-    (Mutation::LockedPackReplaced, 79),
-    (Mutation::LockedPackUnlisted, 1924),
-    (Mutation::KeyPackNotRequired, 4024),
-    (Mutation::ArrivedWhenRefused, 0),
-];
 
 /// The conditions of a schedule. Chances are in percent.
 #[derive(Clone, Copy, Debug)]
@@ -165,7 +104,6 @@ const PROFILES: [Profile; 15] = [
 struct World {
     random: Random,
     profile: Profile,
-    bug: Option<Mutation>,
     now: Timestamp,
     is_traced: bool,
     /// Whether a removal may miss a mailbox, or the adversary takes part.
@@ -189,14 +127,13 @@ struct World {
 }
 
 impl World {
-    fn new(seed: u64, bug: Option<Mutation>) -> Self {
+    fn new(seed: u64) -> Self {
         let mut random = Random::new(seed);
         let owner = Options::new("store").secret(Secret::new(random.bytes()));
         let profile = PROFILES[seed as usize % PROFILES.len()];
         let mut world = Self {
             random,
             profile,
-            bug,
             now: Timestamp(1_700_000_000_000),
             is_traced: chosen_seeds().is_some_and(|seeds| seeds.count() == 1),
             may_lose_writes: profile.reachable < 100 || profile.hostile_members > 0,
@@ -389,7 +326,7 @@ fn check(condition: bool, violation: &str) -> Checked {
 fn no_schedule_violates_a_promise_to_members() {
     let seeds = seeds(105);
     let all_counts = sweep(&seeds, |seed| {
-        let mut world = World::new(seed, None);
+        let mut world = World::new(seed);
         world.run().map(|()| world.counts)
     });
     let mut counts = BTreeMap::<_, u64>::new();
@@ -397,25 +334,4 @@ fn no_schedule_violates_a_promise_to_members() {
         *counts.entry(event).or_default() += count;
     }
     report(&format!("members: seeds {seeds:?}: no violation; {counts:?}"));
-}
-
-#[test]
-#[ignore = "runs in the gate"]
-fn schedules_find_each_deliberate_bug_of_members() {
-    let is_hidden = |(bug, first): &(Mutation, u64)| {
-        let violation = |seed, bug| World::new(seed, bug).run().err();
-        let mut seeds = chosen_seeds().unwrap_or(*first..first + SCHEDULES_PER_BUG);
-        let found = seeds.find_map(|seed| {
-            Some((
-                seed,
-                violation(seed, Some(*bug)).filter(|_| violation(seed, None).is_none())?,
-            ))
-        });
-        println!("{bug:?}: {found:?}");
-        found.map(|(seed, _)| report_shift(*bug, *first, seed)).is_none()
-    };
-    assert_eq!(
-        Vec::from_iter(BUGS.into_iter().filter(|(bug, _)| is_chosen(*bug)).filter(is_hidden)),
-        []
-    );
 }

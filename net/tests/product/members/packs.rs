@@ -5,7 +5,6 @@ use std::{iter, rc::Rc};
 use gossipstore_core::{
     causality::VersionVector,
     mailbox::{KeyId, Keyring, Listed, PackId, Packs, Part, Upload},
-    mutation::Mutated,
     roster::Roster,
     wire::bytes::Reader,
 };
@@ -135,7 +134,7 @@ impl World {
         let mut list = Vec::from_iter(lineage.chain([&**key_pack]).map(SentPack::listed));
         list.reverse();
         let log = self.devices[at].log();
-        let mut packs = Packs::new(&list, &keyring, &log, Mutated::default());
+        let mut packs = Packs::new(&list, &keyring, &log);
         packs.ids().find(|id| *id == pack.id)?;
         packs.choose_key(&log, self.seconds());
         let since = match pack.parent.and_then(|id| self.pack(id)).map(|parent| &parent.contents) {

@@ -6,7 +6,6 @@ use gossipstore_core::{
     causality::VersionVector,
     mailbox::{AccessKey, Action, AnswerHash, ListHead, LogOffer, PackId},
     membership::{Identity, Log, LogDigest, OperationId, SigningKey},
-    mutation::Mutation,
 };
 
 use super::{
@@ -52,9 +51,6 @@ impl World {
             .membership()
             .discovery
             .mailbox_access(&server.peer.to_bytes());
-        if matches!(self.bug, Some(Mutation::OfLog(_))) {
-            server.mailboxes.set_log(&access, &owner.log(), self.seconds());
-        }
         Relay {
             is_hostile: number < self.profile.hostile_relays,
             server,

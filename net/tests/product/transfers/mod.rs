@@ -10,7 +10,6 @@ use gossipstore_core::{
     cache::Limits,
     causality::{Key, Value, VersionVector},
     disk::Sizes,
-    mutation::{Mutated, Mutation},
     sim::Random,
     testing::{noise, put},
 };
@@ -19,9 +18,8 @@ use gossipstore_net::{Options, SyncState, mailbox::EraseError};
 use self::model::Model;
 use crate::{
     device::Line,
-    is_chosen,
     network::{DAY, MINUTE, Network, Relay, SECOND},
-    report, report_shift, seeds, sweep,
+    report, seeds, sweep,
 };
 
 const REPEATED_BYTES_MAX: usize = 1_000_000;
@@ -32,15 +30,6 @@ const STORE_BYTES: usize = 4_000_000;
 const OWNER: usize = 0;
 const WRITER: usize = 1;
 const PHONE: usize = 2;
-
-/// Each deliberate bug, and the seed that has found it last.
-const BUGS: [(Mutation, u64); 5] = [
-    (Mutation::CreditBeforeDisk, 66),
-    (Mutation::KnownBundlesRead, 17),
-    (Mutation::StageNotStored, 5),
-    (Mutation::UploadNeedsItsParent, 3),
-    (Mutation::SyncPointOutlivesEntry, 12),
-];
 
 type Checked<T = ()> = Result<T, String>;
 
@@ -85,19 +74,10 @@ struct World {
 #[test]
 fn an_interruption_repeats_at_most_a_megabyte_or_two_seconds() {
     let seeds = seeds(10);
-    let most = sweep(&seeds, |seed| run(seed, None)).into_iter().max().unwrap();
+    let most = sweep(&seeds, |seed| run(seed)).into_iter().max().unwrap();
     report(&format!(
         "transfers: seeds {seeds:?}: no violation; at most {most} bytes repeated"
     ));
-}
-
-#[test]
-#[ignore = "runs in the gate"]
-fn the_simulation_finds_every_bug_of_transfers() {
-    for (bug, first) in BUGS.into_iter().filter(|(bug, _)| is_chosen(*bug)) {
-        let seed = (first..first + 300).find(|seed| run(*seed, Some(bug)).is_err());
-        report_shift(bug, first, seed.unwrap_or_else(|| panic!("no schedule shows {bug:?}")));
-    }
 }
 
 #[test]
@@ -131,11 +111,11 @@ fn values_whose_source_is_gone_are_given_up_after_a_day() {
 }
 
 /// Returns the bytes that were repeated for each interruption.
-fn run(seed: u64, bug: Option<Mutation>) -> Checked<usize> {
-    let mut world = World::new(seed, bug);
+fn run(seed: u64) -> Checked<usize> {
+    let mut world = World::new(seed);
     let explain = |world: &World, error| format!("{error}; {:?}: {}", world.profile, world.log.join(", "));
     let needed = world.finish().map_err(|error| explain(&world, error))?;
-    let mut world = World::new(seed, bug);
+    let mut world = World::new(seed);
     let cuts = world.random.pick(&[1, 1, 1, 2, 5]);
     let used = (0..cuts)
         .try_for_each(|_| world.interrupt(needed / cuts))
@@ -150,7 +130,7 @@ fn run(seed: u64, bug: Option<Mutation>) -> Checked<usize> {
 
 impl World {
     /// Writes the store, and begins the transfer.
-    fn new(seed: u64, bug: Option<Mutation>) -> Self {
+    fn new(seed: u64) -> Self {
         use Transfer::*;
         let mut random = Random::new(seed);
         let value_bytes = random.pick(&[400, 400, 3_000, 50_000, STORE_BYTES / 2]);
@@ -175,7 +155,6 @@ impl World {
         world.network.has_links = false;
         for device in [OWNER, WRITER, PHONE] {
             let mut options = Options::new("store");
-            options.mutated = Mutated::new(bug);
             if device == PHONE && profile.has_small_cache {
                 options.cache = Limits::new(None, Some(1 << 20)).unwrap();
             }

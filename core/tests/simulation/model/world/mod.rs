@@ -11,10 +11,7 @@ mod scope;
 
 use std::sync::Arc;
 
-use gossipstore_core::{
-    id::{Dot, Peer},
-    mutation::Mutation,
-};
+use gossipstore_core::id::{Dot, Peer};
 pub(crate) use scope::Scope;
 
 use super::{
@@ -72,45 +69,23 @@ pub(crate) struct Link {
 /// A step that may happen next.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Action {
-    Edit {
-        at: usize,
-        edit: Edit,
-    },
-    Gossip {
-        at: usize,
-        from: usize,
-        message: Number,
-    },
-    Receive {
-        pair: usize,
-        end: usize,
-    },
-    Connect {
-        pair: usize,
-    },
-    Cut {
-        pair: usize,
-    },
-    Crash {
-        at: usize,
-        kept: usize,
-    },
+    Edit { at: usize, edit: Edit },
+    Gossip { at: usize, from: usize, message: Number },
+    Receive { pair: usize, end: usize },
+    Connect { pair: usize },
+    Cut { pair: usize },
+    Crash { at: usize, kept: usize },
     Pause,
-    /// A step with [`Mutation::DotEvicted`] only.
-    Evict {
-        at: usize,
-    },
 }
 
 impl Worlds {
     pub(crate) fn new(scope: Scope) -> Self {
-        let cache = TurnCache::new(scope.ring_records, scope.mutation);
+        let cache = TurnCache::new(scope.ring_records);
         let untouched = [0, 1, 2].map(|replica| {
             let opening = Opening {
                 replica,
                 earlier: 0,
                 disk: Vec::new(),
-                resumes: None,
                 pauses: 0,
             };
             cache.open(&opening).expect("an empty disk can be opened")
@@ -182,7 +157,6 @@ impl Worlds {
             }
             Action::Cut { pair } => self.cut(world, pair),
             Action::Crash { at, kept } => self.crash(world, at, kept),
-            Action::Evict { at } => self.feed(world, at, Step::Evict),
             Action::Pause => {
                 world.pauses += 1;
                 for link in world.links.iter_mut().flatten() {
@@ -256,9 +230,6 @@ impl Worlds {
             replica: at,
             earlier: world.openings[at],
             disk: world.disks[at].clone(),
-            resumes: crashed
-                .author
-                .filter(|_| self.scope.mutation == Some(Mutation::AuthorResumed)),
             pauses: world.pauses,
         })?;
         let opened = self.cache.snapshot(world.replicas[at]);

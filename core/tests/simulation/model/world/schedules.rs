@@ -1,6 +1,5 @@
 //! The schedules that the checker explores: the steps that may happen next in each state.
 
-use gossipstore_core::mutation::Mutation;
 use stateright::{Model, Property};
 
 use super::{Action, PAIRS, REPLICAS, World, Worlds};
@@ -68,9 +67,6 @@ impl Model for Worlds {
         if world.pauses < self.scope.pauses {
             actions.push(Action::Pause);
         }
-        if self.scope.mutation == Some(Mutation::DotEvicted) {
-            actions.extend((0..REPLICAS).map(|at| Action::Evict { at }));
-        }
         actions.retain(|action| self.is_canonical(world, action));
     }
 
@@ -101,9 +97,7 @@ impl Worlds {
     /// numbers, so this skips symmetric states.
     fn is_canonical(&self, world: &World, action: &Action) -> bool {
         let parts: &[usize] = match action {
-            Action::Edit { at, .. } | Action::Gossip { at, .. } | Action::Crash { at, .. } | Action::Evict { at } => {
-                &[*at]
-            }
+            Action::Edit { at, .. } | Action::Gossip { at, .. } | Action::Crash { at, .. } => &[*at],
             Action::Receive { pair, .. } | Action::Connect { pair } | Action::Cut { pair } => &PAIRS[*pair],
             Action::Pause => &[],
         };

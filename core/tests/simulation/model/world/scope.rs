@@ -1,7 +1,5 @@
 //! The bounds of an exploration.
 
-use gossipstore_core::mutation::Mutation;
-
 use crate::model::step::Edit;
 
 /// The bounds of an exploration.
@@ -15,7 +13,6 @@ pub(crate) struct Scope {
     pub(crate) crashes: u8,
     pub(crate) pauses: u8,
     pub(crate) ring_records: usize,
-    pub(crate) mutation: Option<Mutation>,
     /// The situations that must occur in some state.
     pub(crate) required: &'static [&'static str],
 }
@@ -30,7 +27,6 @@ impl Scope {
             crashes: 0,
             pauses: 0,
             ring_records: 1,
-            mutation: None,
             required: &[],
         }
     }
@@ -53,10 +49,5 @@ impl Scope {
 
     pub(crate) const fn requiring(self, required: &'static [&'static str]) -> Self {
         Self { required, ..self }
-    }
-
-    pub(crate) fn mutated(self, mutation: Mutation) -> Self {
-        let mutation = Some(mutation);
-        Self { mutation, ..self }
     }
 }
