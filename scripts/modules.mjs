@@ -20,19 +20,23 @@ function siblingEdges(line) {
   return [[from, to].map((path) => path.slice(0, depth + 1).join('::'))];
 }
 
-/** Returns the folders and files at the top of `wasm/ts`, from the lowest to the highest. */
+/** Returns the folders and files of `wasm/ts`, from the lowest to the highest. */
 function readFloors() {
   const page = readFileSync(join(ROOT, 'docs', 'architecture.md'), 'utf8');
   const [, table] = /### The floors of `wasm\/ts`(.*?)\n#/s.exec(page);
-  const cells = table.split('\n').map((row) => row.split('|')[2] ?? '');
-  return cells.flatMap((cell) => cell.match(/[a-z-]+(?=`)/g) ?? []);
+  let floor = '';
+  return table.split('\n').flatMap((row) => {
+    const [, folder = '', names = ''] = row.split('|');
+    if (folder.trim()) floor = /`(.*)`/.exec(folder)?.[1] ?? '';
+    return (names.match(/[a-z-]+(?=`)/g) ?? []).map((name) => join(floor, name));
+  });
 }
 
 function checkFloors() {
   const sources = join(ROOT, 'wasm', 'ts');
   // The generated bindings are below everything.
   const floors = ['gossipstore', ...readFloors()];
-  const floorOf = (path) => floors.indexOf(path.split(sep)[0].replace(/\..*/, ''));
+  const floorOf = (path) => floors.findIndex((floor) => `${path.replace(/\..*/, '')}${sep}`.startsWith(floor + sep));
   const remedy = 'see "The floors of wasm/ts" in docs/architecture.md';
   for (const file of readdirSync(sources, { recursive: true }).filter((name) => name.endsWith('.ts'))) {
     if (floorOf(file) < 0) throw new Failure(`wasm/ts/${file} is on no floor`, remedy);

@@ -19,7 +19,7 @@ const project = (name: string, include: string, ...exclude: string[]) => ({
 // first (`npm test -- api`). The tests of single files import them from ts/, where the
 // engine's bindings are not: they are taken from where the build left them.
 export default defineConfig({
-  resolve: { alias: [{ find: /^\.\.?\/gossipstore\.js$/, replacement: `${built}/gossipstore.js` }] },
+  resolve: { alias: [{ find: /^(\.\.?\/)+gossipstore\.js$/, replacement: `${built}/gossipstore.js` }] },
   test: {
     environment: 'node',
     // The default leaves one core idle, and many tests wait for a browser.

@@ -1,5 +1,5 @@
 //! Converts between JSON and the values of the npm package, which are canonical CBOR (see
-//! `wasm/ts/codec/codec.ts`).
+//! `wasm/ts/data/codec/codec.ts`).
 
 use ciborium::Value as Cbor;
 use data_encoding::BASE64;

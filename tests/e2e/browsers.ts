@@ -50,7 +50,7 @@ export function launchProfile(
   return types[name].launchPersistentContext(folder, launchOptions(name));
 }
 
-/** See `wasm/ts/platform/stall-factor.ts`. */
+/** See `wasm/ts/basics/platform/stall-factor.ts`. */
 export async function setStallFactor(context: BrowserContext, factor: number): Promise<void> {
   await context.addInitScript(`globalThis[Symbol.for('@gossipstore/core stall factor')] = ${factor}`);
 }

@@ -24,7 +24,7 @@ const CRATE = ['--locked', '--lib', '--package', 'gossipstore-wasm', '--target',
 
 /** The options of rustc for all crates of the published engine. */
 const PUBLISHED_FLAGS = [
-  // A panic is a trap without a message. `ts/requests/defects.ts` reports its stack trace.
+  // A panic is a trap without a message. `ts/hosts/requests/defects.ts` reports its stack trace.
   ...['-Zunstable-options', '-Cpanic=immediate-abort', '-Zlocation-detail=none'],
   // `{:?}` prints nothing. `scripts/messages.test.mjs` checks that no message needs it.
   '-Zfmt-debug=none',

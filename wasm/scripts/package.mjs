@@ -83,7 +83,7 @@ async function bundleInto(folder, { engine, debug }) {
   const bundle = (names, options) =>
     build({
       ...{ bundle: true, format: 'esm', target: 'es2022', charset: 'utf8', logLevel: 'warning' },
-      inject: ['text-coding.js', 'microtask.js'].map((name) => join(MODULES, 'platform', name)),
+      inject: ['text-coding.js', 'microtask.js'].map((name) => join(MODULES, 'basics', 'platform', name)),
       entryPoints: names.map((name) => join(MODULES, name)),
       outdir: folder,
       outbase: MODULES,

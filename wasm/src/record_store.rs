@@ -1,5 +1,5 @@
 //! A storage that JavaScript provides, such as a folder in Node: an object that reads and writes
-//! records. `ts/directory/directory.ts` has one.
+//! records. `ts/hosts/directory/directory.ts` has one.
 
 use std::{rc::Rc, sync::Arc};
 

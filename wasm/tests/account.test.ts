@@ -9,7 +9,7 @@ import { rescue } from '@gossipstore/core/inspect';
 import { addDevice, connect } from '@gossipstore/core/testing';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { programsFolder } from '../../scripts/paths.mjs';
-import type { Internals } from '../ts/store/internals.js';
+import type { Internals } from '../ts/stores/store/internals.js';
 import { Relay } from './accounts.js';
 import { errorsOf, failure, open } from './store.js';
 

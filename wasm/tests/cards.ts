@@ -9,8 +9,8 @@ import {
   typed,
 } from '@gossipstore/core';
 import { onTestFinished, vi } from 'vitest';
-import type { LocalHost } from '../ts/engine/local-host.js';
-import { openStores } from '../ts/openings/registry.js';
+import type { LocalHost } from '../ts/hosts/engine/local-host.js';
+import { openStores } from '../ts/stores/openings/registry.js';
 import { meet, member } from './store.js';
 
 export interface Card {

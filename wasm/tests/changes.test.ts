@@ -4,9 +4,9 @@
  */
 import type { Change } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
-import { encodeValue } from '../ts/codec/codec.js';
-import { ChangeStream } from '../ts/operations/changes.js';
-import type { ChangedEvent } from '../ts/requests/host.js';
+import { encodeValue } from '../ts/data/codec/codec.js';
+import type { ChangedEvent } from '../ts/hosts/requests/host.js';
+import { ChangeStream } from '../ts/reading/operations/changes.js';
 import { collect, failure, open } from './store.js';
 
 async function take<V>(changes: AsyncIterator<Change<V>>, count: number): Promise<Change<V>[]> {

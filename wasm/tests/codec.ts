@@ -1,7 +1,7 @@
 /** Helpers for the tests of the value codec. */
 import { inspect } from 'node:util';
 import { expect } from 'vitest';
-import { GossipStoreError } from '../ts/errors.js';
+import { GossipStoreError } from '../ts/basics/errors.js';
 import { difference } from './difference.js';
 
 export const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');

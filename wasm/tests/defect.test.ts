@@ -5,14 +5,14 @@
  * browser that a panic of the real engine reaches the listener, and `process.test.ts` a trap.
  */
 import { beforeEach, expect, it, vi } from 'vitest';
-import type { Bindings } from '../ts/engine/load.js';
 import type { Status } from '../ts/gossipstore.js';
-import type { HostEvent } from '../ts/requests/host.js';
+import type { Bindings } from '../ts/hosts/engine/load.js';
+import type { HostEvent } from '../ts/hosts/requests/host.js';
 import { write } from './requests.js';
 import { NOTHING_REFUSED } from './store.js';
 
 // The fake engine needs no database, and Node has none.
-vi.mock('../ts/platform/databases.js', async (original) => ({
+vi.mock('../ts/basics/platform/databases.js', async (original) => ({
   ...(await original()),
   openDatabase: async () => ({ identity: 'database' }),
 }));
@@ -106,9 +106,9 @@ const bindings = {
 beforeEach(() => vi.resetModules());
 
 async function openHost() {
-  const { LocalHost } = await import('../ts/engine/local-host.js');
-  const { reportDefect } = await import('../ts/requests/defects.js');
-  const { loadWasm } = await import('../ts/engine/load.js');
+  const { LocalHost } = await import('../ts/hosts/engine/local-host.js');
+  const { reportDefect } = await import('../ts/hosts/requests/defects.js');
+  const { loadWasm } = await import('../ts/hosts/engine/load.js');
   const host = new LocalHost(() => Promise.resolve(bindings));
   await host.call({ call: 'open', name: 'x', relays: [], mailbox: false, storage: 'memory' });
   const events: HostEvent[] = [];
@@ -135,7 +135,7 @@ it('fails pending calls when the engine panics, and reports it once', async () =
 
 it('treats a trap as a panic, and fails the other stores of the page too', async () => {
   const { host, events } = await openHost();
-  const { LocalHost } = await import('../ts/engine/local-host.js');
+  const { LocalHost } = await import('../ts/hosts/engine/local-host.js');
   const other = new LocalHost(() => Promise.resolve(bindings));
   await other.call({ call: 'open', name: 'y', relays: [], mailbox: false, storage: 'memory' });
   const stuck = other.call(write('k'));
@@ -147,7 +147,7 @@ it('treats a trap as a panic, and fails the other stores of the page too', async
 
 it('fails an opening that is in progress when the engine panics', async () => {
   const { reportDefect } = await openHost();
-  const { LocalHost } = await import('../ts/engine/local-host.js');
+  const { LocalHost } = await import('../ts/hosts/engine/local-host.js');
   const host = new LocalHost(() => Promise.resolve(bindings));
   const opening = host.call({ call: 'open', name: 'y', relays: [], storage: 'indexeddb' });
   reportDefect('panicked at somewhere');

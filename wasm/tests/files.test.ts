@@ -4,7 +4,7 @@ import { assign, defineCollection, defineSchema, GossipStore, type StoredFile, t
 import { connect, createNetwork, type Network } from '@gossipstore/core/testing';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
-import { decodeValue, encodeValue } from '../ts/codec/codec.js';
+import { decodeValue, encodeValue } from '../ts/data/codec/codec.js';
 import { collect, failure, meet, member, open, temporaryFolder } from './store.js';
 
 const CHUNK = 512 * 1024;

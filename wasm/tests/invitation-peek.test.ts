@@ -1,7 +1,7 @@
 /** The relays of an invitation are found without the engine. */
 import { GossipStore } from '@gossipstore/core';
 import { expect, it } from 'vitest';
-import { peekInvitation } from '../ts/membership/invitation-peek.js';
+import { peekInvitation } from '../ts/stores/membership/invitation-peek.js';
 
 it.for([false, true])('agrees with the engine, and throws for no prefix (public: %s)', async (isPublic) => {
   const relays = ['ws://127.0.0.1:1', `ws://127.0.0.1:2/${'path'.repeat(40)}`];

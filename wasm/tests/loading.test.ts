@@ -6,16 +6,16 @@
  * the real disk check that early reads are correct.
  */
 import { expect, it, vi } from 'vitest';
-import type { Bindings } from '../ts/engine/load.js';
-import { LocalHost } from '../ts/engine/local-host.js';
 import type { Status, WriteRequest } from '../ts/gossipstore.js';
-import type { HostEvent } from '../ts/requests/host.js';
-import { targetOf } from '../ts/requests/operation.js';
+import type { Bindings } from '../ts/hosts/engine/load.js';
+import { LocalHost } from '../ts/hosts/engine/local-host.js';
+import type { HostEvent } from '../ts/hosts/requests/host.js';
+import { targetOf } from '../ts/hosts/requests/operation.js';
 import { write } from './requests.js';
 import { NOTHING_REFUSED } from './store.js';
 
 // The fake engine needs no database, and Node has none.
-vi.mock('../ts/platform/databases.js', async (original) => ({
+vi.mock('../ts/basics/platform/databases.js', async (original) => ({
   ...(await original()),
   openDatabase: async () => ({ identity: 'database' }),
 }));

@@ -2,7 +2,7 @@
 
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import { payloadSize } from '../ts/lru/payload-size.js';
+import { payloadSize } from '../ts/basics/lru/payload-size.js';
 import { LRUCache } from '../ts/lru-cache.js';
 import { seeds, withSeed } from './random.js';
 import { randomValue } from './random-value.js';

@@ -27,7 +27,8 @@ export async function editor(store: Notebook) {
 
 /** Returns the updates of a note as the engine has them. */
 export async function storedUpdates(store: Notebook, id = 'r'): Promise<Uint8Array[]> {
-  const { scheduler } = (store as unknown as { internals: import('../ts/store/internals.js').Internals }).internals;
+  const { scheduler } = (store as unknown as { internals: import('../ts/stores/store/internals.js').Internals })
+    .internals;
   const { updates } = await scheduler.call({ call: 'document', collection: 'notes', id, field: 'body', known: [] });
   return updates.map(([, update]) => update as Uint8Array);
 }

@@ -5,8 +5,8 @@
  * the engine reacts.
  */
 import { expect, it, vi } from 'vitest';
-import type { Bindings } from '../ts/engine/load.js';
-import { LocalHost } from '../ts/engine/local-host.js';
+import type { Bindings } from '../ts/hosts/engine/load.js';
+import { LocalHost } from '../ts/hosts/engine/local-host.js';
 
 it('notifies the engine that the network is back until the store is closed', async () => {
   const page = new EventTarget();

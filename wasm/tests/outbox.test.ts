@@ -3,10 +3,10 @@
  * be sent twice have a request id. A new leader gets all unanswered calls again.
  */
 import { describe, expect, it } from 'vitest';
-import type { Failure } from '../ts/errors.js';
-import { scopeOf } from '../ts/requests/host.js';
-import { rowRequest } from '../ts/requests/row-request.js';
-import { Outbox, type OutgoingCall } from '../ts/tabs/outbox.js';
+import type { Failure } from '../ts/basics/errors.js';
+import { scopeOf } from '../ts/hosts/requests/host.js';
+import { rowRequest } from '../ts/hosts/requests/row-request.js';
+import { Outbox, type OutgoingCall } from '../ts/hosts/tabs/outbox.js';
 import { write } from './requests.js';
 
 const read = (key: string) => ({ call: 'has' as const, key });

@@ -11,7 +11,7 @@ import { basename, join, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { findWasm } from '../ts/platform/wasm-source.js';
+import { findWasm } from '../ts/basics/platform/wasm-source.js';
 
 const built = fileURLToPath(new URL('../dist', import.meta.url));
 let folder: string;

@@ -1,6 +1,6 @@
 /** The answers of password managers. `accounts.spec.ts` uses a browser's own authenticator. */
 import { afterEach, expect, it, vi } from 'vitest';
-import { readPasskey } from '../ts/account/passkey.js';
+import { readPasskey } from '../ts/extensions/account/passkey.js';
 
 const OUTPUT = crypto.getRandomValues(new Uint8Array(32));
 

@@ -14,7 +14,7 @@ async function load(sessionStorage: TabStorage) {
   vi.resetModules();
   const window = Object.assign(new EventTarget(), { sessionStorage });
   vi.stubGlobal('window', window);
-  const { presenceId } = await import('../ts/tabs/presence-id.js');
+  const { presenceId } = await import('../ts/hosts/tabs/presence-id.js');
   return { presenceId, leave: () => window.dispatchEvent(new Event('pagehide')), window };
 }
 

@@ -4,9 +4,9 @@
  */
 import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
-import { bytesOf } from '../ts/built-in.js';
-import { checkFile, checkSignal } from '../ts/check.js';
-import { checkOpen } from '../ts/options.js';
+import { bytesOf } from '../ts/basics/built-in.js';
+import { checkFile, checkSignal } from '../ts/basics/check.js';
+import { checkOpen } from '../ts/data/options.js';
 
 /**
  * Returns the object as an instance of a class that `instanceof` does not recognise. Node's

@@ -1,6 +1,6 @@
 /** The reliable channel between two tabs, while messages are lost. */
 import { describe, expect, it } from 'vitest';
-import { type AckState, type Numbered, ReliableChannel } from '../ts/tabs/reliable-channel.js';
+import { type AckState, type Numbered, ReliableChannel } from '../ts/hosts/tabs/reliable-channel.js';
 import { seeds, withSeed } from './random.js';
 
 type Posted = (Numbered & { readonly payload: string }) | { readonly ping: AckState } | { readonly pong: AckState };

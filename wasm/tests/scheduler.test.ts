@@ -3,11 +3,11 @@
  * order with all other calls.
  */
 import { describe, expect, it, vi } from 'vitest';
-import { unpack } from '../ts/codec/packed-values.js';
-import type { Failure } from '../ts/errors.js';
-import { Scheduler } from '../ts/operations/scheduler.js';
-import type { Reply, Request, StoreHost } from '../ts/requests/host.js';
-import { put, targetsOf } from '../ts/requests/operation.js';
+import type { Failure } from '../ts/basics/errors.js';
+import { unpack } from '../ts/data/codec/packed-values.js';
+import type { Reply, Request, StoreHost } from '../ts/hosts/requests/host.js';
+import { put, targetsOf } from '../ts/hosts/requests/operation.js';
+import { Scheduler } from '../ts/reading/operations/scheduler.js';
 import { engineOf } from './cards.js';
 import { write } from './requests.js';
 import { failure, open } from './store.js';

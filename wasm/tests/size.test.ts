@@ -3,7 +3,7 @@ import type { GossipStore } from '@gossipstore/core';
 import type * as Testing from '@gossipstore/core/testing';
 import type { Page } from 'playwright-core';
 import { expect, it } from 'vitest';
-import { STATUS_INTERVAL_MS } from '../ts/engine/status-reporter.js';
+import { STATUS_INTERVAL_MS } from '../ts/hosts/engine/status-reporter.js';
 import { emptyTab, open, tab } from './tabs.js';
 
 declare global {

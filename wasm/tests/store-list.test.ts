@@ -1,6 +1,6 @@
 /** The names that a device gives to the stores of an account. */
 import { expect, it } from 'vitest';
-import { nameEntries } from '../ts/account/store-list.js';
+import { nameEntries } from '../ts/extensions/account/store-list.js';
 import type { AccountEntry } from '../ts/gossipstore.js';
 
 const entry = (name: string, slot: string) => ({ name, slot }) as AccountEntry;

@@ -3,12 +3,12 @@
  * changes that it watches. A follower that does not respond needs only a bounded amount of memory.
  */
 import { beforeEach, expect, it } from 'vitest';
-import type { LocalHost } from '../ts/engine/local-host.js';
 import type { Status } from '../ts/gossipstore.js';
-import type { ChangedEvent, HostEvent, Request } from '../ts/requests/host.js';
-import type { Leadership } from '../ts/tabs/leadership.js';
-import type { TabChannel, ToFollower, ToLeader } from '../ts/tabs/messages.js';
-import { TabServer } from '../ts/tabs/tab-server.js';
+import type { LocalHost } from '../ts/hosts/engine/local-host.js';
+import type { ChangedEvent, HostEvent, Request } from '../ts/hosts/requests/host.js';
+import type { Leadership } from '../ts/hosts/tabs/leadership.js';
+import type { TabChannel, ToFollower, ToLeader } from '../ts/hosts/tabs/messages.js';
+import { TabServer } from '../ts/hosts/tabs/tab-server.js';
 
 const TERM = 3;
 const bytes = (n: number) => new Uint8Array([n]);

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { TABS_VERSION } from '../ts/requests/host.js';
+import { TABS_VERSION } from '../ts/hosts/requests/host.js';
 
 /** The hash of each version. Add a line for a new version, and leave the others as they are. */
 const HASHES: Record<number, string> = {

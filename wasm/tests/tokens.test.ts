@@ -4,7 +4,7 @@
  */
 import { GossipStore } from '@gossipstore/core';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { subscribeToTokens } from '../ts/relays/tokens.js';
+import { subscribeToTokens } from '../ts/hosts/relays/tokens.js';
 
 const HOUR_MS = 3_600_000;
 

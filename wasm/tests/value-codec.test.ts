@@ -6,8 +6,8 @@
 import { runInNewContext } from 'node:vm';
 import { Decoder as CborX } from 'cbor-x';
 import { describe, expect, it, vi } from 'vitest';
-import { decodeValue, encodeValue } from '../ts/codec/codec.js';
-import { fromHalf } from '../ts/codec/float.js';
+import { decodeValue, encodeValue } from '../ts/data/codec/codec.js';
+import { fromHalf } from '../ts/data/codec/float.js';
 import { expectSame, fromHex, hex } from './codec.js';
 import { seeds, withSeed } from './random.js';
 import { randomText, randomValue } from './random-value.js';

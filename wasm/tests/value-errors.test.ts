@@ -1,8 +1,8 @@
 /** Values that the value codec cannot encode, and their error messages. */
 
 import { describe, expect, it, vi } from 'vitest';
-import { decodeValue, encodeValue } from '../ts/codec/codec.js';
-import { BIGINT_BYTES_MAX, NESTING_MAX, VALUE_BYTES_MAX } from '../ts/codec/format.js';
+import { decodeValue, encodeValue } from '../ts/data/codec/codec.js';
+import { BIGINT_BYTES_MAX, NESTING_MAX, VALUE_BYTES_MAX } from '../ts/data/codec/format.js';
 import { expectSame, failure, hex } from './codec.js';
 
 // These tests compute a lot, and the machine may be busy.

@@ -4,8 +4,8 @@
  */
 
 import { describe, expect, it, vi } from 'vitest';
-import { decodeValue, encodeValue } from '../ts/codec/codec.js';
-import { BIGINT_BYTES_MAX, NESTING_MAX, VALUE_BYTES_MAX } from '../ts/codec/format.js';
+import { decodeValue, encodeValue } from '../ts/data/codec/codec.js';
+import { BIGINT_BYTES_MAX, NESTING_MAX, VALUE_BYTES_MAX } from '../ts/data/codec/format.js';
 import { failure, fromHex, hex } from './codec.js';
 import { seeds, withSeed } from './random.js';
 import { randomValue } from './random-value.js';

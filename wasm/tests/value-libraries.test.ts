@@ -8,7 +8,7 @@ import { reactive, readonly, shallowReactive } from '@vue/reactivity';
 import { enableMapSet, produce } from 'immer';
 import { observable } from 'mobx';
 import { describe, expect, it } from 'vitest';
-import { decodeValue, encodeValue } from '../ts/codec/codec.js';
+import { decodeValue, encodeValue } from '../ts/data/codec/codec.js';
 import { difference } from './difference.js';
 
 enableMapSet();

@@ -7,8 +7,8 @@
  * Import it before the first store is opened.
  */
 
+import { engineChoice } from './basics/platform/engine-choice.js';
 import * as bindings from './gossipstore.js';
-import { engineChoice } from './platform/engine-choice.js';
 
 const choice = engineChoice();
 if (!choice.hasStarted) {

@@ -9,11 +9,11 @@
  * both.
  */
 
-import { checkLimits, checkOptionNames, quote } from './lru/limits.js';
-import { payloadSize } from './lru/payload-size.js';
-import { NONE, Ring } from './lru/ring.js';
+import { checkLimits, checkOptionNames, quote } from './basics/lru/limits.js';
+import { payloadSize } from './basics/lru/payload-size.js';
+import { NONE, Ring } from './basics/lru/ring.js';
 
-export { heapSize } from './lru/heap-size.js';
+export { heapSize } from './basics/lru/heap-size.js';
 
 /**
  * The limit on bytes if the options contain no limit: 64 MiB, in browsers and on servers. The limit

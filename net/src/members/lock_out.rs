@@ -17,8 +17,8 @@
 //!    stops before, `resume` repeats step 3.
 //!
 //! Relays and members that have the rekey refuse the phone's keys. The thief cannot answer with a
-//! rekey, because only the root yields the key that signs rekeys. `wasm/ts/account/lock-out.ts`
-//! drives these steps.
+//! rekey, because only the root yields the key that signs rekeys.
+//! `wasm/ts/extensions/account/lock-out.ts` drives these steps.
 
 use std::{sync::Arc, time::Duration};
 

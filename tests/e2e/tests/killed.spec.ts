@@ -252,7 +252,7 @@ test('a torn record in the log of a killed browser causes no data loss later', {
   try {
     const first = await profile.start(address);
     // Mark the page as a heavy writer, as a tab does that writes without a pause. The mark lets the
-    // next tab start a new log: see `wasm/ts/platform/log-rotation.ts`.
+    // next tab start a new log: see `wasm/ts/basics/platform/log-rotation.ts`.
     await first.evaluate(
       () =>
         new Promise<void>((resolve, reject) => {

@@ -1,5 +1,5 @@
 //! A storage in the browser's IndexedDB: one database for each store, with the records under binary
-//! keys in one object store. The facade opens it (`ts/platform/databases.ts`).
+//! keys in one object store. The facade opens it (`ts/basics/platform/databases.ts`).
 //!
 //! The connection may belong to another frame, whose objects are no instances of this page's
 //! classes. So no checked cast is applied to them.

@@ -1,5 +1,5 @@
-//! Bindings to the facade's classes in `ts/platform`, which the facade uses without the engine,
-//! too.
+//! Bindings to the facade's classes in `ts/basics/platform`, which the facade uses without the
+//! engine, too.
 
 use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;

@@ -19,7 +19,7 @@ use web_sys::AbortController;
 const GUARD: &[u8] = b"\0";
 const KEY: &[u8] = b"\0key";
 
-#[wasm_bindgen(raw_module = "../modules/platform/databases.js")]
+#[wasm_bindgen(raw_module = "../modules/basics/platform/databases.js")]
 extern "C" {
     #[wasm_bindgen(js_name = openDatabase)]
     async fn open_database(name: String, creates: &str) -> JsValue;

@@ -1,7 +1,7 @@
 //! Tests the wasm bindings in a real browser: their arguments, results and errors.
 //!
 //! Method: each test opens a store that stays on this device (no relays). It calls the store
-//! exactly as `ts/engine/local-host.ts` does, with arrays, plain objects and `Uint8Array`s.
+//! exactly as `ts/hosts/engine/local-host.ts` does, with arrays, plain objects and `Uint8Array`s.
 
 use std::{cell::RefCell, rc::Rc};
 

@@ -1,6 +1,6 @@
 /** The model: rows and keys as plain objects. It shares only the value codec with the package. */
 import type { Query } from '@gossipstore/core';
-import { encodeValue } from '../../ts/codec/codec.js';
+import { encodeValue } from '../../ts/data/codec/codec.js';
 
 export type Fields = Record<string, unknown>;
 

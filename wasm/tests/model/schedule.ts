@@ -2,8 +2,8 @@
 
 import type * as Testing from '@gossipstore/core/testing';
 import { Dice } from '../../../scripts/random.mjs';
-import { rowRequest } from '../../ts/requests/row-request.js';
-import type { Internals } from '../../ts/store/internals.js';
+import { rowRequest } from '../../ts/hosts/requests/row-request.js';
+import type { Internals } from '../../ts/stores/store/internals.js';
 import { Caller } from './caller.js';
 import { Client, type Scene } from './client.js';
 import { expectEqual, type Fields, keysOf, Model } from './model.js';

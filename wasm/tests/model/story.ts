@@ -1,7 +1,7 @@
 /** One story of the laws: random calls on rows of its own, and reads of the result. */
 import type { Collection, GossipStore, Row } from '@gossipstore/core';
 import type { Dice } from '../../../scripts/random.mjs';
-import type { Internals } from '../../ts/store/internals.js';
+import type { Internals } from '../../ts/stores/store/internals.js';
 import { expectEqual, type Fields } from './model.js';
 import { Tracers, tracersIn } from './tracers.js';
 import { collectGarbage, PAGE, skipTime, type Tab, type World } from './world.js';

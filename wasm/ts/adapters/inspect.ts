@@ -4,12 +4,13 @@
  * It works in every tab, and costs nothing until it is called.
  * @module
  */
-import type { Account } from '../account/account.js';
+
+import type { AnySchema } from '../data/values/schema-types.js';
+import type { Account } from '../extensions/account/account.js';
 import type { DotRange, Refusals, TracedMessage } from '../gossipstore.js';
+import { collectionPrefix, TRACE } from '../hosts/requests/prefixes.js';
 import { type Collection, GossipStore, type GossipStoreError, type Row } from '../replicated-store.js';
-import { collectionPrefix, TRACE } from '../requests/prefixes.js';
-import type { Rescued, RescueOptions } from '../storage/rescue.js';
-import type { AnySchema } from '../values/schema-types.js';
+import type { Rescued, RescueOptions } from '../stores/on-device/rescue.js';
 
 export type { DotRange, Refusals, TracedMessage };
 

@@ -5,9 +5,9 @@
  * @module
  */
 
+import type { AnySchema } from '../data/values/schema-types.js';
 import type { GossipStore } from '../replicated-store.js';
-import { keysIn } from '../store/keys-in.js';
-import type { AnySchema } from '../values/schema-types.js';
+import { keysIn } from '../stores/store/keys-in.js';
 
 interface KeyvEntry {
   key: string;

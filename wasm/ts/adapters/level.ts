@@ -5,9 +5,9 @@
  * @module
  */
 import { type AbstractDatabaseOptions, AbstractIterator, AbstractLevel } from 'abstract-level';
+import type { AnySchema } from '../data/values/schema-types.js';
 import type { GossipStore, Range } from '../replicated-store.js';
-import { keysIn } from '../store/keys-in.js';
-import type { AnySchema } from '../values/schema-types.js';
+import { keysIn } from '../stores/store/keys-in.js';
 
 interface GossipLevelOptions<K, V> extends AbstractDatabaseOptions<K, V> {
   /** The keys of the database begin with this in the store; by default with `level/`. */

@@ -5,12 +5,12 @@
  * reload.
  * @module
  */
-export type { Live } from '../react/live.js';
-export { useAccount } from '../react/use-account.js';
-export { useDoc } from '../react/use-doc.js';
-export { type FieldProps, useField } from '../react/use-field.js';
-export { useFileUrl } from '../react/use-file-url.js';
-export { useStatus } from '../react/use-status.js';
-export { useStore } from '../react/use-store.js';
-export { useText } from '../react/use-text.js';
-export { useView } from '../react/use-view.js';
+export type { Live } from '../extensions/react/live.js';
+export { useAccount } from '../extensions/react/use-account.js';
+export { useDoc } from '../extensions/react/use-doc.js';
+export { type FieldProps, useField } from '../extensions/react/use-field.js';
+export { useFileUrl } from '../extensions/react/use-file-url.js';
+export { useStatus } from '../extensions/react/use-status.js';
+export { useStore } from '../extensions/react/use-store.js';
+export { useText } from '../extensions/react/use-text.js';
+export { useView } from '../extensions/react/use-view.js';

@@ -2,14 +2,15 @@
  * Tests an app with several members in one process, on a simulated network without a relay.
  * @module
  */
-import type { Account } from '../account/account.js';
-import type { LocalHost } from '../engine/local-host.js';
-import { GossipStore, type MemberRole } from '../replicated-store.js';
-import { linkDirectly } from '../simulation/direct-link.js';
-import type { AnySchema, Schema } from '../values/schema-types.js';
 
-export type { MessageInFlight } from '../simulation/link.js';
-export { createNetwork, type Network } from '../simulation/network.js';
+import type { AnySchema, Schema } from '../data/values/schema-types.js';
+import type { Account } from '../extensions/account/account.js';
+import { linkDirectly } from '../extensions/simulation/direct-link.js';
+import type { LocalHost } from '../hosts/engine/local-host.js';
+import { GossipStore, type MemberRole } from '../replicated-store.js';
+
+export type { MessageInFlight } from '../extensions/simulation/link.js';
+export { createNetwork, type Network } from '../extensions/simulation/network.js';
 
 interface AddMemberOptions {
   /** Default: `writer`. Only the owner can add an admin. */

@@ -8,9 +8,9 @@
  * @module
  */
 
+import type { AnySchema } from '../data/values/schema-types.js';
 import type { GossipStore } from '../replicated-store.js';
-import { keysIn } from '../store/keys-in.js';
-import type { AnySchema } from '../values/schema-types.js';
+import { keysIn } from '../stores/store/keys-in.js';
 
 interface ItemStorageOptions {
   /** The keys of the items begin with this in the store; by default with `item/`. */

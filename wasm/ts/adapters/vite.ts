@@ -2,7 +2,7 @@
  * Makes the first visit of a Vite app faster: the engine's download starts early, and is small.
  * @module
  */
-import { importOnServer } from '../platform/server.js';
+import { importOnServer } from '../basics/platform/server.js';
 
 /** The parts of `node:fs/promises` and `node:zlib` that are used here. */
 interface Files {

@@ -7,8 +7,9 @@
  * Experimental: it may change in a minor version.
  * @module
  */
+
+import type { AnySchema } from '../data/values/schema-types.js';
 import type { GossipStore } from '../replicated-store.js';
-import type { AnySchema } from '../values/schema-types.js';
 
 /** A Zustand store, as far as it is used here. */
 interface StateApi<S> {

@@ -1,0 +1,69 @@
+import { useRef } from 'react';
+import type { LiveView } from '../../reading/views/view.js';
+import type { GossipStoreError, View } from '../../replicated-store.js';
+import { failed, type Live, LOADING, loaded, type Observer, useEach } from './live.js';
+
+type AnyView = View<unknown> & Partial<Pick<LiveView<unknown, unknown>, 'arrival' | 'hasFilter' | 'hasMore' | 'total'>>;
+
+/** How many views with a filter may be loaded and replaced in a row, without being rendered. */
+const WASTED_VIEWS_MAX = 20;
+
+const errors = new WeakMap<AnyView, GossipStoreError>();
+const results = new WeakMap<AnyView, { readonly live: Live<unknown>; readonly inputs: readonly unknown[] }>();
+
+const VIEW: Observer<AnyView, Live<unknown>> = {
+  subscribe(view, listener) {
+    view.ready.catch((error) => errors.set(view, error) && listener());
+    const stops = [view.subscribe(listener), view.arrival?.listeners.add(listener)];
+    return () => {
+      for (const stop of stops) stop?.();
+    };
+  },
+  read(view) {
+    if (!view) return LOADING;
+    const live = liveOf(view);
+    const inputs = [live.data, live.loading, live.error, view.hasMore, view.total];
+    const last = results.get(view);
+    if (last?.inputs.every((input, i) => Object.is(input, inputs[i]))) return last.live;
+    results.set(view, { live, inputs });
+    return live;
+  },
+  initial: LOADING,
+};
+
+/**
+ * Renders a view, or each in an array; also when its `hasMore` or `total` changes. It is `loading`
+ * without a view, before that is read, and while it is empty in a store that has not arrived. If
+ * the store cannot arrive, as after a refused invitation, `error` says why. It also takes the place
+ * of the data when the store is forgotten, or its account is locked or signed out.
+ *
+ * Equal queries share a view, so they may be inline. Keep one with a `filter` by `useMemo`.
+ */
+export function useView<T>(views: readonly (View<T> | undefined)[]): readonly Live<T>[];
+export function useView<T>(view: View<T> | undefined): Live<T>;
+export function useView(views: AnyView | undefined | readonly (AnyView | undefined)[]): unknown {
+  useStableFilter([views].flat().find((view) => view?.hasFilter));
+  return useEach(views, VIEW);
+}
+
+function liveOf(view: AnyView): Live<unknown> {
+  const error = errors.get(view);
+  if (view.arrival?.withdrawn) return failed(view.arrival.withdrawn);
+  if (!view.loaded) return error ? failed(error) : LOADING;
+  const { current, initial, arrival } = view;
+  if (!arrival || arrival.state === 'shown') return loaded(current);
+  // The view of a single key has no initial value, and may hold an empty array.
+  const isEmpty = initial === undefined ? current === undefined : [...(current as Iterable<unknown>)].length === 0;
+  if (!isEmpty) return loaded(current);
+  return typeof arrival.state === 'string' ? LOADING : failed(arrival.state);
+}
+
+/** Throws if each render makes a new filter, whose views would load and render for ever. */
+function useStableFilter(view: AnyView | undefined): void {
+  const { current: last } = useRef({ view, wasted: 0 });
+  if (view?.loaded !== false) last.wasted = 0;
+  else if (last.view?.loaded) last.wasted += 1;
+  last.view = view;
+  if (last.wasted >= WASTED_VIEWS_MAX)
+    throw new TypeError('useView: each render makes a new `filter`; keep the view with `useMemo`');
+}

@@ -1,0 +1,57 @@
+/**
+ * Replacements for global classes and functions in the bindings of the engine (see `load.ts`).
+ * With them the engine also runs in Node, and lets an idle process end.
+ * `basics/platform/keep-alive.ts` keeps a busy process running.
+ */
+
+import { importOnServer, isServer } from '../../basics/platform/server.js';
+import { postTask } from '../../basics/platform/tasks.js';
+import { takePreconnectedSocket } from '../relays/preconnect.js';
+
+/** Stands in for the channel by which the engine yields. */
+class TaskChannel {
+  readonly port1: { onmessage: (() => void) | null; close(): void } = { onmessage: null, close() {} };
+  readonly port2 = { postMessage: () => postTask(() => this.port1.onmessage?.()), close() {} };
+}
+
+/** The class for connections to relays. Node has its own from version 22 on. */
+let Socket = globalThis.WebSocket;
+
+/**
+ * Stands in for a missing class. Stores work without relays, and their status shows the message.
+ */
+class MissingSocket {
+  constructor() {
+    throw new Error('this process has no WebSocket; install the npm package `ws`, or use Node 22 or later');
+  }
+}
+
+/** How long a relay that does not answer the closing of a socket may keep the process alive. */
+const CLOSE_TIMEOUT_MS = 1_000;
+
+/** Loads a class for connections to relays, if this is a server process without one. */
+export async function provideWebSocket(): Promise<void> {
+  if (Socket !== undefined || !isServer()) return;
+  const imported = importOnServer<{ WebSocket: new (url: string, options: object) => object }>('ws');
+  Socket = (await imported.then(
+    ({ WebSocket }) =>
+      class extends WebSocket {
+        constructor(url: string) {
+          super(url, { closeTimeout: CLOSE_TIMEOUT_MS });
+        }
+      },
+    () => MissingSocket,
+  )) as unknown as typeof Socket;
+}
+
+/** The bindings call this with `new`, which yields the returned object. */
+function openSocket(url: string): WebSocket {
+  const socket = takePreconnectedSocket(url) ?? new Socket(url);
+  // The package `ws` reports an error also after the engine has closed the socket and removed its
+  // handler. Without a listener, that would end the process.
+  socket.addEventListener('error', () => {});
+  return socket;
+}
+
+export { setTimeout } from '../../basics/platform/timers.js';
+export { openSocket as WebSocket, TaskChannel as MessageChannel };

@@ -1,0 +1,60 @@
+/**
+ * A buffer of changes that a consumer has not taken yet, coalesced by key. A later change of a key
+ * replaces the earlier one, keeps its `previous` value and moves to the end. If a key was added and
+ * deleted meanwhile, both changes are dropped. So the buffer holds at most the keys in which the
+ * store differs from the consumer's state, however slow the consumer is.
+ */
+
+import type { ValueBytes } from '../../gossipstore.js';
+import type { ChangedEvent } from './host.js';
+
+/**
+ * A coalesced change: the current value of a key, and its value before the first of the changes.
+ */
+export interface BufferedChange {
+  readonly value: ValueBytes | undefined;
+  readonly previous: ValueBytes | undefined;
+  readonly origin: 'local' | 'remote';
+  /** The writer and the time of the current value. */
+  readonly by: string | undefined;
+  readonly at: number | undefined;
+  /** See `Changes.versions`. */
+  readonly version: number;
+}
+
+export class ChangeBuffer {
+  readonly #changes = new Map<string, BufferedChange>();
+
+  get size(): number {
+    return this.#changes.size;
+  }
+
+  /** Adds the wanted changes of an event. */
+  push(
+    { keys, values, previous, origins, by, at: times, versions }: ChangedEvent,
+    isWanted: (key: string) => boolean,
+  ): void {
+    for (const [i, key] of keys.entries()) {
+      if (!isWanted(key)) continue;
+      const earlier = this.#changes.get(key);
+      const before = earlier ? earlier.previous : previous[i];
+      const value = values[i];
+      // Removed first, because setting an existing key of a `Map` would not move it to the end.
+      this.#changes.delete(key);
+      if (earlier && before === undefined && value === undefined) continue;
+      const origin = origins[i] ?? 'remote';
+      this.#changes.set(key, { value, previous: before, origin, by: by[i], at: times[i], version: versions[i] ?? 0 });
+    }
+  }
+
+  /** Removes and returns the oldest change. */
+  take(): readonly [key: string, change: BufferedChange] | undefined {
+    const [first] = this.#changes;
+    if (first) this.#changes.delete(first[0]);
+    return first;
+  }
+
+  clear(): void {
+    this.#changes.clear();
+  }
+}

@@ -1,0 +1,46 @@
+/** The data that a call depends on or changes. Calls whose scopes overlap keep their order. */
+import type { RowQueryRequest, WriteRequest } from '../../gossipstore.js';
+import { rowKey, targetsOf } from './operation.js';
+import { collectionPrefix, covers } from './prefixes.js';
+
+/** Single keys and rows, or all under some prefixes. */
+export type Scope = readonly string[] | { readonly prefixes: readonly string[] };
+
+export const everything = (): Scope => ({ prefixes: ['', '\0'] });
+export const ofKey = ({ key }: { key: string }): Scope => [key];
+export const ofKeys = ({ keys }: { keys: readonly string[] }): Scope => keys;
+export const ofRow = ({ collection, id }: { collection: string; id: string }): Scope => [rowKey(collection, id)];
+export const ofPrefix = ({ prefix = '' }: { prefix?: string | undefined }): Scope => ({ prefixes: [prefix] });
+
+export const ofCollection = ({ collection }: { collection: string }): Scope => ({
+  prefixes: [collectionPrefix(collection)],
+});
+
+export function ofQuery({ collection, columns, from, until }: RowQueryRequest): Scope {
+  // A position is the id itself if that is ASCII.
+  const isOneRow = columns.length === 0 && until === `${from}\0` && /^[ -~]+$/.test(from);
+  return isOneRow ? [rowKey(collection, from)] : ofCollection({ collection });
+}
+
+export function ofWrite({ operations, expectedKeys = [], expectedRows = [] }: WriteRequest): Scope {
+  if (operations.some((operation) => 'undo' in operation)) return everything();
+  const rows = expectedRows.map(([collection, id]) => rowKey(collection, id));
+  return [...operations.flatMap(targetsOf), ...expectedKeys.map(([key]) => key), ...rows];
+}
+
+export function overlap(one: Scope, other: Scope): boolean {
+  if (!('prefixes' in one)) return one.some((key) => includes(other, key));
+  if (!('prefixes' in other)) return overlap(other, one);
+  return overlap(one.prefixes, other) || overlap(other.prefixes, one);
+}
+
+/** Returns a test for `overlap` with one scope, which is faster for long lists of keys. */
+export function overlapsWith(scope: Scope): (other: Scope) => boolean {
+  if ('prefixes' in scope) return (other) => overlap(scope, other);
+  const keys = new Set(scope);
+  return (other) => ('prefixes' in other ? overlap(scope, other) : other.some((key) => keys.has(key)));
+}
+
+function includes(scope: Scope, key: string): boolean {
+  return 'prefixes' in scope ? scope.prefixes.some((prefix) => covers(prefix, key)) : scope.includes(key);
+}

@@ -1,0 +1,78 @@
+/** Waiting for the uploads of a store. */
+
+import { unlessAborted } from '../../basics/abort.js';
+import type { StoreHost } from '../../hosts/requests/host.js';
+import type { Status } from '../../hosts/requests/status.js';
+import { accessErrors, isShutOut } from '../../reading/operations/access.js';
+import { hasCopy, untilStatus } from '../../reading/operations/synced.js';
+
+/** How long a store may be offline or blocked before it is given up, in milliseconds. */
+const STALL_TIMEOUT_MS = 5_000;
+
+/** The status does not tell an erased mailbox from a relay that keeps none. */
+const NO_MAILBOX =
+  'the store has no mailbox: use a relay that keeps them, or after `eraseMailbox`, write to the store again';
+
+type Host = Pick<StoreHost, 'call' | 'subscribe'>;
+
+/**
+ * Waits until all is saved, or until nothing has been on its way for `STALL_TIMEOUT_MS`. Returns
+ * the reason if something is not saved then. It does not wait for writes that other members make
+ * meanwhile.
+ */
+export async function whyUnsaved(
+  host: Host,
+  isSaved: (status: Status) => boolean,
+  signal: AbortSignal | undefined,
+): Promise<string | undefined> {
+  const isStalled = (status: Status) => !isSaved(status) && !isBusy(status);
+  const isUploading = ({ mailboxes }: Status) => mailboxes.some(({ state }) => state === 'saving');
+  const isNews = (status: Status) =>
+    signal?.throwIfAborted() ?? (isSaved(status) || isUploading(status) || !isBusy(status));
+  // A mailbox may have lost what it has confirmed. The status shows if it cannot be read.
+  await unlessAborted(host.call({ call: 'refreshMailboxes' }), signal);
+  for (;;) {
+    let status = await untilStatus(host, isNews, signal);
+    // While another member keeps writing, the usual status never shows a mailbox as `saved`.
+    if (!isSaved(status) && isUploading(status)) {
+      status = (await unlessAborted(host.call({ call: 'flushMailboxes' }), signal)) ?? status;
+    }
+    if (isStalled(status)) {
+      if (status.relays.length === 0) return reasonOf(status);
+      const timeout = AbortSignal.timeout(STALL_TIMEOUT_MS);
+      status = await untilStatus(host, (status) => timeout.aborted || !isStalled(status), timeout);
+      if (isStalled(status)) return reasonOf(status);
+    }
+    if (!isSaved(status)) continue;
+    return (await host.call({ call: 'addingFiles' })) ? 'a file is still being added; try again later' : undefined;
+  }
+}
+
+/**
+ * Returns whether a mailbox that was read since the opening has all that this device has. The word
+ * of another device does not count: it may delete its copy at the same time.
+ */
+export function isInMailbox({ pending, access, mailboxes, relays, storage }: Status): boolean {
+  // A store for tests keeps nothing anyway.
+  if (relays.length === 0 && storage.kind === 'memory') return true;
+  // Until a mailbox is read, `pending` also counts the word of a device.
+  if (pending > 0 || access === 'signed-out') return false;
+  if (!mailboxes.every(({ state }) => state === 'saved' || state === 'waiting')) return false;
+  // Writes of others may be only here, too, after a relay has lost them.
+  return access === 'reader' || isShutOut(access) || mailboxes.some(({ state }) => state === 'saved');
+}
+
+/** Returns whether writes are on their way, or a mailbox is about to tell what it has. */
+export function isBusy(status: Status): boolean {
+  const { sync, network, mailboxes } = status;
+  const isAsking = status.files.checking && mailboxes.some(({ state }) => state !== 'waiting');
+  if (!hasCopy(status)) return sync === 'saving' || sync === 'checking' || isAsking;
+  return network === 'connecting' || mailboxes.some(({ state }) => state === 'reading' || state === 'saving');
+}
+
+function reasonOf(status: Status): string {
+  const { storage, files, mailboxes, relays } = status;
+  const errors = [...mailboxes, ...relays].map(({ error }) => error);
+  const reasons = [accessErrors(status)[0]?.message, storage.problem, ...errors, files.problem];
+  return reasons.find((reason) => reason !== undefined) ?? NO_MAILBOX;
+}

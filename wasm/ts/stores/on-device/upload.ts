@@ -1,0 +1,119 @@
+/** Sends the unsent writes of stores that the application has not opened. */
+import { checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../../basics/check.js';
+import { type CheckedOptions, checkOpen, type OpenOptions, type TokenProvider } from '../../data/options.js';
+import { placeOf } from '../../hosts/directory/place.js';
+import { toError, toFailure } from '../../hosts/requests/failure.js';
+import type { Status } from '../../hosts/requests/status.js';
+import { hasCopy } from '../../reading/operations/synced.js';
+import { acquire, isOpen } from '../openings/open-stores.js';
+import { describe, exists, type ListedStore, namesIn } from './list.js';
+import { whyUnsaved } from './saving.js';
+
+/** How many stores are open at once. Each holds its keys in memory. */
+const CONCURRENCY = 4;
+
+const OPEN_OPTIONS = ['storage', 'connection', 'ice', 'wasm'] as const;
+
+/** `storage`, `ice` and `connection` are as in `open`. */
+export interface UploadOptions extends Pick<OpenOptions, (typeof OPEN_OPTIONS)[number]> {
+  /** As in `open`. It is used for the stores whose relays are all among `relays`. */
+  token?: TokenProvider | undefined;
+  /**
+   * The relays that may see the token. Each store is uploaded to its own relays, and keeps them.
+   */
+  relays?: readonly string[] | undefined;
+  /**
+   * Whether to compare every store with its mailboxes, also if nothing is pending. That refills the
+   * mailboxes that a relay has lost. Default: `false`.
+   */
+  verify?: boolean | undefined;
+  /**
+   * The stores to upload. Default: all. Name them if you open some with `mailbox: false` or with
+   * `connection: 'own'`, because stores do not remember those options.
+   */
+  names?: readonly string[] | undefined;
+  /** Called at the start and after each store, with the numbers of stores. */
+  onProgress?: ((done: number, total: number) => void) | undefined;
+  /** Aborting it closes the stores, and throws the signal's reason. Uploads resume next time. */
+  signal?: AbortSignal | undefined;
+}
+
+export interface UploadResult {
+  /** The stores that had unsent writes or were verified, and have none now. */
+  readonly uploaded: readonly string[];
+  /** The stores that may still have some, also those without relays. They keep them. */
+  readonly failed: readonly { readonly name: string; readonly reason: string }[];
+}
+
+export async function upload(options: UploadOptions | undefined): Promise<UploadResult> {
+  const all = [...OPEN_OPTIONS, 'token', 'relays', 'verify', 'names', 'onProgress', 'signal'] as const;
+  const { names, verify, onProgress, signal, ...rest } = checkOptions('upload', options, all);
+  if ((rest.token === undefined) !== (rest.relays === undefined)) {
+    throw invalidOptions('upload', '`relays` names the relays that may see `token`; pass both, or neither');
+  }
+  const checked = checkOpen('any', rest);
+  const verifies = checkFlag('upload', 'verify', verify);
+  if (names !== undefined && !Array.isArray(names)) throw invalidOptions('upload', '`names` must be an array');
+  if (onProgress !== undefined) checkFunction('upload', 'onProgress', onProgress);
+  checkSignal('upload', signal)?.throwIfAborted();
+
+  const stored = await namesIn('upload', checked.storage);
+  const reasons = new Map<string, string | undefined>();
+  const queue: ListedStore[] = [];
+  for (const name of new Set(names ?? stored)) {
+    const store = stored.includes(name) ? await describe(name, checked.storage) : undefined;
+    if (store?.error) reasons.set(name, store.error.message);
+    else if (!store && names) reasons.set(name, 'this device has no store of this name');
+    else if (store?.relays.length && (store.pending > 0 || verifies)) queue.push(store);
+    else if (store?.pending) reasons.set(name, 'the store has no relays; open it with some');
+  }
+  const total = queue.length;
+  let done = 0;
+  onProgress?.(done, total);
+  const work = async () => {
+    for (let store = queue.shift(); store && !signal?.aborted; store = queue.shift()) {
+      reasons.set(store.name, await uploadOne(store, checked, verifies, signal));
+      done += 1;
+      onProgress?.(done, total);
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  signal?.throwIfAborted();
+  const results = [...reasons].sort(([a], [b]) => (a < b ? -1 : 1));
+  return {
+    uploaded: results.filter(([, reason]) => reason === undefined).map(([name]) => name),
+    failed: results.flatMap(([name, reason]) => (reason === undefined ? [] : [{ name, reason }])),
+  };
+}
+
+/** Returns the reason if the store still has unsent writes. */
+async function uploadOne(
+  { name, relays }: ListedStore,
+  options: CheckedOptions,
+  verifies: boolean,
+  signal: AbortSignal | undefined,
+): Promise<string | undefined> {
+  try {
+    const { storage } = options;
+    const place = await placeOf(name, storage);
+    // Opening would create it again.
+    if (!(await exists(name, place))) return 'the store was deleted';
+    const isTrusted = relays.every((relay) => options.relays?.includes(relay));
+    const own = isTrusted ? { ...options, name, relays } : { ...options, name, relays: undefined, token: undefined };
+    // A store that this page has open keeps its options.
+    const { host } = await acquire(isOpen(name, place) ? checkOpen(name, { storage }) : own);
+    try {
+      return await whyUnsaved(host, (status) => isSaved(status, verifies), signal);
+    } finally {
+      await host.call({ call: 'close' });
+    }
+  } catch (error) {
+    return toError(toFailure(error)).message;
+  }
+}
+
+function isSaved(status: Status, verifies: boolean): boolean {
+  const { mailboxes } = status;
+  const isVerified = mailboxes.length > 0 && mailboxes.every(({ state }) => state === 'saved');
+  return hasCopy(status) && (isVerified || !verifies);
+}

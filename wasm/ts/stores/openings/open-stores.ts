@@ -1,0 +1,243 @@
+/**
+ * Opening and sharing the stores of this page. Opening a store again shares it. It closes with its
+ * last opening, and can be reopened only when that is done.
+ */
+
+import type { Failure } from '../../basics/errors.js';
+import { isServer } from '../../basics/platform/server.js';
+import type { CheckedOptions } from '../../data/options.js';
+import { ACCOUNT_PREFIX } from '../../data/values/account-names.js';
+import { type Place, placeOf } from '../../hosts/directory/place.js';
+import { loadWasm } from '../../hosts/engine/load.js';
+import { LocalHost } from '../../hosts/engine/local-host.js';
+import type { Request, Simulation, StoreHost } from '../../hosts/requests/host.js';
+import { shortestPrefixes } from '../../hosts/requests/prefixes.js';
+import type { StoreState } from '../../hosts/requests/store-state.js';
+import { presenceId, toPresenceId } from '../../hosts/tabs/presence-id.js';
+import { SharedHost } from '../../hosts/tabs/shared-host.js';
+import { flush } from '../../reading/operations/scheduler.js';
+import type { WriteGroup } from '../../reading/operations/write-group.js';
+import { Presences } from '../../reading/presence/presences.js';
+import { Opening } from './opening.js';
+import { ProblemLog } from './problem-log.js';
+import { type EngineHost, openStores } from './registry.js';
+
+type OpenRequest = Extract<Request, { call: 'open' }>;
+
+/** One opening of a store. */
+export interface AcquiredStore {
+  readonly host: Opening;
+  /** Status, size and revision, as the host has last reported them. Shared by all openings. */
+  readonly state: StoreState;
+  readonly place: Place;
+  /** The host that all openings share. */
+  readonly shared: EngineHost;
+  /** One object for all openings, because a page is present once. */
+  readonly presence: Presences;
+}
+
+/** The calls of `forget` in progress, by the names of their stores. */
+const deletions = new Map<string, Promise<unknown>>();
+
+/**
+ * Opens a store, or shares the one that this page has open. If the store is being closed or
+ * deleted, it waits for that first.
+ */
+export async function acquire({ schema: _, account: __, ...options }: CheckedOptions): Promise<AcquiredStore> {
+  const { name } = options;
+  while (deletions.has(name)) await deletions.get(name);
+
+  const place = placeOf(name, options.storage);
+  return share({ call: 'open', ...options, storage: place instanceof Promise ? await place : place });
+}
+
+/** Opens a store of a simulated network. Its name is not registered, so nothing shares it. */
+export function acquireSimulated(
+  { schema: _, ...options }: CheckedOptions,
+  simulation: Simulation,
+): Promise<AcquiredStore> {
+  const request: OpenRequest = { call: 'open', ...options, storage: 'memory', simulation };
+  const store = new OpenStore(request, () => {});
+  return store.acquire(new Opening(store), request);
+}
+
+/**
+ * Opens a store that exists without changing its options, calls `look` with it, and closes it
+ * again.
+ */
+export async function inspect<T>(name: string, storage: Place, look: (store: AcquiredStore) => Promise<T>): Promise<T> {
+  const store = await share({ call: 'open', name, storage, isInspection: true });
+  try {
+    return await look(store);
+  } finally {
+    await store.host.call({ call: 'close' });
+  }
+}
+
+/** Runs the deletion of a store. Later calls of `open` with its name wait for the end. */
+export function whileDeleting(name: string, remove: () => Promise<void>): Promise<void> {
+  const removed = deletions.get(name)?.then(remove) ?? remove();
+  const onSettled = () => deletions.get(name) === settled && deletions.delete(name);
+  const settled: Promise<unknown> = removed.then(onSettled, onSettled);
+  deletions.set(name, settled);
+  return removed;
+}
+
+/** Returns whether this page has a store open, or is opening it. */
+export function isOpen(name: string, place: Place): boolean {
+  const store = openStores<OpenStore>().get(keyOf(place, name));
+  return store !== undefined && !store.closing && !store.host.endedBy;
+}
+
+async function share(request: OpenRequest): Promise<AcquiredStore> {
+  const stores = openStores<OpenStore>();
+  const key = keyOf(request.storage, request.name);
+  let store = stores.get(key);
+  // A store that is only inspected is offline, so an application must not get that opening.
+  for (; store?.closing || (store?.isInspection && !request.isInspection); store = stores.get(key)) await store.ended;
+  if (!store || store.host.endedBy) {
+    const created = new OpenStore(request, () => {
+      if (stores.get(key) === created) stores.delete(key);
+    });
+    stores.set(key, created);
+    store = created;
+  }
+  // Made here, because the store may belong to another copy of the package, with other classes.
+  return store.acquire(new Opening(store), request);
+}
+
+/**
+ * Removes a store from the list because it is being deleted from this device. A later `open`
+ * creates a new one. Returns the store's host, if the store is open.
+ */
+export function unregister(name: string, place: Place): StoreHost | undefined {
+  const key = keyOf(place, name);
+  const store = openStores<OpenStore>().get(key);
+  openStores().delete(key);
+  return store && flush(store);
+}
+
+/** A store in memory and a stored one are different stores, even if they have the same name. */
+function keyOf(place: Place, name: string): string {
+  return typeof place === 'string' ? `${place}/${name}` : place.folder;
+}
+
+class OpenStore {
+  host: EngineHost;
+  /** See `Destination`. */
+  group: WriteGroup | undefined;
+  /**
+   * Settles when the store is closed, or closing it has failed. `undefined` while the store has an
+   * opening.
+   */
+  closing: Promise<unknown> | undefined;
+  /** Resolves when the store is closed, or has failed to open. */
+  readonly ended: Promise<void>;
+  readonly #opened: Promise<{ state: StoreState; presence: Presences }>;
+  /** The request with which the store was opened. */
+  readonly #request: OpenRequest;
+  #unregister = () => {};
+  /** The openings, each with the prefixes that it watches. */
+  readonly #openings = new Map<Opening, readonly string[]>();
+
+  /** @param onClosed removes the store from the list */
+  constructor(request: OpenRequest, onClosed: () => void) {
+    this.host = request.storage === 'indexeddb' ? new SharedHost() : new LocalHost();
+    this.#request = request;
+    this.ended = new Promise((resolve) => {
+      this.#unregister = () => resolve(onClosed());
+    });
+    this.#opened = this.#open(request);
+    this.#opened.catch(this.#unregister);
+  }
+
+  get isInspection(): boolean {
+    return this.#request.isInspection === true;
+  }
+
+  async acquire(opening: Opening, request: OpenRequest): Promise<AcquiredStore> {
+    // Added before the first `await`. Otherwise another opening could close the store before this
+    // one has it.
+    this.#openings.set(opening, []);
+    const { state, presence } = await this.#opened;
+    const { invitation, memberName, secret } = request;
+    const { store, me } = state.opened;
+    const isShared = request !== this.#request || state.status.tab === 'follower';
+    const isOtherMember =
+      isShared && secret !== undefined && !(await loadWasm()).isSecretOf(secret, me, store, request.name, invitation);
+    if (isOtherMember || (request.store ?? store) !== store) {
+      await this.release(opening);
+      const remedy = 'give this one another name';
+      const message = `a store named \`${request.name}\` is open, and it is not the store of the invitation or secret; ${remedy}`;
+      throw { code: 'NameTaken', message } satisfies Failure;
+    }
+    // The tabs of a browser restart the engine with new relays. A process has nobody to do that.
+    const hasRelay = (relay: string) => state.status.relays.some(({ address }) => address === relay.trim());
+    const isOwnRequest = !request.name.startsWith(ACCOUNT_PREFIX) && request !== this.#request;
+    if (this.host instanceof LocalHost && isOwnRequest && request.relays?.every(hasRelay) === false) {
+      await this.release(opening);
+      const message = `the store \`${request.name}\` is open without these relays; close it first`;
+      throw { code: 'InvalidOptions', message } satisfies Failure;
+    }
+    if (request !== this.#request && !request.isInspection) await opening.call({ ...request, call: 'configure' });
+    if (isShared && (invitation ?? memberName) !== undefined) {
+      // It fails only if the store has ended, which the next call reports.
+      const introduced = opening.call({ call: 'introduce', invitation, memberName }).catch(() => {});
+      // A name does not have to wait until the store is loaded.
+      if (invitation !== undefined) await introduced;
+    }
+    return { host: opening, state, place: request.storage, shared: this.host, presence };
+  }
+
+  watch(opening: Opening, prefixes: readonly string[]): void {
+    this.#openings.set(opening, prefixes);
+    this.#watchAll();
+  }
+
+  /**
+   * Ends an opening. If it was the last, closes the store and resolves when that is done; otherwise
+   * returns `undefined`.
+   */
+  release(opening: Opening): Promise<string | undefined> | undefined {
+    this.#openings.delete(opening);
+    if (this.#openings.size > 0) {
+      this.#watchAll();
+      return undefined;
+    }
+    const closed = this.#close();
+    this.closing = closed.then(this.#unregister, this.#unregister);
+    return closed;
+  }
+
+  #watchAll(): void {
+    void flush(this).call({ call: 'watch', prefixes: shortestPrefixes([...this.#openings.values()].flat()) });
+  }
+
+  async #open(request: OpenRequest): Promise<{ state: StoreState; presence: Presences }> {
+    await this.host.call(request).catch((failure: Failure) => {
+      if (failure.code !== 'StorageRefused' || request.isInspection) throw failure;
+      // The browser forbids this page to store anything. The store works in memory and says why.
+      this.host = new LocalHost();
+      return this.host.call({ ...request, storage: 'memory', problem: failure.message });
+    });
+    const state = this.host.state as StoreState;
+    const name = request.label ?? (request.name.startsWith(ACCOUNT_PREFIX) ? 'account' : request.name);
+    // A process without `storage` has not asked for any.
+    const problems = new ProblemLog(name, request.storage !== 'indexeddb' || !isServer());
+    problems.update(state.status);
+    this.host.subscribe((event) => {
+      if (event.event === 'status') problems.update(this.host.endedBy || this.closing ? undefined : event.status);
+    });
+    const { simulation } = request;
+    const id = simulation ? toPresenceId(simulation.seed) : presenceId(state.opened.store);
+    // The presence outlives each opening of the application, and does not keep the store open.
+    return { state, presence: new Presences(new Opening(this), state.opened, id) };
+  }
+
+  async #close(): Promise<string | undefined> {
+    const { presence } = await this.#opened;
+    // Other tabs see at once that this one leaves, instead of after a timeout.
+    void flush(this).call({ call: 'present', id: presence.id, value: undefined });
+    return this.host.endedBy ? undefined : flush(this).call({ call: 'close' });
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * The parts of one opening of a store. `/inspect`, `/testing` and the adapters are bundled apart,
+ * so they reach the store's code only through these objects.
+ */
+
+import type { GossipStoreError } from '../../basics/errors.js';
+import { SYSTEM } from '../../basics/platform/environment.js';
+import type { AccountOption } from '../../data/options.js';
+import type { Schema } from '../../data/values/schema-types.js';
+import { toError, toFailure } from '../../hosts/requests/failure.js';
+import type { Simulation } from '../../hosts/requests/host.js';
+import { toStatus } from '../../hosts/requests/status.js';
+import { StatusTracker } from '../../hosts/requests/status-tracker.js';
+import { Files } from '../../reading/files/files.js';
+import { ChangeStreams } from '../../reading/operations/changes.js';
+import { PendingWrites } from '../../reading/operations/pending-writes.js';
+import { RangeReader } from '../../reading/operations/range.js';
+import type { StatusSource } from '../../reading/operations/synced.js';
+import { WatchedPrefixes } from '../../reading/operations/watched-prefixes.js';
+import { presenceOf } from '../../reading/presence/presence.js';
+import { Arrival } from '../../reading/views/arrival.js';
+import { KeyViews } from '../../reading/views/key-views.js';
+import { Views } from '../../reading/views/views.js';
+import type { Collection } from '../../writing/collections/collection.js';
+import { Collections } from '../../writing/collections/collections.js';
+import type { SchemaDefinition } from '../../writing/collections/schema.js';
+import { Documents } from '../../writing/documents/documents.js';
+import { Editors } from '../../writing/writes/editors.js';
+import { Transactions } from '../../writing/writes/transactions.js';
+import { Updates } from '../../writing/writes/updates.js';
+import { type Access, type Commit, Writer } from '../../writing/writes/writer.js';
+import type { Members } from '../membership/members.js';
+import { Metadata } from '../membership/metadata.js';
+import type { AcquiredStore } from '../openings/open-stores.js';
+import { StatusEvent, StoreErrorEvent } from './events.js';
+
+export type Internals = Readonly<ReturnType<typeof assemble>>;
+
+/** Creates the parts. `target` gets the events `status` and `error`. */
+export function assemble(
+  name: string,
+  schema: Schema | undefined,
+  acquired: AcquiredStore,
+  simulation: Simulation | undefined,
+  target: EventTarget & { readonly members: Members },
+) {
+  const { host, shared, state, place } = acquired;
+  const { scheduler } = host;
+  const definition = (schema ?? {}) as SchemaDefinition;
+  const presence = presenceOf(acquired.presence, definition.presence);
+  const { limits, me } = state.opened;
+  const environment = simulation?.environment ?? SYSTEM;
+  const reportError = (error: unknown) => void target.dispatchEvent(new StoreErrorEvent(toError(toFailure(error))));
+  const files = new Files(host, place === 'memory' ? state : JSON.stringify([me, place, name]), simulation);
+  const status = new StatusTracker(toStatus(state.status), (status) => target.dispatchEvent(new StatusEvent(status)));
+  /** Aborts when this opening ends, with the reason. All that waits follows it. */
+  const ended = new AbortController();
+  const pending = new PendingWrites(status, ended.signal);
+  const watched = new WatchedPrefixes((prefixes) => host.watch(prefixes));
+  const arrival: Arrival = new Arrival(
+    state.status,
+    async () => views.isEmpty || writer.commit({ writes: [], reads: {} }),
+  );
+  const views = new Views(state.revision, watched, arrival, reportError);
+  const keyViews = new KeyViews(views, scheduler, files);
+  const ranges = new RangeReader((request) => scheduler.call(request));
+  const collection = (name: string): Collection => collections.get(name);
+  const base = {
+    collection,
+    me,
+    limits,
+    environment,
+    scheduler,
+    files,
+    status,
+    pending,
+    views,
+    keyViews,
+    ranges,
+    editors: new Editors(),
+    reportError,
+  };
+
+  const writer = new Writer(base);
+  const updates = new Updates({ ...base, writer });
+  const commit = async (commit: Commit) => {
+    await writer.commit(commit);
+    ranges.skip(commit.writes.flatMap((write) => ('put' in write && !write.put[1] ? [write.put[0]] : [])));
+  };
+  const exclusive = (done: Promise<void>) =>
+    new Promise<Access>((resolve) => {
+      const hold = () => {
+        resolve(writer.exclusiveAccess());
+        return done;
+      };
+      void pending.add(scheduler.exclusive(hold));
+    });
+  const transactions = new Transactions(base, { read: (request) => scheduler.call(request), commit }, exclusive);
+  const documents = new Documents({
+    ...base,
+    writer,
+    watched,
+    presences: acquired.presence,
+    nameOf: (member) => target.members.get(member)?.name,
+  });
+  const collections = new Collections(
+    { ...base, writer, updates, documents, transactions, onHostEvent: (listener) => void host.subscribe(listener) },
+    definition,
+  );
+  const isShared = state.status.storage.kind === 'indexeddb';
+  const streams = new ChangeStreams(
+    watched,
+    isShared ? (request) => scheduler.call({ call: 'catchUp', ...request }) : undefined,
+  );
+  /** The errors of the last `error` events, the oldest first. */
+  const errors: { readonly at: number; readonly error: GossipStoreError }[] = [];
+  /** The account that has opened the store. It enters itself, for `/inspect`. */
+  const openedBy: { account?: AccountOption } = {};
+  /** Reads the status after all earlier calls of the application, and reports its changes. */
+  const statusSource: StatusSource = {
+    call: (request) => scheduler.call(request),
+    subscribe: (listener) => host.subscribe(listener),
+  };
+  ended.signal.addEventListener('abort', () => {
+    arrival.end(ended.signal.reason);
+    streams.end(ended.signal.reason);
+  });
+  const opening = { name, schema, presence, host, shared, state, place, simulation };
+  return {
+    ...base,
+    ...opening,
+    watched,
+    writer,
+    updates,
+    transactions,
+    collections,
+    metadata: new Metadata(collections),
+    documents,
+    arrival,
+    streams,
+    errors,
+    statusSource,
+    ended,
+    openedBy,
+  };
+}
