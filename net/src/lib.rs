@@ -10,7 +10,7 @@
 //! | `node` | the event loop of one store, which joins the replica, the storage and the clock |
 //! | `endpoint` | the swarm that the stores of a page or process share, and a driver for each |
 //! | `replica` | the replica behind its lock, its subscribers, and the import of files |
-//! | `members` | invitations and changes of roles, for callers |
+//! | `administration` | invitations and changes of roles, for callers |
 //! | `account` | the list of a person's stores, and the first step of a lock-out |
 //! | [`storage`] | the storage interface, loading a store from it, and writing to it |
 //! | [`mailbox`] | encrypted copies of the store at relays, for members who are never online together |
@@ -39,6 +39,7 @@
 //! working.
 
 mod account;
+mod administration;
 mod discovery;
 mod endpoint;
 mod error;
@@ -50,8 +51,6 @@ mod line;
 mod link;
 pub mod mailbox;
 mod member_list;
-mod members;
-mod membership;
 #[cfg(test)]
 mod memory_swarm;
 mod node;
@@ -60,12 +59,17 @@ mod options;
 mod replica;
 mod rescue;
 mod runtime;
+mod secrets;
 mod status;
 pub mod storage;
 mod transport;
 mod validated_options;
 
 pub use account::{Account, AccountError, AccountList, AccountStore, FirstSignIn, NewMember, Sighting, unite_relays};
+pub use administration::{
+    ChangeOptions, InviteOptions, LeaveOptions, ListedMember, LockOutOptions, LockedOut, Members, MembersError,
+    RemoveOptions, RevokeOptions,
+};
 pub use endpoint::Endpoints;
 pub use error::{Ended, ImportError, OpenError, StoreError};
 pub use files::{FileWriter, Files};
@@ -77,10 +81,6 @@ pub use gossipstore_core::{
 };
 pub use handle::{Exported, Handle, RestoreOptions};
 pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole, WaitingInfo};
-pub use members::{
-    ChangeOptions, InviteOptions, LeaveOptions, ListedMember, LockOutOptions, LockedOut, Members, MembersError,
-    RemoveOptions, RevokeOptions,
-};
 pub use node::Node;
 pub use open::{Opening, Summary, open, open_simulated, open_stored, summarize};
 pub use options::{FileLimit, IceServer, Options, Token};

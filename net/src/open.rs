@@ -16,11 +16,11 @@ use crate::{
     error::OpenError,
     handle::Handle,
     member_list::MemberList,
-    membership,
     node::{Node, start},
     options::Options,
     replica::{SharedReplica, simulated_node::SimulatedNode},
     runtime::{clock::Clock, simulated_system::SimulatedSystem},
+    secrets,
     status::{FilesStatus, StorageKind},
     storage::{
         SealedStorage, Storage, loading::Loading, partial_store::PartialStore, takeover::take_over,
@@ -43,7 +43,7 @@ use crate::{
 /// Fails if an option is invalid or the system provides no random bytes. Unreachable relays are not
 /// an error: the status reports them, and the node retries them for as long as it runs.
 pub fn open(options: Options) -> Result<(Node, Handle), OpenError> {
-    let membership = membership::in_memory(&options)?;
+    let membership = secrets::in_memory(&options)?;
     let mut clock = Clock::new(&options.environment);
     let validated = ValidatedOptions::new(options, membership, clock.now())?;
     let replica = Replica::new(validated.config(), clock.now());
@@ -70,7 +70,7 @@ pub fn open_simulated(
     options
         .secret
         .get_or_insert_with(|| Secret::new(blake3::derive_key("gossipstore 1 simulated member", &seed)));
-    let membership = membership::in_memory(&options)?;
+    let membership = secrets::in_memory(&options)?;
     let validated = ValidatedOptions::new(options, membership, now)?.seeded(seed);
     let replica = Replica::new(validated.config(), now);
     let replica = Arc::new(SharedReplica::new(
@@ -112,7 +112,7 @@ pub struct Summary {
 /// # Errors
 /// Fails if the stored data cannot be read, also because the store is open and is being written to.
 pub async fn summarize(name: &str, mut storage: Box<dyn Storage>) -> Result<Option<Summary>, OpenError> {
-    let Some(membership) = membership::load(&mut *storage).await? else {
+    let Some(membership) = secrets::load(&mut *storage).await? else {
         return Ok(None);
     };
     let relays = membership.membership.relays.clone();
@@ -172,12 +172,12 @@ impl Opening {
         if options.takes_over {
             // The other process may write until it is fenced, so nothing that is read before the
             // fence is kept. But a disk with a fence and without a membership would be invalid.
-            if membership::load(&mut *storage).await?.is_none() {
-                is_new = membership::load_or_create(&options, &mut *storage).await?.1.is_none();
+            if secrets::load(&mut *storage).await?.is_none() {
+                is_new = secrets::load_or_create(&options, &mut *storage).await?.1.is_none();
             }
             take_over(&mut *storage, StoreId::from_name(&options.name)).await?;
         }
-        let (membership, before) = membership::load_or_create(&options, &mut *storage).await?;
+        let (membership, before) = secrets::load_or_create(&options, &mut *storage).await?;
         let relays = &membership.membership.relays;
         let mut former_relays = before.iter().flat_map(|before| &before.relays);
         let has_left_relay = !relays.is_empty() && former_relays.any(|relay| !address::is_listed(relays, relay));

@@ -4,7 +4,7 @@ use std::{error::Error, fmt};
 
 use gossipstore_core::roster::MemberError;
 
-use crate::{error::StoreError, members::MembersError};
+use crate::{administration::MembersError, error::StoreError};
 
 /// Why a call of an [`Account`](super::Account) has failed.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -30,8 +30,8 @@ use self::{
     relays::follows,
 };
 use crate::{
+    administration::{ListedMember, LockOutOptions, MembersError},
     handle::Handle,
-    members::{ListedMember, LockOutOptions, MembersError},
     replica::{SharedReplica, hint_cache::Hints, mailboxes::Question},
     transport::address,
 };

@@ -15,10 +15,10 @@ use gossipstore_core::{
 
 pub use self::backups::{Exported, RestoreOptions};
 use crate::{
+    administration::Members,
     error::{Ended, StoreError},
     files::Files,
     mailbox::{HttpClient, Mailboxes},
-    members::Members,
     options::Token,
     replica::{
         Executed, SharedReplica,

@@ -1,6 +1,6 @@
 /**
  * A lock-out: gives the account and each of its stores keys that no other device has.
- * `net/src/members/lock_out.rs` has a worked example.
+ * `net/src/administration/lock_out.rs` has a worked example.
  */
 import { unlessAborted } from '../../basics/abort.js';
 import { GossipStoreError } from '../../basics/errors.js';
