@@ -22,7 +22,7 @@ async fn run(body: &str, argument: &JsValue) -> JsValue {
 async fn fulfils_the_storage_contract() {
     let made = "return import('node:fs').then(({ mkdtempSync }) => mkdtempSync('/tmp/gossipstore-records-'))";
     let directory = run(made, &JsValue::NULL).await;
-    let modules = concat!(env!("CARGO_MANIFEST_DIR"), "/modules/directory/directory.js");
+    let modules = concat!(env!("CARGO_MANIFEST_DIR"), "/modules/hosts/directory/directory.js");
     let opened = format!("return import('{modules}').then((module) => module.openDirectory(argument, 'store'))");
     contract::check(async || RecordStore::new(run(&opened, &directory).await.unchecked_into())).await;
     let removed = "return import('node:fs/promises').then(({ rm }) => rm(argument, { recursive: true }))";

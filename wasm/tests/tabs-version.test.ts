@@ -76,7 +76,7 @@ function hashOfMessages(change = (source: string) => source): string {
     return numbers.get(id) ?? name;
   };
 
-  const messages = new URL('../dist/tabs/messages.js', import.meta.url);
+  const messages = new URL('../dist/hosts/tabs/messages.js', import.meta.url);
   for (const name of ['Announcement', 'ToLeader', 'ToFollower']) visit(messages, name);
   return hash.digest('hex').slice(0, 16);
 }
