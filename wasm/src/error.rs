@@ -22,7 +22,7 @@ use wasm_bindgen::JsValue;
 #[derive(Debug, Serialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 pub struct Failure {
-    #[tsify(type = "import('./errors.js').ErrorCode")]
+    #[tsify(type = "import('./basics/errors.js').ErrorCode")]
     pub(crate) code: &'static str,
     pub(crate) message: String,
     /// Whether a write was executed, and has then failed in the storage.

@@ -14,7 +14,7 @@ use wasm_bindgen::prelude::*;
 use crate::error::{message_of, text_of};
 
 #[wasm_bindgen(typescript_custom_section)]
-const IMPORT: &str = "import type { RecordStore } from './directory/directory.js';";
+const IMPORT: &str = "import type { RecordStore } from './hosts/directory/directory.js';";
 
 #[wasm_bindgen]
 extern "C" {
