@@ -16,8 +16,10 @@ export const title = 'Other encrypted stores that sync';
 export const description = `Each stores 20,000 cities of 10 fields in Chromium, and shows 50 of them by name. The first four rows are
 measured offline, and a write counts when the device has stored it. The new query sorts by a field without a declared index. Jazz has no
 queries, and loads all rows at each visit. A second device gets all rows from the server, over loopback. The servers of Evolu and Jazz keep
-them in memory, and Evolu's runs on SQLite as wasm. Visits count from the navigation.`;
+them in memory, and Evolu's runs on SQLite as wasm. Visits count from the navigation, and a return visit times out after a minute.`;
 export const parts = ['package', 'relay'];
+
+const VISIT_TIMEOUT_MS = 60_000;
 
 const MODULES = { [OURS]: 'gossipstore', Evolu: 'evolu', Jazz: 'jazz' };
 
@@ -31,21 +33,23 @@ export async function measure(harness) {
     const newDevice = () => harness.newContext(mkdtempSync(join(harness.folder, 'profile-')));
     const visit = (device, options = {}) =>
       harness.openTab(`${origin}/${MODULES[name]}.html#${encodeURIComponent(JSON.stringify(options))}`, device);
-    const device = await newDevice();
 
+    let device = await newDevice();
     let tab = await visit(device);
     const insert = await tab.call('insert', 'rows.json');
     await setTimeout(IDLE_MS);
-    await tab.close();
-
-    tab = await visit(device);
-    const shownAt = await tab.call('shownAt');
-    await setTimeout(IDLE_MS);
     const query = await tab.call('newQuery');
     const edit = median(await tab.call('edits'));
+    await setTimeout(IDLE_MS);
     await tab.close();
+    tab = await visit(device);
+    const tooLate = setTimeout(VISIT_TIMEOUT_MS, Number.POSITIVE_INFINITY, { ref: false });
+    const shownAt = await Promise.race([tab.call('shownAt'), tooLate]);
+    await device.close();
 
+    device = await newDevice();
     tab = await visit(device, { server: server.url });
+    await tab.call('insert', 'rows.json');
     const invitation = await tab.call('invite');
     const arrive = async () => {
       const other = await newDevice();

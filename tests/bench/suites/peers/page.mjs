@@ -37,7 +37,7 @@ export function start(contender) {
     newQuery: () => time(() => contender.largest().then(checked)),
     async edits() {
       const durations = [];
-      for (const [n, row] of (await firstScreen).rows.entries())
+      for (const [n, row] of (await contender.byName()).entries())
         durations.push(await time(() => contender.edit(row, n)));
       return durations;
     },
