@@ -18,6 +18,8 @@ import { styles } from './styles.js';
 const PAUSE_MS = { open: 250, closed: 1_000 };
 /** After a slow reading the pause is this many times as long, so the app keeps most of the time. */
 const PAUSE_FACTOR = 4;
+/** A reading also seems slow if it has waited behind a long write. */
+const PAUSE_MS_MAX = 3_000;
 
 const PREFERENCES = 'gossipstore-inspector';
 
@@ -258,7 +260,7 @@ export class Inspector extends LitElement {
       this.#isOutdated = false;
       await this.#load();
       const pause = Math.max(PAUSE_MS[this.open ? 'open' : 'closed'], PAUSE_FACTOR * (performance.now() - startedAt));
-      if (this.#timer !== undefined) this.#timer = setTimeout(read, pause);
+      if (this.#timer !== undefined) this.#timer = setTimeout(read, Math.min(pause, PAUSE_MS_MAX));
     };
     this.#timer = setTimeout(read);
   }
