@@ -18,9 +18,9 @@ export function relay() {
   return {
     name: 'gossipstore-relay',
     apply: (_, { command, isPreview }) => command === 'serve' && !isPreview && !process.env.VITEST,
-    async config({ root = '.', envDir = root }, { mode }) {
+    async config({ root = '.', envDir }, { mode }) {
       const { loadEnv } = await import('vite');
-      if (loadEnv(mode, resolve(envDir || root)).VITE_RELAY) return;
+      if (loadEnv(mode, resolve(root, envDir || '.')).VITE_RELAY) return;
       globalThis[RUNNING] ??= start(join(resolve(root), 'node_modules', '.cache', 'gossipstore-relay'));
       return { define: { 'import.meta.env.VITE_RELAY': JSON.stringify(await globalThis[RUNNING]) } };
     },
@@ -39,7 +39,7 @@ async function start(folder) {
     for (const stream of [child.stdout, child.stderr]) {
       stream.on('data', (chunk) => {
         output = (output + chunk).slice(-OUTPUT_CHARS_MAX);
-        if (output.includes('relays:')) resolve();
+        if (output.includes('listening on')) resolve();
       });
     }
     child.once('close', (code) => {

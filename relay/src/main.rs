@@ -132,7 +132,8 @@ fn print_addresses(relay: &Relay, external: &[Multiaddr], is_quiet: bool) -> io:
 fn log_to_stderr(arguments: &Arguments) {
     let level = match (arguments.quiet, arguments.verbose) {
         (true, _) => "error",
-        (_, 0) => "warn,gossipstore_relay=info",
+        // The libraries warn for each stream that they refuse, so a client could flood the log.
+        (_, 0) => "warn,libp2p=off,yamux=off,gossipstore_relay=info",
         (_, 1) => "info,gossipstore_relay=debug",
         _ => "debug,gossipstore_relay=trace",
     };

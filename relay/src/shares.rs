@@ -113,11 +113,12 @@ impl<K: Copy + Eq + Hash> Shares<K> {
         }
     }
 
-    /// Returns the number of items in use.
+    /// Returns whether over three quarters are in use.
     pub(crate) fn is_crowded(&self) -> bool {
         self.in_use.len() > self.capacity / 4 * 3
     }
 
+    /// Returns the number of items in use.
     pub(crate) fn len(&self) -> usize {
         self.in_use.len()
     }

@@ -46,10 +46,6 @@ impl Source {
     /// The relay's own machine. Limits per address do not apply to it.
     pub(crate) const LOCAL: Self = Self(Kind::Address(IpAddr::V4(Ipv4Addr::LOCALHOST)));
 
-    /// The pages of other sites that a browser on the relay's machine shows. They share the limits
-    /// of one address.
-    pub(crate) const FOREIGN_PAGES: Self = Self(Kind::Address(IpAddr::V4(Ipv4Addr::UNSPECIFIED)));
-
     /// Returns the source of an address from the swarm.
     pub(crate) fn of(address: &Multiaddr) -> Self {
         // Every TCP connection has an IP address, so the default is never used.

@@ -26,7 +26,7 @@ pub struct TokenOptions {
     pub audience: String,
     /// The value that `iss` must have, if any.
     pub issuer: Option<String>,
-    /// Maximum number of connections of one subject.
+    /// Maximum number of connections of one subject at one address.
     pub subject_connections: usize,
     /// Maximum number of bytes that one subject sends through circuits and exchanges with
     /// mailboxes in a day.

@@ -148,7 +148,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "TEXT", requires = "token_keys", help_heading = "Admission")]
     pub(crate) token_issuer: Option<String>,
 
-    /// Maximum number of connections of one subject, that is, of the user in a token's claim `sub`.
+    /// Maximum number of connections of one subject at one address. A subject is the user in a
+    /// token's claim `sub`.
     #[arg(long, value_name = "COUNT", default_value_t = tokens().subject_connections, value_parser = count(), help_heading = "Admission")]
     pub(crate) max_subject_connections: usize,
 
@@ -213,7 +214,7 @@ pub(crate) struct Arguments {
     ///
     /// Other limits per address follow from this one: the same number of reservations, four times
     /// as many circuits and 64 times as many registrations. An IPv6 /48 network may use four times
-    /// as much as a /64 network. With tokens, these limits apply to subjects instead.
+    /// as much as a /64 network. With tokens, each subject at an address has limits of its own.
     #[arg(long, value_name = "COUNT", default_value_t = Limits::default().connections_per_address, value_parser = count(), help_heading = "Limits")]
     pub(crate) max_connections_per_address: usize,
 

@@ -26,8 +26,12 @@ pub(crate) fn read() -> Result<Arguments, String> {
     Arguments::from_arg_matches(&command.get_matches_from(flags)).map_err(|error| error.to_string())
 }
 
+fn variable_of(option: &Arg) -> String {
+    format!("GOSSIPSTORE_RELAY_{}", option.get_id().as_str().to_uppercase())
+}
+
 fn with_variable(option: Arg) -> Arg {
-    let variable = format!("GOSSIPSTORE_RELAY_{}", option.get_id().as_str().to_uppercase());
+    let variable = variable_of(&option);
     let delimiter = matches!(option.get_action(), ArgAction::Append).then_some(',');
     // Compose passes on empty variables. A switch that is off must not conflict with other options.
     let is_switch = matches!(option.get_action(), ArgAction::SetTrue | ArgAction::Count);
@@ -55,7 +59,9 @@ fn read_config_flags(path: &Path, command: &Command, explicit: &ArgMatches) -> R
     for (name, value) in &table {
         let option = command.get_arguments().find(|option| option.get_long() == Some(name));
         let option = option.ok_or_else(|| format!("there is no option `{name}`; --help lists all"))?;
-        if explicit.value_source(option.get_id().as_str()) > Some(ValueSource::DefaultValue) {
+        // clap does not see a variable that turns a switch off.
+        let is_set = std::env::var_os(variable_of(option)).is_some_and(|value| !value.is_empty());
+        if is_set || explicit.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine) {
             continue;
         }
         for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {

@@ -17,6 +17,7 @@ mod pre_auth_limit;
 mod proxies;
 mod proxy_protocol;
 mod requests;
+mod unread_limit;
 mod upgrade;
 mod websocket;
 mod write_timeout;

@@ -5,7 +5,7 @@ use std::{
     convert::Infallible,
     future::{Ready, ready},
     io,
-    net::IpAddr,
+    net::{IpAddr, Ipv4Addr},
     pin::Pin,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -197,18 +197,17 @@ impl Service<Request<Incoming>> for RequestService {
     type Future = Either<Ready<ServiceResult>, Pin<Box<dyn Future<Output = ServiceResult> + Send>>>;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
-        let address = self.clients.address(self.remote, &request);
+        let headers = request.headers();
+        let mut address = self.clients.address(self.remote, &request);
+        // The pages of other sites in a browser on this machine share the limits of one address.
+        if Source::from(address).is_local() && !is_forwarded(headers) && names_other_machine(headers, ORIGIN) {
+            address = Ipv4Addr::UNSPECIFIED.into();
+        }
         if request.method() == Method::GET && is_upgrade_request(&request) {
             return Either::Left(ready(Ok(self.upgrade(request, address))));
         }
         self.shared.is_http.notify_one();
-        let headers = request.headers();
-        let source = match Source::from(address) {
-            source if source.is_local() && !is_forwarded(headers) && names_other_machine(headers, ORIGIN) => {
-                Source::FOREIGN_PAGES
-            }
-            source => source,
-        };
+        let source = Source::from(address);
         let is_local = source.is_local() && !is_forwarded(headers) && !names_other_machine(headers, HOST);
         let http = Arc::clone(&self.http);
         let shared = Arc::clone(&self.shared);

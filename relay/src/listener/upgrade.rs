@@ -24,10 +24,11 @@ use super::{
     pre_auth_limit::PreAuthLimit,
     proxy_protocol,
     requests::{Connection, FirstRequest, Socket, UpgradedSocket},
+    unread_limit::{CountedStreams, UNREAD_RATE, UnreadBytes},
     websocket::WebSocket,
     write_timeout::WriteTimeout,
 };
-use crate::{http::Http, source::Source, tasks::Permit};
+use crate::{http::Http, site_buckets::SiteBuckets, source::Source, tasks::Permit};
 
 /// Time in which a client must send its first request. Browsers and proxies send it at once.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -56,6 +57,7 @@ pub(super) struct Upgrade {
     tls: Option<TlsAcceptor>,
     clients: Arc<ClientAddresses>,
     http: Arc<Http>,
+    unread: Arc<SiteBuckets>,
 }
 
 /// The result of the handshakes of a connection.
@@ -86,6 +88,7 @@ impl Upgrade {
             tls,
             clients: Arc::new(clients),
             http,
+            unread: Arc::new(SiteBuckets::new(UNREAD_RATE)),
         }
     }
 
@@ -124,7 +127,7 @@ impl Upgrade {
         }: UpgradedSocket,
     ) -> io::Result<Authenticated> {
         let socket = BufReader::with_capacity(BUFFER_BYTES, TokioIo::new(socket).compat());
-        let secured = self.multiplex(WebSocket::new(socket));
+        let secured = self.multiplex(WebSocket::new(socket), Source::from(client));
         let (peer, muxer) = timeout(HANDSHAKE_TIMEOUT, secured).await??;
         Ok(Authenticated {
             peer,
@@ -175,6 +178,7 @@ impl Upgrade {
     async fn multiplex(
         &self,
         socket: WebSocket<impl AsyncBufRead + AsyncWrite + Send + Unpin + 'static>,
+        source: Source,
     ) -> io::Result<(PeerId, StreamMuxerBox)> {
         let (socket, token) = PreAuthLimit::new(socket);
         let noise = self.noise.clone();
@@ -189,7 +193,8 @@ impl Upgrade {
         let (name, socket) = listener_select_proto(socket, yamux.protocol_info())
             .await
             .map_err(io::Error::other)?;
-        let muxer = yamux.upgrade_inbound(socket, name).await?;
+        let unread = UnreadBytes::new(Arc::clone(&self.unread), source);
+        let muxer = CountedStreams(yamux.upgrade_inbound(unread.socket(socket), name).await?, unread);
         Ok((peer, StreamMuxerBox::new(CloseTimeout::new(muxer))))
     }
 }

@@ -65,7 +65,10 @@ impl Visit<'_> {
             return Err(Refusal::NotAllowed(required));
         }
         // This relay may have skipped an operation that takes the signer's right.
-        if log.needs_newer_version() && action.required_role() == Some(Role::Writer) {
+        if log.needs_newer_version()
+            && action.required_role() >= Some(Role::Writer)
+            && !matches!(action, Action::Notice(_))
+        {
             return Err(Refusal::NeedsNewerVersion);
         }
         match action {

@@ -15,6 +15,11 @@ const MEMBERS_MAX: usize = 128;
 impl Mailbox {
     /// Records that a member has sent a request under a subject, which is empty without tokens.
     pub(in crate::mailboxes) fn record_member(&mut self, id: Identity, subject: &str, log: &Log) {
+        // The mailbox is from before the relay required tokens. Without a creator, all would be
+        // guests.
+        if self.index.creator.is_empty() && !subject.is_empty() && log.role(&id) == Some(Role::Admin) {
+            self.change().creator = subject.into();
+        }
         let is_recorded = |member: &Member| member.id == id.0 && member.subject == subject && !subject.is_empty();
         if self.index.has_unknown_members || log.role(&id).is_none() || self.index.members.iter().any(is_recorded) {
             return;

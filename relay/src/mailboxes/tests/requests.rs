@@ -286,3 +286,28 @@ fn an_address_whose_writes_have_cost_too_much_can_still_read_and_holds_up_no_oth
     respond(&fixture, owner.list(TODAY)).unwrap();
     complete(fixture.mailboxes.respond(owner.append(0), payer("other"), TODAY)).unwrap();
 }
+
+#[test]
+fn an_admin_adopts_a_mailbox_from_before_tokens() {
+    let (owner, fixture) = (Owner::new(), Fixture::new());
+    let relay = SimulatedMailboxes::new(MailboxOptions::new("".into()), Identity::from_seed([1; 32]));
+    relay.respond(&owner.create(), TODAY).unwrap();
+    let (log, _) = relay.inspect(&AccessKey([1; 32]), owner.0.identity());
+    fixture.write(FILE, 0, &[1]).unwrap();
+    fixture.update(|mailbox| mailbox.record_member(owner.0.identity(), "ann", &log));
+    assert_eq!(fixture.open().index().creator, "ann");
+}
+
+#[test]
+fn an_outdated_relay_erases_nothing() {
+    let owner = Owner::new();
+    let relay = SimulatedMailboxes::new(MailboxOptions::new("".into()), Identity::from_seed([1; 32]));
+    let mut table = Table::default();
+    table.insert(Statement::new(Enrollment::default(), Value::NeedsNewerVersion));
+    let policy = Draft::new(owner.0.identity(), Body::Policy(table, Vec::new()));
+    let policy = policy.sign(&owner.0.pair.signing, owner.0.identity());
+    relay.respond(&owner.create(), TODAY).unwrap();
+    relay.respond(&owner.offer(policy.bytes()), TODAY).unwrap();
+    let erased = relay.respond(&owner.sign(Action::Erase(Default::default()), TODAY), TODAY);
+    assert_eq!(erased.unwrap_err().0, 501);
+}

@@ -24,6 +24,13 @@ fn flags_override_the_environment_and_both_the_file() {
         "one two"
     );
     assert_eq!(hosts(command.args(["--external", "wss://flag"])), "flag");
+    fs::write(&file, format!("{options}\npublic-metrics = true")).unwrap();
+    let relay = RelayProcess::spawn(command.env("GOSSIPSTORE_RELAY_PUBLIC_METRICS", "false"));
+    assert!(
+        relay
+            .get("/metrics", "X-Forwarded-For: 203.0.113.9\r\n")
+            .contains("403")
+    );
 }
 
 #[test]
