@@ -85,7 +85,7 @@ pub(crate) fn chunks(
     stream::iter(0..file.chunks()).map(read).buffered(READ_AHEAD)
 }
 
-pub(crate) async fn copy_out(store: &Handle, file: Reference, output: &mut Output<'_>) -> Result<()> {
+pub(crate) async fn copy_out(store: &Handle, file: Reference, output: &mut Output) -> Result<()> {
     let mut chunks = chunks(store, file, true);
     while let Some(bytes) = chunks.try_next().await? {
         output.write(&bytes)?;

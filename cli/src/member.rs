@@ -1,6 +1,6 @@
 //! Opens the store, and waits until others hold the same data.
 
-use std::{fs::File, io, path::Path, time::Duration};
+use std::{cell::Cell, fs::File, io, path::Path, time::Duration};
 
 use gossipstore_core::{
     causality::Entry,
@@ -41,6 +41,9 @@ pub(crate) struct Member {
     /// `None` if commands do not wait for others.
     timeout: Option<Duration>,
     _file: Option<OpenFile>,
+    /// Takes back a reference whose only bytes would end with this process. `close` writes it,
+    /// because every exit passes that.
+    reversal: Cell<Option<Operation>>,
 }
 
 /// Closes the file on every way out, although tasks may still hold its storage.
@@ -143,6 +146,7 @@ impl Member {
             mailboxes,
             timeout,
             _file: open_file,
+            reversal: Cell::default(),
         })
     }
 
@@ -183,14 +187,11 @@ impl Member {
             }
             None => record.map(|record| Operation::Undo(vec![record])),
         };
-        match (self.sync_after_write().await, reversal) {
-            (Err(error), Some(reversal)) if self.store.status().storage.kind == StorageKind::Memory => {
-                let problem = error.to_string();
-                self.write(reversal).await?;
-                Err(format!("the former value stays; {problem}").into())
-            }
-            (synced, _) => synced,
-        }
+        let is_in_memory = self.store.status().storage.kind == StorageKind::Memory;
+        self.reversal.set(reversal.filter(|_| is_in_memory));
+        self.sync_after_write().await?;
+        self.reversal.set(None);
+        Ok(())
     }
 
     /// Waits until others have all writes and files. The timeout begins anew with each file.
@@ -228,6 +229,12 @@ impl Member {
     /// Closes the store. Uploads first, because the source of the writes may leave soon. Fails
     /// if its file lacks changes.
     pub(crate) async fn close(self) -> Result<()> {
+        if let Some(reversal) = self.reversal.take() {
+            match self.write(reversal).await {
+                Ok(()) => eprintln!("gossipstore: the former value stays"),
+                Err(error) => eprintln!("gossipstore: the former value may be lost; {error}"),
+            }
+        }
         for mailbox in self.store.status().mailboxes {
             if mailbox.has_stranded_writes {
                 eprintln!("gossipstore: {}: {STRANDED}", mailbox.relay);
@@ -443,6 +450,7 @@ fn writers(status: &Status) -> impl Iterator<Item = &PeerStatus> {
 
 pub(crate) fn parse_invitation(link: &str) -> Result<Invitation> {
     let fragment = link.split_once('#').map_or(link, |(_, fragment)| fragment);
+    // No page reads a bare fragment, so a reported link must not name a store by it.
     let text = fragment.split(['&', '?']).find_map(|part| part.strip_prefix("join="));
-    Ok(Invitation::decode(text.unwrap_or(fragment))?)
+    Ok(Invitation::decode(text.unwrap_or(link))?)
 }

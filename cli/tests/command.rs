@@ -87,6 +87,19 @@ async fn a_file_that_the_mailbox_refuses_leaves_the_former_value() {
             .contains("the former value stays")
     );
     assert_eq!(shell.run("get doc", 0).await, "1");
+
+    #[cfg(unix)]
+    {
+        let mut put = shell.command("files put doc large").spawn().unwrap();
+        while shell.run("get doc", 0).await == "1" && put.try_wait().unwrap().is_none() {}
+        Command::new("kill")
+            .arg(put.id().unwrap().to_string())
+            .status()
+            .await
+            .unwrap();
+        assert_eq!(put.wait().await.unwrap().code(), Some(2));
+        assert_eq!(shell.run("get doc", 0).await, "1");
+    }
 }
 
 #[tokio::test]
@@ -103,6 +116,8 @@ async fn a_store_that_is_taken_down_does_not_come_back() {
         let ambiguous = take_down(ADMIN_SECRET, &own).replace('#', other);
         assert!(shell.run(&ambiguous, 2).await.contains("several invitations"));
     }
+    let bare = take_down(ADMIN_SECRET, &own).replace("#join=", "?join=other#");
+    shell.run(&bare, 2).await;
     assert_eq!(shell.run_as_guest(&read, 0).await, "1");
 
     let both = format!(" --relay ws://127.0.0.1:1{own}");
