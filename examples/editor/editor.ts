@@ -1,8 +1,10 @@
 // A text that several people edit with CodeMirror.
+
+import { keymap } from '@codemirror/view';
 import { defineCollection, defineSchema, GossipStore, typed } from '@gossipstore/core';
 import { yjs } from '@gossipstore/core/yjs';
 import { basicSetup, EditorView } from 'codemirror';
-import { yCollab } from 'y-codemirror.next';
+import { yCollab, yUndoManagerKeymap } from 'y-codemirror.next';
 import { UndoManager } from 'yjs';
 import { seed } from '../seed.js';
 import { relays } from '../settings.js';
@@ -23,7 +25,13 @@ const { doc, awareness } = await page.body.open();
 const text = doc.getText();
 new EditorView({
   doc: text.toString(),
-  extensions: [basicSetup, EditorView.lineWrapping, yCollab(text, awareness, { undoManager: new UndoManager(text) })],
+  extensions: [
+    // First, because the undo of `basicSetup` would take back the edits of others.
+    keymap.of(yUndoManagerKeymap),
+    basicSetup,
+    EditorView.lineWrapping,
+    yCollab(text, awareness, { undoManager: new UndoManager(text) }),
+  ],
   parent: element('editor'),
 });
 

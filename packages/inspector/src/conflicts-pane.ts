@@ -38,7 +38,10 @@ export class ConflictsPane implements Pane {
         place: key,
         versions: values,
         dots: await dots(store, key),
-        keep: (value) => store.set(key, value, { context }),
+        keep: async (value) => {
+          const expiresAt = await store.expiresAt(key);
+          await store.set(key, value, { context, ttl: expiresAt && Math.max(1, expiresAt - Date.now()) });
+        },
       });
     }
     for (const name of collections) {

@@ -57,6 +57,11 @@ test('editor: two people write into one text, and see each other', async ({ open
   await expect(ann.locator('.cm-ySelectionInfo')).toHaveText('Ben');
   await ann.reload();
   await expect.poll(() => editorText(ann)).toBe('1. Hello world, and all');
+  // Ann has nothing to undo since her reload.
+  await text(ben).press('!');
+  await expect.poll(() => editorText(ann)).toContain('!');
+  await text(ann).press('Control+z');
+  expect(await editorText(ann)).toContain('!');
 });
 
 test('document: an invited person sees the sample once', { tag: '@gate' }, async ({ openExample }) => {

@@ -19,7 +19,7 @@ interface Props {
   readonly children?: ReactNode;
 }
 
-/** One board of a list. An account lists only names, so the row opens the board for its title. */
+/** One board of a list. The title is part of the board's data, so the row opens the board. */
 export function BoardRow({ name, account, href, problem, children }: Props) {
   const key = `${account?.id ?? 'device'}/${name}`;
   const { data: store, error } = useStore(key, () => GossipStore.open(name, { schema, account }));

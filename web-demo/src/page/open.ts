@@ -78,6 +78,8 @@ export async function openBoard(
   const board = new Board(store);
   if (store.name === OWN_BOARD) {
     const fill = async () => {
+      // The board may have been handed over.
+      if (!canEdit(store)) return;
       // After a loss of the storage the cards come back from the others.
       if (!store.status.storage.lost && !(await board.trips.get(TRIP))) await seed(board);
       await board.introduce({ colour: 0 });

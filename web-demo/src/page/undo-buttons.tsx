@@ -23,7 +23,7 @@ export function UndoButtons() {
     const onKeyDown = (event: KeyboardEvent) => {
       if (event.key.toLowerCase() !== 'z' || !(event.ctrlKey || event.metaKey)) return;
       // Text fields have an undo of their own.
-      if ((event.target as Element).closest('input:not([type]), [contenteditable], .phone')) return;
+      if ((event.target as Element).closest('input:not([type]), textarea, [contenteditable], .phone')) return;
       event.preventDefault();
       void reverse(event.shiftKey ? 'redo' : 'undo');
     };

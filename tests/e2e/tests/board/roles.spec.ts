@@ -75,4 +75,6 @@ test('a late guest waits until it is let in, gets the board, and its first owner
   await ada.button('Leave').click();
   await expect(ada.root).toContainText('You have left this board.');
   await expect(late.page.getByText('Remove them to make that final.')).toBeVisible();
+  await ada.page.reload();
+  await expect(ada.root).toContainText('You have left this board.');
 });

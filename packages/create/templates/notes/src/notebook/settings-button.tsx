@@ -1,3 +1,4 @@
+import { GossipStoreError } from '@gossipstore/core';
 import type { Account, AccountStore } from '@gossipstore/core/account';
 import { useStatus, useView } from '@gossipstore/core/react';
 import { Ellipsis } from 'lucide-react';
@@ -52,7 +53,14 @@ function Leave({ notebook }: { notebook: Notebook }) {
   if (isOwner && members.length > 1) return <p>You own this notebook. To delete it, first remove its other members.</p>;
 
   async function leave(discard: boolean) {
-    if (isOwner) await notebook.clear({ everywhere: true });
+    if (isOwner && !discard) {
+      // Somebody may have joined while this device was away, and `clear` would delete their notes.
+      await notebook.synced({ signal: AbortSignal.timeout(10_000) }).catch((cause) => {
+        throw new GossipStoreError('UnsavedWrites', 'the notebook is not synced', { cause });
+      });
+      if (notebook.members.current.length > 1) return;
+      await notebook.clear({ everywhere: true });
+    }
     await notebook.leave({ discard });
     location.replace(hrefOf());
   }
