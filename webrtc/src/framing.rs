@@ -73,9 +73,8 @@ pub(crate) fn encode_flag(flag: Flag) -> [u8; 3] {
     [2, TAG_FLAG, flag as u8]
 }
 
-/// Decodes the messages of a channel into frames. Usually a message is one frame, whose payload is
-/// then not copied. But a frame may extend over several messages, and a message may contain several
-/// frames.
+/// Decodes the messages of a channel into frames. Usually a message is one frame. But a frame may
+/// extend over several messages, and a message may contain several frames.
 #[derive(Default)]
 pub(crate) struct Decoder {
     message_rest: Bytes,

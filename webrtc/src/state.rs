@@ -114,7 +114,8 @@ impl State {
             let payload = frame.into_payload();
             if self.read == Read::Open && !payload.is_empty() {
                 self.unread_cost += cost(&payload);
-                self.unread.push_back(payload);
+                // A slice would hold the whole message, which may be far longer.
+                self.unread.push_back(Bytes::copy_from_slice(&payload));
                 if self.unread_cost > capacity.min(UNREAD_BYTES_MAX) {
                     return self.reset(AbortReason::Overrun);
                 }
@@ -481,5 +482,15 @@ mod tests {
             while let Some(Ok(1..)) = state.read(&mut [0; 64]) {}
             prop_assert_eq!(state.unread_cost(), 0);
         }
+    }
+
+    #[test]
+    fn unread_data_does_not_hold_its_message() {
+        let mut frame = Vec::new();
+        encode_payload(&[7], &mut frame);
+        frame.resize(1_000, 0);
+        let (mut state, message) = (State::default(), Bytes::from(frame));
+        assert_eq!(state.receive(message.clone(), CAPACITY), None);
+        assert!(message.is_unique());
     }
 }

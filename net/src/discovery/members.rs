@@ -173,13 +173,21 @@ impl Members {
         // Each relay may fill only its share of the remembered members, so that one relay cannot
         // displace the members of others.
         let share = MEMBERS_KNOWN_MAX / self.relays.len();
+        // A relay that was alone may have taken more.
+        let mut others = 0;
+        self.members.retain(|_, member| {
+            let is_spare =
+                member.state == State::Idle && member.introducers.is_empty() && !member.relays.contains(relay);
+            others += usize::from(is_spare);
+            !is_spare || others + share <= MEMBERS_KNOWN_MAX
+        });
         let reported = self.members.values().filter(|member| member.relays.contains(relay));
         let mut reported = reported.count();
         for (member, seconds) in members {
             if reported >= share && !self.members.contains_key(&member) {
                 continue;
             }
-            let until = now + Duration::from_secs(seconds.min(REGISTRATION_TTL_SECONDS.max(24 * 60 * 60)));
+            let until = now + Duration::from_secs(seconds.min(24 * 60 * 60));
             reported += usize::from(self.record_registration(member, *relay, until, now));
         }
     }

@@ -5,44 +5,37 @@
 //! The list is a frame of the link (core/PROTOCOL.md, section 6). It is sent when a direct link
 //! opens and whenever the list has changed, and replaces the previous one.
 
-use gossipstore_core::{ordered::OrderedMap, wire::Message};
+use gossipstore_core::{ordered::OrderedSet, wire::Message};
 use libp2p::PeerId;
 
 /// The members that have reservations at this node.
 #[derive(Debug, Default)]
 pub(crate) struct Introductions {
-    /// The number of reservations of each member. A member has two while it moves from one
-    /// connection to another.
-    counts: OrderedMap<PeerId, usize>,
+    members: OrderedSet<PeerId>,
 }
 
 impl Introductions {
     /// Records that a member has made a reservation, so that others can reach it through this node.
     /// Returns whether the list has changed.
     pub(crate) fn add(&mut self, member: PeerId) -> bool {
-        let reservations = self.counts.entry(member).or_default();
-        *reservations += 1;
-        *reservations == 1
+        self.members.insert(member)
     }
 
-    /// Records that a reservation has ended. Returns whether the list has changed.
+    /// Records that the last connection of a member has ended. Returns whether the list has
+    /// changed.
     pub(crate) fn remove(&mut self, member: PeerId) -> bool {
-        let Some(reservations) = self.counts.get_mut(&member) else {
-            return false;
-        };
-        *reservations -= 1;
-        *reservations == 0 && self.counts.remove(&member).is_some()
+        self.members.remove(&member)
     }
 
     pub(crate) fn contains(&self, member: &PeerId) -> bool {
-        self.counts.contains_key(member)
+        self.members.contains(member)
     }
 
     /// Returns the list for one store as a frame. It must not name the members of other stores.
     pub(crate) fn frame(&self, is_in_store: &dyn Fn(&PeerId) -> bool) -> Vec<u8> {
         let listed = self
-            .counts
-            .keys()
+            .members
+            .iter()
             .filter(|member| is_in_store(member))
             .take(Message::MEMBERS_MAX);
         let ids = Vec::from_iter(listed.map(|member| member.to_bytes()));
@@ -74,7 +67,7 @@ mod tests {
         assert_eq!(decode_introduction(&introductions.frame(&|_| true)), Some(vec![]));
         assert!(introductions.add(one) && introductions.add(other));
         // The member moves from one connection to another and has two reservations for a moment.
-        assert!(!introductions.add(one) && !introductions.remove(one));
+        assert!(!introductions.add(one));
         let mut both = [one, other];
         both.sort();
         assert_eq!(
@@ -98,7 +91,7 @@ mod tests {
             introductions.add(PeerId::random());
         }
         let mut frame = introductions.frame(&|_| true);
-        let listed = introductions.counts.keys().take(Message::MEMBERS_MAX).copied();
+        let listed = introductions.members.iter().take(Message::MEMBERS_MAX).copied();
         assert_eq!(decode_introduction(&frame), Some(listed.collect()));
         let one = PeerId::random().to_bytes();
         frame.push(one.len() as u8);

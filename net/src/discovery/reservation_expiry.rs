@@ -2,7 +2,7 @@
 //!
 //! A relay states when a reservation expires, in seconds since 1970 by its own clock (circuit relay
 //! v2, `Reservation.expire`). libp2p's client compares that with this device's clock. If the two
-//! relays differ by more than the reservation lasts, the client refuses the reservation, and no
+//! clocks differ by more than the reservation lasts, the client refuses the reservation, and no
 //! setting changes that. So the relay's answer is rewritten on its way to the client: the date is
 //! converted to this device's clock. The original date also shows the relay's time.
 //! The same answer lists the relay's further services.

@@ -203,6 +203,15 @@ impl Endpoint {
                 driver.add_relays_to(&mut relays);
             }
             self.connections.set_relays(&relays, now);
+            // The token in use may be that of a store that has left, and may have been refused.
+            let mut tokens = self.drivers.iter().filter_map(Driver::token);
+            if !tokens
+                .clone()
+                .any(|token| self.connections.token.as_ref() == Some(token))
+                && let Some(token) = tokens.next()
+            {
+                self.connections.set_token(token, now);
+            }
             // A store has come before the endpoint could end.
             self.last_to_leave.take_if(|_| !self.drivers.is_empty());
         }

@@ -110,7 +110,7 @@ pub(crate) struct Handler {
     is_gossip_next: bool,
     messages: GossipQueue,
     pings: Pings,
-    /// An error to report. It is reported once, after which the handler does nothing.
+    /// An error to report. It is reported once, after which the handler only answers pings.
     failure: Option<LinkError>,
     has_failed: bool,
 }
@@ -369,11 +369,14 @@ impl ConnectionHandler for Handler {
             }
             Poll::Pending => {}
         }
-        let event = ready!(self.poll_link(cx)).unwrap_or_else(|error| {
-            self.fail(error);
-            FromHandler::Failed(self.failure.take().expect("`fail` has just set it"))
-        });
-        Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(event))
+        match ready!(self.poll_link(cx)) {
+            Ok(event) => Poll::Ready(ConnectionHandlerEvent::NotifyBehaviour(event)),
+            Err(error) => {
+                // The next poll reports it, unless an earlier error was reported already.
+                self.fail(error);
+                self.poll(cx)
+            }
+        }
     }
 
     // The connection polls the handler after each of these methods, so nothing has to be woken.
@@ -445,5 +448,19 @@ impl ConnectionHandler for Handler {
             }),
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_one_failure_if_a_stream_ends_beside_a_violation() {
+        let (mut handler, cx) = (Handler::idle(), &mut Context::from_waker(std::task::Waker::noop()));
+        handler.end_reason = Some(LinkError::Io(io::ErrorKind::BrokenPipe.into()));
+        handler.fail(LinkError::Malformed);
+        assert!(handler.poll(cx).is_ready());
+        assert!(handler.poll(cx).is_pending());
     }
 }

@@ -224,15 +224,15 @@ fn forgets_a_device_that_does_not_have_the_store_open() {
 fn a_relay_that_invents_members_does_not_block_those_of_another() {
     let mut fixture = Fixture::with_reported(&[]);
     let honest = PeerId::random();
-    fixture.members.on_relay_connected(honest, fixture.now);
     for _ in 0..4 {
         let invented: Vec<_> = (0..256).map(|_| PeerId::random()).collect();
         fixture.report(&invented);
     }
-    assert!(fixture.members.members.len() <= MEMBERS_KNOWN_MAX / 2);
+    fixture.members.on_relay_connected(honest, fixture.now);
     let members = [(); 3].map(|()| PeerId::random());
     let reported = members.iter().map(|member| (*member, REGISTRATION_TTL_SECONDS));
     fixture.members.on_discovered(&honest, reported, fixture.now);
+    assert_eq!(fixture.members.members.len(), MEMBERS_KNOWN_MAX / 2 + members.len());
     let dialled = dialled(&fixture.tick());
     assert_eq!(dialled.len(), MEMBERS_TARGET);
     assert!(members.iter().all(|member| dialled.contains(member)));

@@ -49,7 +49,7 @@ pub(super) struct Connections {
     pub(super) notices: VecDeque<Notice>,
     ice: Option<Vec<IceServer>>,
     /// The latest token of any store. All are for the same user.
-    token: Option<Token>,
+    pub(super) token: Option<Token>,
     /// The dials to devices, each with the relays and members through which it leads.
     dials: HashMap<ConnectionId, (PeerId, Vec<PeerId>)>,
     /// For each link with a channel: its best connection, and the relays of its stores.

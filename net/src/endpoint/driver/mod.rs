@@ -19,6 +19,7 @@ use crate::{
     discovery::{members::Members, namespaces::Namespaces, registrations::Registrations, requests::Request},
     gossip::{Gossip, payload_of},
     link::{channels::StoreKey, peers::Peers},
+    options::Token,
     replica::{
         Outgoing, Phase, SharedReplica,
         network::{Settings, SocketWait},
@@ -114,6 +115,10 @@ impl Driver {
 
     pub(super) fn on_clock_jump(&self) {
         self.replica.on_clock_jump();
+    }
+
+    pub(super) fn token(&self) -> Option<&Token> {
+        self.settings.token.as_ref()
     }
 
     pub(super) fn set_pace(&mut self, pace: Pace) {
