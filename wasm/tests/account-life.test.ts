@@ -193,3 +193,33 @@ it('gives up on a link whose dialog was closed @gate', async () => {
   abort.abort();
   await failure('InvitationEnded', () => signIn({ link, onWords() {} }));
 }, 60_000);
+
+it('does not join again by a link that an adopted member has never needed', async () => {
+  const [ada, device] = [await open(relay.device()), relay.device()];
+  let name = '';
+  for (const link of [await ada.link({ uses: 1 }), await ada.link()]) {
+    await ada.synced();
+    await using ben = await GossipStore.join(link, device);
+    await ben.synced();
+    name = ben.name;
+  }
+  const { account, phrase } = await Account.create(device);
+  await closing(account).adopt(name);
+  await ada.members.remove(ada.members.current[1]?.id as string);
+  await ada.synced();
+  const again = await open({ account: await signIn({ phrase }) }, name);
+  await expect.poll(() => again.status.access).toBe('removed');
+});
+
+it('does not secure a store in which a visitor waits to be a member', async () => {
+  const ada = await open(relay.device());
+  const links = [await ada.link({ public: true }), await ada.link({ uses: 1 })] as const;
+  await ada.synced();
+  await closing(await GossipStore.join(links[1], relay.device())).synced();
+  const { account, phrase } = await create();
+  for (const link of links) await GossipStore.join(link, { account });
+  await expect.poll(() => ada.members.waiting).toHaveLength(1);
+  await (account as unknown as { session: { store: GossipStore } }).session.store.synced();
+  const { failed } = await (await signIn({ phrase })).signOutOthers({ phrase });
+  expect(failed).toMatchObject([{ error: { code: 'AwaitingApproval' } }]);
+});

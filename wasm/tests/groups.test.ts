@@ -258,3 +258,23 @@ it('tells the other devices of a member that has left why they cannot sync', asy
     expect((await failure('Removed', () => store.synced())).message).toContain('has left');
   expect(await onPhone.get('unsent')).toBe(1);
 });
+
+it('joins and leaves repeatedly after a lock-out', async () => {
+  const { bens, phrase, ada, ben } = await trip();
+  await bens.signOutOthers({ phrase });
+  for (let store = ben, round = 0; round < 2; round += 1) {
+    await store.leave();
+    const link = await ada.link({ uses: 1 });
+    await ada.synced();
+    store = await GossipStore.join(link, { account: bens });
+    await store.synced();
+  }
+});
+
+it('keeps the role if `leave` is aborted', async () => {
+  const { ben } = await trip();
+  await ben.disconnect();
+  await ben.set('k', 1);
+  await expect(ben.leave({ discard: true, signal: AbortSignal.timeout(300) })).rejects.toThrow();
+  expect(ben.status.access).toBe('writer');
+});

@@ -4,7 +4,9 @@ use alloc::sync::Arc;
 
 use super::{Roster, RosterOutput};
 use crate::{
-    membership::{Column, DecryptionKeys, Enrollment, Identity, KeyPair, Log, Operation, Refusal, Role, Ticket, Value},
+    membership::{
+        Column, DecryptionKeys, Enrollment, Identity, KeyPair, Log, Membership, Operation, Refusal, Role, Ticket, Value,
+    },
     replica::{Input, Rights},
     time::Timestamp,
 };
@@ -93,6 +95,17 @@ impl Roster {
         self.store();
         self.announce(&Arc::clone(&self.log), None, now);
         self.outputs.push_back(RosterOutput::Changed);
+    }
+
+    /// Returns the membership for another storage. It lacks a ticket that was needless here: the
+    /// other storage would take it for a new one, and join by it after a removal.
+    pub fn portable_membership(&self) -> Membership {
+        let is_removed = |claim: &Claim| self.log.table().removes(claim.join.enrollment());
+        let is_needless = self.record.is_ticket_spent && !self.claim.as_ref().is_some_and(is_removed);
+        Membership {
+            ticket: self.record.tickets.iter().rev().nth(is_needless.into()).cloned(),
+            ..self.membership.clone()
+        }
     }
 
     /// Returns the *application*: the join, the last rekey and the first name with which this

@@ -97,7 +97,9 @@ impl Members {
         // `access` alone is not enough here: a member that has left also counts as waiting, if the
         // thief has asked to join in its name. The log has that member, and stores its rekey.
         let is_logged = log.member(&me).is_some();
-        if !is_logged && matches!(access, Access::Joining | Access::Waiting) {
+        // With a public link this device is a visitor, but another one may have asked to join.
+        let waits = matches!(access, Access::Joining | Access::Waiting) || !log.enrollments_of(&me).is_empty();
+        if !is_logged && waits {
             // No log would store the rekey, and the old keys would count once it is accepted.
             return Err(MembersError::NotAccepted);
         }

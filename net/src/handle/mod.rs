@@ -68,7 +68,7 @@ impl Handle {
     /// Returns the secrets that make this device a member; see
     /// [`Options::recovery`](crate::Options::recovery).
     pub fn membership(&self) -> Membership {
-        self.replica.read_roster(|roster, _| roster.membership().clone())
+        self.replica.read_roster(|roster, _| roster.portable_membership())
     }
 
     /// Returns the access to members and invitations.

@@ -432,7 +432,7 @@ impl Log {
             }
         }
         for member in self.members() {
-            if member.role.is_none() || member.generation() > 1 {
+            if member.role.is_none() || member.generation() > 0 {
                 text.put(&member.keys.encryption.0);
                 text.byte(member.role.is_none().into());
             }

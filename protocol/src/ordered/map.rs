@@ -86,11 +86,6 @@ impl<K, V> OrderedMap<K, V> {
         self.chunks.iter_mut().flatten().map(|(_, value)| value)
     }
 
-    /// Turns the map into its keys, in order.
-    pub fn into_keys(self) -> impl DoubleEndedIterator<Item = K> {
-        self.into_iter().map(|(key, _)| key)
-    }
-
     /// Turns the map into its values, in the order of their keys.
     pub fn into_values(self) -> impl DoubleEndedIterator<Item = V> {
         self.into_iter().map(|(_, value)| value)

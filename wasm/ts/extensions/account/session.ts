@@ -132,7 +132,9 @@ export class Session {
     const { name, invitation } = options;
     let isNewStore = false;
     const add = async () => {
-      this.#checkFree(name, invitation !== undefined);
+      // A hidden entry of the same store must not keep the new one out.
+      const holder = this.find(name);
+      if (!(holder?.isHidden && holder.id === options.store)) this.#checkFree(name, invitation !== undefined);
       const named = options.relays ?? (invitation ? (await core.decode(invitation)).relays : []);
       isNewStore = invitation === undefined;
       return this.add(name, named.length > 0 ? [...named] : this.relays, invitation);

@@ -22,10 +22,14 @@ export async function whyNotInMailbox(
   signal?: AbortSignal,
   accepts: (status: Status) => boolean = () => true,
 ): Promise<string | undefined> {
-  const { pending, documents } = store.internals;
-  await pending.allSettled(signal);
-  await documents.save();
+  await flush(store, signal);
   return whyUnsaved(store.internals.statusSource, (status) => isInMailbox(status) && accepts(status), signal);
+}
+
+/** Waits for the calls of one opening, and stores the edits of its documents. */
+async function flush({ internals }: GossipStore, signal: AbortSignal | undefined): Promise<void> {
+  await internals.pending.allSettled(signal);
+  await internals.documents.save();
 }
 
 /** Uploads all stores of this device. Rejects with `UnsavedWrites` if one has no complete copy. */
@@ -57,9 +61,8 @@ export async function uploadAll(session: Session, options: ProgressOptions): Pro
       throw new GossipStoreError('UnsavedWrites', 'its relays cannot be reached');
     }
     if (!entry) throw new GossipStoreError('UnsavedWrites', 'the account does not list it');
-    // The application may have calls under way that have not reached the engine.
-    for (const [store, other] of session.replicas.stores)
-      if (other === part) await store.internals.pending.allSettled();
+    // The application may have calls and edits that have not reached the engine.
+    for (const [store, other] of session.replicas.stores) if (other === part) await flush(store, options.signal);
     await withStore(session.openEntry(entry), check);
   });
   // Last, because a store without its entry cannot be found again.
