@@ -118,7 +118,7 @@ pub async fn summarize(name: &str, mut storage: Box<dyn Storage>) -> Result<Opti
     let relays = membership.membership.relays.clone();
     let Opening {
         loading,
-        catalog,
+        mut catalog,
         validated,
         mut writer,
         ..
@@ -126,9 +126,10 @@ pub async fn summarize(name: &str, mut storage: Box<dyn Storage>) -> Result<Opti
     let events = usize::try_from(loading.opening().unconfirmed()).unwrap_or(usize::MAX);
     let mut others = usize::from(validated.roster.has_unsent_change());
     // Only the entries tell which files are still in use.
-    if catalog.unsent().next().is_some()
+    if (catalog.is_damaged() || catalog.unsent().next().is_some())
         && let Some(Opened { replica, .. }) = loading.finish(writer.storage()).await?
     {
+        catalog.rebuild(replica.store().files().map(|entry| entry.file), Timestamp::default());
         others += catalog.unsent().filter(|(id, _)| replica.store().refers_to(id)).count();
     }
     Ok(Some(Summary {
@@ -179,8 +180,10 @@ impl Opening {
         }
         let (membership, before) = secrets::load_or_create(&options, &mut *storage).await?;
         let relays = &membership.membership.relays;
-        let mut former_relays = before.iter().flat_map(|before| &before.relays);
-        let has_left_relay = !relays.is_empty() && former_relays.any(|relay| !address::is_listed(relays, relay));
+        // An opening without relays has forgotten the earlier ones, but not their confirmations.
+        let has_left =
+            |former: &[String]| former.is_empty() || former.iter().any(|relay| !address::is_listed(relays, relay));
+        let has_left_relay = !relays.is_empty() && before.as_ref().is_some_and(|before| has_left(&before.relays));
         Ok(Self {
             is_new: is_new || before.is_none(),
             has_left_relay,

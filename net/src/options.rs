@@ -36,7 +36,7 @@ pub struct Options {
     pub invitation: Option<Invitation>,
     /// The name that the member takes, unless it has one.
     pub member_name: Option<String>,
-    /// The multiaddresses of the relays, each ending in `/p2p/<peer id>`. With an empty list the
+    /// The URLs or multiaddresses of the relays. With an empty list the
     /// store stays on this device. If omitted, the relays of the last opening are used, and at the
     /// first opening those of the invitation.
     pub relays: Option<Vec<String>>,

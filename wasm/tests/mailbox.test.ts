@@ -164,3 +164,18 @@ it('names the rows that are unsent, by a field or by a file, until a mailbox has
   await relay.start();
   await new Promise<void>((resolve) => unsent.subscribe((ids) => ids.size === 0 && resolve()));
 });
+
+it('`export` after an erasure does not pass for current', async () => {
+  const { ada } = await start();
+  await ada.eraseMailbox();
+  await failure('MailboxUnreachable', () => ada.export());
+});
+
+it('goes on after an erasure that has reached no mailbox', async () => {
+  const { ada } = await start();
+  await ada.disconnect();
+  await ada.set('late', 1);
+  await failure('MailboxUnreachable', () => ada.eraseMailbox({ discard: true }));
+  await ada.reconnect();
+  await ada.synced();
+});

@@ -70,6 +70,11 @@ impl Replica {
     pub(super) fn on_mailbox_read(&mut self, theirs: &VersionVector, now: Timestamp) {
         let is_own = |(author, _): &(_, u64)| self.store.own_authors().contains(author);
         let missing: VersionVector = self.store.vector().beyond(theirs).filter(is_own).collect();
+        // An empty mailbox was erased, lost or never filled. It does not show what the writers
+        // have.
+        if theirs.is_empty() && missing.is_empty() {
+            return;
+        }
         // The mailbox has lost writes of this former writer. Only a writer can bring them back.
         if self.commands.rights == Rights::Read
             && matches!(self.upkeep.reload, ReloadState::Idle)

@@ -182,10 +182,12 @@ impl MailboxSync {
 
     /// Returns the result of that request, as soon as each mailbox has answered or has failed.
     pub(super) fn poll_refresh(&self, number: u64, scope: RefreshScope) -> Poll<Result<(), String>> {
-        let mut copies = self
-            .copies
-            .iter()
-            .filter(|copy| self.erasure.is_none() && copy.mailbox.exists());
+        if self.erasure.is_some() {
+            return Poll::Ready(Err(
+                "the mailboxes were erased, and are not read until the next write".into()
+            ));
+        }
+        let mut copies = self.copies.iter().filter(|copy| copy.mailbox.exists());
         let is_enough = scope == RefreshScope::Reachable && copies.clone().any(|copy| copy.refreshes.read >= number);
         let is_awaited =
             |copy: &RelayCopy| copy.refreshes.ended < number && !(is_enough && copy.reach.error().is_some());

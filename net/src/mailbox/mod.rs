@@ -212,16 +212,22 @@ impl Mailboxes {
                 return Err(EraseError::ValuesMissing);
             }
             self.lock().begin_erasure();
-            let _erasing = Erasing(self);
+            let erasing = Erasing(self);
+            let mut has_erased = false;
             let mut outcome = Ok(());
             for mailbox in &mailboxes {
                 let erased = match mailbox.connect().await {
                     Ok(client) => client.erase().await,
                     Err(error) => Err(error),
                 };
+                has_erased |= erased.is_ok();
                 if mailbox.exists() {
                     outcome = outcome.and(erased);
                 }
+            }
+            drop(erasing);
+            if !has_erased {
+                self.lock().visit_anew(|_| false);
             }
             Ok(outcome?)
         })

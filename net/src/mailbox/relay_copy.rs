@@ -69,6 +69,8 @@ pub(super) struct RelayCopy {
     last_contact: Option<((Client, Packs), Timestamp)>,
     /// The events in the last list. Kept while the relay cannot be reached.
     pub(super) stored: Option<Arc<VersionVector>>,
+    /// Whether that list has had a [`Defect`].
+    has_defect: bool,
     /// Until when links wait for the relay's log.
     awaited_until: Option<Timestamp>,
     /// The state of the replica at the last [`Self::last_request`].
@@ -127,8 +129,6 @@ struct Work {
     /// this device. Another digest makes an upload step due.
     log: Option<LogDigest>,
     error: Option<String>,
-    /// Whether the last list has had a [`Defect`].
-    has_defect: bool,
 }
 
 impl RelayCopy {
@@ -142,6 +142,7 @@ impl RelayCopy {
             work: Work::default(),
             last_contact: None,
             stored: None,
+            has_defect: false,
             awaited_until: Some(now + LOG_TIMEOUT),
             last_sent: None,
             refreshes: Refreshes::default(),
@@ -399,7 +400,7 @@ impl RelayCopy {
             valid_at_recovery: self.valid_at_recovery(),
             log: self.work.log,
             has_stranded_writes: self.work.packs.as_ref().is_some_and(has_stranded),
-            has_defect: self.work.has_defect,
+            has_defect: self.has_defect,
             error: self.work.error.clone(),
         }
     }
@@ -546,8 +547,8 @@ impl RelayCopy {
         if defect.is_none() {
             self.refreshes.read = self.refreshes.reading;
         }
+        self.has_defect = defect.is_some();
         let work = &mut self.work;
-        work.has_defect = defect.is_some();
         if step == Step::Upload || defect.is_some() {
             let lack_of_room = client.visits().log.lacks_room().then_some(NO_ROOM_FOR_LOG);
             work.error = defect.map(explain).or(lack_of_room).map(Into::into);
@@ -640,7 +641,7 @@ impl Work {
 fn explain(defect: Defect) -> &'static str {
     match defect {
         Defect::Damaged => {
-            "a part of it cannot be read, so data may be missing here; the next member who has the data repairs it, \
+            "a part of it cannot be read, so data may be missing here; members repair it once a writer has missed it, \
              or `eraseMailbox` gives that part up"
         }
         Defect::Locked => "its key was not given to this member yet; that happens when a writer is online",

@@ -127,11 +127,11 @@ impl State {
         let mut writers = self.links.peers().keys().filter(is_writer);
         let is_synced = writers.any(|peer| self.replica.in_sync(*peer) == Some(true)) || self.has_read_mailboxes();
         // The first owner derives its place in the log from its secret, so a relay or a device that
-        // has never seen the store looks like one with an empty store. Unless they have sent
-        // something, the data may be in a mailbox that is not read yet.
+        // has never seen the store looks like one with an empty store. A log proves nothing either,
+        // because readers bring one. Unless events have come, the data may be in a mailbox that is
+        // not read yet.
         let own = self.replica.store().own_authors();
-        let has_received = self.roster.log().members().len() > 1
-            || self.replica.vector().iter().any(|(author, _)| !own.contains(&author));
+        let has_received = self.replica.vector().iter().any(|(author, _)| !own.contains(&author));
         let is_synced = is_synced && (has_received || !self.has_unread_mailbox());
         if is_synced && Access::from(self.roster.access()).is_reader() {
             self.roster.on_arrived();

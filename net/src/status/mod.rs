@@ -429,7 +429,7 @@ impl Status {
             .filter(|peer| peer.role >= MemberRole::Writer && self.access.is_writer());
         let is_copied = self.pending == 0 || self.storage.unsaved == 0 && writers.clone().any(|peer| peer.in_sync);
         let is_saving = |mailbox: &MailboxStatus| match mailbox.state {
-            MailboxState::Saved => self.files.pending > 0,
+            MailboxState::Saved => self.files.pending > 0 || self.storage.unsaved > 0 && !is_storage_failing,
             state => state == MailboxState::Saving,
         };
         let sync = if is_copied && self.files.pending == 0 {
