@@ -10,8 +10,8 @@ use base64ct::{Base64UrlUnpadded, Encoding as _};
 use gossipstore_relay_protocol::members::Identity;
 
 /// The id under which a replica writes: 8 random bytes, drawn at the first write after each
-/// opening, and the [`MemberId`]. It is never read back from disk, so that no dot is used twice
-/// after a crash that lost writes.
+/// opening and each time that it goes offline, and the [`MemberId`]. It is never read back from
+/// disk, so that no dot is used twice after a crash that lost writes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct AuthorId(pub [u8; 16]);
 
@@ -211,7 +211,7 @@ impl FromStr for PresenceId {
         let number = u64::from_str_radix(text, 16).map_err(|_| ParsePresenceIdError)?;
         // Accept the one form that `Display` writes: `from_str_radix` also takes a sign and other
         // lengths.
-        let is_canonical = text.len() == 16 && !text.starts_with('+');
+        let is_canonical = text.len() == 16 && !text.contains(|c: char| c == '+' || c.is_ascii_uppercase());
         is_canonical.then_some(Self(number)).ok_or(ParsePresenceIdError)
     }
 }

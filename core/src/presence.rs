@@ -66,8 +66,6 @@ struct Entry {
     published_at: Timestamp,
     /// When it expires. Ignored for this replica's own tabs.
     expires_at: Timestamp,
-    /// Whether the link to its host is lost, so that the host may be gone.
-    is_departing: bool,
     /// The value of [`Presences::version`] when its value last changed.
     version: u64,
 }
@@ -193,11 +191,8 @@ impl Presences {
             age: 0,
             value: Some(value),
         };
-        if !self.entries.contains_key(&id)
-            && self.upsert(presence, now, now + GRACE_PERIOD)
-            && let Some(entry) = self.entries.get_mut(&id)
-        {
-            entry.is_departing = true;
+        if !self.entries.contains_key(&id) {
+            self.upsert(presence, now, now + GRACE_PERIOD);
         }
     }
 
@@ -260,7 +255,6 @@ impl Presences {
         }
         for entry in self.entries.values_mut().filter(|entry| entry.host == host) {
             entry.expires_at = entry.expires_at.min(now + GRACE_PERIOD);
-            entry.is_departing = true;
         }
     }
 
@@ -426,7 +420,6 @@ impl Presences {
             value,
             published_at,
             expires_at,
-            is_departing: false,
             version,
         };
         self.entries.insert(id, entry);

@@ -58,6 +58,17 @@ it('`synced` resolves under fake timers', async () => {
 });
 
 describe('the status', () => {
+  it('takes no long answer for a copy while the other disk is full', async () => {
+    const [ada, ben] = [await member(), await member({ storage: { directory: temporaryFolder() } })];
+    await meet(ada, ben);
+    await Promise.all([ada.set('mine', 1), ben.set('large', 'x'.repeat(100_000))]);
+    const full = vi.spyOn(ClassicLevel.prototype, 'batch').mockRejectedValue(new Error('No space left on device'));
+    onTestFinished(() => full.mockRestore());
+    await connect(ada, ben);
+    await expect.poll(() => ada.has('large')).toBe(true);
+    await failure('UnsavedWrites', () => ada.forget());
+  });
+
   const indicator = ({ status }: GossipStore) => [status.sync, status.pending];
 
   it('counts a write from the moment of its call', async () => {

@@ -184,9 +184,7 @@ impl StoragePlanner {
         // Deleting the records of removed values is not urgent. It goes along with a write, a retry
         // or a checkpoint.
         if last.is_some() || maintenance != Maintenance::None {
-            for dot in mem::take(&mut self.dead_bodies) {
-                transaction.delete(RecordKey::Body(dot));
-            }
+            self.delete_dead_bodies(&mut transaction);
         }
         if let Some(Preview { base, patch }) = self.preview.take().filter(|_| self.has_state) {
             base.into_iter()
@@ -423,8 +421,16 @@ impl StoragePlanner {
             false => self.sizes.checkpoint_bytes,
         };
         let written = self.pages.write(store, bytes, transaction, &mut self.draft_values);
+        // An opening finds a dead value only by its entry, which a checkpoint may drop.
+        self.delete_dead_bodies(transaction);
         self.truncate_journal(store, transaction);
         self.backpressure.on_checkpoint(written, self.fill());
+    }
+
+    fn delete_dead_bodies(&mut self, transaction: &mut Transaction) {
+        for dot in mem::take(&mut self.dead_bodies) {
+            transaction.delete(RecordKey::Body(dot));
+        }
     }
 
     /// Truncates the journal before the first commit that is still needed.

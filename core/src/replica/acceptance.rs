@@ -2,7 +2,7 @@
 //! imports all pass [`Replica::accept`].
 //!
 //! Every version vector names each author for ever, so useless authors cost all members memory and
-//! time. A session or a transaction can name any number of them for 18 bytes each. Therefore one
+//! time. A session or a transaction can name any number of them for 19 bytes each. Therefore one
 //! peer may bring at most a tenth of the free author slots per hour. So some slots are always left
 //! for members that write.
 //!

@@ -163,7 +163,8 @@ impl Replica {
 
     /// Ends the backlog if nobody announces it any more. Call it when a source has nothing further.
     pub(super) fn end_stale_backlog(&mut self, now: Timestamp) {
-        if self.end_backlog_if(&|backlog, _| backlog.announced_at + GIVE_UP_AFTER <= now) {
+        // A source of values may have nothing further in this session, and more in the next.
+        if !self.is_fetching() && self.end_backlog_if(&|backlog, _| backlog.announced_at + GIVE_UP_AFTER <= now) {
             self.report_if_complete(now);
         }
     }

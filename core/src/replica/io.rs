@@ -357,7 +357,7 @@ pub enum Event {
         /// The number of events received so far with their values.
         done: u64,
         /// The number of events that the session is expected to bring. For a session that fetches
-        /// deferred values: the number of events that earlier sessions brought.
+        /// deferred values: the number of keys.
         expected: u64,
     },
     /// The [backlog](super::Replica::backlog) has begun, grown or ended.

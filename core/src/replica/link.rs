@@ -119,6 +119,8 @@ pub(super) struct SessionRequest {
     /// The events that the peer has staged, and the live events whose values it misses.
     pub(super) have: LiveDots,
     pub(super) lost: LiveDots,
+    /// Whether a DIGEST has arrived since, which describes a later state of the peer.
+    pub(super) is_overtaken: bool,
     authors: AuthorTable,
     /// Whether HELLO is complete, so that only HAVE frames may follow.
     is_hello_complete: bool,
@@ -177,6 +179,7 @@ impl Link {
             Some(request) if request.tag == hello.tag && !request.is_hello_complete => request,
             // A new HELLO replaces an incomplete one.
             _ => SessionRequest {
+                is_overtaken: false,
                 tag: hello.tag,
                 flags: hello.flags,
                 content_digest: hello.content_digest & !INCOMPLETE,

@@ -64,8 +64,6 @@ pub(super) struct ValueFetcher {
     failed_rounds: u32,
     /// Whether the last session has failed, so that its peer may still have the values.
     has_failed: bool,
-    /// The total number of events of the sessions so far, to report the progress.
-    total_events: u64,
 }
 
 impl Replica {
@@ -306,12 +304,7 @@ impl Replica {
         }
         self.on_step_received(Some(peer), now);
         let remaining = self.store.deferred_count() as u64;
-        // A reopened replica has not counted the events. Use the number of keys.
-        let expected = match self.fetcher.total_events {
-            0 => self.store.len() as u64,
-            total => total,
-        };
-        let expected = expected.max(remaining);
+        let expected = (self.store.len() as u64).max(remaining);
         let done = expected - remaining;
         self.report_progress(peer, 0, Some(Progress { done, expected }));
     }
@@ -334,11 +327,6 @@ impl Replica {
         self.persist(batch);
         self.durability.mark_changed();
         true
-    }
-
-    /// Adds the events of a session to the total that the progress refers to.
-    pub(super) fn add_expected_events(&mut self, events: u64) {
-        self.fetcher.total_events += events;
     }
 
     /// Updates the sets of missing values after some have arrived.

@@ -36,7 +36,7 @@ pub(super) struct WriteJob {
     plan: Plan,
     /// The rest of a [`Command::Clear`](super::Command::Clear).
     clear: Option<Clear>,
-    /// The last batch that the command has produced.
+    /// The batch that the reply waits for: the command's last one, or else the one before it.
     batch: Option<BatchId>,
 }
 
@@ -85,11 +85,13 @@ impl Replica {
             phase: Phase::Begin,
             plan: Plan::default(),
             clear: None,
-            batch: None,
+            batch: self.last_change(),
         };
         match command.kind {
             CommandKind::Write(batch) => {
                 job.size = batch.operations.len();
+                // A batch that only compares succeeds although the storage fails.
+                job.batch = job.batch.filter(|_| job.size > 0);
                 let hlc = self.clock.peek(batch.time.unwrap_or(now));
                 job.phase = Phase::Plan(Planner::new(*batch, &self.store, self.upkeep.expiry.later(now), hlc)?.into());
             }

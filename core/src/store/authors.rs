@@ -1,12 +1,11 @@
 //! Compact numbers for the authors that a store knows.
 
 use alloc::vec::Vec;
-use core::hash::BuildHasher;
 
-use foldhash::fast::FixedState;
-use hashbrown::HashTable;
-
-use crate::id::{AuthorId, Dot};
+use crate::{
+    id::{AuthorId, Dot},
+    ordered::OrderedMap,
+};
 
 /// The number of an author within one store. It is never stored or sent.
 pub(super) type AuthorNumber = u32;
@@ -15,7 +14,8 @@ pub(super) type AuthorNumber = u32;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Authors {
     ids: Vec<AuthorId>,
-    numbers: HashTable<AuthorNumber>,
+    /// Not a hash table, because peers choose the ids, and could make them collide.
+    numbers: OrderedMap<AuthorId, u64>,
 }
 
 impl Authors {
@@ -24,9 +24,7 @@ impl Authors {
     }
 
     pub(super) fn number(&self, id: &AuthorId) -> Option<AuthorNumber> {
-        self.numbers
-            .find(hash(id), |number| self.ids[*number as usize] == *id)
-            .copied()
+        self.numbers.get(id).map(|number| *number as AuthorNumber)
     }
 
     pub(super) fn intern(&mut self, id: AuthorId) -> AuthorNumber {
@@ -36,8 +34,7 @@ impl Authors {
         let number = u32::try_from(self.ids.len())
             .expect("a version vector has at most AUTHORS_MAX authors, which fits 32 bits");
         self.ids.push(id);
-        self.numbers
-            .insert_unique(hash(&id), number, |number| hash(&self.ids[*number as usize]));
+        self.numbers.insert(id, number.into());
         number
     }
 
@@ -58,10 +55,4 @@ impl Authors {
 pub(super) struct CompactDot {
     pub(super) author: AuthorNumber,
     pub(super) n: u64,
-}
-
-fn hash(id: &AuthorId) -> u64 {
-    // Author ids are random already. Hashing them protects the table against ids that were chosen
-    // to collide.
-    FixedState::default().hash_one(id.0)
 }

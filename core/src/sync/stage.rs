@@ -172,7 +172,10 @@ impl Stage {
                 bundler.write(|writer| writer.push(&entry.as_ref()));
             }
             let Entry { value, deferred, .. } = entry;
-            let excess = (self.value_bytes + value.len()).saturating_sub(self.value_bytes_max);
+            let excess = self
+                .value_bytes
+                .saturating_add(value.len())
+                .saturating_sub(self.value_bytes_max);
             if !*deferred && value.is_evictable() && excess > 0 {
                 if let StoredValue::Evicted(content_id) = value {
                     // The value's length as the offset declines the value.
@@ -205,7 +208,7 @@ impl Stage {
             }
         }
         let bytes = memory_bytes(&event);
-        self.value_bytes += deferrable_bytes(&event);
+        self.value_bytes = self.value_bytes.saturating_add(deferrable_bytes(&event));
         self.counts.add(&event);
         if let Some(frame) = self.events.last_mut() {
             frame.push(event);

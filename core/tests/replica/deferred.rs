@@ -395,3 +395,51 @@ fn the_backlog_ends_when_the_keys_of_its_missing_values_are_deleted() {
     b.delete("large");
     assert_eq!(b.replica.backlog(), None);
 }
+
+#[test]
+fn a_removal_gives_up_no_values_that_are_arriving() {
+    let (mut a, mut b) = (filled(1), Driver::with(small_config(2)));
+    connect(&mut a, &mut b);
+    until_keys(&mut a, &mut b);
+    b.feed(Input::WriterRemoved);
+    while deferred(&b) > 0 {
+        assert!(b.replica.backlog().is_some());
+        assert!(deliver(&mut b, &mut a) + deliver(&mut a, &mut b) > 0);
+    }
+}
+
+#[test]
+fn a_digest_during_a_descent_counts() {
+    let [mut a, mut b] = [1, 2].map(|seed| {
+        Driver::with(Config {
+            vector_authors_max: 0,
+            ..config(seed)
+        })
+    });
+    b.set("one", "1");
+    connect(&mut a, &mut b);
+    deliver(&mut a, &mut b);
+    deliver(&mut b, &mut a);
+    b.set("two", "2");
+    b.advance_time(Duration::from_millis(200));
+    settle(&mut a, &mut b);
+    assert!(a.replica.in_sync(PEER) != Some(true) || a.get("two").is_some());
+}
+
+#[test]
+fn a_reader_keeps_its_data_beside_an_empty_mailbox() {
+    let (mut a, mut b) = (Driver::new(1), Driver::new(2));
+    a.set("key", "value");
+    connect(&mut a, &mut b);
+    settle(&mut a, &mut b);
+    b.feed(Input::PeerDown { peer: PEER });
+    b.feed(Input::SetRights(gossipstore_core::replica::Rights::Read));
+    b.feed(Input::WriterRemoved);
+    for _ in 0..3 {
+        b.feed(Input::MailboxRead {
+            vector: Default::default(),
+        });
+        b.advance_time(Duration::from_secs(31));
+    }
+    assert_eq!(b.replica.len(), 1);
+}

@@ -413,3 +413,12 @@ fn an_index_is_built_in_steps_and_follows_changes_between_them() {
         5_000
     );
 }
+
+/// With cubic time, this would take many minutes.
+#[test]
+fn sets_a_field_with_many_forged_markers_and_bases() {
+    let (mut ann, _) = pair();
+    let keys = (0..10_000).flat_map(|n| ["\0", "b"].map(|kind| format!("\0cards\0r\0f\0{kind}{n}")));
+    forge(&mut ann, keys.map(|key| (key, vec![0xf7])));
+    write(&mut ann, [set("r", "f", 1)]);
+}

@@ -171,6 +171,9 @@ impl Replica {
                 Err(error) => Err(error),
             },
             Ok(Frame::Digest(digest, content_digest)) => {
+                if let Some((_, request)) = &mut link.vector_query {
+                    request.is_overtaken = true;
+                }
                 link.agreement.set(digest, content_digest & !INCOMPLETE, now);
                 self.set_incomplete(peer, content_digest & INCOMPLETE != 0, now);
                 self.update_sync_state(now);

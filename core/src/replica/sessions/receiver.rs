@@ -186,7 +186,6 @@ impl Replica {
         self.outputs.extend(send_outputs(peer, replies));
         self.save_bundles(bundles);
         if let Some(delta) = delta {
-            self.add_expected_events(progress.expected);
             return self.on_end(peer, delta, now);
         }
         if let Some((goal, events)) = backlog {

@@ -95,7 +95,9 @@ impl Replica {
         let Some(link) = self.links.get_mut(&peer) else {
             return Ok(());
         };
-        link.agreement.set(digest, request.content_digest, now);
+        if !request.is_overtaken {
+            link.agreement.set(digest, request.content_digest, now);
+        }
         let replied = request.reply_to.filter(|_| request.flags.nothing);
         // A HELLO with the flag `nothing` ends our session: the peer has no events that we lack.
         let ended = link.incoming.take_if(|incoming| replied == Some(incoming.tag()));
@@ -140,12 +142,6 @@ impl Replica {
         link.their_hello = Some((request.tag, Arc::clone(&vector)));
         if link.is_source() {
             self.check_vector_collision(&vector);
-        }
-        if !self.is_stored() || self.is_incomplete() {
-            // Make sure that the peer has our flag `INCOMPLETE` before the answer. Otherwise it
-            // would conclude from EQUAL that its events are durable here. And if the answer lacks
-            // requested values, it would treat them as lost, although they may still arrive here.
-            self.send_digest(peer);
         }
         if replied.is_some() {
             if let Some(link) = self.links.get_mut(&peer) {
@@ -213,6 +209,13 @@ impl Replica {
             // Nothing was sent, so the driver will not report an empty queue. Continue in a later
             // turn.
             self.schedule_answer(peer);
+        }
+        if ended.is_some() && (!self.is_stored() || self.is_incomplete()) {
+            // The peer needs our flag `INCOMPLETE` before the answer ends, which may be long after
+            // its beginning. Otherwise it would conclude from END or EQUAL that its events are
+            // durable here. And if the answer lacks requested values, it would treat them as lost,
+            // although they may still arrive here.
+            self.send_digest(peer);
         }
         self.outputs.extend(send_outputs(peer, frames));
         if let Some(tag) = ended {

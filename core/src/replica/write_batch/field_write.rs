@@ -158,14 +158,13 @@ impl FieldWriter<'_> {
     fn replace_whole(&self, changes: &mut Changes) -> Vec<Key> {
         let removes_before = changes.removes().len();
         let keys = self.replace(&self.field.whole, self.row.field(&self.change.field), changes);
-        let removes_after = changes.removes().len();
-        for basis in self.field.entries_of(Part::Basis) {
-            let removed = &changes.removes()[removes_before..removes_after];
-            let is_based = |entry: &&Entry| entry.hlc == basis.hlc && !removed.contains(&entry.dot);
-            if !self.field.whole.entries.iter().any(is_based) {
-                changes.remove([basis]);
-            }
-        }
+        // Both lists are sorted, because a writer may have forged thousands of entries.
+        let mut removed = changes.removes()[removes_before..].to_vec();
+        ordered::sort(&mut removed);
+        let mut staying = self.field.whole.entries.clone();
+        staying.retain(|entry| removed.binary_search(&entry.dot).is_err());
+        let is_based = |basis: &Entry| staying.binary_search_by(|entry| basis.hlc.cmp(&entry.hlc)).is_ok();
+        changes.remove(self.field.entries_of(Part::Basis).filter(|basis| !is_based(basis)));
         keys
     }
 

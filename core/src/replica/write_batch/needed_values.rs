@@ -22,11 +22,9 @@ struct Needed {
 }
 
 impl WriteBatch {
-    /// Returns the values that the batch needs and that are on the disk only.
-    pub fn evicted_values(&self, store: &Store) -> Vec<ValueRef> {
-        if store.is_fully_loaded() {
-            return Vec::new();
-        }
+    /// Returns the values that the batch needs and that are on the disk only. The batch keeps the
+    /// others, because they may be evicted while it waits.
+    pub fn evicted_values(&mut self, store: &Store) -> Vec<ValueRef> {
         let mut needed = Needed::default();
         for operation in &self.operations {
             needed.add(operation.without_expiry(), self.is_undoable, store);
@@ -37,6 +35,13 @@ impl WriteBatch {
         if self.is_undoable && lengths.fold(0, usize::saturating_add) <= UNDO_BYTES_MAX {
             entries.extend(needed.for_undo);
         }
+        let loaded = |entry: &Entry| {
+            Some((
+                entry.dot,
+                entry.value.loaded().filter(|_| entry.value.is_evictable())?.clone(),
+            ))
+        };
+        self.values.extend(entries.values().filter_map(loaded));
         let stored = entries.values().filter(|entry| !entry.deferred);
         let evicted = stored.filter_map(|entry| ValueRef::of(entry.dot, &entry.key, &entry.value));
         evicted.collect()

@@ -11,6 +11,7 @@ use super::{
 use crate::{
     causality::Entry,
     rows::{self, Fields, Item, Part, Place, Register, RowKey, Subtotal, Total, cbor},
+    time::Hlc,
 };
 
 pub(super) fn apply(
@@ -181,7 +182,8 @@ impl Undo<'_, '_> {
 
     fn put_back(&mut self, difference: &Difference) -> Result<(), CommandError> {
         let mut removed = difference.removed.clone();
-        removed.retain(|entry| !self.is_superseded(entry));
+        let superseded_before = removed.first().and_then(|entry| self.superseded_before(&entry.key));
+        removed.retain(|entry| Some(entry.hlc) >= superseded_before);
         for entry in &removed {
             entry.value.loaded().ok_or(CommandError::UndoValueLost)?;
         }
@@ -189,22 +191,24 @@ impl Undo<'_, '_> {
         Ok(())
     }
 
-    /// Returns whether another write has replaced a removed entry, too: a later removal, or for an
-    /// item a later whole value. Beside a later value of its own register it returns as a conflict,
-    /// because that value may be concurrent.
-    fn is_superseded(&self, removed: &Entry) -> bool {
-        let has_later = |register: &str, counts_values: bool| {
+    /// Returns the time before which another write has replaced the removed entries of a key's
+    /// register, too: a removal, or for an item a whole value. Beside a later value of its own
+    /// register an entry returns as a conflict, because that value may be concurrent.
+    fn superseded_before(&self, key: &str) -> Option<Hlc> {
+        let latest = |register: &str, counts_values: bool| {
             let entries = Register::find(self.row, &self.draft.entries, register).entries;
-            entries.iter().any(|entry| {
+            let replacing = entries.into_iter().filter(|entry| {
                 let is_undone = self.writer.owns(entry) && self.was_added(entry);
                 let replaces = counts_values || rows::is_marker(entry) && !rows::is_of_pin(entry);
-                replaces && entry.hlc > removed.hlc && !is_undone && !was_there(self.differences, register, entry)
-            })
+                replaces && !is_undone && !was_there(self.differences, register, entry)
+            });
+            replacing.map(|entry| entry.hlc).max()
         };
-        match self.row.place(&removed.key) {
-            Place::Field(name, part) if part.is_of_items() && has_later(&self.row.field(name), true) => true,
-            _ => has_later(self.row.split_digest(&removed.key).0, false),
-        }
+        let of_whole = match self.row.place(key) {
+            Place::Field(name, part) if part.is_of_items() => latest(&self.row.field(name), true),
+            _ => None,
+        };
+        of_whole.max(latest(self.row.split_digest(key).0, false))
     }
 
     fn was_set_since(&self, register: &str) -> bool {

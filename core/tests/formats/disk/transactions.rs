@@ -113,3 +113,17 @@ fn an_entry_added_and_removed_by_one_batch_is_removed_in_any_order_of_commits() 
         }
     }
 }
+
+#[test]
+fn a_checkpoint_leaves_no_dead_value_behind() {
+    let mut stored = StoredReplica::new(Sizes {
+        journal_bytes_soft_max: 0,
+        ..Sizes::default()
+    });
+    stored.transact([put("large", vec![2; INLINE_BYTES_MAX + 1])]);
+    stored.settle();
+    stored.transact([put("large", vec![3])]);
+    stored.flush(false);
+    stored.flush(false);
+    assert!(stored.records.keys().all(|key| key[0] != 4));
+}

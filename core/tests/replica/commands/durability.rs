@@ -63,7 +63,10 @@ fn full_storage_accepts_only_deletes_and_writes_of_peers() {
     assert_eq!((one.get("d"), one.batches.len()), (Some("1".into()), 3));
     // With a full disk, deletes are accepted because they may free space.
     let not_durable = Err(CommandError::NotDurable(full()));
-    assert_eq!(one.transact([delete("a")]), not_durable);
+    // The second call finds nothing to delete, but the key would be back after a crash.
+    for _ in 0..2 {
+        assert_eq!(one.transact([delete("a")]), not_durable);
+    }
     assert_eq!(one.get("a"), None);
     assert_eq!(
         one.transact([delete("d"), put("c", "1")]),

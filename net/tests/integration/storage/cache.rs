@@ -211,3 +211,27 @@ async fn retries_a_checkpoint_whose_pages_could_not_be_read() {
     assert_eq!(store.get("001").await, Some(vec![1; 1_000]));
     store.close().await;
 }
+
+#[tokio::test]
+async fn a_write_keeps_the_values_that_are_evicted_while_it_waits() {
+    let store = with_evicted_values(MemoryStorage::default()).await;
+    let page = store
+        .handle
+        .query(gossipstore_core::rows::Query::all("rows"))
+        .resolve()
+        .await;
+    page.expect("it can be read").expect("it has arrived");
+    let mut batch = WriteBatch {
+        is_undoable: true,
+        ..set_text("row", 2)
+    };
+    assert!(store.handle.load_for(&mut batch).is_none());
+    store.get("third").await;
+    let executed = store.handle.submit(batch, None).0.await.expect("it is executed");
+    let undo = Operation::Undo(Vec::from_iter(executed.outcome.undo_record));
+    store
+        .handle
+        .write(WriteBatch::atomic([undo]))
+        .await
+        .expect("the former value is known");
+}
