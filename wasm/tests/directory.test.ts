@@ -5,7 +5,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlink
 import { join, relative } from 'node:path';
 import { GossipStore } from '@gossipstore/core';
 import { rescue as rescueStore } from '@gossipstore/core/inspect';
-import { connect } from '@gossipstore/core/testing';
+import { addMember, connect } from '@gossipstore/core/testing';
 import { ClassicLevel } from 'classic-level';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { failure, imported, meet, member, open, temporaryFolder } from './store.js';
@@ -353,4 +353,22 @@ it('keeps its relays when a link names others', async () => {
   const again = await GossipStore.join(link, { storage });
   expect([again.name, again.status.relays.map(({ address }) => address)]).toEqual(['notes', relays]);
   await again.close();
+});
+
+it('loads a view again after a failed read, and shows no empty list meanwhile', async () => {
+  const store = await open({ storage: { directory }, relays: [], cache: { maxItems: 1 } });
+  const rows = store.collection('rows');
+  await rows.insertMany(Array.from({ length: 30 }, (_, i) => ({ id: `r${i}`, text: String(i).repeat(60_000) })));
+  await using ben = await addMember(store);
+  const view = rows.view();
+  await view.ready;
+  await ben.synced();
+  store.addEventListener('error', (event) => event.preventDefault());
+  const failing = vi.spyOn(ClassicLevel.prototype, 'iterator').mockImplementation(() => {
+    throw new Error('EIO');
+  });
+  await ben.collection('rows').update('r0', { done: true });
+  await expect.poll(() => view.loaded).toBe(false);
+  failing.mockRestore();
+  await expect.poll(() => view.current.length).toBe(30);
 });

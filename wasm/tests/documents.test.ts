@@ -108,13 +108,18 @@ it.each(['synced', 'forget', 'close'] as const)('rejects `%s` while an edit cann
   await failure('TooLarge', () => store.close());
 });
 
-it('rejects closing an account while an edit cannot be stored', async () => {
+it.each([
+  ['close', 'TooLarge'],
+  ['upload', 'UnsavedWrites'],
+  ['signOut', 'UnsavedWrites'],
+] as const)('rejects `%s` of an account while an edit cannot be stored', async (method, code) => {
   const { account } = await Account.create({ storage: 'memory', relays: [] });
   const store = await GossipStore.open('notes', { schema, account });
   errorsOf(store);
   (await editor(store)).text.insert(0, 'x'.repeat(17 * 2 ** 20));
-  await failure('TooLarge', () => account.close());
-  expect(account.status).toBe('closed');
+  await failure(code, () => account[method]());
+  expect(account.status).toBe(method === 'close' ? 'closed' : 'signed-in');
+  await account.close().catch(() => {});
 });
 
 it.each([[[255]], [[1, 1, 200]]])('reports the damaged update %j, and keeps it and all others', async (bytes) => {
@@ -330,4 +335,37 @@ it('reads a paragraph with inline nodes as one line', async () => {
   const store = await member({ schema });
   await store.collection('notes').insert({ id: 'r', body });
   expect(await textOf(store)).toBe('Ask today\none\ntwo');
+});
+
+it('goes on after a `RangeError` of an observer', async () => {
+  const store = await notebook();
+  const [ada, ben] = [await editor(store), await editor(store)];
+  const observer = vi.fn(() => {
+    throw new RangeError('Position 5 out of range');
+  });
+  ben.text.observe(observer);
+  ada.text.insert(0, 'milk');
+  await vi.waitFor(() => expect(observer).toHaveBeenCalled());
+  expect(await textOf(store)).toBe('milk');
+});
+
+it('restores the format of an embed', async () => {
+  const store = await notebook();
+  const { text } = await editor(store);
+  text.insertEmbed(0, { image: 'x' });
+  const backup = await store.export();
+  text.format(0, 1, { link: 'y' });
+  await store.restore(backup);
+  expect(text.toDelta()).toEqual([{ insert: { image: 'x' } }]);
+});
+
+it('follows a tab that opens the document again without a withdrawal', async () => {
+  const [ada, ben] = [await notebook(), await notebook()];
+  const [mine, first, second] = [await editor(ada), await editor(ben), await editor(ben)];
+  await connect(ada, ben);
+  const shown = () => [...mine.awareness.getStates().values()];
+  for (let at = 0; at < 5; at += 1) first.awareness.setLocalState({ at });
+  await expect.poll(shown).toContainEqual({ at: 4 });
+  second.awareness.setLocalState({ at: 'new' });
+  await expect.poll(shown).toContainEqual({ at: 'new' });
 });

@@ -256,3 +256,10 @@ it.each([
     expect((await file.blob({ allowScripts: true })).type).toBe(type);
   },
 );
+
+it('stores a long slice that begins inside a chunk', async () => {
+  const store = await open();
+  await store.set('a', photo(2 * CHUNK));
+  await store.set('b', (await read(store, 'a')).slice(44));
+  expect(await same(await read(store, 'b'), contents(2 * CHUNK).slice(44))).toBe(true);
+});

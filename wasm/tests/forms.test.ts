@@ -492,3 +492,11 @@ it('refuses a deep copy of a file, which would replace its content', async () =>
     await failure('ValueNotStorable', () => rows.insert({ more }));
   }
 });
+
+it('saves an object that has a file', async () => {
+  const rows = (await member()).collection<{ cover: { caption: string; photo: Blob } }>('rows');
+  await rows.upsert('r', { cover: assign({ caption: 'a', photo: new Blob(['x']) }) });
+  const form = rows.form((await rows.get('r')) as never);
+  await form.save({ cover: { ...form.values.cover, caption: 'b' } });
+  expect((await rows.get('r'))?.cover.caption).toBe('b');
+});

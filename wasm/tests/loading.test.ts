@@ -110,7 +110,11 @@ class LoadingStore {
     this.log.push('supersede');
   }
 
-  free(): void {}
+  isFreed = false;
+
+  free(): void {
+    this.isFreed = true;
+  }
 }
 
 const bindings = {
@@ -184,6 +188,8 @@ it('fails pending calls if the stored data cannot be read', async () => {
   await expect(host.call({ call: 'get', keys: ['a'] })).rejects.toEqual(failure);
   expect(events.at(-1)).toEqual({ event: 'ended', failure });
   expect(store.log).toEqual(['early moved']);
+  // Its reader would keep the disk locked.
+  expect(store.isFreed).toBe(true);
 });
 
 it('fails pending calls if another tab takes over the store', async () => {

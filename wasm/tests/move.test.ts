@@ -165,21 +165,25 @@ it('says which store of an account has not been moved', async () => {
   await expect.poll(() => replica.output, { timeout: 30_000 }).toContain('replicating "photos"');
 });
 
-it('counts a write as unsent if only a relay that the store has left has it', async () => {
-  const [old, next] = await Promise.all([startRelay(), startRelay()]);
-  const device = old.device();
-  const before = await open(device, 'trip');
-  await before.set('late', 'value');
-  await before.synced();
-  await before.close();
-  await Promise.all([old.stop(), next.stop()]);
+it.for(['at once', 'after an opening without relays'])(
+  'counts a write as unsent if the store leaves its relay %s',
+  async (when) => {
+    const [old, next] = await Promise.all([startRelay(), startRelay()]);
+    const device = old.device();
+    const before = await open(device, 'trip');
+    await before.set('late', 'value');
+    await before.synced();
+    await before.close();
+    await Promise.all([old.stop(), next.stop()]);
 
-  const moved = await open({ ...device, relays: [next.url] }, 'trip');
-  expect(moved.status.pending).toBe(1);
-  await moved.close();
-  await next.start();
-  expect(await GossipStore.upload({ storage: device.storage })).toEqual({ uploaded: ['trip'], failed: [] });
-});
+    if (when !== 'at once') await (await open({ ...device, relays: [] }, 'trip')).close();
+    const moved = await open({ ...device, relays: [next.url] }, 'trip');
+    expect(moved.status.pending).toBe(1);
+    await moved.close();
+    await next.start();
+    expect(await GossipStore.upload({ storage: device.storage })).toEqual({ uploaded: ['trip'], failed: [] });
+  },
+);
 
 it('moves a store whose relay is spelled differently, and names one at another relay', async () => {
   const [old, next, foreign] = await Promise.all([startRelay(), startRelay(), startRelay()]);
@@ -200,4 +204,21 @@ it('moves a store whose relay is spelled differently, and names one at another r
   await using store = await GossipStore.open('slash', { account: arrived });
   await store.synced();
   expect(await store.get('key')).toBe('slash');
+});
+
+it("`upload` evicts no files, because it does not know the app's limit @gate", { timeout: 180_000 }, async () => {
+  const relay = await startRelay();
+  const device = { ...relay.device(), files: 'all' as const };
+  const keys = Array.from({ length: 9 }, (_, number) => `${number}`);
+  const file = () => new Blob([new Uint8Array(32 << 20)]);
+  const before = await open(device, 'album');
+  for (const key of keys) await before.set(key, file());
+  await before.synced();
+  await before.disconnect();
+  await before.set('unsent', file());
+  await before.close();
+  await GossipStore.upload({ storage: device.storage });
+  await relay.stop();
+  const after = await open(device, 'album');
+  expect(after.status.files.bytes).toBeGreaterThanOrEqual(10 * (32 << 20));
 });

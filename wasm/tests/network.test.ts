@@ -227,3 +227,9 @@ describe('`/inspect`', () => {
     expect([messages.length, ada.internals.shared.local?.engine?.takeTrace()]).toEqual([count, []]);
   });
 });
+
+it('ends a member that is forgotten', async () => {
+  const ada = await createNetwork().add('Ada');
+  await ada.forget({ discard: true });
+  await expect(ada.get('k')).rejects.toMatchObject({ code: 'Forgotten' });
+});

@@ -179,3 +179,17 @@ it('reads a long range into an array before later writes', async () => {
   const [entries] = await Promise.all([store.toArray(), store.delete('k9999')]);
   expect(entries).toHaveLength(keys.length);
 });
+
+it('visits a key that a delete with a context has left', async () => {
+  const store = await open();
+  await store.setMany([
+    ['a', 1],
+    ['b', 2],
+  ]);
+  const { context } = await store.getSiblings('b');
+  await store.set('b', 3);
+  const keys = store.keys();
+  await keys.next();
+  await store.delete('b', { context });
+  expect((await keys.next()).value).toBe('b');
+});

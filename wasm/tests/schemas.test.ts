@@ -242,3 +242,13 @@ it('keeps a transaction without `await` in its place, although the schema makes 
 it('takes no validator for plain keys, because it would not run', async () => {
   await failure('InvalidOptions', async () => defineSchema({ keys: z.object({ theme: z.string() }) as never }));
 });
+
+it('checks a bounded number of conflicts in one row', async () => {
+  const [ada, ben] = [await member(), await member()];
+  const fields = (value: number) => Object.fromEntries(Array.from({ length: 1_000 }, (_, i) => [`f${i}`, value]));
+  for (const [i, store] of [ada, ben].entries()) await store.collection('rows').upsert('r', fields(i));
+  await meet(ada, ben);
+  let calls = 0;
+  await (await withRows(ada, defineCollection(z.object({}).refine(() => ++calls)))).rows.find();
+  expect(calls).toBeLessThan(500);
+});

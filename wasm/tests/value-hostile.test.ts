@@ -19,6 +19,7 @@ describe('hostile bytes', () => {
     ['nothing', ''],
     ['undefined by itself', 'f7'],
     ['trailing bytes', '0000'],
+    ['a copy of a stored file', 'a1657e66696c65f5'],
     ['an integer that is cut', '19ff'],
     ['an integer in a longer form', '1817'],
     ['a longer form of two bytes', '1900ff'],

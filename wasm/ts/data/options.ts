@@ -187,6 +187,8 @@ interface EngineSettings {
   readonly isNewStore?: boolean | undefined;
   /** Whether it has no links and reads no packs. It serves the calls that need only its log. */
   readonly isLogOnly?: boolean | undefined;
+  /** Whether the package opens it for a call of its own. It does not know the app's limit of files then, so it evicts none. */
+  readonly isInPassing?: boolean | undefined;
   readonly storageKey?: Uint8Array | undefined;
   readonly relays: readonly string[] | undefined;
   readonly ice: readonly CheckedIceServer[] | undefined;

@@ -82,8 +82,9 @@ function withEncoder<T>(use: (encoder: Encoder) => T): T {
 }
 
 /**
- * Decodes bytes that {@link encodeValue} made. For any input, time and memory are proportional to
- * its length. The result shares no memory with the input.
+ * Decodes bytes that {@link encodeValue} made. Time and memory are proportional to
+ * their length, except for a Set or Map whose keys were chosen to collide. The result shares no
+ * memory with the input.
  *
  * @param files the store that the bytes come from
  * @throws GossipStoreError `ValueCorrupt` for any other bytes.

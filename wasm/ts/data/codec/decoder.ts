@@ -178,6 +178,8 @@ export class Decoder {
         object[key] = value;
       }
     }
+    // The encoder refuses it, and comparisons need to encode all that was decoded.
+    if (object['~file'] === true) throw this.#reader.corrupt('a copy of a file');
     this.#depth--;
     return object;
   }

@@ -150,7 +150,7 @@ export class StoredFile {
     let length = 0;
     for await (const piece of this.#pieces(checkRead('bytes', options))) {
       // Allocated only when a chunk has shown that the file is real.
-      bytes ??= piece.buffer.byteLength === this.size ? piece : new Uint8Array(this.size);
+      bytes ??= piece.length === this.size && piece.buffer.byteLength === this.size ? piece : new Uint8Array(this.size);
       if (bytes !== piece) bytes.set(piece, length);
       length += piece.length;
     }

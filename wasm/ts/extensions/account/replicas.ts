@@ -104,7 +104,8 @@ export class Replicas {
 
   async #openNow(part: string, options: CheckedOptions): Promise<GossipStore> {
     const open = async (more?: Partial<CheckedOptions>) => {
-      const store = await core.open({ ...options, name: this.device.nameOf(part), storageKey: this.key, ...more });
+      const own = { name: this.device.nameOf(part), storageKey: this.key, isInPassing: options.label === undefined };
+      const store = await core.open({ ...options, ...own, ...more });
       this.#open.set(store, part);
       store.internals.host.subscribe(({ event }) => event === 'ended' && this.#open.delete(store));
       return store;

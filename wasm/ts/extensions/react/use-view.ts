@@ -35,7 +35,7 @@ const VIEW: Observer<AnyView, Live<unknown>> = {
  * Renders a view, or each in an array; also when its `hasMore` or `total` changes. It is `loading`
  * without a view, before that is read, and while it is empty in a store that has not arrived. If
  * the store cannot arrive, as after a refused invitation, `error` says why. It also takes the place
- * of the data when the store is forgotten, or its account is locked or signed out.
+ * of rows and keys when the store is forgotten, or its account is locked or signed out.
  *
  * Equal queries share a view, so they may be inline. Keep one with a `filter` by `useMemo`.
  */

@@ -55,9 +55,11 @@ function toNode(value: unknown): ContentNode {
   if (!(value instanceof AbstractType)) return { label: encode(value), children: [] };
   const isKept = holdsText(value);
   if (value instanceof Text) {
-    const runs = (value.toDelta() as { insert: unknown; attributes?: object }[]).map(({ insert, attributes }) =>
-      typeof insert === 'string' ? { label: encode(attributes), text: insert, children: [] } : toNode(insert),
-    );
+    const runs = (value.toDelta() as { insert: unknown; attributes?: object }[]).map(({ insert, attributes }) => {
+      if (typeof insert === 'string') return { label: encode(attributes), text: insert, children: [] };
+      const node = toNode(insert);
+      return { ...node, label: encode([node.label, attributes]) };
+    });
     return { label: 'text', isKept, children: [...runs, ...named(value.getAttributes())] };
   }
   if (value instanceof YMap) return { label: 'map', isKept, children: named(Object.fromEntries(value.entries())) };

@@ -67,9 +67,11 @@ export class Cursors {
         // Any member can name any client. So a tab whose client is taken gets another one here.
         const [named, rest] = splitClient(update);
         const taken = [this.awareness.clientID, ...this.#clients.values(), ...clients.values()];
-        const client = this.#clients.get(id) ?? (taken.includes(named) ? Math.floor(Math.random() * 2 ** 32) : named);
+        // A tab that opens the document again names a new client, whose clock begins anew.
+        const key = `${id} ${named}`;
+        const client = this.#clients.get(key) ?? (taken.includes(named) ? Math.floor(Math.random() * 2 ** 32) : named);
         applyAwarenessUpdate(this.awareness, withClient(client, rest), this);
-        clients.set(id, client);
+        clients.set(key, client);
       } catch (cause) {
         unreadable.add(id);
         const message = `the cursor of the tab ${id} cannot be shown and is skipped; that tab may need an update`;

@@ -17,7 +17,8 @@ export class DurabilityGate {
 
   /**
    * Calls `show` after all earlier calls, when the present state is durable, and returns its
-   * result. If storing fails, `show` is not called.
+   * result. A failing storage holds nothing back. After another tab's takeover, `show` is not
+   * called.
    */
   pass<T>(show: () => T): T | Promise<T> {
     const durable = this.store?.durable();

@@ -329,7 +329,7 @@ export class LocalHost implements StoreHost {
       for (const hook of queue.hooks) hook();
       queue.drain();
     };
-    loaded.then(onLoaded, (error) => this.#fail(toFailure(error)));
+    loaded.then(onLoaded, (error) => this.#onEngineEnded(toFailure(error)));
   }
 
   #write(store: WasmStore, request: Calls['write']['request']): WriteReply | Promise<WriteReply> {

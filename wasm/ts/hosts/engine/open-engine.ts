@@ -45,7 +45,8 @@ export async function openEngine(
   const { name, storage, simulation, takesOver = false } = request;
   const recoveryCopy = hasRecoveryCopy(request) ? loadRecoveryCopy(name) : undefined;
   const needsToken = request.isInspection || request.token !== undefined;
-  const options = { ...request, recoveryCopy, needsToken, stallFactor: stallFactor() };
+  const files = request.files ?? (request.isInPassing ? Number.MAX_SAFE_INTEGER : undefined);
+  const options = { ...request, files, recoveryCopy, needsToken, stallFactor: stallFactor() };
   if (simulation) return WasmStore.openSimulated(options, simulation.seed, simulation.environment.now(), onEvent);
   if (database) return unlessDefect(WasmStore.openStored(options, database, takesOver, superseded, onEvent));
   if (typeof storage === 'string') return WasmStore.open(options, onEvent);

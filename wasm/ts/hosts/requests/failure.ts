@@ -7,7 +7,7 @@ import type { Failure } from '../../basics/errors.js';
 import { type ErrorCode, GossipStoreError } from '../../basics/errors.js';
 import { isForbidden, nameOf } from '../../basics/platform/databases.js';
 import { engineChoice } from '../../basics/platform/engine-choice.js';
-import { reportTrap } from './defects.js';
+import { knownDefect, reportTrap } from './defects.js';
 
 export const NOT_OPEN: Failure = { code: 'Closed', message: 'the store is not open; open it first' };
 export const CLOSED: Failure = { code: 'Closed', message: 'the store is closed; open it again' };
@@ -48,7 +48,8 @@ export function storageUnavailable(reason: string): Failure {
 
 /** Converts an error that the engine threw to a plain `Failure`. */
 export function toFailure(error: unknown): Failure {
-  const defect = reportTrap(error);
+  // Any code may throw a `RangeError`. `guardExports` has reported one that has passed the engine.
+  const defect = error instanceof RangeError ? knownDefect() : reportTrap(error);
   if (defect) return defect;
   if (isFailure(error)) {
     const { code, message, cause, isVisible } = error;

@@ -104,6 +104,8 @@ export interface Calls {
       token?: TokenProvider | undefined;
       /** Whether the store is opened only to look at its state, and so stays offline. */
       isInspection?: boolean | undefined;
+      /** See `EngineSettings`. */
+      isInPassing?: boolean | undefined;
       /**
        * Whether to take the store over from a tab that may still have it open. That tab can no
        * longer write afterwards.

@@ -3,10 +3,14 @@
  * one slot, which all windows share: the stored state, and over it the tab's own writes.
  */
 
-import { isStorePartial } from '../../basics/errors.js';
+import { isStorageFailure, isStorePartial } from '../../basics/errors.js';
+import { setRealTimeout } from '../../basics/platform/timers.js';
 import type { ChangedEvent } from '../../hosts/requests/host.js';
 import { Load, type LoadKind } from './load.js';
 import { type Cell, type Slot, SPARE_ITEMS, type Window } from './window.js';
+
+/** How long a view waits before it asks a failing storage again. */
+const RETRY_DELAY_MS = 2_000;
 
 /** The effect of an own write. It sets resulting values, so it may be applied to its own result. */
 export type Patch<C> = (cell: C | undefined) => C | undefined;
@@ -322,6 +326,9 @@ export class Table<C extends Cell> {
       if (load.isCancelled) return;
       this.#cancelLoad(window);
       if (!isStorePartial(error)) {
+        // Its cells may be outdated, and `advance` drops those. It must not pass for empty then.
+        if (kind !== 'refill') this.#suspend(window);
+        if (isStorageFailure(error)) setRealTimeout(() => this.resume(), RETRY_DELAY_MS);
         window.failure = error;
         window.rejectLoaded(error);
         this.#host.reportError(error);

@@ -40,7 +40,8 @@ export async function whyUnsaved(
     if (isStalled(status)) {
       if (status.relays.length === 0) return reasonOf(status);
       const timeout = AbortSignal.timeout(STALL_TIMEOUT_MS);
-      status = await untilStatus(host, (status) => timeout.aborted || !isStalled(status), timeout);
+      const moved = untilStatus(host, (status) => timeout.aborted || !isStalled(status), timeout);
+      status = await unlessAborted(moved, signal);
       if (isStalled(status)) return reasonOf(status);
     }
     if (!isSaved(status)) continue;

@@ -101,7 +101,7 @@ async function uploadOne(
     const isTrusted = relays.every((relay) => options.relays?.includes(relay));
     const own = isTrusted ? { ...options, name, relays } : { ...options, name, relays: undefined, token: undefined };
     // A store that this page has open keeps its options.
-    const { host } = await acquire(isOpen(name, place) ? checkOpen(name, { storage }) : own);
+    const { host } = await acquire(isOpen(name, place) ? checkOpen(name, { storage }) : { ...own, isInPassing: true });
     try {
       return await whyUnsaved(host, (status) => isSaved(status, verifies), signal);
     } finally {

@@ -85,7 +85,9 @@ export function assemble(
   const updates = new Updates({ ...base, writer });
   const commit = async (commit: Commit) => {
     await writer.commit(commit);
-    ranges.skip(commit.writes.flatMap((write) => ('put' in write && !write.put[1] ? [write.put[0]] : [])));
+    ranges.skip(
+      commit.writes.flatMap((write) => ('put' in write && !write.put[1] && !write.put[2] ? [write.put[0]] : [])),
+    );
   };
   const exclusive = (done: Promise<void>) =>
     new Promise<Access>((resolve) => {

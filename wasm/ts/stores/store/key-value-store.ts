@@ -116,7 +116,8 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
     const deleted = this.internals.writer.write(
       put(key, undefined, options && { context: checkContext('delete', options) }),
     );
-    this.internals.ranges.skip([key]);
+    // A delete with a context may leave a newer value.
+    if (!options?.context) this.internals.ranges.skip([key]);
     await deleted;
   }
 

@@ -29,7 +29,7 @@ import type {
 import { checkRead, type ReadOptions } from '../../data/values/stored-file.js';
 import type { MemberChange } from '../../gossipstore.js';
 import { loadWasm } from '../../hosts/engine/load.js';
-import { toError, toFailure } from '../../hosts/requests/failure.js';
+import { FORGOTTEN, toError, toFailure } from '../../hosts/requests/failure.js';
 import type { Simulation } from '../../hosts/requests/host.js';
 import type { Status } from '../../hosts/requests/status.js';
 import {
@@ -450,6 +450,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
       const request = { call: 'restore', snapshot, keepsNew, fromOtherStore, began } as const;
       const { revision, ...restored } = await scheduler.callNow(request);
       views.expect(revision);
+      this.internals.editors.supersedeAll();
       // An earlier step would change or delete restored rows.
       await writer.history.forget();
       return revertDocuments(restored, this.internals);
@@ -566,7 +567,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
 
   /** Deletes the store from this device only; see `GossipStore.forget`. */
   async forget(options?: Pick<ForgetOptions, 'discard'>): Promise<void> {
-    const { pending, scheduler, files, name, place } = this.internals;
+    const { pending, scheduler, files, name, place, simulation, shared } = this.internals;
     const { discard } = checkOptions('forget', options, ['discard']);
     const copied = untilCopied('the store was not forgotten', files.replica);
     const settled = !discard && pending.allSettled();
@@ -576,7 +577,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
     // A write between the check and the deletion would be lost.
     await scheduler.exclusive(async () => {
       if (copied) await copied;
-      await forget(name, place, discard);
+      // A simulated store is not among those of the device, and one of these may have its name.
+      await (simulation ? shared.call({ call: 'close', reason: FORGOTTEN }) : forget(name, place, discard));
     });
   }
 

@@ -5,15 +5,17 @@
  * then the person saves `{ title: 'Dinner', cents: 6000 }`. Both fields differ from the present
  * row, but the person has changed only `title`.
  */
+
 import { checkObject, invalidOptions } from '../../basics/check.js';
 import { snapshot } from '../../data/codec/snapshot.js';
+import { asFile } from '../../data/values/attachments.js';
 import type { Written } from '../../data/values/value-types.js';
 import { type Exact, isRowCopy, RESERVED_FIELDS, type RowChanges } from '../../reading/rows/row.js';
 import { type Fields, own, type RowCell } from '../../reading/rows/row-cell.js';
 import { DocumentHandle } from '../documents/document-handle.js';
 import { type History, STEPS_MAX } from '../writes/history.js';
 import { isOperator, type Origin } from './edit.js';
-import { haveItems, isSame } from './item-edits.js';
+import { haveItems, isSame, operatorsOf } from './item-edits.js';
 
 /** One call of `save`. */
 interface Save extends Origin {
@@ -104,7 +106,12 @@ export class Form<New = Record<string, unknown>> {
     );
     for (const [name, change] of Object.entries(changes)) {
       const bases = this.#basesOf(name);
-      if (haveItems([change, ...bases])) save.bases.set(name, bases);
+      if (haveItems([change, ...bases])) {
+        // Only `assign` can write an object with files.
+        const hasFile = Object.values(change as object).some(asFile);
+        if (hasFile) Object.assign(changes, { [name]: operatorsOf(change, bases)[0] });
+        else save.bases.set(name, bases);
+      }
       if (!isOperator(change)) this.#add(name, { value: snapshot(change), save });
       else if (change.kind === 'confirm') this.#add(name, { value: change.argument, save });
     }

@@ -37,7 +37,7 @@ export function isSame(one: unknown, other: unknown): boolean {
 }
 
 /** Returns the operators for the items in which a value differs from any of its bases. */
-function operatorsOf(value: unknown, bases: readonly unknown[]): FieldOperator[] {
+export function operatorsOf(value: unknown, bases: readonly unknown[]): FieldOperator[] {
   if (isPlainObject(value)) {
     const objects = bases as Fields[];
     const names = [value, ...objects].flatMap(Object.keys);

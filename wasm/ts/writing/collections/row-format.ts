@@ -14,6 +14,9 @@ import type { Documents } from '../documents/documents.js';
 import type { CollectionDefinition } from './collection-definition.js';
 import { fieldsOfRecord, isRecord } from './upgrade.js';
 
+/** Each value of a conflict is checked with the whole row. Beyond so many fields in all, values count as unverified. */
+const CHECKED_FIELDS_MAX = 200_000;
+
 /** How many invalid rows are remembered, so that each is reported once. */
 const REPORTED_IDS_MAX = 10_000;
 
@@ -183,7 +186,9 @@ export class RowFormat {
     const { definition } = this;
     const { validator } = definition;
     if (!validator || conflicts === NO_FIELDS) return { fields: conflicts };
+    let checks = CHECKED_FIELDS_MAX / Object.keys({ ...values, ...conflicts }).length;
     const verify = (name: string, sibling: Sibling, others: Fields): Sibling | undefined => {
+      if (--checks < 0) return undefined;
       try {
         const input = { ...others, [name]: sibling.value };
         const result = validate(validator, input);
@@ -196,13 +201,12 @@ export class RowFormat {
         return undefined;
       }
     };
+    const whole = definition.withDefaults(values);
     const fields: [string, Sibling[]][] = [];
     const unverified: typeof fields = [];
     for (const [name, siblings] of Object.entries(conflicts)) {
       // A rule such as `start <= end` may blame a valid value. It does not run on a single field.
-      const verified = siblings.map(
-        (sibling) => verify(name, sibling, definition.withDefaults(values)) ?? verify(name, sibling, NO_FIELDS),
-      );
+      const verified = siblings.map((sibling) => verify(name, sibling, whole) ?? verify(name, sibling, NO_FIELDS));
       const accepted = verified.filter((sibling) => sibling !== undefined);
       if (accepted.length >= valuesMin) fields.push([name, accepted]);
       if (accepted.length < siblings.length) unverified.push([name, siblings.filter((_, at) => !verified[at])]);
@@ -238,8 +242,8 @@ export class RowFormat {
 
   #hiddenFields(cell: RowCell): Fields {
     const unconverted = [...this.definition.upgrades.values()].flatMap((upgrade) => upgrade.unconverted(cell));
-    const hidden = [...unconverted, ...this.#unknownRecords(cell)];
-    return Object.fromEntries(Object.entries(cell.values).filter(([field]) => hidden.includes(field)));
+    const hidden = new Set([...unconverted, ...this.#unknownRecords(cell)]);
+    return Object.fromEntries(Object.entries(cell.values).filter(([field]) => hidden.has(field)));
   }
 
   /** Returns the declared documents, and those that only a newer version declares. */
@@ -284,7 +288,8 @@ export class RowFormat {
     const records = this.isRaw ? [] : this.#unknownRecords(cell).map(fieldsOfRecord);
     // A new field has a record for each of its predecessors, and this version uses one of those.
     const isShown = (old: string) => Object.hasOwn(row, definition.nameOf(old) ?? '');
-    const missing = records.find(([field]) => !records.some(([other, old]) => other === field && isShown(old)));
+    const shown = new Set(records.flatMap(([field, old]) => (isShown(old) ? field : [])));
+    const missing = records.find(([field]) => !shown.has(field));
     return missing && `a newer version of the app has replaced \`${missing[1]}\` by \`${missing[0]}\``;
   }
 
