@@ -175,9 +175,7 @@ mod tests {
     use super::*;
     use crate::{account::Root, membership::Log};
 
-    #[test]
-    fn the_root_detects_an_entry_that_a_device_has_renamed() {
-        let root = Root::new(&[1; 16]);
+    fn opened_note(root: &Root) -> Note {
         let account = root.sign_in(&Log::default()).keys();
         let membership = Membership::of_owner(Secret::new([2; 32]), "real");
         let head = EntryHead {
@@ -186,7 +184,21 @@ mod tests {
             follows_account: true,
         };
         let sealed = Entry::seal(&head, &membership, &membership.keys(), &account, &[3; 32]).unwrap();
-        let mut note = Note::open(&sealed, &account).unwrap();
+        Note::open(&sealed, &account).unwrap()
+    }
+
+    #[test]
+    fn an_entry_cannot_claim_a_later_generation_than_its_note() {
+        let mut note = opened_note(&Root::new(&[1; 16]));
+        assert!(Entry::read(note.clone()).is_some());
+        note.contents[0] += 1;
+        assert!(Entry::read(note).is_none());
+    }
+
+    #[test]
+    fn the_root_detects_an_entry_that_a_device_has_renamed() {
+        let root = Root::new(&[1; 16]);
+        let mut note = opened_note(&root);
         assert!(root.authority(&Entry::read(note.clone()).unwrap(), 1).is_some());
 
         let at = note.contents.windows(4).position(|name| name == b"real").unwrap();

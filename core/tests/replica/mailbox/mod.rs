@@ -21,7 +21,7 @@ use gossipstore_core::{
     wire::BUNDLE_BYTES,
 };
 
-use crate::support::{Driver, config, connect, disconnect, settle};
+use crate::support::{Driver, config, connect, deliver, disconnect, settle};
 
 /// All members are devices of the owner. These are its roster, its key pack, and the key in that.
 static OWNER: LazyLock<(Roster, StoredPack, Keyring)> = LazyLock::new(|| {
@@ -379,4 +379,28 @@ fn schedules_find_deliberate_bugs() {
         };
         assert!((0..200).any(finds), "{bug:?} is not found");
     }
+}
+
+#[test]
+fn a_member_names_no_garbage_while_it_awaits_values() {
+    let (mut writer, mut relay) = (Member::new(1), Relay::default());
+    (0..100).for_each(|n| writer.driver.set(&n.to_string(), &"x".repeat(1_000)));
+    let (upload, sealed, bytes) = writer.record(PackId([1; 16]), None).unwrap();
+    assert!(relay.put(&upload, &sealed, bytes));
+    let packs = relay.list();
+
+    let mut newcomer = Driver::with(Config {
+        value_bytes_max: 5_000,
+        bundle_bytes: 1 << 28,
+        ..config(2)
+    });
+    connect(&mut writer.driver, &mut newcomer);
+    while newcomer.replica.vector() != packs.vector() {
+        assert!(deliver(&mut newcomer, &mut writer.driver) + deliver(&mut writer.driver, &mut newcomer) > 0);
+    }
+    assert_eq!(packs.all_files(&newcomer.replica), None);
+    settle(&mut writer.driver, &mut newcomer);
+    newcomer.advance_time(std::time::Duration::from_secs(1));
+    settle(&mut writer.driver, &mut newcomer);
+    assert_eq!(packs.all_files(&newcomer.replica), Some(Vec::new()));
 }

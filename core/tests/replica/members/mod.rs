@@ -13,7 +13,7 @@ use gossipstore_core::{
         POLICY_BYTES_MAX, Purpose, Role, Secret, Statement, Table, Terms, Ticket, Value, WAITING_MAX, read_offer,
         read_operations,
     },
-    roster::{Access, Change, MemberError, RelayLog, Roster},
+    roster::{Access, Change, Envelope, MemberError, RelayLog, Roster, RosterOutput},
     time::Timestamp,
     wire::{LogFrame, Message, PartKind},
 };
@@ -527,4 +527,36 @@ fn takes_a_removal_from_a_later_version_and_knows_that_it_is_outdated() {
     assert!(owner.log().needs_newer_version());
     owner.apply(&Change::Rekey(1), &[], NOW).unwrap();
     assert!(!owner.log().needs_newer_version() && owner.log().members().len() == 1);
+}
+
+#[test]
+fn gossip_of_a_linked_member_is_verified_before_it_is_forwarded() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 1);
+    let mut member = add(&mut owner, &ticket, 1);
+    let peer = Peer(1);
+    let greetings = [owner.greeting(), member.greeting()];
+    owner.connect(peer, member.keys().credential(), NOW);
+    member.connect(peer, owner.keys().credential(), NOW);
+    member.receive(peer, Message::parse(&greetings[0]).unwrap(), NOW);
+    owner.receive(peer, Message::parse(&greetings[1]).unwrap(), NOW);
+    let deliver = |from: &mut Roster, to: &mut Roster| {
+        while let Some(output) = from.poll_output() {
+            if let RosterOutput::Send(_, frame) = output {
+                to.receive(peer, Message::parse(&frame).unwrap(), NOW);
+            }
+        }
+    };
+    for _ in 0..4 {
+        deliver(&mut owner, &mut member);
+        deliver(&mut member, &mut owner);
+    }
+
+    let forged = Envelope::sign([], id(1), &keys(2).pair.signing, owner.log().store());
+    let is_opened = |is_forwarded| {
+        owner
+            .open_envelope(peer, &Envelope::parse(&forged).unwrap(), is_forwarded)
+            .is_ok()
+    };
+    assert_eq!([false, true].map(is_opened), [true, false]);
 }

@@ -1,10 +1,12 @@
 //! Tests of long sessions. A replica answers and applies them over several turns, and executes
 //! commands in between.
 
-use gossipstore_core::replica::{Command, CommandId, Input, Operation, Scan, Write, WriteBatch};
+use gossipstore_core::replica::{
+    Command, CommandError, CommandId, Config, Input, Operation, Rights, Scan, Write, WriteBatch,
+};
 
 use super::filled;
-use crate::support::{Driver, PEER, connect, gossip, put, rows, settle, slicing};
+use crate::support::{Driver, PEER, config, connect, gossip, put, rows, settle, slicing};
 
 /// Delivers frames turn by turn until the second replica begins to apply a session.
 fn until_merging(a: &mut Driver, b: &mut Driver) {
@@ -57,6 +59,22 @@ fn a_caller_reads_its_own_write_while_a_session_is_applied() {
     assert_eq!(b.get("key 00000003"), Some("mine".into()));
     // The writer had not seen the value from the session, so that value stays as a sibling.
     assert_eq!((b.values("key 00000003").len(), b.replica.len()), (2, 300));
+}
+
+#[test]
+fn a_long_write_is_refused_if_the_right_is_lost_while_it_is_planned() {
+    let mut one = Driver::with(Config {
+        slice_events: 100,
+        immediate_writes_max: 0,
+        ..config(1)
+    });
+    one.begin(Command::write((0..1_000).map(|n| put(&n.to_string(), "value"))));
+    one.turn(Input::SetRights(Rights::Read));
+    one.run_until_idle();
+    assert_eq!(
+        (one.replies.pop(), one.replica.len()),
+        (Some(Err(CommandError::ReadOnly)), 0)
+    );
 }
 
 #[test]
