@@ -187,7 +187,7 @@ interface EngineSettings {
   readonly isNewStore?: boolean | undefined;
   /** Whether it has no links and reads no packs. It serves the calls that need only its log. */
   readonly isLogOnly?: boolean | undefined;
-  /** Whether the package opens it for a call of its own. It does not know the app's limit of files then, so it evicts none. */
+  /** Whether the package opens it, and so evicts no files: it does not know the app's limit. */
   readonly isInPassing?: boolean | undefined;
   readonly storageKey?: Uint8Array | undefined;
   readonly relays: readonly string[] | undefined;

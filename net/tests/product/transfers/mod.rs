@@ -74,7 +74,7 @@ struct World {
 #[test]
 fn an_interruption_repeats_at_most_a_megabyte_or_two_seconds() {
     let seeds = seeds(10);
-    let most = sweep(&seeds, |seed| run(seed)).into_iter().max().unwrap();
+    let most = sweep(&seeds, run).into_iter().max().unwrap();
     report(&format!(
         "transfers: seeds {seeds:?}: no violation; at most {most} bytes repeated"
     ));

@@ -14,7 +14,10 @@ import type { Documents } from '../documents/documents.js';
 import type { CollectionDefinition } from './collection-definition.js';
 import { fieldsOfRecord, isRecord } from './upgrade.js';
 
-/** Each value of a conflict is checked with the whole row. Beyond so many fields in all, values count as unverified. */
+/**
+ * Each value of a conflict is checked with the whole row. Beyond so many fields in all, values
+ * count as unverified.
+ */
 const CHECKED_FIELDS_MAX = 200_000;
 
 /** How many invalid rows are remembered, so that each is reported once. */
