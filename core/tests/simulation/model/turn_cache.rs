@@ -241,10 +241,9 @@ impl TurnCache {
     fn drive(&self, device: &mut Device, step: Step, pauses: u8, mut on_output: impl FnMut(Output)) {
         let mut input = self.input(step, device);
         let Device { replica, undo_record } = device;
-        match step {
-            // Without the time of a relay, a replica deletes no expired entry.
-            Step::Edit(Edit::PutExpiring(_)) => replica.handle(Input::RelayClock { ahead_ms: 0 }, now(pauses)),
-            _ => {}
+        // Without the time of a relay, a replica deletes no expired entry.
+        if let Step::Edit(Edit::PutExpiring(_)) = step {
+            replica.handle(Input::RelayClock { ahead_ms: 0 }, now(pauses));
         }
         for _ in 0..TURNS_MAX {
             replica.handle(input, now(pauses));
