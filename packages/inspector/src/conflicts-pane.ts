@@ -5,6 +5,7 @@ import { html, nothing } from 'lit';
 import { show, time } from './format.js';
 import type { Pane, Shell } from './pane.js';
 import type { Session } from './session.js';
+import { setKeepingExpiry } from './store.js';
 
 /** How many conflicts are shown. The next ones appear as these are resolved. */
 export const CONFLICTS_MAX = 50;
@@ -38,10 +39,7 @@ export class ConflictsPane implements Pane {
         place: key,
         versions: values,
         dots: await dots(store, key),
-        keep: async (value) => {
-          const expiresAt = await store.expiresAt(key);
-          await store.set(key, value, { context, ttl: expiresAt && Math.max(1, expiresAt - Date.now()) });
-        },
+        keep: (value) => setKeepingExpiry(store, key, value, context),
       });
     }
     for (const name of collections) {

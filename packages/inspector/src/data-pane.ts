@@ -7,7 +7,7 @@ import { download } from './download.js';
 import { fromJson, plural, show, time, toJson } from './format.js';
 import { type Pane, type Shell, table, textOf } from './pane.js';
 import type { Session } from './session.js';
-import type { Store } from './store.js';
+import { type Store, setKeepingExpiry } from './store.js';
 
 const PAGE_ENTRIES = 50;
 const COLUMNS_MAX = 12;
@@ -188,9 +188,7 @@ export class DataPane implements Pane {
     } catch (error) {
       if ((error as GossipStoreError).code !== 'NotACounter') throw error;
     }
-    // A write without a time to live would make the value stay.
-    const expiresAt = await store.expiresAt(id);
-    return store.set(id, fields.value, { ttl: expiresAt && Math.max(1, expiresAt - Date.now()) });
+    return setKeepingExpiry(store, id, fields.value);
   }
 
   async #delete(id: string): Promise<void> {
