@@ -221,6 +221,17 @@ fn forgets_a_device_that_does_not_have_the_store_open() {
 }
 
 #[test]
+fn a_relay_fills_only_its_share_of_the_members() {
+    let mut fixture = Fixture::with_reported(&[]);
+    fixture.members.on_relay_connected(PeerId::random(), fixture.now);
+    for _ in 0..4 {
+        let invented: Vec<_> = (0..256).map(|_| PeerId::random()).collect();
+        fixture.report(&invented);
+    }
+    assert!(fixture.members.members.len() <= MEMBERS_KNOWN_MAX / 2);
+}
+
+#[test]
 fn a_relay_that_invents_members_does_not_block_those_of_another() {
     let mut fixture = Fixture::with_reported(&[]);
     let honest = PeerId::random();
