@@ -54,8 +54,8 @@ impl Needed {
             Operation::Row(row, RowAction::Update(changes) | RowAction::Upsert(changes)) => {
                 self.add_update(row, changes, &rows::entries_of(store, row));
             }
-            // An insert removes only the rare leftovers of a deleted row. A store that has never
-            // evicted a value spares an import the search for them.
+            // An insert removes only the rare leftovers of a deleted row. While all values are in
+            // memory, an import is spared the search for them.
             Operation::Row(_, RowAction::Insert(_)) if store.is_fully_loaded() => {}
             Operation::Row(row, RowAction::Insert(_) | RowAction::Delete(_) | RowAction::Append(_)) if is_undoable => {
                 let entries = rows::entries_of(store, row);
