@@ -2,12 +2,10 @@
 
 use alloc::collections::VecDeque;
 
-use foldhash::fast::FixedState;
-use hashbrown::HashMap;
-
 use crate::{
     causality::Tip,
     id::{Dot, TxnHash},
+    ordered::OrderedMap,
 };
 
 /// How many hashes are remembered, in about 100 KB. Two transactions under one dot are mostly
@@ -18,16 +16,17 @@ const RECENT_MAX: usize = 1_024;
 /// Transaction hashes by the dot of the last event, and the order in which they arrived.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecentHashes {
-    hashes: HashMap<Dot, TxnHash, FixedState>,
+    hashes: OrderedMap<Dot, TxnHash>,
     order: VecDeque<Dot>,
 }
 
 impl RecentHashes {
     /// Remembers the hash of a transaction. The first hash of a dot is kept.
     pub(super) fn insert(&mut self, tip: Tip) {
-        if self.hashes.try_insert(tip.dot, tip.hash).is_err() {
+        if self.hashes.contains_key(&tip.dot) {
             return;
         }
+        self.hashes.insert(tip.dot, tip.hash);
         self.order.push_back(tip.dot);
         if self.order.len() > RECENT_MAX
             && let Some(oldest) = self.order.pop_front()

@@ -1,15 +1,15 @@
 //! The keys of a store, found by text, by number and in key order.
 
 use alloc::string::String;
-use core::{hash::BuildHasher, num::NonZeroU32, ops::Bound};
+use core::{num::NonZeroU32, ops::Bound};
 
-use foldhash::fast::FixedState;
 use hashbrown::hash_table::Entry;
 
 use super::{
     entry_slot::{KeyNumber, NO_SLOT, Slot},
     index::Index,
     key_order::KeyOrder,
+    secret_hasher::SecretHasher,
     slab::Slab,
 };
 use crate::causality::Key;
@@ -50,9 +50,7 @@ const INDEX_PARTS: usize = 256;
 #[derive(Clone, Debug)]
 pub(super) struct Keys {
     keys: Slab<Record>,
-    /// Seeded, so that nobody can choose keys that collide. The seed comes from the replica's, so
-    /// that the same inputs give the same run.
-    hasher: FixedState,
+    hasher: SecretHasher,
     index: Index<INDEX_PARTS>,
     order: KeyOrder,
 }
@@ -61,7 +59,7 @@ impl Keys {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             keys: Slab::default(),
-            hasher: FixedState::with_seed(seed),
+            hasher: SecretHasher::new(seed),
             index: Index::default(),
             order: KeyOrder::default(),
         }
@@ -146,7 +144,7 @@ impl Keys {
     }
 
     pub(super) fn hash(&self, text: &str) -> u64 {
-        self.hasher.hash_one(text)
+        self.hasher.hash(text)
     }
 }
 

@@ -32,6 +32,7 @@ mod refusal;
 mod removals;
 mod residency;
 mod ring;
+mod secret_hasher;
 mod sibling_index;
 mod slab;
 mod stack;
@@ -187,7 +188,7 @@ impl Store {
             live_bytes: 0,
             totals: Totals::default(),
             sync_points: SyncPoints::default(),
-            ring: Ring::new(ring_records),
+            ring: Ring::new(ring_records, hash_seed),
             removals: Removals::default(),
             value_cache: ValueCache::new(values),
             evicted_count: 0,

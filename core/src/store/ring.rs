@@ -1,13 +1,12 @@
 //! The record ring: the dots that recently dead events had removed.
 
-use core::{hash::BuildHasher, mem};
-
-use foldhash::fast::FixedState;
+use core::mem;
 
 use super::{
     authors::CompactDot,
     index::Index,
     removals::{Removals, Removes},
+    secret_hasher::SecretHasher,
     slab::Slab,
 };
 
@@ -29,6 +28,7 @@ pub(super) struct Ring {
     records: Slab<Record>,
     /// The place of the oldest record. Once the ring is full, the next record replaces it.
     oldest: u32,
+    hasher: SecretHasher,
     index: Index<INDEX_PARTS>,
     removals: Removals,
 }
@@ -40,12 +40,13 @@ struct Record {
 }
 
 impl Ring {
-    pub(super) fn new(capacity: usize) -> Self {
+    pub(super) fn new(capacity: usize, hash_seed: u64) -> Self {
         Self {
             capacity,
             pushed: 0,
             records: Slab::default(),
             oldest: 0,
+            hasher: SecretHasher::new(hash_seed),
             index: Index::default(),
             removals: Removals::default(),
         }
@@ -64,6 +65,7 @@ impl Ring {
         self.pushed += 1;
         let removes = self.removals.insert(dot, removed);
         let record = Record { dot, removes };
+        let hash = |dot| short_hash(&self.hasher, dot);
         let slot = if self.records.len() < self.capacity {
             self.records.insert(record)
         } else {
@@ -104,14 +106,13 @@ impl Ring {
 
     /// Returns the place of an event's record.
     fn find(&self, dot: CompactDot) -> Option<u32> {
-        self.index.find(hash(dot), |slot| self.records[slot].dot == dot)
+        self.index
+            .find(short_hash(&self.hasher, dot), |slot| self.records[slot].dot == dot)
     }
 }
 
-fn hash(dot: CompactDot) -> u32 {
-    // The hashed numbers are assigned by this replica, so nobody else can choose them to collide. A
-    // fixed seed is safe.
-    FixedState::default().hash_one((dot.author, dot.n)) as u32
+fn short_hash(hasher: &SecretHasher, dot: CompactDot) -> u32 {
+    hasher.hash((dot.author, dot.n)) as u32
 }
 
 #[cfg(test)]
@@ -122,7 +123,7 @@ mod tests {
 
     #[test]
     fn replaces_the_oldest_record_when_full() {
-        let mut ring = Ring::new(3);
+        let mut ring = Ring::new(3, 7);
         let dot = |n| CompactDot { author: 1, n };
         for n in [5, 6, 2, 9, 9, 7] {
             ring.push(dot(n), [dot(1), dot(n - 1)]);
@@ -134,7 +135,7 @@ mod tests {
             assert_eq!(removed, [dot(1), dot(n - 1)]);
         }
         assert!(ring.get(CompactDot { author: 2, n: 9 }).is_none());
-        let mut none = Ring::new(0);
+        let mut none = Ring::new(0, 7);
         none.push(dot(1), [dot(2), dot(3)]);
         assert!(none.get(dot(1)).is_none());
     }
