@@ -145,7 +145,7 @@ impl Replica {
             .extend(id.map(|id| Output::Reply { id, result: Err(error) }));
     }
 
-    /// Answers an executed command, once `last`, its last batch, is durable.
+    /// Answers an executed command, once `last` is durable.
     pub(super) fn reply_when_durable(&mut self, id: Option<CommandId>, last: Option<BatchId>) {
         self.outputs.extend(id.and_then(|id| self.durability.reply(id, last)));
     }

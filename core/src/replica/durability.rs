@@ -60,12 +60,8 @@ impl Durability {
         self.replies.len()
     }
 
-    /// Returns the reply to an executed command, or keeps it until `last`, its last batch, is
-    /// durable.
+    /// Returns the reply to an executed command, or keeps it until `last` is durable.
     pub(super) fn reply(&mut self, id: CommandId, last: Option<BatchId>) -> Option<Output> {
-        // A command without an effect relies on the visible state: a key that it did not have to
-        // delete must not come back after a crash.
-        let last = last.or(self.last_change.filter(|_| self.failure.is_none()));
         // Storage may finish before the cleanup after a long transaction does.
         let result = match (last.filter(|_| last > self.durable), &self.failure) {
             (None, _) => Ok(()),

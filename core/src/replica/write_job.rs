@@ -36,7 +36,9 @@ pub(super) struct WriteJob {
     plan: Plan,
     /// The rest of a [`Command::Clear`](super::Command::Clear).
     clear: Option<Clear>,
-    /// The batch that the reply waits for: the command's last one, or else the one before it.
+    /// The batch that the reply waits for: the command's last one, or else the one before it. A
+    /// command without an effect relies on the visible state: a key that it did not have to delete
+    /// must not come back after a crash.
     batch: Option<BatchId>,
 }
 
@@ -91,7 +93,9 @@ impl Replica {
             CommandKind::Write(batch) => {
                 job.size = batch.operations.len();
                 // A batch that only compares succeeds although the storage fails.
-                job.batch = job.batch.filter(|_| job.size > 0);
+                job.batch = job
+                    .batch
+                    .filter(|_| job.size > 0 || self.durability.failure().is_none());
                 let hlc = self.clock.peek(batch.time.unwrap_or(now));
                 job.phase = Phase::Plan(Planner::new(*batch, &self.store, self.upkeep.expiry.later(now), hlc)?.into());
             }
