@@ -188,18 +188,22 @@ impl MailboxSync {
             ));
         }
         let mut copies = self.copies.iter().filter(|copy| copy.mailbox.exists());
-        let is_enough = scope == RefreshScope::Reachable && copies.clone().any(|copy| copy.refreshes.read >= number);
+        let is_enough = scope == RefreshScope::Reachable && copies.clone().any(|copy| copy.refreshes.has_read(number));
         let is_awaited =
-            |copy: &RelayCopy| copy.refreshes.ended < number && !(is_enough && copy.reach.error().is_some());
+            |copy: &RelayCopy| !copy.refreshes.has_ended(number) && !(is_enough && copy.reach.error().is_some());
         if self.settings.is_online() && copies.clone().any(is_awaited) {
             return Poll::Pending;
         }
-        Poll::Ready(copies.find(|copy| copy.refreshes.read < number).map_or(Ok(()), |copy| {
-            let reason = copy
-                .error()
-                .map_or("the store is disconnected, or has no token", |error| error);
-            Err(format!("the mailbox at {} could not be read: {reason}", copy.relay))
-        }))
+        Poll::Ready(
+            copies
+                .find(|copy| !copy.refreshes.has_read(number))
+                .map_or(Ok(()), |copy| {
+                    let reason = copy
+                        .error()
+                        .map_or("the store is disconnected, or has no token", |error| error);
+                    Err(format!("the mailbox at {} could not be read: {reason}", copy.relay))
+                }),
+        )
     }
 
     pub(super) fn last_requests(&mut self) -> Vec<(String, Vec<u8>)> {
@@ -327,10 +331,10 @@ impl MailboxSync {
         }
         self.store.read(|replica| {
             let has_written = std::mem::replace(&mut self.last_event, replica.last_event()) != self.last_event;
-            for RelayCopy { stored, schedule, .. } in &mut self.copies {
-                let Some(stored) = stored else { continue };
-                let is_missing_own = self.last_event.is_some_and(|dot| !stored.covers(&dot));
-                if !is_missing_own && stored.dominates(replica.vector()) {
+            for RelayCopy { contents, schedule, .. } in &mut self.copies {
+                let Some(contents) = contents else { continue };
+                let is_missing_own = self.last_event.is_some_and(|dot| !contents.vector.covers(&dot));
+                if !is_missing_own && contents.vector.dominates(replica.vector()) {
                     continue;
                 }
                 if is_flush_requested {

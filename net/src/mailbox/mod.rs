@@ -21,11 +21,13 @@ mod hints;
 mod listing;
 mod log_exchange;
 mod mailbox_sync;
+mod merges;
 #[cfg(not(target_arch = "wasm32"))]
 mod native_http_client;
 mod parts;
 mod pipeline;
 mod reading;
+mod refreshes;
 mod relay_copy;
 mod remote;
 mod retry;

@@ -11,7 +11,6 @@ use std::{
 
 use futures::FutureExt as _;
 use gossipstore_core::{
-    causality::VersionVector,
     id::Digest,
     mailbox::{Defect, Packs, Watch},
     membership::{LogDigest, Names},
@@ -23,15 +22,16 @@ use super::{
     client::Client,
     files::FileSync,
     hints,
+    merges::Merges,
+    refreshes::Refreshes,
     remote::RemoteMailbox,
-    retry::{LONG_PAUSE, Retry},
     schedule::{Schedule, Step},
     sync_error::{NO_ROOM_FOR_LOG, SyncError},
     uploading::Uploaded,
 };
 use crate::{
     line::{Hint, Watcher},
-    replica::mailboxes::{Mailbox as _, MailboxReport},
+    replica::mailboxes::{Contents, Mailbox as _, MailboxReport},
     runtime::pace::Pace,
     status::{Reach, RelayState, RelayStatus},
     storage::Pending,
@@ -47,9 +47,6 @@ const DISCONNECT_GRACE_PERIOD: Duration = Duration::from_secs(5);
 /// The pause between a merge that ends during a step and the next read. Without it, a relay that
 /// confirms packs and does not list them would get them in an endless loop.
 const MERGE_READ_DELAY: Duration = Duration::from_secs(1);
-
-/// How long after a new pack all members that are online have it, also without a hint.
-const BUSY_TIME: Duration = Duration::from_secs(90);
 
 /// How long new links wait for the log of a relay, which may have a removal.
 const LOG_TIMEOUT: Duration = Duration::from_secs(3);
@@ -67,27 +64,13 @@ pub(super) struct RelayCopy {
     work: Work,
     /// The client and the list with which the relay has last answered, and until when to use them.
     last_contact: Option<((Client, Packs), Timestamp)>,
-    /// The events in the last list. Kept while the relay cannot be reached.
-    pub(super) stored: Option<Arc<VersionVector>>,
-    /// Whether that list has had a [`Defect`].
-    has_defect: bool,
+    /// Kept while the relay cannot be reached.
+    pub(super) contents: Option<Contents>,
     /// Until when links wait for the relay's log.
     awaited_until: Option<Timestamp>,
     /// The state of the replica at the last [`Self::last_request`].
     last_sent: Option<Digest>,
     pub(super) refreshes: Refreshes,
-}
-
-/// The numbers of the calls that want an answer which is newer than they are.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Refreshes {
-    asked: u64,
-    /// The last one before the present read sends its LIST.
-    reading: u64,
-    /// The last one whose read has ended, or has failed.
-    pub(super) ended: u64,
-    /// The last one whose read has brought all events of the mailbox.
-    pub(super) read: u64,
 }
 
 /// The state of libp2p's connection to the same address.
@@ -109,15 +92,7 @@ struct Work {
     /// Whether the WebSocket has returned during that step. If the step gets no answer, that may be
     /// due to the outage that has just ended.
     has_relay_returned: bool,
-    /// The upload of a merged pack, which runs beside the steps.
-    merge: Option<Pending<Result<Option<Uploaded>, SyncError>>>,
-    merge_retry: Retry,
-    /// Whether the packs were checked for a merge since this member last added one.
-    is_merged: bool,
-    /// Whether a merge has ended during a step, so that the list may still have the merged packs.
-    is_list_outdated: bool,
-    /// Until when short merges wait, after this member and others have added packs.
-    busy_until: Option<Timestamp>,
+    merges: Merges,
     /// Keeps the files up to date, from the first list on.
     files: Option<Pending<()>>,
     watcher: Option<Watcher>,
@@ -141,8 +116,7 @@ impl RelayCopy {
             schedule: Schedule::default(),
             work: Work::default(),
             last_contact: None,
-            stored: None,
-            has_defect: false,
+            contents: None,
             awaited_until: Some(now + LOG_TIMEOUT),
             last_sent: None,
             refreshes: Refreshes::default(),
@@ -178,10 +152,10 @@ impl RelayCopy {
 
     /// Reads the mailbox at once, for the call with this number.
     pub(super) fn refresh(&mut self, number: u64, now: Timestamp) {
-        self.refreshes.asked = number;
+        self.refreshes.ask(number);
         // A read that still waits for the relay's key has yet to ask for the list.
         if self.work.step.is_some() && self.mailbox.client().is_none() {
-            self.refreshes.reading = number;
+            self.refreshes.on_read_ahead();
         } else {
             self.schedule.request(Step::Read, now);
             self.end_pauses();
@@ -297,7 +271,7 @@ impl RelayCopy {
         if let Some((step, _)) = self.work.step.take() {
             self.schedule.request(step, now);
         }
-        self.work.is_merged &= self.work.merge.take().is_none();
+        self.work.merges.abort();
         self.schedule.request(Step::Read, now);
     }
 
@@ -321,9 +295,9 @@ impl RelayCopy {
             return;
         };
         if step == Step::Read {
-            self.refreshes.reading = self.refreshes.asked;
+            self.refreshes.on_read_ahead();
         }
-        self.work.is_list_outdated &= step != Step::Read;
+        self.work.merges.on_step_started(step);
         let mailbox = self.mailbox.clone();
         let packs = self.work.packs.clone();
         let outcome = async move {
@@ -343,8 +317,10 @@ impl RelayCopy {
             // It never ends.
             let _ = files.poll_unpin(cx);
         }
-        if let Some(Poll::Ready(merged)) = self.work.merge.as_mut().map(|merge| merge.poll_unpin(cx)) {
-            self.on_merged(merged, now);
+        if let Poll::Ready(merged) = self.work.merges.poll(cx, &self.mailbox.route) {
+            if let Some(uploaded) = merged {
+                self.on_merged(uploaded, now);
+            }
             return Poll::Ready(());
         }
         let polled = self
@@ -396,11 +372,10 @@ impl RelayCopy {
             relay: self.relay.clone(),
             url: route.line.url.clone(),
             reach: self.reach.clone(),
-            stored: self.stored.clone(),
+            contents: self.contents.clone(),
             valid_at_recovery: self.valid_at_recovery(),
             log: self.work.log,
             has_stranded_writes: self.work.packs.as_ref().is_some_and(has_stranded),
-            has_defect: self.has_defect,
             error: self.work.error.clone(),
         }
     }
@@ -465,7 +440,7 @@ impl RelayCopy {
         let before = std::mem::replace(&mut self.reach, Reach::Answering);
         if before.error().is_some() && self.work.error.is_none() {
             // The outage has ended the work. The mailbox counts as unread until the next list.
-            self.stored = None;
+            self.contents = None;
             self.schedule.retry.end_pause();
         }
         true
@@ -504,8 +479,8 @@ impl RelayCopy {
                 self.work.files = None;
                 self.work.log = Some(self.own_log());
                 self.work.packs = None;
-                self.stored = None;
-                self.refreshes.ended = self.refreshes.ended.max(self.refreshes.reading);
+                self.contents = None;
+                self.refreshes.on_step_ended(false);
                 self.schedule.on_denied();
                 self.watch(client);
             }
@@ -522,10 +497,10 @@ impl RelayCopy {
     /// Begins the pause after a failed step. No call waits for its end: a call that is newer than
     /// the step gets a read of its own.
     fn pause_after(&mut self, error: &SyncError, now: Timestamp) {
-        self.refreshes.ended = self.refreshes.ended.max(self.refreshes.reading);
+        self.refreshes.on_step_ended(false);
         let retry = &mut self.schedule.retry;
         retry.on_failed(error.pause_max(), &self.mailbox.route.store);
-        if self.refreshes.asked > self.refreshes.ended {
+        if self.refreshes.has_waiting() {
             retry.end_pause();
         }
         self.schedule.on_failed(error.is_full(), now);
@@ -533,21 +508,20 @@ impl RelayCopy {
 
     fn on_listed(&mut self, client: &Client, step: Step, packs: Packs, now: Timestamp) {
         tracing::debug!(relay = self.relay, ?step, "a mailbox has answered");
-        let stored = Arc::new(packs.vector().clone());
-        self.stored = Some(Arc::clone(&stored));
+        let vector = Arc::new(packs.vector().clone());
         // This fails only if the store is closed.
-        let _ = client.store.try_feed(Input::Uploaded { vector: stored });
+        let _ = client.store.try_feed(Input::Uploaded {
+            vector: Arc::clone(&vector),
+        });
         let defect = client.store.read(|replica| packs.defect(replica.vector()));
         let own_log = self.own_log();
         if step == Step::Upload && self.schedule.retry.failures > 0 {
             self.end_pauses();
         }
         self.schedule.on_succeeded(step);
-        self.refreshes.ended = self.refreshes.ended.max(self.refreshes.reading);
-        if defect.is_none() {
-            self.refreshes.read = self.refreshes.reading;
-        }
-        self.has_defect = defect.is_some();
+        let is_readable = defect.is_none();
+        self.refreshes.on_step_ended(is_readable);
+        self.contents = Some(Contents { vector, is_readable });
         let work = &mut self.work;
         if step == Step::Upload || defect.is_some() {
             let lack_of_room = client.visits().log.lacks_room().then_some(NO_ROOM_FOR_LOG);
@@ -557,53 +531,34 @@ impl RelayCopy {
             .packs
             .as_ref()
             .is_none_or(|before| before.digest() != packs.digest());
-        // An own upload begins the busy time, except in the first visit, when `work.log` is `None`.
-        // Any change of the list extends it. At its end, the delayed short merges are due.
-        if is_changed && (step == Step::Upload && work.log.is_some() || work.busy_until.is_some()) {
-            work.busy_until = Some(now + BUSY_TIME);
+        if is_changed {
+            work.merges.on_list_changed(step, work.log.is_none(), now);
         }
-        work.is_merged &= work.busy_until.take_if(|until| *until <= now).is_none();
+        work.merges.follow_clock(now);
         if step == Step::Upload {
             work.log = client.has_log_of(&packs).then_some(own_log);
         }
         work.files
             .get_or_insert_with(|| Box::pin(FileSync::new(client.clone()).run()));
-        work.set_packs(client, packs);
         if step == Step::Upload {
-            // Only a change in an upload step makes a merge due. Packs that a read step has found
-            // are merged by the members that have added them.
-            work.is_merged &= !is_changed;
-            work.start_merge(client, now);
+            work.merges.start(client, &packs, now);
         }
+        work.set_packs(client, packs);
         self.watch(client);
     }
 
-    fn on_merged(&mut self, merged: Result<Option<Uploaded>, SyncError>, now: Timestamp) {
+    /// Adds a merged pack to the list.
+    fn on_merged(&mut self, uploaded: Uploaded, now: Timestamp) {
         let work = &mut self.work;
-        work.merge = None;
-        if merged.is_ok() {
-            work.merge_retry = Retry::default();
-        }
-        match (merged, self.mailbox.client().zip(work.packs.clone())) {
-            (Ok(None), _) => {}
-            (Ok(Some(uploaded)), Some((client, mut packs))) if work.step.is_none() => {
+        match self.mailbox.client().zip(work.packs.clone()) {
+            Some((client, mut packs)) if work.step.is_none() => {
                 uploaded.add_to(&mut packs);
-                work.set_packs(&client, packs);
-                // It may have left packs behind that were added meanwhile.
-                work.is_merged = false;
-                work.start_merge(&client, now);
+                work.set_packs(&client, packs.clone());
+                work.merges.start(&client, &packs, now);
             }
-            (Ok(Some(_)), _) => {
-                work.is_merged = false;
-                work.is_list_outdated = true;
+            _ => {
+                work.merges.await_list();
                 self.schedule.request(Step::Read, now + MERGE_READ_DELAY);
-            }
-            // The first visit after the pause tries again. Nothing waits for it.
-            (Err(error), _) => {
-                tracing::info!(relay = self.relay, %error, "packs were not merged");
-                work.merge_retry
-                    .on_failed(error.pause_max().max(LONG_PAUSE), &self.mailbox.route.store);
-                work.is_merged = false;
             }
         }
     }
@@ -624,17 +579,6 @@ impl Work {
     /// Returns the [`Watch::state`] of the last list.
     fn state(&self) -> u64 {
         self.packs.as_ref().map_or(0, |packs| packs.digest().state())
-    }
-
-    fn start_merge(&mut self, client: &Client, now: Timestamp) {
-        let is_due = self.merge.is_none() && !self.is_merged && !self.is_list_outdated && client.is_writer();
-        let is_due = is_due && self.merge_retry.not_before <= now;
-        if let Some(packs) = self.packs.as_ref().filter(|_| is_due).cloned() {
-            let client = client.clone();
-            let is_busy = self.busy_until.is_some();
-            self.is_merged = true;
-            self.merge = Some(Box::pin(async move { client.merge(&packs, is_busy).await }));
-        }
     }
 }
 

@@ -57,17 +57,24 @@ pub(crate) struct MailboxReport {
     pub(crate) relay: String,
     pub(crate) url: String,
     pub(crate) reach: Reach,
-    /// The events in the mailbox. `None` until it has been read.
-    pub(crate) stored: Option<Arc<VersionVector>>,
+    /// `None` until it has been listed.
+    pub(crate) contents: Option<Contents>,
     /// See [`Packs::valid_at_recovery`].
     pub(crate) valid_at_recovery: Option<u64>,
     /// The last log that the mailbox has got, with a key for it.
     pub(crate) log: Option<LogDigest>,
     pub(crate) has_stranded_writes: bool,
-    /// Whether this device may lack events of the mailbox, because it cannot read their packs.
-    pub(crate) has_defect: bool,
     /// Why the last step has failed.
     pub(crate) error: Option<String>,
+}
+
+/// What the last list has shown of a mailbox.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Contents {
+    /// The events in the mailbox.
+    pub(crate) vector: Arc<VersionVector>,
+    /// False if this device may lack some of its events, because it cannot read their packs.
+    pub(crate) is_readable: bool,
 }
 
 /// The relays of a store and their mailboxes, as their tasks have last reported them.
@@ -80,7 +87,15 @@ pub(super) struct RelayView {
 
 impl MailboxReport {
     fn is_read(&self) -> bool {
-        self.stored.is_some() && !self.has_defect
+        self.contents.as_ref().is_some_and(|contents| contents.is_readable)
+    }
+
+    fn has_failed(&self) -> bool {
+        self.error.is_some() || self.reach.error().is_some()
+    }
+
+    fn stored(&self) -> Option<&VersionVector> {
+        self.contents.as_ref().map(|contents| &*contents.vector)
     }
 }
 
@@ -112,8 +127,7 @@ impl RelayView {
     /// Iterates over the URLs of the mailboxes that have not failed. One that has yet to answer
     /// counts, because it may have files that the others lack.
     pub(super) fn working_urls(&self) -> impl Iterator<Item = &str> {
-        let has_failed = |mailbox: &&MailboxReport| mailbox.error.is_some() || mailbox.reach.error().is_some();
-        let working = self.mailboxes.iter().filter(move |mailbox| !has_failed(mailbox));
+        let working = self.mailboxes.iter().filter(|mailbox| !mailbox.has_failed());
         working.map(|mailbox| mailbox.url.as_str())
     }
 
@@ -266,7 +280,7 @@ impl State {
             };
             let mut status = MailboxStatus {
                 relay: mailbox.relay.clone(),
-                state: match &mailbox.stored {
+                state: match mailbox.stored() {
                     _ if error.is_some() => MailboxState::Waiting,
                     None => MailboxState::Reading,
                     Some(_) if mailbox.reach == Reach::Connecting => MailboxState::Reading,
@@ -321,9 +335,8 @@ impl State {
     /// Returns whether a mailbox was read, and none that works is still unread.
     pub(super) fn has_read_mailboxes(&self) -> bool {
         let mut mailboxes = self.relays.mailboxes.iter();
-        let has_failed = |mailbox: &MailboxReport| mailbox.error.is_some() || mailbox.reach.error().is_some();
         mailboxes.clone().any(MailboxReport::is_read)
-            && mailboxes.all(|mailbox| mailbox.stored.is_some() || has_failed(mailbox))
+            && mailboxes.all(|mailbox| mailbox.contents.is_some() || mailbox.has_failed())
     }
 
     /// Returns whether a mailbox has never been read, also because it has failed.
@@ -334,7 +347,7 @@ impl State {
     /// Returns whether a reachable mailbox holds all events of this device.
     pub(super) fn has_mailbox_with_own_writes(&self) -> bool {
         let reachable = self.relays.reports_of_reachable();
-        let mut vectors = reachable.filter_map(|mailbox| mailbox.stored.as_ref());
+        let mut vectors = reachable.filter_map(MailboxReport::stored);
         vectors.any(|stored| self.has_own_writes(stored))
     }
 
@@ -357,7 +370,7 @@ impl State {
     fn copied(&self) -> impl Iterator<Item = (AuthorId, u64)> {
         let is_shown = self.roster.rights() != Rights::Removed;
         let mailboxes = self.relays.mailboxes.iter().filter(move |_| is_shown);
-        let lists = mailboxes.filter_map(|mailbox| mailbox.stored.as_ref());
+        let lists = mailboxes.filter_map(MailboxReport::stored);
         self.replica
             .store()
             .own_authors()

@@ -1,0 +1,46 @@
+//! The calls that want an answer of a mailbox which is newer than they are.
+
+/// How far one mailbox has served these calls. They are numbered from 1, and a read serves all
+/// calls that were made before it has sent its LIST.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Refreshes {
+    asked: u64,
+    /// The last call that the present read serves.
+    reading: u64,
+    /// The last call whose read has ended, or has failed.
+    ended: u64,
+    /// The last call whose read has brought all events of the mailbox.
+    read: u64,
+}
+
+impl Refreshes {
+    pub(super) fn ask(&mut self, number: u64) {
+        self.asked = number;
+    }
+
+    /// Notes that a read has yet to send its LIST, and so serves all calls up to now.
+    pub(super) fn on_read_ahead(&mut self) {
+        self.reading = self.asked;
+    }
+
+    /// Notes the end of a step. `is_complete`: it has brought all events of the mailbox.
+    pub(super) fn on_step_ended(&mut self, is_complete: bool) {
+        self.ended = self.reading;
+        if is_complete {
+            self.read = self.reading;
+        }
+    }
+
+    /// Returns whether a call still waits for the end of a read.
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.has_ended(self.asked)
+    }
+
+    pub(super) fn has_ended(&self, number: u64) -> bool {
+        self.ended >= number
+    }
+
+    pub(super) fn has_read(&self, number: u64) -> bool {
+        self.read >= number
+    }
+}
