@@ -115,13 +115,14 @@ export function start(command, args, options = {}) {
  * @param {string} command
  * @param {string[]} args
  * @param {{ cwd?: string, env?: Record<string, string>, show?: boolean, remedy?: string, onLine?:
- * (line: string) => void, mayFail?: boolean, limitMs?: number }} [options] `limitMs`: after this
- * time, the program and all processes that it started are ended, which counts as a failure
+ * (line: string) => void, mayFail?: boolean, limitMs?: number, stopAt?: RegExp }} [options]
+ * `limitMs`: after this time, the program and all processes that it started are ended, which counts
+ * as a failure. `stopAt`: a line of its output ends it in the same way
  * @returns {Promise<{ code: number, output: string, timedOut: boolean }>} `output` contains both
  * streams
  */
 export async function run(label, command, args, options = {}) {
-  const { cwd = ROOT, env, show = false, remedy, onLine, mayFail = false, limitMs } = options;
+  const { cwd = ROOT, env, show = false, remedy, onLine, mayFail = false, limitMs, stopAt } = options;
   const startedAt = Date.now();
   const lines = [];
   let output = '';
@@ -161,6 +162,7 @@ export async function run(label, command, args, options = {}) {
       for (const line of parts) {
         if (line.trim()) lastLine = line.trim();
         onLine?.(line);
+        if (stopAt?.test(line)) terminate(child);
         lines.push(line);
         if (lines.length > TAIL_LINES_MAX) lines.shift();
       }

@@ -3,12 +3,40 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { PATCHES } from '../tests/bugs/patches.mjs';
-import { run } from './console.mjs';
+import { Failure, red, run } from './console.mjs';
 import { ROOT, TARGET } from './paths.mjs';
+import { Dice } from './random.mjs';
 import { failed, passed, readLibtest, sum } from './results.mjs';
 
 const COPY = join(TARGET, 'mutation', 'sources');
 const env = { CARGO_TARGET_DIR: join(TARGET, 'mutation', 'target') };
+
+/** The code for members, accounts, mailboxes and the disk. */
+const MUTATED = [
+  'protocol/src/{members,mailbox}/**',
+  'core/src/{account,disk,mailbox,membership,roster}/**',
+  'net/src/{account,administration,mailbox,storage}/**',
+  'relay/src/mailboxes/**',
+];
+/** Code for tests, and code that only the feature `cluster` compiles. */
+const NOT_MUTATED = ['net/src/storage/contract.rs', 'relay/src/mailboxes/{copy,simulated}.rs'];
+
+/** The test programs for the mutants of each folder. The first ones notice the most, soonest. */
+const PROGRAMS = {
+  protocol: ['test=replica', 'lib', 'test=formats', 'test=product', 'test=integration'],
+  core: ['test=replica', 'test=formats', 'lib', 'test=product', 'test=integration'],
+  net: ['test=product', 'lib', 'test=integration', 'test=command'],
+  relay: ['lib', 'test=integration', 'test=product'],
+};
+
+/** One slice of the soak. A mutant takes a minute, and one that survives about four. */
+const MUTANTS = Number(process.env.GOSSIPSTORE_MUTANTS ?? 8);
+
+/** A mutant has made a program hang if it takes so many times longer than without it. */
+const HANG_FACTOR = 4;
+const HANG_MS_MIN = 60_000;
+
+const FAILED_TEST = /^test (\S+) .*FAILED$/m;
 
 /** Applies each deliberate bug, or those whose promise contains a filter. Each must be found. */
 export async function findBugs({ filters }) {
@@ -26,6 +54,92 @@ export async function findBugs({ filters }) {
     results.push(readLibtest(output).failed > 0 ? passed() : failed(`not found: ${promise}\n${output.slice(-2_000)}`));
   }
   return sum(results);
+}
+
+/**
+ * Runs the Rust tests against a random sample of the mutants of `cargo mutants`, or against those
+ * whose name contains a filter. It prints the survivors, each of which needs a test, or shows code
+ * without an effect. Some always survive, so a sample fails only if most of it does.
+ *
+ * `cargo mutants` could run the tests itself, but it would build all programs for each mutant, and
+ * go on after the first failed test.
+ */
+export async function catchMutants({ filters, seed }) {
+  await copySources();
+  const limits = await measureLimits();
+  const isChosen = ({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter));
+  const candidates = (await listMutants()).filter(isChosen);
+  const wanted = filters.length > 0 ? candidates.length : MUTANTS;
+  const dice = new Dice(seed);
+  const survivors = [];
+  let caught = 0;
+  while (caught + survivors.length < wanted && candidates.length > 0) {
+    const [mutant] = candidates.splice(dice.below(candidates.length), 1);
+    const outcome = await testMutant(mutant, limits);
+    if (outcome.is === 'caught') caught += 1;
+    if (outcome.is === 'survived') survivors.push(mutant.name);
+    console.log(`${outcome.is === 'survived' ? red(outcome.is) : outcome.is}: ${mutant.name} ${outcome.by ?? ''}`);
+  }
+  const note = `${caught} of ${caught + survivors.length} caught, from seed ${seed}`;
+  const results = { passed: caught, failed: 0, details: [] };
+  return { ...(survivors.length > caught ? sum([results, ...survivors.map(failed)]) : results), note };
+}
+
+async function listMutants() {
+  const files = [...MUTATED.map((glob) => `--file=${glob}`), ...NOT_MUTATED.map((glob) => `--exclude=${glob}`)];
+  const args = ['mutants', '--list', '--json', '--workspace', ...files];
+  return JSON.parse((await run('the list of mutants', 'cargo', args, { cwd: COPY, env })).output);
+}
+
+/** Runs each program without a mutant, which must pass. Returns their time limits. */
+async function measureLimits() {
+  const limits = new Map();
+  for (const program of new Set(Object.values(PROGRAMS).flat())) {
+    await cargoTest(program, ['--no-run']);
+    const startedAt = Date.now();
+    await cargoTest(program, []);
+    limits.set(program, Math.max(HANG_MS_MIN, HANG_FACTOR * (Date.now() - startedAt)));
+  }
+  return limits;
+}
+
+/** @returns {Promise<{ is: 'caught' | 'survived' | 'unviable', by?: string }>} */
+async function testMutant({ file, diff }, limits) {
+  const source = readFileSync(join(COPY, file), 'utf8');
+  writeFileSync(join(COPY, file), applyDiff(source, diff));
+  try {
+    for (const program of PROGRAMS[file.split('/')[0]]) {
+      const built = await cargoTest(program, ['--no-run'], { mayFail: true });
+      if (/^error: could not compile/m.test(built.output)) return { is: 'unviable' };
+      if (built.code !== 0) throw new Failure(`cargo has failed:\n${built.output.slice(-2_000)}`);
+      const options = { mayFail: true, limitMs: limits.get(program), stopAt: FAILED_TEST };
+      const { code, output } = await cargoTest(program, [], options);
+      if (code !== 0)
+        return { is: 'caught', by: `(${FAILED_TEST.exec(output)?.[1] ?? `${program} hangs or crashes`})` };
+    }
+    return { is: 'survived' };
+  } finally {
+    writeFileSync(join(COPY, file), source);
+  }
+}
+
+function cargoTest(program, args, options) {
+  const label = `${args.includes('--no-run') ? 'build' : 'run'} --${program}`;
+  // Many tests wait for sockets, so more of them than cores can run at once.
+  const settings = { cwd: COPY, env: { ...env, RUST_TEST_THREADS: '4' }, ...options };
+  return run(label, 'cargo', ['test', '--locked', '--workspace', `--${program}`, ...args], settings);
+}
+
+/** Applies a unified diff. It begins at the last hunk, so that the line numbers stay right. */
+function applyDiff(source, diff) {
+  const lines = source.split('\n');
+  for (const hunk of diff.split(/^@@ -/m).slice(1).reverse()) {
+    const [header, ...changes] = hunk.split('\n');
+    const [first, count] = header.match(/\d+/g).map(Number);
+    const kept = changes.filter((line) => /^[ +]/.test(line));
+    lines.splice(first - 1, count, ...kept.map((line) => line.slice(1)));
+  }
+  return lines.join('\n');
 }
 
 /** Brings the copy up to date. Unchanged files keep their times, so cargo does not compile them. */

@@ -14,7 +14,7 @@ const NODE_MIN = [20, 19];
 /**
  * Installs the tools of every build, and the given tools.
  * @param {string[]} [tools] those of `system-tools.mjs`, or `wasmTests`, `wasmPack`, `format`,
- * `lint` and `release`
+ * `lint`, `mutants` and `release`
  * @param {{ areOptional?: boolean, compile?: () => Promise<unknown> }} [options] `areOptional`: a
  * system tool that is not available is no failure, except for the compiler. `compile` runs as soon
  * as Rust is ready, and must need no npm package
@@ -43,6 +43,7 @@ async function needRustTools(tools) {
     ...(tools.includes('wasmTests') ? ['wasm-bindgen-cli'] : []),
     ...(tools.includes('wasmPack') ? ['wasm-pack', 'geckodriver'] : []),
     ...(tools.includes('lint') ? ['cargo-deny', 'crawk'] : []),
+    ...(tools.includes('mutants') ? ['cargo-mutants'] : []),
   ];
   for (const crate of crates) await needCargoTool(crate);
 }
@@ -94,8 +95,8 @@ async function needRustForNpm() {
 
 /** Installs a command-line tool from crates.io in exactly its pinned version. */
 async function needCargoTool(crate) {
-  const { version, program = crate, optimised = [] } = CARGO_TOOLS[crate];
-  if ((await outputOf(join(TOOLS_BIN, program), ['--version']))?.split(/\s+/)[1] === version) return;
+  const { version, program = crate, subcommand = [], optimised = [] } = CARGO_TOOLS[crate];
+  if ((await outputOf(join(TOOLS_BIN, program), [subcommand, '--version'].flat()))?.split(/\s+/)[1] === version) return;
   // Outside the checkout, so that any checkout can continue an interrupted build.
   const buildFolder = join(TOOLS, 'build');
   const settings = ['profile.dev.debug=false', ...optimised.map((name) => `profile.dev.package.${name}.opt-level=1`)];

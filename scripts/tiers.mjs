@@ -4,7 +4,7 @@
 // With `isPublished` it uses the published engine. Those kinds come last, so that the package and
 // its pages are replaced only once.
 import { checkDownload } from '../wasm/scripts/download.mjs';
-import { findBugs } from './mutation.mjs';
+import { catchMutants, findBugs } from './mutation.mjs';
 import { PACKAGE_DIST } from './paths.mjs';
 import { passed } from './results.mjs';
 import {
@@ -134,6 +134,7 @@ const soak = {
   },
   consumers: { ...CONSUMERS, run: consumers('@soak') },
   bugs: { run: findBugs },
+  mutants: { tools: ['mutants'], run: catchMutants },
   takeover: { ...gate.api, run: api('@soak') },
 };
 

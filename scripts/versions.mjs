@@ -26,6 +26,8 @@ export const CARGO_TOOLS = {
   geckodriver: { version: '0.37.1' },
   // Checks the licences, origins and known vulnerabilities of all crates.
   'cargo-deny': { version: '0.20.2' },
+  // Lists small changes of the Rust code, which the tests should notice.
+  'cargo-mutants': { version: '27.1.0', subcommand: 'mutants' },
   // Reads the imports between the modules of a crate.
   crawk: { version: '0.6.0' },
 };
