@@ -21,18 +21,32 @@ const MUTATED = [
 /** Code for tests, and code that only the feature `cluster` compiles. */
 const NOT_MUTATED = ['net/src/storage/contract.rs', 'relay/src/mailboxes/{copy,simulated}.rs'];
 
-/** The test programs for the mutants of each folder. The first ones notice the most, soonest. */
-const PROGRAMS = {
-  protocol: ['test=replica', 'lib', 'test=formats', 'test=product', 'test=integration'],
-  core: ['test=replica', 'test=formats', 'lib', 'test=product', 'test=integration'],
-  net: ['test=product', 'lib', 'test=integration', 'test=command'],
-  relay: ['lib', 'test=integration', 'test=product'],
+/** These tests of the product take 10 seconds or more. */
+const SLOW = ['schedule', 'no_single_act', 'megabyte_an_hour', 'same_seed', 'an_interruption'];
+
+/** The tests that a mutant meets. They leave out most seeds, so a survivor may still be found. */
+const SUITES = {
+  replica: { target: '--test=replica' },
+  formats: { target: '--test=formats' },
+  units: { target: '--lib', args: ['--skip=large_group', '--skip=flood'] },
+  product: { target: '--test=product', args: SLOW.map((name) => `--skip=${name}`) },
+  schedules: { target: '--test=product', args: ['schedule'], env: { GOSSIPSTORE_SEED: '0..10' } },
+  // These mostly wait for sockets and processes.
+  network: { target: '--test=integration', args: ['--test-threads=8'] },
 };
 
-/** One slice of the soak. A mutant takes a minute, and one that survives about four. */
+/** The suites for the mutants of each folder. The first ones notice the most, soonest. */
+const SUITES_OF = {
+  protocol: ['replica', 'units', 'product', 'schedules'],
+  core: ['replica', 'formats', 'units', 'product', 'schedules'],
+  net: ['product', 'units', 'schedules', 'network'],
+  relay: ['units', 'product', 'network', 'schedules'],
+};
+
+/** One slice of the soak. A mutant takes a minute, and one that survives about three. */
 const MUTANTS = Number(process.env.GOSSIPSTORE_MUTANTS ?? 8);
 
-/** A mutant has made a program hang if it takes so many times longer than without it. */
+/** A mutant has made a suite hang if it takes so many times longer than without it. */
 const HANG_FACTOR = 4;
 const HANG_MS_MIN = 60_000;
 
@@ -91,14 +105,14 @@ async function listMutants() {
   return JSON.parse((await run('the list of mutants', 'cargo', args, { cwd: COPY, env })).output);
 }
 
-/** Runs each program without a mutant, which must pass. Returns their time limits. */
+/** Runs each suite without a mutant, which must pass. Returns their time limits. */
 async function measureLimits() {
-  const limits = new Map();
-  for (const program of new Set(Object.values(PROGRAMS).flat())) {
-    await cargoTest(program, ['--no-run']);
+  const limits = {};
+  for (const suite of Object.keys(SUITES)) {
+    await buildSuite(suite);
     const startedAt = Date.now();
-    await cargoTest(program, []);
-    limits.set(program, Math.max(HANG_MS_MIN, HANG_FACTOR * (Date.now() - startedAt)));
+    await runSuite(suite);
+    limits[suite] = Math.max(HANG_MS_MIN, HANG_FACTOR * (Date.now() - startedAt));
   }
   return limits;
 }
@@ -108,14 +122,13 @@ async function testMutant({ file, diff }, limits) {
   const source = readFileSync(join(COPY, file), 'utf8');
   writeFileSync(join(COPY, file), applyDiff(source, diff));
   try {
-    for (const program of PROGRAMS[file.split('/')[0]]) {
-      const built = await cargoTest(program, ['--no-run'], { mayFail: true });
+    for (const suite of SUITES_OF[file.split('/')[0]]) {
+      const built = await buildSuite(suite, { mayFail: true });
       if (/^error: could not compile/m.test(built.output)) return { is: 'unviable' };
       if (built.code !== 0) throw new Failure(`cargo has failed:\n${built.output.slice(-2_000)}`);
-      const options = { mayFail: true, limitMs: limits.get(program), stopAt: FAILED_TEST };
-      const { code, output } = await cargoTest(program, [], options);
-      if (code !== 0)
-        return { is: 'caught', by: `(${FAILED_TEST.exec(output)?.[1] ?? `${program} hangs or crashes`})` };
+      const options = { mayFail: true, limitMs: limits[suite], stopAt: FAILED_TEST };
+      const { code, output } = await runSuite(suite, options);
+      if (code !== 0) return { is: 'caught', by: `(${FAILED_TEST.exec(output)?.[1] ?? `${suite} hangs or crashes`})` };
     }
     return { is: 'survived' };
   } finally {
@@ -123,11 +136,15 @@ async function testMutant({ file, diff }, limits) {
   }
 }
 
-function cargoTest(program, args, options) {
-  const label = `${args.includes('--no-run') ? 'build' : 'run'} --${program}`;
-  // Many tests wait for sockets, so more of them than cores can run at once.
-  const settings = { cwd: COPY, env: { ...env, RUST_TEST_THREADS: '4' }, ...options };
-  return run(label, 'cargo', ['test', '--locked', '--workspace', `--${program}`, ...args], settings);
+function buildSuite(suite, options) {
+  const args = ['test', '--locked', '--workspace', SUITES[suite].target, '--no-run'];
+  return run(`build ${suite}`, 'cargo', args, { cwd: COPY, env, ...options });
+}
+
+function runSuite(suite, options) {
+  const { target, args = [], env: ofSuite } = SUITES[suite];
+  const settings = { cwd: COPY, env: { ...env, ...ofSuite }, ...options };
+  return run(`run ${suite}`, 'cargo', ['test', '--locked', '--workspace', target, '--', ...args], settings);
 }
 
 /** Applies a unified diff. It begins at the last hunk, so that the line numbers stay right. */
