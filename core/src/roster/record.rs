@@ -106,3 +106,24 @@ impl Record {
         Ok(record)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_each_flag_as_it_was_written() {
+        for flag in 0..6 {
+            let record = Record {
+                may_need_reload: flag == 0,
+                has_unsent_change: flag == 1,
+                is_ticket_spent: flag == 2,
+                had_enrollment: flag == 3,
+                is_removed: flag == 4,
+                has_arrived: flag == 5,
+                ..Record::default()
+            };
+            assert_eq!(Record::read(&mut Reader::new(&record.encode())), Ok(record));
+        }
+    }
+}

@@ -347,6 +347,42 @@ fn one_failed_part_of_a_file_shows_no_problem() {
 }
 
 #[test]
+fn a_long_pack_whose_first_request_fails_does_not_wait_as_for_a_full_mailbox() {
+    let mut network = start();
+    let has_failed = Cell::new(false);
+    let is_first =
+        move |request: &Request| request.action().is_some_and(|it| is_upload(&it)) && !has_failed.replace(true);
+    fail(&mut network, Some(502), is_first);
+    put_values(&mut network, 5 * MB);
+    let time = time_to_save(&mut network, ADA);
+    assert!(time < 10 * SECOND, "{time}");
+}
+
+#[test]
+fn a_member_continues_the_upload_of_a_file_only_after_it_has_stalled() {
+    let mut network = start();
+    network.open(BEN);
+    network
+        .devices
+        .iter_mut()
+        .for_each(|device| device.line.blocks_sockets = false);
+    network.update_connections();
+    network.wait(10 * SECOND);
+    network.devices[ADA].line.bytes_per_ms = Some(KBIT_240);
+    let files = add_files(&mut network, 1, 10 * MB);
+    time_until(&mut network, |network| len(network, BEN) == 1);
+    let read = read_files(&network, BEN, &files);
+    time_until(&mut network, |_| read.get() == 1);
+    network.wait(3 * MINUTE);
+    assert!(status(&network, ADA).pending > 0);
+    assert!(network.devices[BEN].line.uploaded < MB / 10);
+
+    network.devices[ADA].line.blocks_requests = true;
+    network.wait(3 * MINUTE);
+    assert!(network.devices[BEN].line.uploaded > MB);
+}
+
+#[test]
 fn a_merge_that_fails_pauses_while_writes_go_on() {
     let mut network = start();
     put(&mut network, ADA, "dead", 400_000);

@@ -44,7 +44,7 @@ pub(crate) struct Account {
 pub(super) struct Permit(#[expect(dead_code, reason = "its clones are counted")] Arc<Source>);
 
 impl Accounts {
-    pub(super) fn new(options: &TokenOptions) -> Self {
+    pub(crate) fn new(options: &TokenOptions) -> Self {
         let burst = options.subject_bytes_per_day;
         Self {
             connections_max: options.subject_connections,
@@ -56,7 +56,7 @@ impl Accounts {
         }
     }
 
-    pub(super) fn open(&self, subject: &Arc<str>, now: Instant) -> Arc<Account> {
+    pub(crate) fn open(&self, subject: &Arc<str>, now: Instant) -> Arc<Account> {
         let mut accounts = lock(&self.accounts);
         if accounts.len() >= PRUNE_THRESHOLD && accounts.len() == accounts.capacity() && !accounts.contains_key(subject)
         {

@@ -171,3 +171,21 @@ impl Quota {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn an_allowance_returns_within_a_day_and_not_much_sooner() {
+        const HOUR: Duration = Duration::from_secs(60 * 60);
+        for rate in [UPLOAD_RATE, PUT_RATE] {
+            let buckets = SiteBuckets::new(rate);
+            let start = Instant::now();
+            let take_all = |hours| buckets.try_take(Source::subject("ann"), rate.burst, start + hours * HOUR);
+            assert_eq!([0, 23, 25].map(take_all), [true, false, true]);
+        }
+    }
+}

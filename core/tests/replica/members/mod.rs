@@ -6,6 +6,7 @@ mod model_check;
 use std::sync::{Arc, LazyLock};
 
 use gossipstore_core::{
+    account::{Entry, EntryHead, Note, Root},
     id::{MemberId, Peer, StoreId},
     mailbox::{ListHead, LogOffer},
     membership::{
@@ -13,6 +14,7 @@ use gossipstore_core::{
         POLICY_BYTES_MAX, Purpose, Role, Secret, Statement, Table, Terms, Ticket, Value, WAITING_MAX, read_offer,
         read_operations,
     },
+    replica::Rights,
     roster::{Access, Change, Envelope, MemberError, RelayLog, Roster, RosterOutput},
     time::Timestamp,
     wire::{LogFrame, Message, PartKind},
@@ -229,6 +231,26 @@ fn a_full_policy_still_takes_removals_and_a_rekey_makes_room() {
 }
 
 #[test]
+fn trimming_closes_only_a_link_whose_removals_it_forgets() {
+    let mut owner = owner();
+    let [kept, closed] = [(); 2].map(|()| invite(&mut owner, Role::Writer, 5));
+    owner.merge(&[join(&kept, 1), join(&closed, 2)], NOW).unwrap();
+    appoint(&mut owner, 3).unwrap();
+    let statements = [
+        Statement::new(join(&kept, 1).enrollment(), Value::Reader),
+        Statement::new(join(&closed, 4).enrollment(), Value::Removed),
+    ];
+    let made_up = padding(&keys(3), 1, 200 * 1024);
+    let statements = statements
+        .into_iter()
+        .chain(made_up.table().statements().iter().cloned());
+    owner.merge(&[policy(&keys(3), statements)], NOW).unwrap();
+    owner.apply(&Change::Remove(vec![id(3)]), &[], NOW).unwrap();
+    let states = [kept, closed].map(|ticket| owner.log().table().state(ticket.id()));
+    assert_eq!(states, [Some(Value::Open), Some(Value::Closed)]);
+}
+
+#[test]
 fn the_owner_appoints_at_most_8_admins() {
     let mut owner = owner();
     (0..8).for_each(|number| appoint(&mut owner, number).unwrap());
@@ -438,6 +460,54 @@ fn a_late_removal_is_reported_in_each_tenure_and_counts_in_no_later_one() {
         let log = owner.log();
         assert_eq!(log.undone_policies(log.find_member(&id(number).0).unwrap()).count(), 1);
         owner.apply(&Change::KeepReturned, &[], NOW).unwrap();
+    }
+}
+
+#[test]
+fn a_former_admin_causes_no_new_report_by_another_rekey() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 3);
+    let [mut admin, ..] = [1, 2, 3].map(|number| add(&mut owner, &ticket, number));
+    owner.apply(&Change::SetRole(id(1), Role::Admin), &[], NOW).unwrap();
+    admin.merge(owner.log().operations(), NOW).unwrap();
+    owner.apply(&Change::SetRole(id(1), Role::Writer), &[], NOW).unwrap();
+    for (number, reports) in [(2, 1), (3, 0)] {
+        admin.apply(&Change::Rekey(0), &[], NOW).unwrap();
+        admin.apply(&Change::Remove(vec![id(number)]), &[], NOW).unwrap();
+        owner.merge(admin.log().operations(), NOW).unwrap();
+        let log = owner.log();
+        assert_eq!(
+            log.undone_policies(log.find_member(&id(number).0).unwrap()).count(),
+            reports
+        );
+        owner.apply(&Change::KeepReturned, &[], NOW).unwrap();
+    }
+}
+
+#[test]
+fn a_device_that_is_signed_out_writes_only_if_its_member_may() {
+    let root = Root::new(&[1; 16]);
+    let account = Roster::open(root.sign_in(&Log::default()), &[], None, NOW).unwrap();
+    let head = EntryHead {
+        name: "list".into(),
+        added: 0,
+        follows_account: true,
+    };
+    for (role, rights) in [(Role::Reader, Rights::Read), (Role::Writer, Rights::Write)] {
+        let mut owner = owner();
+        let ticket = invite(&mut owner, role, 1);
+        let member = add(&mut owner, &ticket, 1);
+        let note = Entry::seal(&head, member.membership(), member.keys(), account.keys(), &[2; 32]).unwrap();
+        let entry = Entry::read(Note::open(&note, account.keys()).unwrap()).unwrap();
+        let [mut kept, mut stolen] = [(); 2].map(|()| {
+            let mut device = Roster::open(entry.membership(account.keys(), None), &[], None, NOW).unwrap();
+            device.merge(owner.log().operations(), NOW).unwrap();
+            device
+        });
+        let lock_out = Change::LockOut(root.authority(&entry, 1 << 32).unwrap());
+        kept.apply(&lock_out, &[], NOW).unwrap();
+        stolen.merge(kept.log().operations(), NOW).unwrap();
+        assert_eq!((stolen.access(), stolen.rights()), (Access::SignedOut, rights));
     }
 }
 

@@ -10,6 +10,7 @@ use std::{
 
 use gossipstore_core::{
     files::{CHUNK_BYTES, Reference},
+    mailbox::{Action, Part, Request},
     replica::Write,
 };
 use gossipstore_net::{
@@ -74,12 +75,17 @@ impl Member {
     }
 }
 
-/// Returns a proxy that counts the bytes of requests, and refuses long ones beyond `limit` bytes.
+/// Returns a proxy that counts the bytes of requests, and refuses long parts that begin after the
+/// offset `limit`. Parts may overtake each other, so a limit on their sum would leave gaps.
 fn counting(limit: usize) -> (Proxy, Arc<AtomicUsize>) {
     let sent = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&sent);
     let proxy = Proxy::new(move |request| {
-        if request.len() > 10_000 && counted.load(Relaxed) > limit {
+        let offset = match Request::decode(request).unwrap().0.action {
+            Action::Put(Part { offset, .. }) | Action::Write { offset, .. } => offset,
+            _ => 0,
+        };
+        if request.len() > 10_000 && offset as usize > limit {
             return refusal(502, "the line is down".into());
         }
         counted.fetch_add(request.len(), Relaxed);

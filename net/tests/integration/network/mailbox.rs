@@ -118,6 +118,18 @@ async fn the_last_write_of_a_closing_page_arrives_and_does_not_return_after_its_
 }
 
 #[tokio::test]
+async fn a_closing_page_sends_thousands_of_short_writes() {
+    let relay = start().await;
+    let member = Member::open("mailbox", &[&relay]);
+    let mailboxes = member.handle.mailboxes(NativeHttpClient::default());
+    let task = tokio::spawn(mailboxes.clone().run());
+    until_saved(&member).await;
+    task.abort();
+    member.put_many(0..4_100, "").await;
+    assert_eq!(mailboxes.last_requests().len(), 1);
+}
+
+#[tokio::test]
 async fn a_closing_page_sends_nothing_while_its_store_is_disconnected() {
     let relay = start().await;
     let member = Member::open("mailbox", &[&relay]);

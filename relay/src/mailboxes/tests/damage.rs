@@ -53,6 +53,19 @@ fn the_files_of_a_damaged_table_return_with_it_also_after_further_uploads() {
 }
 
 #[test]
+fn a_damaged_table_stays_for_its_repair_while_the_tables_after_it_are_replaced() {
+    let mut fixture = Fixture::new();
+    write_files(&fixture, 0..FILES);
+    let shards = fixture.open().index().shards.clone();
+    let largest = shards.iter().max_by_key(|shard| shard.count).unwrap();
+    let table = fixture.path(largest.table[0].object().unwrap());
+    fs::write(&table, "damaged").unwrap();
+    fixture.restart(fixture.now);
+    write_files(&fixture, FILES..FILES + 100);
+    assert!(table.exists());
+}
+
+#[test]
 fn the_objects_of_a_missing_damaged_or_unreadable_index_stay_and_other_mailboxes_are_swept() {
     let damages: [fn(&std::path::Path); 3] = [
         |_| {},

@@ -21,6 +21,7 @@ use crate::{
 };
 
 const IDS: [FileId; 3] = [FileId([0; 16]), FileId([1; 16]), FileId([2; 16])];
+const SUBJECT_BYTES: u64 = 64 * 1024;
 const DAY: u64 = 24 * 60 * 60;
 const TODAY: u64 = 20_000 * DAY;
 
@@ -38,7 +39,10 @@ fn name(access: u8) -> Name {
 }
 
 fn start(data: &TempDir, now: u64) -> Arc<Mailboxes> {
-    let options = MailboxOptions::new(data.path().into());
+    let options = MailboxOptions {
+        subject_bytes: SUBJECT_BYTES,
+        ..MailboxOptions::new(data.path().into())
+    };
     let storage = Arc::new(Folder::open(data.path()).unwrap());
     let identity = Identity::from_seed([1; 32]);
     Mailboxes::new(options, storage, &identity, Arc::default(), Threads::inline(), now)

@@ -7,7 +7,7 @@ use std::{
         Arc, RwLock,
         atomic::{AtomicUsize, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use futures::{FutureExt as _, future::join_all};
@@ -18,10 +18,11 @@ use gossipstore_core::{
 };
 use gossipstore_relay_protocol::mailbox::{AccessKey, Action, FileId, PackId, Part, Request};
 
-use super::{DAY, Fixture, TODAY};
+use super::{DAY, Fixture, SUBJECT_BYTES, TODAY};
 use crate::{
-    Identity, MailboxOptions, SimulatedMailboxes,
-    mailboxes::{Mailboxes, Payer, Refusal, access::Threads, simulated::complete},
+    Identity, MailboxOptions, SimulatedMailboxes, TokenKeys, TokenOptions,
+    admission::Accounts,
+    mailboxes::{Mailboxes, Payer, Refusal, access::Threads, quota::Growth, simulated::complete},
     source::Source,
     storage::{Name, memory::Memory},
 };
@@ -285,6 +286,49 @@ fn an_address_whose_writes_have_cost_too_much_can_still_read_and_holds_up_no_oth
     assert!(matches!(respond(&fixture, owner.append(0)), Err(Refusal::OverQuota)));
     respond(&fixture, owner.list(TODAY)).unwrap();
     complete(fixture.mailboxes.respond(owner.append(0), payer("other"), TODAY)).unwrap();
+}
+
+/// Returns a sender with a token.
+fn subject() -> Payer {
+    let accounts = Accounts::new(&TokenOptions::new(TokenKeys::Secrets(Vec::new()), "app".into()));
+    Payer {
+        source: Source::subject(""),
+        account: Some(accounts.open(&"ann".into(), Instant::now())),
+        is_guest: false,
+    }
+}
+
+#[test]
+fn the_full_quota_of_a_subject_keeps_no_removal_out() {
+    let fixture = Fixture::new();
+    let quota = &fixture.mailboxes.quota;
+    let refused = quota.admit(Growth::of(SUBJECT_BYTES + 1), &subject());
+    assert!(matches!(refused, Err(Refusal::SubjectFull { .. })));
+    quota.admit_revocation(SUBJECT_BYTES + 1, &subject()).unwrap();
+    assert!(quota.admit_revocation(10 * SUBJECT_BYTES, &subject()).is_err());
+}
+
+#[test]
+fn a_file_takes_the_room_of_its_subjects_garbage() {
+    let owner = Owner::new();
+    let mut fixture = Fixture::new();
+    fixture.name = Name::of(&AccessKey([1; 32]), owner.0.identity());
+    let respond = |request| complete(fixture.mailboxes.respond(request, subject(), TODAY)).map(drop);
+    respond(owner.create()).unwrap();
+    let write = |id| {
+        let bytes = &[0; SUBJECT_BYTES as usize * 2 / 3];
+        let write = Action::Write {
+            id: FileId([id; 16]),
+            offset: 0,
+            total: bytes.len() as u64,
+            bytes,
+        };
+        respond(owner.sign(write, TODAY))
+    };
+    write(1).unwrap();
+    assert!(matches!(write(2), Err(Refusal::SubjectFull { .. })));
+    fixture.update(|mailbox| mailbox.name_files(&[], true).unwrap());
+    write(2).unwrap();
 }
 
 #[test]
