@@ -347,15 +347,17 @@ fn one_failed_part_of_a_file_shows_no_problem() {
 }
 
 #[test]
-fn a_long_pack_whose_first_request_fails_does_not_wait_as_for_a_full_mailbox() {
+fn a_long_pack_keeps_its_progress_through_repeated_failures() {
     let mut network = start();
-    let has_failed = Cell::new(false);
-    let is_first =
-        move |request: &Request| request.action().is_some_and(|it| is_upload(&it)) && !has_failed.replace(true);
-    fail(&mut network, Some(502), is_first);
+    network.devices[ADA].line.bytes_per_ms = Some(MBIT_1);
     put_values(&mut network, 5 * MB);
-    let time = time_to_save(&mut network, ADA);
-    assert!(time < 10 * SECOND, "{time}");
+    time_until(&mut network, |network| network.devices[ADA].line.uploaded > 3 * MB);
+    break_storage(&mut network, is_upload);
+    network.wait(3 * HOUR);
+    network.adversary = None;
+    time_to_save(&mut network, ADA);
+    let bytes = network.devices[ADA].line.uploaded;
+    assert!(bytes < 7 * MB, "{bytes}");
 }
 
 #[test]

@@ -326,6 +326,26 @@ fn a_newcomer_keeps_a_waiting_link_with_a_higher_role() {
 }
 
 #[test]
+fn each_member_has_its_own_allowance_of_names() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Reader, 3);
+    for number in 1..=3 {
+        owner.merge(&[join(&ticket, number)], NOW).unwrap();
+        owner.connect(Peer(number.into()), keys(number).credential(), NOW);
+    }
+    for number in 1..=3 {
+        let changes_log = |counter: &u64| {
+            let before = owner.log().digest(Names::Included);
+            let name = name(&owner, &keys(number), *counter);
+            let frame = LogFrame::Part(PartKind::Push, name.bytes(), false);
+            owner.receive(Peer(number.into()), Message::Log(frame), NOW);
+            owner.log().digest(Names::Included) != before
+        };
+        assert_eq!((0..30).filter(changes_log).count(), 20);
+    }
+}
+
+#[test]
 fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
     let (mut owner, reader) = (owner(), keys(1));
     let invitation = invite(&mut owner, Role::Reader, 1);

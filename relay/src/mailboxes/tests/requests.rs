@@ -264,6 +264,17 @@ fn only_the_same_log_replaces_a_damaged_one_until_a_week_has_passed() {
 }
 
 #[test]
+fn a_member_that_only_reads_keeps_its_mailbox() {
+    let owner = Owner::new();
+    let mut fixture = with_long_log(&owner);
+    for _ in 0..2 {
+        fixture.run_days(60);
+        respond(&fixture, owner.list(fixture.now)).unwrap();
+    }
+    assert_eq!(fixture.objects().len(), 1);
+}
+
+#[test]
 fn a_lost_index_is_reported_when_a_member_makes_a_new_one() {
     let owner = Owner::new();
     let fixture = with_long_log(&owner);
