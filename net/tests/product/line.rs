@@ -352,7 +352,9 @@ fn a_long_pack_keeps_its_progress_through_repeated_failures() {
     network.devices[ADA].line.bytes_per_ms = Some(MBIT_1);
     put_values(&mut network, 5 * MB);
     time_until(&mut network, |network| network.devices[ADA].line.uploaded > 3 * MB);
-    break_storage(&mut network, is_upload);
+    break_storage(&mut network, |action| {
+        is_upload(action) || matches!(action, Action::Prepare { .. })
+    });
     network.wait(3 * HOUR);
     network.adversary = None;
     time_to_save(&mut network, ADA);

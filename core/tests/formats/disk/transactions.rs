@@ -1,6 +1,7 @@
 //! Tests of the transactions that write batches to the disk.
 
 use gossipstore_core::{
+    cache::Limits,
     causality::Entry,
     disk::{INLINE_BYTES_MAX, Maintenance, Sizes, StoragePlanner},
     id::{AuthorId, Dot},
@@ -126,4 +127,13 @@ fn a_checkpoint_leaves_no_dead_value_behind() {
     stored.flush(false);
     stored.flush(false);
     assert!(stored.records.keys().all(|key| key[0] != 4));
+}
+
+#[test]
+fn the_journal_takes_a_fraction_of_a_small_cache() {
+    let sizes = Sizes::for_limits(&Limits::new(None, Some(1_600_000)).unwrap());
+    assert_eq!(
+        (sizes.journal_bytes_soft_max, sizes.journal_bytes_max),
+        (100_000, 400_000)
+    );
 }

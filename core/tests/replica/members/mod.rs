@@ -532,6 +532,23 @@ fn a_device_that_is_signed_out_writes_only_if_its_member_may() {
 }
 
 #[test]
+fn a_removed_admin_leaves_no_statement_that_nobody_can_replace() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 1);
+    add(&mut owner, &ticket, 1);
+    appoint(&mut owner, 2).unwrap();
+    let for_ever = Statement {
+        time: u64::MAX,
+        ..Statement::new(join(&ticket, 1).enrollment(), Value::Reader)
+    };
+    owner.merge(&[policy(&keys(2), [for_ever])], NOW).unwrap();
+    owner.apply(&Change::Remove(vec![id(2)]), &[], NOW).unwrap();
+    assert_eq!(owner.log().role(&keys(1).identity()), Some(Role::Reader));
+    owner.apply(&Change::SetRole(id(1), Role::Writer), &[], NOW).unwrap();
+    assert_eq!(owner.log().role(&keys(1).identity()), Some(Role::Writer));
+}
+
+#[test]
 fn a_purge_takes_the_guests_of_a_former_admin() {
     for ending in [Change::SetRole(id(1), Role::Reader), Change::Remove(vec![id(1)])] {
         let mut owner = owner();
