@@ -189,9 +189,9 @@ impl MailboxSync {
         }
         let mut copies = self.copies.iter().filter(|copy| copy.mailbox.exists());
         let is_enough = scope == RefreshScope::Reachable && copies.clone().any(|copy| copy.refreshes.has_read(number));
-        let is_awaited =
-            |copy: &RelayCopy| !copy.refreshes.has_ended(number) && !(is_enough && copy.reach.error().is_some());
-        if self.settings.is_online() && copies.clone().any(is_awaited) {
+        let is_settled =
+            |copy: &RelayCopy| copy.refreshes.has_ended(number) || is_enough && copy.reach.error().is_some();
+        if self.settings.is_online() && !copies.clone().all(is_settled) {
             return Poll::Pending;
         }
         Poll::Ready(
