@@ -119,6 +119,18 @@ fn name(roster: &Roster, keys: &Keys, counter: u64) -> Arc<Operation> {
     Draft::new(keys.identity(), Body::Name(counter, Vec::new())).sign(&keys.pair.signing, roster.log().store())
 }
 
+/// Lets a linked member push `count` names. Returns how many of them have changed the log.
+fn push_names(device: &mut Roster, member: u32, count: u64) -> usize {
+    let changes_log = |counter: &u64| {
+        let before = device.log().digest(Names::Included);
+        let name = name(device, &keys(member), *counter);
+        let frame = LogFrame::Part(PartKind::Push, name.bytes(), false);
+        device.receive(Peer(member.into()), Message::Log(frame), NOW);
+        device.log().digest(Names::Included) != before
+    };
+    (0..count).filter(changes_log).count()
+}
+
 #[test]
 fn one_request_takes_no_more_enrollments_than_uses_and_a_ban_leaves_17_bytes() {
     let mut owner = owner();
@@ -334,14 +346,7 @@ fn each_member_has_its_own_allowance_of_names() {
         owner.connect(Peer(number.into()), keys(number).credential(), NOW);
     }
     for number in 1..=3 {
-        let changes_log = |counter: &u64| {
-            let before = owner.log().digest(Names::Included);
-            let name = name(&owner, &keys(number), *counter);
-            let frame = LogFrame::Part(PartKind::Push, name.bytes(), false);
-            owner.receive(Peer(number.into()), Message::Log(frame), NOW);
-            owner.log().digest(Names::Included) != before
-        };
-        assert_eq!((0..30).filter(changes_log).count(), 20);
+        assert_eq!(push_names(&mut owner, number, 30), 20);
     }
 }
 
@@ -351,20 +356,7 @@ fn a_flood_of_names_changes_a_log_seldom_and_holds_up_no_visit() {
     let invitation = invite(&mut owner, Role::Reader, 1);
     owner.merge(&[join(&invitation, 1)], NOW).unwrap();
     owner.connect(Peer(1), reader.credential(), NOW);
-    let changes_log = |counter: &u64| {
-        let before = owner.log().digest(Names::Included);
-        owner.receive(
-            Peer(1),
-            Message::Log(LogFrame::Part(
-                PartKind::Push,
-                name(&owner, &reader, *counter).bytes(),
-                false,
-            )),
-            NOW,
-        );
-        owner.log().digest(Names::Included) != before
-    };
-    assert_eq!((0..100).filter(changes_log).count(), 20);
+    assert_eq!(push_names(&mut owner, 1, 100), 20);
 
     // The relay has another name at each answer.
     let mut known = RelayLog::default();

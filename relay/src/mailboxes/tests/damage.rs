@@ -19,6 +19,13 @@ fn write_files(fixture: &Fixture, numbers: std::ops::Range<u128>) {
     });
 }
 
+/// Returns the path of the table with the most files, and their number.
+fn largest_table(fixture: &Fixture) -> (std::path::PathBuf, u64) {
+    let shards = fixture.open().index().shards.clone();
+    let largest = shards.iter().max_by_key(|shard| shard.count).unwrap();
+    (fixture.path(largest.table[0].object().unwrap()), largest.count)
+}
+
 fn count_files(fixture: &Fixture) -> u64 {
     let ids = Vec::from_iter((0..2 * FILES).map(|number| FileId(number.to_be_bytes())));
     fixture.open().file_lengths(&ids).unwrap().iter().sum()
@@ -30,15 +37,13 @@ fn the_files_of_a_damaged_table_return_with_it_also_after_further_uploads() {
     write_files(&fixture, 0..FILES);
     let mut expected = FILES;
     for (damage, uploads) in [(None, 0), (Some("damaged"), 0), (None, 100)] {
-        let shards = fixture.open().index().shards.clone();
-        let largest = shards.iter().max_by_key(|shard| shard.count).unwrap();
-        let table = fixture.path(largest.table[0].object().unwrap());
+        let (table, count) = largest_table(&fixture);
         let backup = fs::read(&table).unwrap();
         fs::remove_file(&table).unwrap();
         damage.into_iter().for_each(|bytes| fs::write(&table, bytes).unwrap());
         fixture.restart(fixture.now);
         assert!(fixture.has_metric("damaged_mailboxes_total 1"));
-        assert_eq!(count_files(&fixture), FILES as u64 - largest.count);
+        assert_eq!(count_files(&fixture), FILES as u64 - count);
 
         write_files(&fixture, FILES..FILES + uploads);
         expected += uploads;
@@ -56,9 +61,7 @@ fn the_files_of_a_damaged_table_return_with_it_also_after_further_uploads() {
 fn a_damaged_table_stays_for_its_repair_while_the_tables_after_it_are_replaced() {
     let mut fixture = Fixture::new();
     write_files(&fixture, 0..FILES);
-    let shards = fixture.open().index().shards.clone();
-    let largest = shards.iter().max_by_key(|shard| shard.count).unwrap();
-    let table = fixture.path(largest.table[0].object().unwrap());
+    let (table, _) = largest_table(&fixture);
     fs::write(&table, "damaged").unwrap();
     fixture.restart(fixture.now);
     write_files(&fixture, FILES..FILES + 100);
@@ -135,14 +138,13 @@ fn an_interrupted_deletion_is_completed_after_a_week() {
 fn a_table_that_nobody_restores_is_given_up_after_a_month() {
     let mut fixture = Fixture::new();
     write_files(&fixture, 0..FILES);
-    let shards = fixture.open().index().shards.clone();
-    let largest = shards.iter().max_by_key(|shard| shard.count).unwrap();
-    fs::remove_file(fixture.path(largest.table[0].object().unwrap())).unwrap();
+    let (table, count) = largest_table(&fixture);
+    fs::remove_file(table).unwrap();
     let objects = fixture.objects().len();
     fixture.run_days(37);
     assert_eq!(fixture.objects().len(), objects + 1);
     fixture.run_days(2);
-    assert_eq!(fixture.objects().len(), objects - largest.count as usize);
+    assert_eq!(fixture.objects().len(), objects - count as usize);
     fixture.restart(fixture.now);
     assert!(fixture.has_metric("damaged_mailboxes_total 0"));
 }
