@@ -24,7 +24,7 @@ const NOT_MUTATED = ['net/src/storage/contract.rs', 'relay/src/mailboxes/{copy,s
 /** These tests of the product take 10 seconds or more. */
 const SLOW = ['schedule', 'no_single_act', 'megabyte_an_hour', 'same_seed', 'an_interruption'];
 
-/** The tests that a mutant meets. They leave out most seeds, so a survivor may still be found. */
+/** The test suites for mutants. They skip most seeds, so the full tests may catch a survivor. */
 const SUITES = {
   replica: { target: '--test=replica' },
   formats: { target: '--test=formats' },

@@ -1,4 +1,4 @@
-//! The hash function for everything that a peer can choose: keys and dots.
+//! A keyed hash for keys and dots, against hash flooding by peers.
 
 use core::hash::{Hash, Hasher as _};
 

@@ -194,16 +194,16 @@ impl MailboxSync {
         if self.settings.is_online() && !copies.clone().all(is_settled) {
             return Poll::Pending;
         }
-        Poll::Ready(
-            copies
-                .find(|copy| !copy.refreshes.has_read(number))
-                .map_or(Ok(()), |copy| {
-                    let reason = copy
-                        .error()
-                        .map_or("the store is disconnected, or has no token", |error| error);
-                    Err(format!("the mailbox at {} could not be read: {reason}", copy.relay))
-                }),
-        )
+        let Some(unread) = copies.find(|copy| !copy.refreshes.has_read(number)) else {
+            return Poll::Ready(Ok(()));
+        };
+        let reason = unread
+            .error()
+            .map_or("the store is disconnected, or has no token", |error| error);
+        Poll::Ready(Err(format!(
+            "the mailbox at {} could not be read: {reason}",
+            unread.relay
+        )))
     }
 
     pub(super) fn last_requests(&mut self) -> Vec<(String, Vec<u8>)> {

@@ -1,7 +1,7 @@
-//! The calls that want an answer of a mailbox which is newer than they are.
+//! Tracks refreshes. A refresh needs a read of the mailbox that starts after its call.
 
-/// How far one mailbox has served these calls. They are numbered from 1, and a read serves all
-/// calls that were made before it has sent its LIST.
+/// The progress of refreshes at one mailbox. Calls are numbered from 1. A read serves all calls
+/// that precede its LIST.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Refreshes {
     asked: u64,

@@ -553,8 +553,8 @@ impl RelayCopy {
         match self.mailbox.client().zip(work.packs.clone()) {
             Some((client, mut packs)) if work.step.is_none() => {
                 uploaded.add_to(&mut packs);
-                work.set_packs(&client, packs.clone());
                 work.merges.start(&client, &packs, now);
+                work.set_packs(&client, packs);
             }
             _ => {
                 work.merges.await_list();
