@@ -10,8 +10,8 @@ let previous = Promise.resolve();
 export const newSecret = () => new Uint8Array(randomBytes(32));
 
 /**
- * Returns an invitation to the list of the test page. The store that makes it is closed before it
- * can tell anybody. So it works only after a page has been opened with `asOwner`.
+ * Returns an invitation to the list of the test page. The store that makes it tells nobody. So it
+ * works only after a page has been opened with `asOwner`.
  * @param {Uint8Array} secret
  * @param {string[]} relays
  * @returns {Promise<string>}
@@ -19,6 +19,8 @@ export const newSecret = () => new Uint8Array(randomBytes(32));
 export function invitationToList(secret, relays) {
   const invitation = previous.then(async () => {
     const store = await GossipStore.open('shopping', { secret, relays, storage: 'memory', mailbox: false });
+    // `link` would wait for the clock of a relay, on a line whose sockets a test may count.
+    await store.disconnect();
     return inviteRepeatably(store).finally(() => store.close());
   });
   previous = Promise.allSettled([invitation]);
