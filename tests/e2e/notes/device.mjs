@@ -105,7 +105,8 @@ function markControl(name) {
   const controls = [...root.querySelectorAll('a, button, summary, input, select, [contenteditable=true]')];
   const nameOf = (control) =>
     control.ariaLabel ?? (control.labels?.[0] ?? control.querySelector('b') ?? control).textContent.trim();
-  const control = controls.find((control) => nameOf(control) === name);
+  // A device that catches up may pass a state in which a note is in the closed trash.
+  const control = controls.find((control) => nameOf(control) === name && control.checkVisibility());
   control?.setAttribute('data-target', '');
   return control ? true : root.textContent;
 }
