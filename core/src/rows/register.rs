@@ -14,7 +14,6 @@ use super::{RowKey, Total, Unreadable, cbor};
 use crate::{
     causality::{Entry, first_occurrences},
     ordered,
-    time::Hlc,
 };
 
 /// The bytes of a hash that make a digest. A digest only has to tell apart the concurrent values
@@ -147,14 +146,11 @@ impl<'a> Register<'a> {
         self.entries.iter().copied().find(|entry| !is_inert(entry))
     }
 
-    /// Returns whether the register was set since an earlier moment, given the timestamp of its
-    /// latest entry then, if it had any.
-    ///
-    /// A new entry is later than those that it replaces, and a copy keeps its timestamp. So the
-    /// timestamp identifies the entry, also after an undo has removed it and put it back.
-    pub(crate) fn was_set_since(&self, earlier: Option<Hlc>) -> bool {
+    /// Returns whether the register was set since an earlier moment, given its latest entry then,
+    /// if it had any. An undo may have removed that entry and put it back.
+    pub(crate) fn was_set_since(&self, earlier: Option<&Entry>) -> bool {
         match earlier {
-            Some(hlc) => self.entries.iter().all(|entry| entry.hlc != hlc),
+            Some(earlier) => !self.entries.iter().any(|entry| entry.is_copy_of(earlier)),
             None => self.latest().is_some(),
         }
     }

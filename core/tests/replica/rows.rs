@@ -267,6 +267,26 @@ fn an_undo_record_covers_no_plain_key() {
 }
 
 #[test]
+fn an_undo_keeps_a_concurrent_value_with_the_same_timestamp() {
+    // A record has short values, and the hashes of long ones.
+    for length in [1, 100] {
+        let (mut ann, mut ben) = pair();
+        let (anns, bens) = ("a".repeat(length), "b".repeat(length));
+        let undo_own = write(&mut ann, [set("r", "title", anns.as_str())]);
+        write(&mut ben, [set("r", "title", bens.as_str())]);
+        let timestamp = |driver: &Driver| driver.batches.last().expect("it has written").entries[0].hlc;
+        assert_eq!(timestamp(&ann), timestamp(&ben));
+        meet(&mut ann, &mut ben);
+
+        // Both values come back as copies by Ann.
+        let undo_delete = write(&mut ann, [delete("r")]);
+        write(&mut ann, [undo_delete]);
+        write(&mut ann, [undo_own]);
+        assert_eq!(values(&ann, "title"), [bens.into()]);
+    }
+}
+
+#[test]
 fn a_device_that_was_away_for_a_month_deletes_no_update_of_a_row_that_is_back() {
     let (mut ann, mut ben) = pair();
     let mut cy = Driver::new(3);

@@ -71,7 +71,7 @@ impl Undo<'_, '_> {
         if self.was_set_since(self.row.head()) {
             // The row was deleted or inserted again, and is no longer the one that was changed.
             Ok(())
-        } else if head.removed.is_empty() && head.set_at.is_some() {
+        } else if head.removed.is_empty() && head.latest.is_some() {
             self.fields()
         } else {
             // The head has its old time, and would bring back the entries that have expired since.
@@ -212,14 +212,14 @@ impl Undo<'_, '_> {
     }
 
     fn was_set_since(&self, register: &str) -> bool {
-        let set_at = self.differences.get(register).and_then(|difference| difference.set_at);
-        Register::find(self.row, &self.draft.entries, register).was_set_since(set_at)
+        let difference = self.differences.get(register);
+        let latest = difference.and_then(|difference| difference.latest.as_ref());
+        Register::find(self.row, &self.draft.entries, register).was_set_since(latest)
     }
 
     fn was_added(&self, entry: &Entry) -> bool {
-        let is_same = |added: &Entry| added.key == entry.key && added.hlc == entry.hlc;
         let difference = self.differences.get(self.row.split_digest(&entry.key).0);
-        difference.is_some_and(|difference| difference.added.iter().any(is_same))
+        difference.is_some_and(|difference| difference.added.iter().any(|added| entry.is_copy_of(added)))
     }
 }
 
@@ -251,7 +251,7 @@ fn keep_later_properties(draft: &Draft, row: &RowKey, names: &[&str], difference
 fn was_there(differences: &Differences, register: &str, entry: &Entry) -> bool {
     differences.get(register).is_some_and(|difference| {
         let mut earlier = difference.kept.iter().chain(&difference.removed);
-        earlier.any(|other| other.key == entry.key && other.hlc == entry.hlc)
+        earlier.any(|other| entry.is_copy_of(other))
     })
 }
 

@@ -4,9 +4,9 @@
 //! leave the device.
 //!
 //! ```text
-//! record = to the end: flags (1 byte), key (length, text), hlc, [expiry], [length, value]
+//! record = to the end: flags (1 byte), key (length, text), hlc, [expiry], length, value or hash
 //! flags  = 0 removed, 1 added, 2 the latest entry of its register afterwards, 3 kept;
-//!          4 an expiry follows, 8 a value follows
+//!          4 an expiry follows, 8 the value follows instead of its hash
 //! ```
 
 use alloc::vec::Vec;
@@ -34,16 +34,16 @@ const EXPIRES: u8 = 4;
 const VALUE: u8 = 8;
 
 /// The effect of a batch on one register of a row. The entries have no dots, because an undo
-/// changes those. They are recognised by their keys and timestamps.
+/// changes those. [`Entry::is_copy_of`] recognises them. Long values are hashes, unless they were
+/// removed.
 #[derive(Debug, Default)]
 pub(super) struct Difference {
-    /// Their long values are left out.
     pub(super) added: Vec<Entry>,
     pub(super) removed: Vec<Entry>,
-    /// The entries that the batch has left in the register. Their long values are left out.
+    /// The entries that the batch has left in the register.
     pub(super) kept: Vec<Entry>,
-    /// The timestamp of the latest entry after the batch; see [`Register::was_set_since`].
-    pub(super) set_at: Option<Hlc>,
+    /// The latest entry after the batch; see [`Register::was_set_since`].
+    pub(super) latest: Option<Entry>,
 }
 
 /// The differences of a row, by the keys of its registers.
@@ -101,16 +101,17 @@ impl Recorder {
     }
 
     fn write(&mut self, entry: &Entry, role: u8) {
-        let is_needed = role == REMOVED || role != LATEST && !entry.value.is_evictable();
+        let is_needed = role == REMOVED || !entry.value.is_evictable();
         let value = entry.value.loaded().filter(|_| is_needed);
         let out = &mut self.record;
         out.byte(role | entry.expires.map_or(0, |_| EXPIRES) | value.map_or(0, |_| VALUE));
         out.text(&entry.key);
         out.varint(entry.hlc.0);
         entry.expires.iter().for_each(|at| out.varint(at.0));
-        if let Some(value) = value {
-            out.varint(value.len() as u64);
-            out.put(value);
+        out.varint(entry.value.len() as u64);
+        match value {
+            Some(value) => out.put(value),
+            None => out.put(&entry.value.content_id().hash.0),
         }
     }
 }
@@ -128,7 +129,7 @@ pub(super) fn decode(record: &[u8]) -> Result<OrderedMap<RowKey, Differences>, C
             REMOVED => difference.removed.push(entry),
             ADDED => difference.added.push(entry),
             KEPT => difference.kept.push(entry),
-            _ => difference.set_at = Some(entry.hlc),
+            _ => difference.latest = Some(entry),
         }
     }
     Ok(rows)
@@ -139,12 +140,10 @@ fn read_entry(reader: &mut Reader<'_>) -> Result<(u8, Entry), DecodeError> {
     let key = reader.text(KEY_BYTES_MAX)?.into();
     let hlc = Hlc(reader.varint()?);
     let expires = (flags & EXPIRES != 0).then(|| reader.varint()).transpose()?;
+    let length = reader.length("value", VALUE_BYTES_MAX)?;
     let value = match flags & VALUE {
-        0 => StoredValue::evicted(ContentHash([0; 32]), 0),
-        _ => {
-            let length = reader.length("value", VALUE_BYTES_MAX)?;
-            StoredValue::Loaded(reader.take(length)?.into())
-        }
+        0 => StoredValue::evicted(ContentHash(reader.array()?), length as u32),
+        _ => StoredValue::Loaded(reader.take(length)?.into()),
     };
     let entry = Entry {
         expires: expires.map(|at| Timestamp(at).min(EXPIRY_MAX)),

@@ -64,6 +64,11 @@ fn undo_reverses_own_writes_and_no_others_in_every_schedule() {
 }
 
 #[test]
+fn a_redone_insert_keeps_a_value_with_the_timestamp_of_a_marker() {
+    undo::run(40_406_194).unwrap();
+}
+
+#[test]
 fn a_restore_makes_the_store_read_like_its_backup_in_every_schedule() {
     for seed in seeds() {
         restore::run(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
