@@ -4,7 +4,7 @@ use std::{cell::Cell, rc::Rc, time::Duration};
 
 use futures::{future::join_all, task::LocalSpawnExt as _};
 use gossipstore_core::{
-    files::Reference,
+    files::{CHUNK_BYTES, Reference},
     mailbox::{Action, AnswerHash},
     membership::SigningKey,
     replica::{Replica, Write},
@@ -360,6 +360,20 @@ fn a_long_pack_keeps_its_progress_through_repeated_failures() {
     time_to_save(&mut network, ADA);
     let bytes = network.devices[ADA].line.uploaded;
     assert!(bytes < 7 * MB, "{bytes}");
+}
+
+#[test]
+fn an_upload_adapts_to_a_line_that_has_suddenly_slowed() {
+    let mut network = start();
+    put_values(&mut network, 5 * MB);
+    time_to_save(&mut network, ADA);
+    network.devices[ADA].line.bytes_per_ms = Some(KBIT_240);
+    let before = network.devices[ADA].line.uploaded;
+    add_files(&mut network, 1, 4 * MB);
+    time_to_save(&mut network, ADA);
+    let repeated = network.devices[ADA].line.uploaded - before - 4 * MB;
+    // Four parts time out. They still pass the simulated line, and can make one more late.
+    assert!(repeated < 5 * CHUNK_BYTES, "{repeated}");
 }
 
 #[test]

@@ -426,7 +426,9 @@ impl Network {
 
     /// Returns whether a request may be answered together with others that are on their way.
     fn meets_others(&self, device: usize, request: &Request) -> bool {
-        let is_exact = self.delay.is_some() || self.devices[device].line.bytes_left.is_some();
+        // A request that still has to pass a slow line cannot arrive early.
+        let line = &self.devices[device].line;
+        let is_exact = self.delay.is_some() || line.bytes_left.is_some() || line.bytes_per_ms.is_some();
         request.body.is_some() && request.wait().is_none() && self.adversary.is_none() && !is_exact
     }
 

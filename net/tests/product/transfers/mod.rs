@@ -164,6 +164,8 @@ impl World {
             world.network.open(device);
             world.network.wait(5 * SECOND);
         }
+        // The line has one speed throughout, because a sudden drop is an interruption of its own.
+        world.network.devices[PHONE].line.bytes_per_ms = Some(profile.bytes_per_ms);
         world.write_store();
         world.transferred = world.model.len();
         world.network.has_links = matches!(profile.transfer, FromMember | FromBoth);
