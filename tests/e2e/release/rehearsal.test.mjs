@@ -65,14 +65,16 @@ test('publishes each package after those that it needs, and none twice', (t) => 
   assert.equal(publish().match(/is already published/g).length, 5);
 });
 
-test('installs all packages, each with both licences', () => {
+test('installs all packages, each with both licences and those of the code that it contains', () => {
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), '{}');
   const names = ['@gossipstore/core', '@gossipstore/inspector', '@gossipstore/relay', 'create-gossipstore'];
   runIn({ cwd: project, env }, 'npm', 'install', ...names);
+  const hasOnlyOwnCode = (name) => name === '@gossipstore/inspector' || name === 'create-gossipstore';
   for (const name of [...names, `@gossipstore/relay-${process.platform}-${process.arch}`]) {
     const licences = readdirSync(join(project, 'node_modules', name)).filter((file) => file.startsWith('LICENSE'));
-    assert.deepEqual(licences, ['LICENSE-APACHE', 'LICENSE-MIT'], name);
+    const others = hasOnlyOwnCode(name) ? [] : ['LICENSE-THIRD-PARTY'];
+    assert.deepEqual(licences, ['LICENSE-APACHE', 'LICENSE-MIT', ...others], name);
   }
 });
 
