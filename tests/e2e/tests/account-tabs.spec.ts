@@ -15,7 +15,8 @@ test('a following tab calls the account, and takes over with its keys @gate', as
   await follower.set('notes', 'before', 'value');
   await follower.page.evaluate(() => window.account.setName('Ada'));
   const result = await follower.page.evaluate((phrase) => window.account.signOutOthers({ phrase }), phrase);
-  expect(result).toMatchObject({ failed: [], secured: [{ name: 'notes' }, { name: 'recipes' }], shared: [], left: [] });
+  expect(result).toMatchObject({ failed: [], shared: [], left: [] });
+  expect(result.secured.map(({ name }) => name).sort()).toEqual(['notes', 'recipes']);
   await expect.poll(() => leader.storeNames()).toEqual(['notes', 'recipes']);
   await expect.poll(() => leader.page.evaluate(() => window.account.name)).toBe('Ada');
   expect(await leader.status(), 'the tabs are one device').toBe('signed-in');
