@@ -193,6 +193,13 @@ impl Network {
         *is_online && self.relays[relay].is_up && app.as_ref().is_some_and(|app| app.relays.contains_key(&relay))
     }
 
+    /// Returns whether a device must have a relay's time. A WebSocket brings it at once. Without
+    /// one, it comes with the first list of the mailbox, after a few round trips.
+    pub fn knows_time_of(&self, device: usize, relay: usize) -> bool {
+        let has_listed = || self.app(device).relays[&relay].is_some_and(|since| self.now > since + SECOND);
+        self.reaches(device, relay) && (!self.devices[device].line.blocks_sockets || has_listed())
+    }
+
     /// Makes and ends connections, after a device or a relay has come or gone.
     pub fn update_connections(&mut self) {
         for device in self.open_devices() {

@@ -326,7 +326,7 @@ impl World {
     pub fn time(&self, device: usize) -> Time {
         let own = self.network.devices[device].system.wall_time().0;
         let later = own.max(self.network.now);
-        match (0..RELAYS).any(|relay| self.network.reaches(device, relay)) {
+        match (0..RELAYS).any(|relay| self.network.knows_time_of(device, relay)) {
             true => later..=later,
             false => own..=later.max(own + self.people[device].lag),
         }

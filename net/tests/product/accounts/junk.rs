@@ -1,6 +1,7 @@
 //! Arbitrary keys, values and packs that a thief writes. Nothing here aims at one line of code.
 
 use gossipstore_core::{
+    disk::{BODIES_END, PAGES_END},
     id::MemberId,
     mailbox::{Action, Keyring, Listing, PackId, Packs, Part},
     membership::{Body, Draft, Enrollment, Log, OperationId, POLICY_BYTES_MAX, Statement, Table, Value},
@@ -39,8 +40,9 @@ impl World {
                     self.call(list, self.handle(list).transact(writes))?;
                     self.network.close(list);
                     let device = &mut self.network.devices[list];
-                    device.disk = copy_of(&device.disk, &|record| {
-                        if (WITHHELD_BYTES..WITHHELD_BYTES + 200).contains(&record.len()) {
+                    device.disk = copy_of(&device.disk, &|key, record| {
+                        let is_value = (PAGES_END..BODIES_END).contains(&key);
+                        if is_value && (WITHHELD_BYTES..WITHHELD_BYTES + 200).contains(&record.len()) {
                             record[100] ^= 1;
                         }
                     });

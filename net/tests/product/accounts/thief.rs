@@ -101,7 +101,7 @@ impl World {
             Some(Loot {
                 store,
                 options: self.network.devices[node].options.clone(),
-                disk: copy_of(&self.network.devices[node].disk, &|_| {}),
+                disk: copy_of(&self.network.devices[node].disk, &|_, _| {}),
                 generation: generation?,
                 invitations: Vec::from_iter(found),
             })
@@ -160,7 +160,7 @@ impl World {
     /// Opens a new copy of a stolen disk, which is offline.
     pub(super) fn open_loot(&mut self, store: usize) -> Flow<usize> {
         let loot = self.loot.iter().find(|loot| loot.store == store).ok_or("not stolen")?;
-        let (options, disk) = (loot.options.clone(), copy_of(&loot.disk, &|_| {}));
+        let (options, disk) = (loot.options.clone(), copy_of(&loot.disk, &|_, _| {}));
         let mut device = self.new_device(options);
         device.disk = disk;
         device.is_online = false;
@@ -292,10 +292,10 @@ impl World {
 }
 
 /// Copies a disk. `change` sees each record.
-pub(super) fn copy_of(disk: &Disk, change: &dyn Fn(&mut [u8])) -> Disk {
+pub(super) fn copy_of(disk: &Disk, change: &dyn Fn(&[u8], &mut [u8])) -> Disk {
     let mut transaction = Transaction::default();
     for (key, mut record) in records_of(disk) {
-        change(&mut record);
+        change(&key, &mut record);
         transaction.changes.insert(key, Some(record));
     }
     let mut copy = Disk::default();
