@@ -69,6 +69,8 @@ pub struct App {
     pub requests: mpsc::Receiver<Request>,
     /// Its relays, each with the time since which it is connected.
     pub relays: BTreeMap<usize, Option<u64>>,
+    /// Whether it has received a list of a mailbox.
+    pub has_listed: bool,
 }
 
 pub struct Request {
@@ -119,6 +121,7 @@ impl Device {
             store,
             requests,
             relays: relays.iter().map(|relay| (*relay, None)).collect(),
+            has_listed: false,
         };
         app.tasks.spawner().spawn_local(node.run()).unwrap();
         app.tasks.spawner().spawn_local(app.mailboxes.clone().run()).unwrap();

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 use futures::{FutureExt as _, channel::oneshot, task::LocalSpawnExt as _};
 use gossipstore_core::{
     id::Peer,
-    mailbox::{Hints, WAIT_TIME, Wait},
+    mailbox::{Action, Hints, WAIT_TIME, Wait},
     membership::{Invitation, Secret},
     sim::Random,
     time::Timestamp,
@@ -194,10 +194,9 @@ impl Network {
     }
 
     /// Returns whether a device must have a relay's time. A WebSocket brings it at once. Without
-    /// one, it comes with the first list of the mailbox, after a few round trips.
+    /// one, it comes with the first list of a mailbox.
     pub fn knows_time_of(&self, device: usize, relay: usize) -> bool {
-        let has_listed = || self.app(device).relays[&relay].is_some_and(|since| self.now > since + SECOND);
-        self.reaches(device, relay) && (!self.devices[device].line.blocks_sockets || has_listed())
+        self.reaches(device, relay) && (!self.devices[device].line.blocks_sockets || self.app(device).has_listed)
     }
 
     /// Makes and ends connections, after a device or a relay has come or gone.
@@ -494,10 +493,15 @@ impl Network {
                 let delay = self.delay.unwrap_or_else(|| delay(&mut self.random));
                 self.send(delay + relay.lag, Message::Answer(device, request, answer));
             }
-            Message::Answer(_, request, answer) => {
+            Message::Answer(device, request, answer) => {
                 self.traffic.update(answer.as_deref().unwrap_or_default());
+                let is_list = answer.is_ok() && matches!(request.action(), Some(Action::List(..)));
                 // The node may have given up.
-                let _ = request.reply.send(answer);
+                if request.reply.send(answer).is_ok()
+                    && let Some(app) = &mut self.devices[device].app
+                {
+                    app.has_listed |= is_list;
+                }
             }
             Message::Frame { from, to, bytes } => {
                 self.traffic.update(&bytes);
