@@ -327,6 +327,8 @@ impl World {
         let own = self.network.devices[device].system.wall_time().0;
         let later = own.max(self.network.now);
         match (0..RELAYS).any(|relay| self.network.knows_time_of(device, relay)) {
+            // A mailbox tells whole seconds, and its answer takes time.
+            true if self.network.devices[device].line.blocks_sockets => own.max(later - 2 * SECOND)..=later,
             true => later..=later,
             false => own..=later.max(own + self.people[device].lag),
         }
