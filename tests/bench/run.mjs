@@ -6,6 +6,7 @@ import { parseArgs } from 'node:util';
 import { build } from '../../scripts/build.mjs';
 import { Failure, heading, main, red } from '../../scripts/console.mjs';
 import { ROOT } from '../../scripts/paths.mjs';
+import { setup } from '../../scripts/setup.mjs';
 import { Harness } from './harness/harness.mjs';
 import { formatJson, formatPage, formatResult } from './harness/report.mjs';
 import { findRegressions, toRecord } from './harness/rows.mjs';
@@ -67,7 +68,10 @@ await main(async (args) => {
 
   const profile = options.quick ? 'dev' : 'release';
   const parts = [...new Set(names.flatMap((name) => SUITES.get(name).parts))];
-  if (parts.length > 0 && !options['no-build']) await build({ profile, parts });
+  if (parts.length > 0 && !options['no-build']) {
+    await setup(options.quick ? [] : ['release']);
+    await build({ profile, parts });
+  }
 
   const results = JSON.parse(readFileSync(RESULTS, 'utf8'));
   const regressions = [];
