@@ -1,6 +1,9 @@
 /** Calls that rely on a mailbox ask it first. */
+
 import { randomBytes } from 'node:crypto';
+import { subscribe } from 'node:diagnostics_channel';
 import { readdirSync, rmSync } from 'node:fs';
+import type { ClientRequest } from 'node:http';
 import { join } from 'node:path';
 import { GossipStore, increment, type StoredFile } from '@gossipstore/core';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -10,14 +13,9 @@ import { failure, imported, open } from './store.js';
 /** The first byte of a request that waits for hints. */
 const WAIT = 136;
 
-// The package takes this class when it is loaded.
-vi.hoisted(() => {
-  class RefusedSocket {
-    constructor() {
-      throw new Error('no WebSocket passes');
-    }
-  }
-  Object.assign(globalThis, { WebSocket: RefusedSocket });
+// WebSockets begin as requests of `node:http`, which `fetch` does not use.
+subscribe('http.client.request.start', (message) => {
+  (message as { request: ClientRequest }).request.destroy(new Error('no WebSocket passes'));
 });
 
 /** Returns a relay, and the store of Ada with an invitation. Hints do not arrive. */

@@ -14,24 +14,18 @@ class TaskChannel {
   readonly port2 = { postMessage: () => postTask(() => this.port1.onmessage?.()), close() {} };
 }
 
-/** The class for connections to relays. Node has its own from version 22 on. */
+/** The class for connections to relays. */
 let Socket = globalThis.WebSocket;
-
-/**
- * Stands in for a missing class. Stores work without relays, and their status shows the message.
- */
-class MissingSocket {
-  constructor() {
-    throw new Error('this process has no WebSocket; install the npm package `ws`, or use Node 22 or later');
-  }
-}
 
 /** How long a relay that does not answer the closing of a socket may keep the process alive. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
-/** Loads a class for connections to relays, if this is a server process without one. */
+/**
+ * Chooses the package `ws` in Node. Node's own class waits without a limit for the answer to its
+ * close frame, so a stalled relay would keep the process alive.
+ */
 export async function provideWebSocket(): Promise<void> {
-  if (Socket !== undefined || !isServer()) return;
+  if (!isServer() || 'Bun' in globalThis || 'Deno' in globalThis) return;
   const imported = importOnServer<{ WebSocket: new (url: string, options: object) => object }>('ws');
   Socket = (await imported.then(
     ({ WebSocket }) =>
@@ -40,7 +34,8 @@ export async function provideWebSocket(): Promise<void> {
           super(url, { closeTimeout: CLOSE_TIMEOUT_MS });
         }
       },
-    () => MissingSocket,
+    // A bundled server may lack the package.
+    () => Socket,
   )) as unknown as typeof Socket;
 }
 
