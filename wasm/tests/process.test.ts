@@ -26,6 +26,13 @@ it('ends when the work is done, also if the store is not closed', async () => {
   expect(await run(script)).toBe('20000 11111');
 });
 
+it('does not use the `localStorage` of Node, which warns or keeps secrets in a file', async () => {
+  const script = `
+    process.on('warning', ({ message }) => console.log(message));
+    await (await GossipStore.open('x', { relays: [] })).close();`;
+  expect(await run(script)).toBe('');
+});
+
 /** Returns the address of a server that accepts connections and never answers. */
 async function silentRelay(): Promise<string> {
   const server = createServer((socket) => socket.on('error', () => {}).resume());

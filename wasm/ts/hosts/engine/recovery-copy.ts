@@ -6,7 +6,14 @@
  * The copy is in `localStorage`, which Chromium keeps in other files, and which is deleted with the
  * rest when the user clears the site's data.
  */
+import { isServer } from '../../basics/platform/server.js';
+
 const PREFIX = 'gossipstore/';
+
+/** Node and Deno have a `localStorage`, too. It would put the secrets of a store in memory on disk. */
+function pageStorage(): Storage | undefined {
+  return isServer() ? undefined : globalThis.localStorage;
+}
 
 /**
  * Returns the recovery copy of the store of this name, as it was when the store was last
@@ -14,7 +21,7 @@ const PREFIX = 'gossipstore/';
  */
 export function loadRecoveryCopy(name: string): string | undefined {
   try {
-    return globalThis.localStorage?.getItem(PREFIX + name) ?? undefined;
+    return pageStorage()?.getItem(PREFIX + name) ?? undefined;
   } catch {
     // A browser that stores nothing for the page throws on access. The store opens without the
     // copy.
@@ -25,7 +32,7 @@ export function loadRecoveryCopy(name: string): string | undefined {
 /** Returns whether there is no copy, in a page that could have one. */
 export function isRecoveryCopyGone(name: string): boolean {
   try {
-    return globalThis.localStorage?.getItem(PREFIX + name) === null;
+    return pageStorage()?.getItem(PREFIX + name) === null;
   } catch {
     return false;
   }
@@ -35,7 +42,7 @@ export function isRecoveryCopyGone(name: string): boolean {
 export function saveRecoveryCopy(name: string, copy: string): void {
   if (loadRecoveryCopy(name) === copy) return;
   try {
-    globalThis.localStorage?.setItem(PREFIX + name, copy);
+    pageStorage()?.setItem(PREFIX + name, copy);
   } catch {
     // The quota is exhausted. The store works without the copy.
   }
@@ -44,7 +51,7 @@ export function saveRecoveryCopy(name: string, copy: string): void {
 /** Deletes the recovery copy, so that a later `open` does not restore the store. */
 export function deleteRecoveryCopy(name: string): void {
   try {
-    globalThis.localStorage?.removeItem(PREFIX + name);
+    pageStorage()?.removeItem(PREFIX + name);
   } catch {
     // If `localStorage` cannot be accessed, `loadRecoveryCopy` finds nothing there either.
   }
