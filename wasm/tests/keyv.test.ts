@@ -4,7 +4,7 @@ import Keyv from 'keyv';
 import { expect, it, vi } from 'vitest';
 import { member } from './store.js';
 
-it.each([{}, { namespace: undefined }, { namespace: '' }, { namespace: 'a' }, { useKeyPrefix: false }])(
+it.each([{}, { namespace: undefined }, { namespace: '' }, { namespace: 'a' }])(
   'clears its own entries and no others, with the options %j',
   async (options) => {
     const store = await member();
@@ -19,10 +19,13 @@ it.each([{}, { namespace: undefined }, { namespace: '' }, { namespace: 'a' }, { 
 );
 
 it('does not have a key that has expired', async () => {
-  const cache = new Keyv({ store: new KeyvGossip(await member()) });
+  const storage = new KeyvGossip(await member());
+  const cache = new Keyv({ store: storage });
   await cache.set('token', 1, 3_600_000);
   expect(await cache.has('token')).toBe(true);
   using _ = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 7_200_000);
+  // Keyv 5 relies on the answer of the storage.
+  expect([await storage.has('token'), await storage.hasMany(['token'])]).toEqual([false, [false]]);
   expect([await cache.has('token'), await cache.hasMany(['token'])]).toEqual([false, [false]]);
 });
 

@@ -17,8 +17,7 @@ interface KeyvEntry {
 
 /**
  * The storage of one Keyv. Its entries lie under `keyv/NAMESPACE/`, with the values that Keyv
- * serialises, and expire in the store by their `ttl`. It has no `has`, so that Keyv reads the value
- * and checks its expiry, too.
+ * serialises, and expire in the store by their `ttl`. It suits Keyv 5 and 6.
  */
 export class KeyvGossip {
   /** Keyv expects this property. */
@@ -39,6 +38,16 @@ export class KeyvGossip {
 
   async getMany<T>(keys: string[]): Promise<(T | undefined)[]> {
     return (await this.#store).getMany<T>(keys.map((key) => this.#prefix + key));
+  }
+
+  // Keyv 6 sets `namespace` only on a storage that also has these two methods. Without them, all
+  // namespaces would share one prefix, and `clear` would delete the entries of all.
+  async has(key: string): Promise<boolean> {
+    return (await this.get(key)) !== undefined;
+  }
+
+  async hasMany(keys: string[]): Promise<boolean[]> {
+    return (await this.getMany(keys)).map((value) => value !== undefined);
   }
 
   async set(key: string, value: unknown, ttl?: number): Promise<void> {
