@@ -8,7 +8,7 @@ import { ROOT } from './paths.mjs';
  * The version of Rust that compiles the published engine, with unstable options. It also keeps the
  * size of the download the same on every machine. Everything else uses the default toolchain.
  */
-export const RUST_FOR_NPM = '1.95.0';
+export const RUST_FOR_NPM = '1.100.1';
 
 /**
  * The tools that Cargo installs. Their npm packages would download a binary. Only the crates in
@@ -21,24 +21,21 @@ export const CARGO_TOOLS = {
     program: 'wasm-bindgen',
     optimised: ['walrus', 'wasmparser'],
   },
-  'wasm-pack': { version: '0.15.1' },
+  'wasm-pack': { version: '0.15.2' },
   // Firefox's WebDriver. Debian has no package for it.
   geckodriver: { version: '0.37.1' },
   // Checks the licences, origins and known vulnerabilities of all crates.
-  'cargo-deny': { version: '0.20.2' },
+  'cargo-deny': { version: '0.22.3' },
   // Lists small changes of the Rust code, which the tests should notice.
   'cargo-mutants': { version: '27.1.0', subcommand: 'mutants' },
   // Reads the imports between the modules of a crate.
-  crawk: { version: '0.6.0' },
+  crawk: { version: '0.7.1' },
 };
 
-/** The npm registry for the rehearsal of a release. Later versions need Node 22. */
-export const VERDACCIO = '6.8.0';
+/** The npm registry for the rehearsal of a release. */
+export const VERDACCIO = '6.10.4';
 
 export const WASM32 = 'wasm32-unknown-unknown';
 
-/**
- * A target without an operating system and without JavaScript, for which the core must compile. (On
- * the x86-64 target of this kind, the compiler crashes on the cipher crates.)
- */
-export const BARE_TARGET = 'riscv64gc-unknown-none-elf';
+/** A target without an operating system and without JavaScript, for which the core must compile. */
+export const BARE_TARGET = 'x86_64-unknown-none';

@@ -14,7 +14,6 @@ mod takedown;
 mod token;
 
 use std::{
-    convert::Infallible,
     error::Error,
     io::{self, Write as _},
     process::ExitCode,
@@ -219,7 +218,7 @@ fn check_complete(store: &Handle, allows_partial: bool) -> Result<()> {
 }
 
 /// Prints the entries under a prefix, and then their changes. It ends only with an error.
-async fn watch(store: &Handle, prefix: &str) -> Result<Infallible> {
+async fn watch(store: &Handle, prefix: &str) -> Result<!> {
     let mut events = store.events();
     print_entries(store, keys_under(store, prefix)).await?;
     loop {
@@ -252,7 +251,7 @@ async fn print_entries(store: &Handle, keys: Vec<Key>) -> Result<()> {
 }
 
 /// Prints a line whenever connections or problems change. It ends only with an error.
-async fn report_status(store: &Handle) -> Result<Infallible> {
+async fn report_status(store: &Handle) -> Result<!> {
     let mut events = store.events();
     let mut last = String::new();
     loop {

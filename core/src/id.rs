@@ -7,13 +7,15 @@ use core::{fmt, str::FromStr};
 
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 
-use gossipstore_relay_protocol::members::Identity;
+use gossipstore_relay_protocol::{members::Identity, order_by_bytes};
 
 /// The id under which a replica writes: 8 random bytes, drawn at the first write after each
 /// opening and each time that it goes offline, and the [`MemberId`]. It is never read back from
 /// disk, so that no dot is used twice after a crash that lost writes.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct AuthorId(pub [u8; 16]);
+
+order_by_bytes!(AuthorId);
 
 impl AuthorId {
     /// Returns the member that writes under this id.
@@ -149,8 +151,10 @@ impl fmt::Debug for Digest {
 
 /// The hash of a transaction: half a BLAKE3 hash. It covers the transaction and everything that it
 /// depends on (PROTOCOL.md, "Forks").
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct TxnHash(pub [u8; 16]);
+
+order_by_bytes!(TxnHash);
 
 impl TxnHash {
     /// Takes the first half of a finished hash.
@@ -172,8 +176,10 @@ impl fmt::Display for TxnHash {
 }
 
 /// The BLAKE3 hash of a value's bytes.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ContentHash(pub [u8; 32]);
+
+order_by_bytes!(ContentHash);
 
 impl ContentHash {
     /// Hashes the bytes of a value.

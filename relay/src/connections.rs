@@ -3,7 +3,6 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    convert::Infallible,
     task::{Context, Poll},
 };
 
@@ -50,7 +49,7 @@ impl Connections {
 
 impl NetworkBehaviour for Connections {
     type ConnectionHandler = dummy::ConnectionHandler;
-    type ToSwarm = Infallible;
+    type ToSwarm = !;
 
     fn handle_established_inbound_connection(
         &mut self,

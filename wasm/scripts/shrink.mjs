@@ -55,7 +55,9 @@ export async function shrink({ wasm, symbols }) {
   for (const [rank, at] of order.entries()) names[at] = `f${String(rank).padStart(6, '0')}`;
   writeFileSync(wasm, withFunctionNames(named, names));
   await optimise('similar functions side by side', ['--reorder-functions-by-name', '--strip-debug']);
-  writeFileSync(symbols, order.map((at, rank) => `${functions[rank].index} ${functions[at].name}\n`).join(''));
+  // The compiler writes a hash after each crate's name, as in `core[c7b3e8adeabab52f]::fmt`.
+  const nameOf = (at) => functions[at].name.replace(/(?<=\w)\[[0-9a-f]+\]/g, '');
+  writeFileSync(symbols, order.map((at, rank) => `${functions[rank].index} ${nameOf(at)}\n`).join(''));
 
   const largest = crateSizes(named).slice(0, CRATES_LISTED);
   console.log(`  ${largest.map(([crate, bytes]) => `${crate} ${kilobytes(bytes)}`).join(', ')}`);

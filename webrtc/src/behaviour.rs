@@ -2,7 +2,6 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    convert::Infallible,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -15,7 +14,6 @@ use futures::{StreamExt as _, channel::mpsc};
 use libp2p_core::{
     Endpoint, Multiaddr,
     transport::{PortUse, TransportError},
-    util::unreachable,
 };
 use libp2p_identity::PeerId;
 use libp2p_swarm::{
@@ -52,7 +50,7 @@ pub struct Behaviour {
     listener: Option<Listener>,
     /// Whether there is a listener. Shared with the handlers.
     is_listening: Arc<AtomicBool>,
-    actions: VecDeque<ToSwarm<Infallible, Open>>,
+    actions: VecDeque<ToSwarm<!, Open>>,
 }
 
 struct Dialling {
@@ -186,7 +184,7 @@ impl Behaviour {
 
 impl NetworkBehaviour for Behaviour {
     type ConnectionHandler = Either<Handler, dummy::ConnectionHandler>;
-    type ToSwarm = Infallible;
+    type ToSwarm = !;
 
     fn handle_established_inbound_connection(
         &mut self,
@@ -253,10 +251,7 @@ impl NetworkBehaviour for Behaviour {
     }
 
     fn on_connection_handler_event(&mut self, from: PeerId, _: ConnectionId, event: THandlerOutEvent<Self>) {
-        let Incoming(stream) = match event {
-            Either::Left(incoming) => incoming,
-            Either::Right(never) => unreachable(never),
-        };
+        let Either::Left(Incoming(stream)) = event;
         match &mut self.listener {
             Some(listener) if listener.backlog.len() < LISTENER_EVENTS_MAX => {
                 listener.backlog.push_back(ListenerEvent::Incoming { from, stream });

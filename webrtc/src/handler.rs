@@ -92,7 +92,6 @@ impl ConnectionHandler for Handler {
                     tracing::debug!("too many waiting signalling streams on one circuit; resetting the newest");
                 }
                 future::Either::Left(stream) => self.incoming.push_back(stream),
-                future::Either::Right(never) => libp2p_core::util::unreachable(never),
             },
             // If the requester has given up, sending fails, and the stream is reset because it is
             // dropped.
@@ -104,7 +103,6 @@ impl ConnectionHandler for Handler {
                     StreamUpgradeError::NegotiationFailed => Error::Refused,
                     StreamUpgradeError::Timeout => Error::Signaling(io::ErrorKind::TimedOut.into()),
                     StreamUpgradeError::Io(error) => Error::Signaling(error),
-                    StreamUpgradeError::Apply(never) => libp2p_core::util::unreachable(never),
                 }));
             }
             _ => {}

@@ -34,12 +34,12 @@ mod browser {
         /// check.
         pub(crate) async fn watch(self, peer: PeerId, connection: RtcPeerConnection) {
             let mut is_listed = false;
-            let mut update = move |uses_turn| {
+            let mut update = move |uses_turn: bool| {
                 let mut peers = self.lock();
                 if let Some(index) = peers.iter().position(|other| is_listed && *other == peer) {
                     peers.swap_remove(index);
                 }
-                peers.extend(Some(peer).filter(|_| uses_turn));
+                peers.extend(uses_turn.then_some(peer));
                 is_listed = uses_turn;
             };
             update(uses_turn(&connection).await);

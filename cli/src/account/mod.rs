@@ -2,7 +2,7 @@
 
 mod watch;
 
-use std::{collections::BTreeMap, convert::Infallible, fs::DirBuilder, path::Path, time::Duration};
+use std::{collections::BTreeMap, fs::DirBuilder, path::Path, time::Duration};
 
 use bip39::{Language, Mnemonic};
 use data_encoding::HEXLOWER_PERMISSIVE;
@@ -107,7 +107,7 @@ impl<'a> Device<'a> {
     }
 
     /// Opens each store that the account lists, now or later. Fails when it is signed out.
-    async fn replicate(&mut self) -> Result<Infallible> {
+    async fn replicate(&mut self) -> Result<!> {
         let mut events = self.own.store.events();
         loop {
             self.follow_list().await?;

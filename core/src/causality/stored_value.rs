@@ -109,20 +109,19 @@ impl ContentId {
 
 /// Returns the index of the first occurrence of each distinct value, in ascending order.
 pub fn distinct<'a>(values: impl Iterator<Item = &'a StoredValue> + Clone) -> Vec<usize> {
-    let loaded: Option<Vec<&Value>> = values.clone().map(StoredValue::loaded).collect();
-    match loaded {
-        Some(loaded) => first_occurrences(&loaded),
-        None => first_occurrences(&values.map(|value| value.content_id().hash.0).collect::<Vec<_>>()),
+    let loaded: Option<Vec<&[u8]>> = values.clone().map(|value| Some(&**value.loaded()?)).collect();
+    if let Some(loaded) = loaded {
+        return first_occurrences(&loaded);
     }
+    let hashes = Vec::from_iter(values.map(|value| value.content_id().hash.0));
+    first_occurrences(&Vec::from_iter(hashes.iter().map(|hash| hash.as_slice())))
 }
 
-/// Returns the index of the first occurrence of each distinct item, in ascending order.
-pub(crate) fn first_occurrences<T: Ord>(values: &[T]) -> Vec<usize> {
+/// Returns the index of the first occurrence of each distinct value, in ascending order.
+pub(crate) fn first_occurrences(values: &[&[u8]]) -> Vec<usize> {
     let mut indexes: Vec<usize> = (0..values.len()).collect();
     // The first of several equal values stays first.
-    ordered::sort_by(&mut indexes, |one, other| {
-        (&values[*one], one) < (&values[*other], other)
-    });
+    ordered::sort_by(&mut indexes, |one, other| (values[*one], one) < (values[*other], other));
     indexes.dedup_by(|later, first| values[*later] == values[*first]);
     ordered::sort(&mut indexes);
     indexes

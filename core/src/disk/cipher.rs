@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 use core::fmt;
 
-use chacha20poly1305::{AeadInPlace as _, KeyInit as _, XChaCha20Poly1305};
+use chacha20poly1305::{AeadInOut as _, KeyInit as _, XChaCha20Poly1305};
 
 use crate::membership::{Secret, secret::derive};
 
@@ -39,7 +39,7 @@ impl RecordCipher {
         parts.iter().for_each(|part| record.extend_from_slice(part));
         let tag = self
             .0
-            .encrypt_in_place_detached(&nonce.into(), key, &mut record[NONCE_BYTES..]);
+            .encrypt_inout_detached(&nonce.into(), key, (&mut record[NONCE_BYTES..]).into());
         record.extend(tag.expect("a record is much shorter than the cipher's limit of 256 GiB"));
         record
     }
@@ -49,7 +49,7 @@ impl RecordCipher {
         let (nonce, rest) = record.split_first_chunk_mut::<NONCE_BYTES>()?;
         let (text, tag) = rest.split_last_chunk_mut::<TAG_BYTES>()?;
         self.0
-            .decrypt_in_place_detached((&*nonce).into(), key, text, (&*tag).into())
+            .decrypt_inout_detached((&*nonce).into(), key, text.into(), (&*tag).into())
             .ok()?;
         record.truncate(record.len() - TAG_BYTES);
         record.drain(..NONCE_BYTES);

@@ -10,7 +10,7 @@
 use alloc::vec::Vec;
 use core::{fmt, ops::Range};
 
-use chacha20poly1305::{AeadInPlace as _, ChaCha20Poly1305, KeyInit as _};
+use chacha20poly1305::{AeadInOut as _, ChaCha20Poly1305, KeyInit as _};
 
 use super::FileId;
 use crate::id::ContentHash;

@@ -10,7 +10,7 @@
 
 use alloc::vec::Vec;
 
-use chacha20poly1305::{AeadInPlace as _, ChaCha20Poly1305, KeyInit as _};
+use chacha20poly1305::{AeadInOut as _, ChaCha20Poly1305, KeyInit as _};
 use hkdf::Hkdf;
 use sha2::Sha256;
 use x25519_dalek::{PublicKey, SharedSecret, StaticSecret};

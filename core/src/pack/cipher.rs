@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::fmt;
 
-use chacha20poly1305::{AeadInPlace as _, ChaCha20Poly1305, KeyInit as _};
+use chacha20poly1305::{AeadInOut as _, ChaCha20Poly1305, KeyInit as _};
 
 /// The key of a pack, or of its header.
 #[derive(Clone)]

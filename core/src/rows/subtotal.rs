@@ -105,7 +105,7 @@ fn encode(tag: &[u8], numbers: &[i128]) -> Option<Value> {
 fn decode(tag: &[u8], value: &StoredValue) -> Option<Vec<i128>> {
     let array = value.loaded()?.strip_prefix(tag)?;
     // The result must not depend on whether a long value is in memory.
-    let items = cbor::array(Some(array).filter(|_| !value.is_evictable())?)?;
+    let items = cbor::array((!value.is_evictable()).then_some(array)?)?;
     items
         .into_iter()
         .map(|item| counter::decode(item).map(i128::from))

@@ -103,9 +103,9 @@ impl World<'_> {
 
     /// Checks that every honest replica shows the writes of the isolated replica.
     pub(super) fn check_isolated_writes(&self, written: &IsolatedWrites) -> Result<(), Failure> {
-        for at in 0..self.nodes.len() - 1 {
+        for (at, node) in self.nodes[..self.nodes.len() - 1].iter().enumerate() {
             for (key, value) in written {
-                let actual = self.nodes[at].replica.get(key);
+                let actual = node.replica.get(key);
                 if actual != value.clone().map(Into::into).as_ref() {
                     return Err(format!("replica {at} has lost the isolated write to {key:?}").into());
                 }

@@ -20,7 +20,6 @@ use super::{
     bytes::{Reader, Writer},
     checked_dot,
     kind::{ANNOUNCE, PRESENCE, TXN},
-    presence,
 };
 use crate::{
     causality::{Dots, Entry, Event, Op, StoredValue, Tip, Txn},
@@ -72,7 +71,7 @@ impl Gossip {
 
     /// Encodes presences as messages of up to about `bytes_max` bytes.
     pub fn encode_presences(presences: impl IntoIterator<Item = Presence>, bytes_max: usize) -> Vec<Vec<u8>> {
-        let payloads = presence::payloads(presences, bytes_max).into_iter();
+        let payloads = super::presence::payloads(presences, bytes_max).into_iter();
         payloads
             .map(|payload| [&[PRESENCE, VERSION], &payload[..]].concat())
             .collect()
@@ -98,7 +97,7 @@ impl Gossip {
             other => return Err(WireError::Version(other)),
         }
         if kind == PRESENCE {
-            return presence::read_all(reader.rest()).map(Self::Present);
+            return super::presence::read_all(reader.rest()).map(Self::Present);
         }
         match reader.varint()? {
             EPOCH => {}

@@ -1,5 +1,7 @@
 //! The network behaviours of an endpoint. Their order matters.
 
+#![allow(unreachable_code, reason = "`derive(NetworkBehaviour)` forwards events of type `!`")]
+
 use std::io;
 
 use libp2p::{

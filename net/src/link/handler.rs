@@ -7,7 +7,6 @@
 //! When any of the streams ends, the connection has failed for good.
 
 use std::{
-    convert::Infallible,
     future::{Ready, ready as now},
     io,
     task::{Context, Poll, ready},
@@ -317,8 +316,8 @@ impl UpgradeInfo for AnyProtocol {
 
 impl<S> InboundUpgrade<S> for AnyProtocol {
     type Output = (Protocol, S);
-    type Error = Infallible;
-    type Future = Ready<Result<Self::Output, Infallible>>;
+    type Error = !;
+    type Future = Ready<Result<Self::Output, !>>;
 
     fn upgrade_inbound(self, stream: S, protocol: Protocol) -> Self::Future {
         now(Ok((protocol, stream)))

@@ -36,6 +36,7 @@ impl Default for NativeHttpClient {
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
+        #[expect(deprecated, reason = "ring has no post-quantum key exchange; see docs/security.md")]
         let tls = HttpsConnectorBuilder::new().with_provider_and_webpki_roots(rustls::crypto::ring::default_provider());
         let tls = tls.expect("ring supports the default versions of TLS");
         let connector = tls.https_or_http().enable_http1().wrap_connector(tcp);

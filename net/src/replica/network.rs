@@ -168,7 +168,7 @@ impl SharedReplica {
         if let Some(peer) = state.network.work_source {
             let before = state.network.uncharged.filter(|(other, _)| *other == peer);
             state.network.uncharged = Some((peer, start.elapsed() + before.map(|(_, work)| work).unwrap_or_default()));
-            state.network.work_source = Some(peer).filter(|_| state.replica.has_work());
+            state.network.work_source = state.replica.has_work().then_some(peer);
         }
     }
 

@@ -101,7 +101,7 @@ pub async fn check<S: Storage>(mut open: impl AsyncFnMut() -> S) {
         ];
         // The long records before, between and after the others may force the storage to write in
         // parts.
-        let long = [b'A', b'b', b'd', b'x'].map(|kind| (0..10_u8).map(move |n| (vec![kind, n], Some(vec![n; 40_000]))));
+        let long = (*b"Abdx").map(|kind| (0..10_u8).map(move |n| (vec![kind, n], Some(vec![n; 40_000]))));
         let transaction = Transaction {
             changes: changes.into_iter().chain(long.into_iter().flatten()).collect(),
             guard: Some(guard.into()),

@@ -75,7 +75,7 @@ impl RedbStorage {
         };
         let (mut records, mut bytes) = (Vec::new(), 0);
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        for record in table.range::<&[u8]>((from, Bound::Excluded(end)))? {
+        for record in table.range((from, Bound::Excluded(end)))? {
             let (key, record) = record?;
             let (key, record) = (key.value().to_vec(), record.value().to_vec());
             bytes += key.len() + record.len();
@@ -91,7 +91,7 @@ impl RedbStorage {
         let Some(table) = Self::table(database)? else {
             return Ok(None);
         };
-        let mut before = table.range::<&[u8]>((Bound::Unbounded, Bound::Included(upto)))?;
+        let mut before = table.range((Bound::Unbounded, Bound::Included(upto)))?;
         let Some(last) = before.next_back() else {
             return Ok(None);
         };

@@ -167,8 +167,6 @@ mod platform {
 
 #[cfg(not(target_arch = "wasm32"))]
 mod platform {
-    use std::convert::Infallible;
-
     use libp2p::swarm::{NetworkBehaviour, dummy};
 
     use super::*;
@@ -185,8 +183,8 @@ mod platform {
         (circuits, dummy::Behaviour)
     }
 
-    pub(crate) fn reservation_event(never: Infallible) -> Option<ReservationEvent> {
-        match never {}
+    pub(crate) fn reservation_event(never: !) -> Option<ReservationEvent> {
+        never
     }
 
     pub(crate) fn listen(_: &mut Swarm<impl NetworkBehaviour>) -> Result<(), String> {

@@ -57,10 +57,7 @@ fn a_lost_value_blocks_no_upload_and_no_merge() {
     let mut newcomer = group.newcomer();
     assert_eq!(newcomer.app(0).store.status().partial, None);
     for (key, value) in &group.values {
-        assert_eq!(
-            read(&mut newcomer, 0, key).as_ref(),
-            Some(value).filter(|_| *key != lost)
-        );
+        assert_eq!(read(&mut newcomer, 0, key).as_ref(), (*key != lost).then_some(value));
     }
 }
 

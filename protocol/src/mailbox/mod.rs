@@ -93,8 +93,10 @@ impl fmt::Debug for AccessKey {
 }
 
 /// The identifier of a pack: 16 random bytes, not all of them 0.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct PackId(pub [u8; 16]);
+
+crate::order_by_bytes!(PackId);
 
 impl PackId {
     /// Stands for the missing parent of a snapshot.
@@ -122,8 +124,10 @@ impl fmt::Debug for PackId {
 }
 
 /// The name of a file in a mailbox and on a disk.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct FileId(pub [u8; 16]);
+
+crate::order_by_bytes!(FileId);
 
 /// Stands for a list of packs: their ids, combined by XOR.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -36,8 +36,10 @@ const NAME: u8 = 6;
 const COSIGNATURES: [Purpose; 2] = [Purpose::Ticket, Purpose::Attestation];
 
 /// The hash of an operation without its signatures. The log's other ids have the same form.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct OperationId(pub [u8; 16]);
+
+crate::order_by_bytes!(OperationId);
 
 /// Names a member: the hash of its [`RootKeys`]. The first owner's is also the id of the store.
 pub type Identity = OperationId;

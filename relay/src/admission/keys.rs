@@ -129,11 +129,10 @@ async fn fetch(url: String) -> io::Result<(Vec<Key>, blake3::Hash)> {
 fn download(url: &str) -> io::Result<Vec<u8>> {
     let uri: Uri = url.parse().map_err(io::Error::other)?;
     let is_local = matches!(uri.host(), Some("localhost" | "127.0.0.1" | "[::1]"));
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = Agent::config_builder()
         .tls_config(
             TlsConfig::builder()
-                .unversioned_rustls_crypto_provider(provider)
+                .unversioned_rustls_crypto_provider(crate::tls::provider())
                 .build(),
         )
         // Without TLS, anybody on the way could put in a key of their own.

@@ -57,7 +57,7 @@ impl<M: StreamMuxer + Unpin> StreamMuxer for CloseTimeout<M> {
 
 #[cfg(test)]
 mod tests {
-    use std::{convert::Infallible, future::poll_fn};
+    use std::future::poll_fn;
 
     use super::*;
 
@@ -66,21 +66,21 @@ mod tests {
 
     impl StreamMuxer for Stuck {
         type Substream = futures::io::Cursor<Vec<u8>>;
-        type Error = Infallible;
+        type Error = !;
 
-        fn poll_inbound(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<Self::Substream, Infallible>> {
+        fn poll_inbound(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<Self::Substream, !>> {
             Poll::Pending
         }
 
-        fn poll_outbound(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<Self::Substream, Infallible>> {
+        fn poll_outbound(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<Self::Substream, !>> {
             Poll::Pending
         }
 
-        fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<StreamMuxerEvent, Infallible>> {
+        fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<StreamMuxerEvent, !>> {
             Poll::Pending
         }
 
-        fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<(), !>> {
             Poll::Pending
         }
     }

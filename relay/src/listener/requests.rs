@@ -2,7 +2,6 @@
 //! turns it into a WebSocket. Proxies reuse connections, so that any request may be that one.
 
 use std::{
-    convert::Infallible,
     future::{Ready, ready},
     io,
     net::{IpAddr, Ipv4Addr},
@@ -189,11 +188,11 @@ impl RequestService {
     }
 }
 
-type ServiceResult = Result<Response<Body>, Infallible>;
+type ServiceResult = Result<Response<Body>, !>;
 
 impl Service<Request<Incoming>> for RequestService {
     type Response = Response<Body>;
-    type Error = Infallible;
+    type Error = !;
     type Future = Either<Ready<ServiceResult>, Pin<Box<dyn Future<Output = ServiceResult> + Send>>>;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {

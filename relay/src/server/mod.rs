@@ -1,5 +1,7 @@
 //! The relay itself: the libp2p swarm and its event loop.
 
+#![allow(unreachable_code, reason = "`derive(NetworkBehaviour)` forwards events of type `!`")]
+
 mod requests;
 mod sharing;
 mod start;

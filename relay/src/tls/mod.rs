@@ -49,6 +49,8 @@ fn report_expiry(certificate: Option<&CertificateDer<'_>>, metrics: &Metrics) {
     metrics.set_certificate_expiry(parsed.map_or(0, |(_, parsed)| parsed.validity().not_after.timestamp()));
 }
 
-fn provider() -> Arc<CryptoProvider> {
+/// Returns the cryptography for all TLS of the relay.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange; see docs/security.md")]
+pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

@@ -8,6 +8,7 @@
 //! A second test proves that this search works: two peers exchange unencrypted data through the
 //! same relay, and the search finds it.
 
+#![allow(unreachable_code, reason = "`derive(NetworkBehaviour)` forwards events of type `!`")]
 #![cfg(target_os = "linux")]
 
 use std::{

@@ -1,6 +1,8 @@
 //! The libp2p node: a WebSocket to the relay, circuits through it, direct connections, and a record
 //! of their events.
 
+#![allow(unreachable_code, reason = "`derive(NetworkBehaviour)` forwards events of type `!`")]
+
 use std::{error::Error, rc::Rc, time::Duration};
 
 use futures::{StreamExt as _, channel::mpsc};

@@ -1,5 +1,7 @@
 //! Test nodes: a relay and its clients.
 
+#![allow(unreachable_code, reason = "`derive(NetworkBehaviour)` forwards events of type `!`")]
+
 use std::{
     cell::RefCell,
     future::Future,

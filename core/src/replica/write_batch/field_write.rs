@@ -121,7 +121,7 @@ impl FieldWriter<'_> {
                 is_own && !is_confirmed && holds(entry, PIN) && earlier_keys.binary_search(&entry.key).is_ok();
             renewed.extend(is_renewed.then(|| entry.key.clone()));
             let stays = is_renewed || rows::is_of_pin(entry) && !is_own;
-            changes.remove(Some(entry).filter(|_| !stays || is_confirmed));
+            changes.remove((!stays || is_confirmed).then_some(entry));
             if (is_renewed || !stays) && !self.row.split_digest(&entry.key).1.is_empty() {
                 pins.push(entry.key.clone());
             }

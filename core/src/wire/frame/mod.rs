@@ -32,7 +32,6 @@ use alloc::vec::Vec;
 use super::{
     AUTHOR_BYTES, FRAME_BYTES_MAX, Hello, Presence, WireError,
     bytes::{Reader, Writer},
-    presence,
 };
 use crate::id::{Digest, PresenceHost, StoreId};
 
@@ -255,7 +254,7 @@ impl Frame<'_> {
     /// Encodes presences as PRESENT frames: at least one, since the frame also names the sender's
     /// host.
     pub fn present(host: PresenceHost, presences: impl IntoIterator<Item = Presence>) -> Vec<Vec<u8>> {
-        let mut payloads = presence::payloads(presences, Self::PAYLOAD_BYTES_MAX);
+        let mut payloads = super::presence::payloads(presences, Self::PAYLOAD_BYTES_MAX);
         if payloads.is_empty() {
             payloads.push(Vec::new());
         }
@@ -268,7 +267,7 @@ impl Frame<'_> {
     /// # Errors
     /// If the bytes are malformed.
     pub fn presences(payload: &[u8]) -> Result<Vec<Presence>, WireError> {
-        presence::read_all(payload)
+        super::presence::read_all(payload)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::{
     collections::VecDeque,
-    convert::Infallible,
     future::poll_fn,
     iter,
     task::{Context, Poll},
@@ -109,8 +108,8 @@ impl UpgradeInfo for Exchange {
 
 impl OutboundUpgrade<Stream> for Exchange {
     type Output = Vec<u8>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Vec<u8>, Infallible>>;
+    type Error = !;
+    type Future = BoxFuture<'static, Result<Vec<u8>, !>>;
 
     fn upgrade_outbound(self, stream: Stream, _: &'static str) -> Self::Future {
         async move { Ok(exchange(stream, &self.request).await.unwrap_or_default()) }.boxed()

@@ -162,6 +162,10 @@ impl Connections {
                 self.reservations.on_succeeded(&relay_peer_id);
             }
             BehaviourEvent::Requests((relay, answer)) => self.on_answer(relay, answer, now),
+            #[cfg_attr(
+                not(target_arch = "wasm32"),
+                expect(unreachable_code, reason = "only browsers have this event")
+            )]
             BehaviourEvent::Direct(event) => {
                 let changed = match direct::reservation_event(event) {
                     Some(ReservationEvent::Added(member)) => self.introductions.add(member).then_some(member),

@@ -309,7 +309,7 @@ async fn no_read_returns_the_wrong_bytes_of_a_member_or_a_relay() {
     for (chunk, expected) in contents(7, 2 * MB).chunks(CHUNK_BYTES).enumerate() {
         let read = reader.handle.files().read(file, chunk as u32, false).await;
         assert!(
-            read.ok().as_deref() == Some(expected).filter(|_| ![1, 2].contains(&chunk)),
+            read.ok().as_deref() == (![1, 2].contains(&chunk)).then_some(expected),
             "chunk {chunk}"
         );
     }

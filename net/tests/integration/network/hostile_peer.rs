@@ -1,6 +1,8 @@
 //! A hostile peer: a plain libp2p swarm that dials a member through the relay, opens the streams of
 //! a member and writes arbitrary bytes. With the secrets of a member, it can act as that member.
 
+#![allow(unreachable_code, reason = "`derive(NetworkBehaviour)` forwards events of type `!`")]
+
 use futures::{AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _, io::WriteHalf};
 use gossipstore_core::{
     causality::{Event, Key, Kind, Op, Txn},

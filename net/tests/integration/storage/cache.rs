@@ -155,10 +155,7 @@ impl Storage for Unreadable {
 impl StorageReader for Unreadable {
     fn last(&self, upto: &[u8]) -> Pending<Result<Option<Record>, StorageError>> {
         let decrement = |remaining: usize| remaining.checked_sub(1);
-        match self
-            .failures
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, decrement)
-        {
+        match self.failures.try_update(Ordering::SeqCst, Ordering::SeqCst, decrement) {
             Ok(_) => Box::pin(ready(Err(broken()))),
             Err(_) => self.inner.last(upto),
         }

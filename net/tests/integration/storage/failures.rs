@@ -53,10 +53,7 @@ impl Storage for Failing {
 
     fn write(&mut self, transaction: Arc<Transaction>) -> Pending<Result<(), StorageError>> {
         let decrement = |remaining: usize| remaining.checked_sub(1);
-        match self
-            .remaining
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, decrement)
-        {
+        match self.remaining.try_update(Ordering::SeqCst, Ordering::SeqCst, decrement) {
             Ok(_) => self.inner.write(transaction),
             Err(_) if self.fails_late => {
                 let (written, error) = (self.inner.write(transaction), self.error.clone());

@@ -350,8 +350,9 @@ pub(super) fn records_of(disk: &Disk) -> Vec<Record> {
 fn base64url(text: &str) -> Vec<u8> {
     const DIGITS: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let digits = Vec::from_iter(text.chars().map(|digit| DIGITS.find(digit).unwrap() as u32));
-    let groups = digits
-        .chunks_exact(4)
+    let (groups, _) = digits.as_chunks::<4>();
+    let groups = groups
+        .iter()
         .map(|group| group.iter().fold(0, |bits, digit| bits << 6 | digit));
     groups.flat_map(|bits| bits.to_be_bytes().into_iter().skip(1)).collect()
 }

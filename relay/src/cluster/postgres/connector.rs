@@ -46,7 +46,9 @@ impl Connector {
             // A database without TLS needs no certificates, so their lack is no error here.
             None => rustls_native_certs::load_native_certs().certs,
         });
-        let tls = ClientConfig::builder()
+        let tls = ClientConfig::builder_with_provider(crate::tls::provider())
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
             .with_root_certificates(roots)
             .with_no_client_auth();
         let tls = MakeRustlsConnect::new(tls);
@@ -129,7 +131,6 @@ mod tests {
 
     #[test]
     fn another_machine_needs_tls_unless_the_url_turns_that_off() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
         for (url, modes) in [
             ("postgresql://relay:a,b?c@db.internal/relay", &[SslMode::Require][..]),
             (

@@ -4,7 +4,7 @@
 //! travel in batches, outside the transactions that make them. A process that is killed loses its
 //! last batch. Devices then get that change by their slow poll.
 
-use std::{convert::Infallible, fmt::Write as _, io, sync::Arc, time::Duration};
+use std::{fmt::Write as _, io, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream};
 use tokio::{
@@ -60,7 +60,7 @@ async fn exchange(
     changes: &Changes,
     batch: &mut Vec<Change>,
     on_listening: impl FnOnce(),
-) -> io::Result<Infallible> {
+) -> io::Result<!> {
     let (client, mut connection) = database.connect().await?;
     let receive = async {
         let mut messages = stream::poll_fn(|cx| connection.poll_message(cx));
@@ -88,7 +88,7 @@ async fn exchange(
     }
 }
 
-async fn send_regularly(client: &Client, changes: &Changes, batch: &mut Vec<Change>) -> io::Result<Infallible> {
+async fn send_regularly(client: &Client, changes: &Changes, batch: &mut Vec<Change>) -> io::Result<!> {
     let notify = "SELECT pg_notify('gossipstore', payload) FROM unnest($1::text[]) AS payload";
     let notify = within(TIMEOUT, client.prepare(notify)).await?;
     let mut sent_at = Instant::now();

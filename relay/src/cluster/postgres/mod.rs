@@ -113,8 +113,8 @@ async fn open(
     identity: &Identity,
     purpose: Purpose,
 ) -> Result<(Database, Bucket), ClaimError> {
-    // This fails if the process has chosen a provider already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    // The bucket's client uses the default provider. This fails if the process has chosen one.
+    let _ = Arc::unwrap_or_clone(crate::tls::provider()).install_default();
     let database = Database::new(&options.database, MAILBOX_CONNECTIONS)?;
     let bucket = Bucket::new(&options.bucket)?;
     setup::prepare(&database, &bucket, identity, purpose).await?;

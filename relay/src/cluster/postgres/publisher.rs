@@ -7,7 +7,6 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    convert::Infallible,
     hash::Hash,
     io, mem,
     net::SocketAddr,
@@ -237,7 +236,7 @@ impl Publisher {
         Ok(())
     }
 
-    async fn write_regularly(&self) -> io::Result<Infallible> {
+    async fn write_regularly(&self) -> io::Result<!> {
         let id = self.lock().id;
         loop {
             let heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;

@@ -37,11 +37,11 @@ const CLEAN_UP: &str = "
 /// Runs until the task is dropped.
 pub(super) async fn share_regularly(database: Database, admission: Arc<Admission>) {
     let Some(accounts) = admission.accounts() else { return };
-    for turn in 1.. {
+    for turn in (1..=TURNS_PER_CLEANUP).cycle() {
         tokio::time::sleep(INTERVAL).await;
         // Without the database, the traffic waits in the buckets of this process.
         if database.is_available()
-            && let Err(error) = share(&database, accounts, turn % TURNS_PER_CLEANUP == 0).await
+            && let Err(error) = share(&database, accounts, turn == TURNS_PER_CLEANUP).await
         {
             tracing::warn!(%error, "the last seconds of traffic may count only at this process");
         }

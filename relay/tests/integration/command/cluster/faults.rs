@@ -91,7 +91,8 @@ impl Writers {
         let write = |store: &Handle| {
             let (store, (count, saved)) = (store.clone(), watch::channel(0));
             tokio::spawn(async move {
-                for number in 0.. {
+                loop {
+                    let number = *count.borrow();
                     put(&store, &number.to_string()).await;
                     until_in_mailbox(&store).await;
                     count.send_replace(number + 1);
