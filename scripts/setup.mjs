@@ -4,12 +4,14 @@
 // `paths.mjs`).
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import manifest from '../package.json' with { type: 'json' };
 import { dim, duration, Failure, green, heading, isMain, main, outputOf, run } from './console.mjs';
 import { ROOT, TOOLS, TOOLS_BIN } from './paths.mjs';
 import { provideSystemTools, RETRY, SYSTEM_TOOLS } from './system-tools.mjs';
 import { BARE_TARGET, CARGO_TOOLS, RUST_FOR_NPM, WASM32 } from './versions.mjs';
 
-const NODE_MIN = [20, 19];
+/** The oldest major version of Node, from `engines` of package.json. */
+const NODE_MIN = Number(/\d+/.exec(manifest.engines.node)[0]);
 
 /**
  * Installs the tools of every build, and the given tools.
@@ -49,11 +51,10 @@ async function needRustTools(tools) {
 }
 
 function needNode() {
-  const [major, minor] = process.versions.node.split('.').map(Number);
-  if (major > NODE_MIN[0] || (major === NODE_MIN[0] && minor >= NODE_MIN[1])) return;
+  if (Number.parseInt(process.versions.node, 10) >= NODE_MIN) return;
   throw new Failure(
     `Node ${process.versions.node} is too old`,
-    `install Node ${NODE_MIN.join('.')} or newer, from https://nodejs.org or with your version manager`,
+    `install Node ${NODE_MIN} or newer, from https://nodejs.org or with your version manager`,
   );
 }
 

@@ -21,7 +21,8 @@ const INPUTS = fingerprint([
 /** One language service for all pages, so that it parses the package's declarations once. */
 const twoslash = createTwoslasher({
   vfsRoot: join(import.meta.dirname, '..'),
-  // The default is the repository's compiler, a newer version that lacks these files.
+  // The default is the repository's compiler, a newer version that lacks this API and these files.
+  tsModule: ts,
   tsLibDirectory: dirname(ts.getDefaultLibFilePath({})),
   compilerOptions: { moduleResolution: ts.ModuleResolutionKind.Bundler, jsx: ts.JsxEmit.ReactJSX, types: [] },
   // `wasm/tests/docs.test.ts` reports errors, with a faster compiler.

@@ -156,7 +156,6 @@ export const test = base.extend<{
       return new Visitor(page, line);
     });
     const boards = pages.filter((page) => !page.isClosed() && new URL(page.url()).pathname === '/');
-    // biome-ignore lint/performance/useDomNodeTextContent: this is about the visible text.
     const texts = await Promise.all(boards.map((page) => page.locator('body').innerText()));
     for (const resource of resources) await resource.close();
     expect(errors.filter((error) => !isAboutLostConnection(error))).toEqual([]);

@@ -69,7 +69,7 @@ it('shows the message, the place and the functions of a panic in the console', a
   const { code, message } = await page.evaluate(causePanic);
   const panic = /panicked at \S+\.rs:\d+:\d+:\nfound negative timestamp/;
   await expect.poll(() => lines.find((line) => /^error: .*panicked/.test(line))).toMatch(panic);
-  expect(lines.join('\n')).toMatch(/at .*gossipstore_net::runtime::clock::/);
+  expect(lines.join('\n')).toMatch(/at .*gossipstore_net.*::runtime::environment::/);
   expect([code, message]).toEqual(['Internal', expect.stringMatching(panic)]);
   expect(message).not.toContain(DEBUG_LINE);
 });

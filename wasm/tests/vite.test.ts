@@ -4,10 +4,9 @@
  * behind.
  */
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { extname, join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { brotliDecompressSync } from 'node:zlib';
 import { preloadEngine } from '@gossipstore/core/vite';
 import { chromium, type Page } from 'playwright-core';
@@ -15,12 +14,8 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { CHROMIUM_FLAGS } from '../../scripts/chromium.mjs';
 import { findChromium } from '../../scripts/paths.mjs';
 
-/** Loads a version of Vite. Vitest depends on Vite 7. */
-async function vite(major: number) {
-  if (major !== 7) return import(`vite${major}`);
-  const ofVitest = createRequire(createRequire(import.meta.url).resolve('vitest/package.json'));
-  return import(pathToFileURL(ofVitest.resolve('vite')).href);
-}
+/** Loads a version of Vite. */
+const vite = (major: number) => import(`vite${major}`);
 
 it.each([
   [5, 'in the project', '.', '/', ''],

@@ -16,7 +16,7 @@ runs:
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
     - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
       with:
-        node-version: 24
+        node-version: 26
     # Not Cargo's target folder, which would fill the repository's whole cache.
     - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
       with:

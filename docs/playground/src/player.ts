@@ -118,7 +118,7 @@ export class Player {
     if (this.#isPlaying) return;
     this.#isPlaying = true;
     const { world } = this;
-    for (let last = performance.now(); !this.isHeld && !world.network.isSettled; ) {
+    for (let last = performance.now(); !this.isHeld && !world.network.isSettled;) {
       const time = await new Promise(requestAnimationFrame);
       const ms = Math.min(FRAME_MS_MAX, Math.max(0, time - last));
       last = time;

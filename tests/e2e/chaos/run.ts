@@ -57,7 +57,7 @@ export class Run {
 
   /** Calls `round` again and again, for the time of the faults. */
   async repeat(round: () => Promise<unknown>): Promise<void> {
-    for (const end = performance.now() + FAULTS_MS; performance.now() < end; ) await round();
+    for (const end = performance.now() + FAULTS_MS; performance.now() < end;) await round();
   }
 
   /** Picks one of several faults, and counts it. */

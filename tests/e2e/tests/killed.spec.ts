@@ -24,9 +24,7 @@ interface Acknowledged {
 }
 
 type Acknowledgement =
-  | { kind: 'value'; key: string; value: number | null }
-  | { kind: 'increment' }
-  | { kind: 'transaction'; n: number };
+  { kind: 'value'; key: string; value: number | null } | { kind: 'increment' } | { kind: 'transaction'; n: number };
 
 declare global {
   interface Window {

@@ -66,7 +66,7 @@ for (const [how, go] of Object.entries(leave)) {
     const [worker] = ada.page.context().serviceWorkers() as [Worker];
     await worker.evaluate(() =>
       self.addEventListener('fetch', () => {
-        for (const end = Date.now() + 30_000; Date.now() < end; );
+        for (const end = Date.now() + 30_000; Date.now() < end;);
       }),
     );
     await go(ada);

@@ -79,7 +79,7 @@ for (const path of ['direct', 'relayed'] as const) {
     // A presence has to outlast only a failover within the grace period. A slower one proves
     // nothing, so the scene is repeated with the survivor as the leader.
     const outages: number[] = [];
-    for (let leader = ada.page; outages.every((ms) => ms >= GRACE_PERIOD_MS); ) {
+    for (let leader = ada.page; outages.every((ms) => ms >= GRACE_PERIOD_MS);) {
       expect(outages.length, `all failovers were too slow: ${outages} ms`).toBeLessThan(ROUNDS_MAX);
       const [survivor, follower] = [await ada.newTab(), await ada.newTab()];
       for (const page of [ben.page, leader, survivor, follower]) await expect(people(page)).toHaveCount(3);

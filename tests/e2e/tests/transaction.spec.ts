@@ -25,7 +25,7 @@ for (const { way, padding } of [
         const store = window.gossipstore?.store;
         const snapshots: { rounds: (number | undefined)[]; polls: number }[] = [];
         const channel = new MessageChannel();
-        for (let latest = ''; ; ) {
+        for (let latest = ''; ;) {
           const values = (await store?.getMany(keys)) as ({ round: number } | undefined)[];
           const rounds = [...new Set(values.map((value) => value?.round))];
           if (latest !== JSON.stringify(rounds)) snapshots.push({ rounds, polls: 0 });

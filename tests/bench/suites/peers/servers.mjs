@@ -1,17 +1,12 @@
 /**
  * The sync server of Evolu or of Jazz, by its name and a port. It is the library's own protocol and
- * storage behind a WebSocket, because their ready programs need a newer Node or an older Jazz.
+ * storage behind a WebSocket, without the setup that their ready programs need.
  */
 import { randomUUID, timingSafeEqual } from 'node:crypto';
-import { WebSocket, WebSocketServer } from 'ws';
+import { WebSocketServer } from 'ws';
 
 const SERVERS = {
   async Evolu() {
-    // Node 20 lacks both.
-    globalThis.WebSocket ??= WebSocket;
-    Set.prototype.difference ??= function (other) {
-      return new Set([...this].filter((member) => !other.has(member)));
-    };
     const { createRandom, createSqlite, getOrThrow } = await import('@evolu/common');
     const relay = await import('@evolu/common/local-first');
     const { createWasmSqliteDriver: createSqliteDriver } = await import(

@@ -14,7 +14,7 @@ start({
     const rows = await (await fetch(url)).json();
     store = await GossipStore.open('bench', options);
     await store.setTitle('Places');
-    for (const size = rows.length / steps; rows.length > 0; ) {
+    for (const size = rows.length / steps; rows.length > 0;) {
       await placesOf(store).insertMany(rows.splice(0, size));
       if (options.mailbox !== false) await store.synced();
     }

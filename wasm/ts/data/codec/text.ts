@@ -35,7 +35,7 @@ export function encodeWtf8(text: string): Uint8Array {
  */
 export function decodeWtf8(bytes: Uint8Array): string | undefined {
   let text = '';
-  for (let offset = 0; offset < bytes.length; ) {
+  for (let offset = 0; offset < bytes.length;) {
     const first = bytes[offset++] as number;
     const trailing = first < 0x80 ? 0 : first < 0xe0 ? 1 : first < 0xf0 ? 2 : 3;
     let codePoint = trailing === 0 ? first : first & (0x3f >> trailing);

@@ -177,7 +177,7 @@ export class StoredFile {
     const end = offset + this.size;
     const ahead: Promise<Bytes>[] = [];
     signal?.throwIfAborted();
-    for (let at = offset, next = Math.floor(at / CHUNK_BYTES); at < end; ) {
+    for (let at = offset, next = Math.floor(at / CHUNK_BYTES); at < end;) {
       for (; ahead.length < READ_AHEAD && next * CHUNK_BYTES < end; next += 1) {
         const chunk = readChunk(next);
         // The reader may leave before it needs this one.

@@ -275,7 +275,7 @@ export class Network {
   }
 
   async #runUntil(isDone: () => boolean, busyUntil: () => number, reason: string): Promise<void> {
-    for (let deadline = this.#now + WAIT_MS_MAX; ; ) {
+    for (let deadline = this.#now + WAIT_MS_MAX; ;) {
       let wasDone = false;
       const limit = () => {
         wasDone = isDone();

@@ -118,7 +118,7 @@ export class LevelRecords {
       if (this.#hasFailed && this.#level.status !== 'open') await this.#level.open();
       const records: Entry[] = [];
       const iterator = this.#level.iterator(range);
-      for (let length = 0; length < bytes; ) {
+      for (let length = 0; length < bytes;) {
         const record = await iterator.next();
         if (!record) break;
         records.push(record);

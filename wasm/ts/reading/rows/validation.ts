@@ -33,8 +33,7 @@ type SchemaResult = { readonly value: unknown; readonly issues?: undefined } | {
 
 /** The result of a validation: the output, or a text that names the faults, and their fields. */
 export type ValidationResult =
-  | { readonly value: unknown }
-  | { readonly problem: string; readonly fields: readonly (string | undefined)[] };
+  { readonly value: unknown } | { readonly problem: string; readonly fields: readonly (string | undefined)[] };
 
 /** Returns a validator, or `undefined` if it checks nothing. */
 export function checkValidator(method: string, name: string, schema: StandardSchema): StandardSchema | undefined {

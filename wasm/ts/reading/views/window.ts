@@ -248,7 +248,7 @@ export class Window<C> {
   /** Returns the index of the first entry that is not before a position. */
   #indexOf(position: string): number {
     let low = 0;
-    for (let high = this.size; low < high; ) {
+    for (let high = this.size; low < high;) {
       const middle = (low + high) >>> 1;
       if (this.selection.compare((this.#entries[middle] as Entry<C>).position, position) < 0) low = middle + 1;
       else high = middle;

@@ -92,7 +92,7 @@ export function matches(name: string, { ranges, has, not }: Condition, value: un
 
 /** Returns whether one of some ascending ranges has a position, by binary search. */
 export function contains(ranges: readonly KeyRange[], position: string): boolean {
-  for (let low = 0, high = ranges.length; low < high; ) {
+  for (let low = 0, high = ranges.length; low < high;) {
     const middle = (low + high) >>> 1;
     const [from, until] = ranges[middle] as KeyRange;
     if (position < from) high = middle;

@@ -35,7 +35,7 @@ function withReferences(bytes: Uint8Array, references: ReadonlyMap<StoredFile, U
   // The files are listed in the order of their references, and each begins with a random key.
   for (const file of files) {
     const isHere = (byte: number, i: number) => bytes[at + i] === byte;
-    for (at += 1; at < bytes.length && !file.reference.every(isHere); ) at += 1;
+    for (at += 1; at < bytes.length && !file.reference.every(isHere);) at += 1;
     copy.set(references.get(file) ?? file.reference, at);
   }
   return copy;
