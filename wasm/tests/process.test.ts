@@ -10,8 +10,8 @@ import { expect, it, onTestFinished } from 'vitest';
 const START = "import { GossipStore } from '@gossipstore/core';";
 
 /** Runs a module in a process of its own, which must end by itself. Returns its output. */
-async function run(script: string): Promise<string> {
-  const args = ['--input-type=module', '--eval', `${START}\n${script}`];
+async function run(script: string, flags: string[] = []): Promise<string> {
+  const args = [...flags, '--input-type=module', '--eval', `${START}\n${script}`];
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: import.meta.dirname, timeout: 60_000 });
   return stdout.trim();
 }
@@ -31,6 +31,25 @@ it('does not use the `localStorage` of Node, which warns or keeps secrets in a f
     process.on('warning', ({ message }) => console.log(message));
     await (await GossipStore.open('x', { relays: [] })).close();`;
   expect(await run(script)).toBe('');
+});
+
+it('opens a store where packages resolve as for a browser, as in Jest with jsdom', async () => {
+  const script = `console.log((await GossipStore.open('x', { relays: [], storage: 'memory' })).size);`;
+  expect(await run(script, ['--conditions=browser'])).toBe('0');
+});
+
+it('connects to a relay through the proxy of the process', async () => {
+  const script = `
+    import { once } from 'node:events';
+    import { createServer, setGlobalProxyFromEnv } from 'node:http';
+    const proxy = createServer().listen(0, '127.0.0.1');
+    await once(proxy, 'listening');
+    setGlobalProxyFromEnv({ https_proxy: 'http://127.0.0.1:' + proxy.address().port });
+    const asked = once(proxy, 'connect');
+    await GossipStore.open('x', { relays: ['wss://127.0.0.1:1'], storage: 'memory', mailbox: false });
+    console.log((await asked)[0].url);
+    process.exit();`;
+  expect(await run(script)).toBe('127.0.0.1:1');
 });
 
 /** Returns the address of a server that accepts connections and never answers. */

@@ -14,6 +14,10 @@ class TaskChannel {
   readonly port2 = { postMessage: () => postTask(() => this.port1.onmessage?.()), close() {} };
 }
 
+/** The used parts of the package `ws`, and of `node:http` and `node:https`. */
+type Ws = { WebSocket?: new (url: string, options: object) => object };
+type Http = { default: { globalAgent: object } };
+
 /** The class for connections to relays. */
 let Socket = globalThis.WebSocket;
 
@@ -26,17 +30,18 @@ const CLOSE_TIMEOUT_MS = 1_000;
  */
 export async function provideWebSocket(): Promise<void> {
   if (!isServer() || 'Bun' in globalThis || 'Deno' in globalThis) return;
-  const imported = importOnServer<{ WebSocket: new (url: string, options: object) => object }>('ws');
-  Socket = (await imported.then(
-    ({ WebSocket }) =>
-      class extends WebSocket {
-        constructor(url: string) {
-          super(url, { closeTimeout: CLOSE_TIMEOUT_MS });
-        }
-      },
-    // A bundled server may lack the package.
-    () => Socket,
-  )) as unknown as typeof Socket;
+  // A bundled server may lack the package, and under the condition `browser`, as in Jest with
+  // jsdom, it exports no class. The global one then stays.
+  const { WebSocket } = await importOnServer<Ws>('ws').catch((): Ws => ({}));
+  if (!WebSocket) return;
+  const [http, https] = await Promise.all([importOnServer<Http>('node:http'), importOnServer<Http>('node:https')]);
+  Socket = class extends WebSocket {
+    constructor(url: string) {
+      // The global agents know the proxy of the process, which `ws` would otherwise bypass.
+      const { globalAgent } = (url.startsWith('wss:') ? https : http).default;
+      super(url, { agent: globalAgent, closeTimeout: CLOSE_TIMEOUT_MS });
+    }
+  } as unknown as typeof Socket;
 }
 
 /** The bindings call this with `new`, which yields the returned object. */
