@@ -65,7 +65,7 @@ export class KeyvGossip {
     return this.deleteMany([key]);
   }
 
-  /** Returns whether one of the keys had a value. */
+  /** Returns whether one of the keys had a value. Keyv 6 repeats that answer for each key. */
   async deleteMany(keys: string[]): Promise<boolean> {
     const store = await this.#store;
     const stored = keys.map((key) => this.#prefix + key);

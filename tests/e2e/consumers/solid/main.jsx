@@ -1,13 +1,13 @@
-import { createEffect, from } from 'solid-js';
-import { render } from 'solid-js/web';
+import { render } from '@solidjs/web';
+import { createEffect, createMemo, from } from 'solid-js';
 import { openVisits } from './visits.js';
 
 const view = await openVisits();
 
 function Visits() {
-  const visits = from(view);
-  createEffect(() => {
-    document.title = `visit ${visits()}`;
+  const visits = createMemo(() => from((next) => view.subscribe(next)));
+  createEffect(visits, (count) => {
+    document.title = `visit ${count}`;
   });
   return <h1>{visits()}</h1>;
 }

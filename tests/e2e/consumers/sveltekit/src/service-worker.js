@@ -1,8 +1,10 @@
 // src/service-worker.js
-import { build, files, version } from '$service-worker';
+import { version } from '$app/env';
+import { assets, immutable } from '$app/manifest';
 
-// `build` has the engine, too.
-const paths = [...build, ...files, '/'];
+// `immutable` has the engine, too.
+const files = [...immutable, ...assets].map(({ path }) => new URL(path, location.href).pathname);
+const paths = [...files, '/'];
 const name = `app ${version}`;
 
 self.addEventListener('install', (event) => {
