@@ -10,7 +10,7 @@ import { isServer } from '../../basics/platform/server.js';
 
 const PREFIX = 'gossipstore/';
 
-/** Node and Deno have a `localStorage`, too. It would put the secrets of a store in memory on disk. */
+/** Node and Deno have one, too. It would put the secrets of a store in memory on disk. */
 function pageStorage(): Storage | undefined {
   return isServer() ? undefined : globalThis.localStorage;
 }
