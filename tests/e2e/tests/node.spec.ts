@@ -24,7 +24,9 @@ test('a Node process takes part', async ({ invite, join, relay }) => {
   await synced(ada.page);
   const invitation = (await invite(relay.address())).replace('#join=', '');
   const args = ['--input-type=module', '--eval', BOT, invitation];
-  const bot = promisify(execFile)(process.execPath, args, { cwd: path(ROOT, 'tests', 'e2e'), timeout: 60_000 });
+  // Playwright sets this variable. Node warns about it if the person has set `NO_COLOR`.
+  const env = { ...process.env, FORCE_COLOR: undefined };
+  const bot = promisify(execFile)(process.execPath, args, { cwd: path(ROOT, 'tests', 'e2e'), env, timeout: 60_000 });
   await ada.waitForSync(1);
   await ada.add('milk');
   await expect(ada.row('You wrote milk')).toBeVisible();
