@@ -39,7 +39,10 @@ function problemOf(folder) {
 function create(folder, template) {
   const sources = ['shared', template].map((name) => join(import.meta.dirname, 'templates', name));
   // The shared sources are those of the list.
-  const filter = (path) => template !== 'notes' || path !== join(sources[0], 'src');
+  const omitted = template === 'notes' ? [join(sources[0], 'src')] : [];
+  // In a clone, a build of the template leaves these behind.
+  omitted.push(join(sources[1], 'dist'), join(sources[1], 'node_modules'));
+  const filter = (path) => !omitted.includes(path);
   for (const source of sources) cpSync(source, folder, { recursive: true, filter });
   // npm leaves this file out of packages.
   renameSync(join(folder, 'gitignore'), join(folder, '.gitignore'));
