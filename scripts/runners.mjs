@@ -93,15 +93,19 @@ export function wasmPack() {
   });
 }
 
-/** Runs the tests of folders with Node's runner. `launcher` starts it; `pattern` selects tests. */
+/**
+ * Runs the tests of folders with Node's runner. `launcher` starts it. The patterns `only` and
+ * `except` select tests by their names, unless the command line has filters.
+ */
 export const nodeTests =
-  (folders, { launcher = [], pattern } = {}) =>
+  (folders, { launcher = [], only, except } = {}) =>
   ({ filters }) => {
     const files = folders.flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => join(folder, name)));
-    const patterns = filters.length > 0 ? filters : [pattern ?? []].flat();
+    const named = (patterns) => patterns.map((pattern) => `--test-name-pattern=${pattern}`);
+    const ofKind = [...named(only ? [only] : []), ...(except ? [`--test-skip-pattern=${except}`] : [])];
     return withJUnit((report) => ({
       command: [
-        ...[...launcher, process.execPath, '--test', ...patterns.map((text) => `--test-name-pattern=${text}`)],
+        ...[...launcher, process.execPath, '--test', ...(filters.length > 0 ? named(filters) : ofKind)],
         ...['--test-reporter=spec', '--test-reporter-destination=stdout'],
         ...['--test-reporter=junit', `--test-reporter-destination=${report}`],
         ...files.filter((file) => file.endsWith('.test.mjs')),

@@ -44,11 +44,10 @@ const rust = (...args) =>
   );
 const simulations = (...args) => cargo(['--test=simulation', '--test=product', ...args], skip('model::'));
 
-// Node's runner would select all tests if the name of their common parent, `<root>`, matched.
-const BELOW_GATE = '^(?!<root>|.*@(gate|soak))';
+const BELOW_GATE = '^(?!.*@(gate|soak))';
 const api = (pattern, ...projects) => vitest('wasm', '-t', pattern, ...projects.map((name) => `--project=${name}`));
 const models = api('GOSSIPSTORE_SEED', 'models');
-const consumers = (pattern) => nodeTests(['tests/e2e/consumers'], { pattern });
+const consumers = (selection) => nodeTests(['tests/e2e/consumers'], selection);
 
 const e2e = (...args) => playwright('tests/e2e', ...args);
 const chromium = (...args) => inTurn(e2e('--project=chromium', ...args), e2e('--project=chromium-alone', ...args));
@@ -105,7 +104,7 @@ const gate = {
   // Safari's engine. Debian packages it for Linux. It needs a screen.
   webkit: { ...FIREFOX, tools: ['webkit'], run: nodeTests(['tests/e2e/webkit'], { launcher: ['xvfb-run', '-a'] }) },
   deployment: { ...FIREFOX, tools: ['chromium', 'firefox', 'netlab'], run: asRootPlaywright('--project=netlab') },
-  consumers: { ...CONSUMERS, run: consumers(BELOW_GATE) },
+  consumers: { ...CONSUMERS, run: consumers({ except: '@soak' }) },
   release: { tools: ['zig', 'release'], run: script('release.mjs', `${process.platform}-${process.arch}`) },
   rehearsal: {
     ...CONSUMERS,
@@ -132,7 +131,7 @@ const soak = {
         `--shard=${(context.cycle % FIREFOX_SHARDS) + 1}/${FIREFOX_SHARDS}`,
       )(context),
   },
-  consumers: { ...CONSUMERS, run: consumers('@soak') },
+  consumers: { ...CONSUMERS, run: consumers({ only: '@soak' }) },
   bugs: { run: findBugs },
   mutants: { tools: ['mutants'], run: catchMutants },
   takeover: { ...gate.api, run: api('@soak') },
