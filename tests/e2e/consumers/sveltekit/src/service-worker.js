@@ -3,8 +3,8 @@ import { version } from '$app/env';
 import { assets, immutable } from '$app/manifest';
 
 // `immutable` has the engine, too.
-const files = [...immutable, ...assets].map(({ path }) => new URL(path, location.href).pathname);
-const paths = [...files, '/'];
+const pathOf = ({ path }) => new URL(path, location.href).pathname;
+const paths = [...immutable.map(pathOf), ...assets.map(pathOf), '/'];
 const name = `app ${version}`;
 
 self.addEventListener('install', (event) => {
