@@ -30,6 +30,9 @@ updates:
     groups:
       packages:
         update-types: [minor, patch]
+    # Later versions cannot drive Firefox ESR: see tests/e2e/browsers.ts.
+    ignore:
+      - dependency-name: "*playwright*"
 
   - package-ecosystem: github-actions
     directories: [/, /.github/actions/prepare]
