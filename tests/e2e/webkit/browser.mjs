@@ -1,5 +1,9 @@
 // Drives WebKit through plain WebDriver, with the few commands that the tests need. Playwright
 // supports only its own build of WebKit.
+//
+// An "unknown error" without a message means that the page's process has crashed. WebKitGTK 2.50
+// rarely does so by itself, in its interpreter of wasm. `dmesg` then shows a segfault at an address
+// that ends near 46505845: that marker of a signal frame has overwritten a saved register.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
