@@ -21,7 +21,7 @@ export const CARGO_TOOLS = {
     program: 'wasm-bindgen',
     optimised: ['walrus', 'wasmparser'],
   },
-  'wasm-pack': { version: '0.15.2' },
+  'wasm-pack': { version: '0.15.1' },
   // Firefox's WebDriver. Debian has no package for it.
   geckodriver: { version: '0.37.1' },
   // Checks the licences, origins and known vulnerabilities of all crates.
