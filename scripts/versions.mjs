@@ -21,6 +21,7 @@ export const CARGO_TOOLS = {
     program: 'wasm-bindgen',
     optimised: ['walrus', 'wasmparser'],
   },
+  // The lock file of 0.15.2 names webpki-roots 1.0.11, which Cargo could not find.
   'wasm-pack': { version: '0.15.1' },
   // Firefox's WebDriver. Debian has no package for it.
   geckodriver: { version: '0.37.1' },
