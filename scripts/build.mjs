@@ -8,6 +8,7 @@ import { bindgen, buildEngine, buildNative, DEBUG_ENGINE_ENV } from '../wasm/scr
 import { buildPackage, isPackageBuilt } from '../wasm/scripts/package.mjs';
 import { dim, duration, Failure, heading, isMain, main, run } from './console.mjs';
 import {
+  CHAOS_PAGE_DIST,
   DEMO_DIST,
   DOCS_DIST,
   EXAMPLES_DIST,
@@ -62,6 +63,8 @@ const PARTS = {
   playground: () => buildPage('playground', ['docs/playground', SITE_STYLE], PLAYGROUND_DIST),
   testPage: () =>
     buildInspector().then(() => buildPage('test page', ['tests/e2e/page', 'packages/inspector'], TEST_PAGE_DIST)),
+  chaosPage: () =>
+    buildPage('chaos page', ['tests/e2e/chaos/page', 'tests/e2e/chaos', 'scripts/random.mjs'], CHAOS_PAGE_DIST),
   docs: buildDocs,
   examples: () => buildPage('examples', ['examples', SITE_STYLE], EXAMPLES_DIST),
   site: buildSite,

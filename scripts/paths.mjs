@@ -45,6 +45,8 @@ export const SITE_DIST = join(ROOT, 'dist');
 export const RELEASE_DIST = join(ROOT, 'release');
 /** The page that the browser tests of the engine drive. */
 export const TEST_PAGE_DIST = join(ROOT, 'tests', 'e2e', 'page', 'dist');
+/** The page whose tabs the chaos tests crash and freeze. */
+export const CHAOS_PAGE_DIST = join(ROOT, 'tests', 'e2e', 'chaos', 'page', 'dist');
 export const INTEROP_DIST = join(ROOT, 'tests', 'interop', 'dist');
 
 /** The servers that tests put in front of the relay, unpacked from Debian's packages. */

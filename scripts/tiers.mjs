@@ -80,7 +80,7 @@ const merge = {
   size: { parts: ['package'], isPublished: true, run: () => checkDownload(PACKAGE_DIST).then(passed) },
   lint: { tools: ['lint'], run: script('lint.mjs') },
   e2e: { ...E2E, run: chromium('--grep-invert=@gate') },
-  chaos: { ...IN_CHROMIUM, isPublished: true, run: chaos() },
+  chaos: { ...IN_CHROMIUM, parts: [...IN_NODE.parts, 'chaosPage'], isPublished: true, run: chaos() },
 };
 
 /** It follows `merge`. If a kind takes over 15 minutes, its slowest tests move to the soak. */

@@ -1,9 +1,8 @@
 // Two Chromium profiles with three tabs each. Tabs fail while all of them write.
-import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { GossipStore, OpenOptions } from '@gossipstore/core';
 import { type BrowserContext, chromium, expect, firefox, type Page } from '@playwright/test';
-import { VITE } from '../../../scripts/paths.mjs';
+import { CHAOS_PAGE_DIST } from '../../../scripts/paths.mjs';
 import { serve } from '../../../scripts/serve.mjs';
 import { launchProfile } from '../browsers.ts';
 import type { Line } from '../line.ts';
@@ -214,14 +213,9 @@ function pauseOrExplain(): Promise<void> {
   });
 }
 
-/** Builds the page and returns its origin. */
+/** Serves the page, and returns its origin. */
 async function servePage(run: Run): Promise<string> {
-  const folder = join(run.folder, 'site');
-  const source = join(import.meta.dirname, 'page');
-  execFileSync(VITE, ['build', source, '--outDir', folder, '--emptyOutDir', '--logLevel', 'error'], {
-    stdio: 'inherit',
-  });
-  const site = await serve(folder);
+  const site = await serve(CHAOS_PAGE_DIST);
   run.defer(site.close);
   return site.origin;
 }
