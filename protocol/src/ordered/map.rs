@@ -210,14 +210,14 @@ impl<K: Ord, V> OrderedMap<K, V> {
         self.len += 1;
         let count = self.chunks.len();
         if self.chunks.get(chunk).is_none_or(|entries| entries.len() == CHUNK_MAX) {
-            // Many maps never get a second entry.
-            let mut upper = Vec::with_capacity(1);
             // Keys are often added in order. Then the last chunk stays full.
             let is_append = at == CHUNK_MAX && chunk + 1 == count;
             let middle = if is_append { at } else { CHUNK_MAX / 2 };
-            if let Some(full) = self.chunks.get_mut(chunk) {
-                upper = full.split_off(middle);
-            }
+            let upper = match self.chunks.get_mut(chunk) {
+                Some(full) => full.split_off(middle),
+                // Many maps never get a second entry.
+                None => Vec::with_capacity(1),
+            };
             self.chunks.insert(count.min(chunk + 1), upper);
             if at >= middle {
                 chunk += 1;
