@@ -198,13 +198,13 @@ impl Handle {
             _ => Read::Later(Box::pin(async move {
                 let mut yield_now = YieldNow::default();
                 loop {
+                    // Yield first: a browser polls this future in the task that did the first step.
+                    yield_now.wait().await;
                     // Queries that build the same index would each read the values of every step.
-                    let turn = replica.query_turn.lock().await;
+                    let _turn = replica.query_turn.lock().await;
                     if let Some(page) = step().resolve().await? {
                         return Ok(page);
                     }
-                    drop(turn);
-                    yield_now.wait().await;
                 }
             })),
         }

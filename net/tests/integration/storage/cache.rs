@@ -9,15 +9,16 @@ use std::{
     time::Duration,
 };
 
+use futures::FutureExt as _;
 use gossipstore_core::{
     cache::Limits,
     causality::Value,
     disk::Transaction,
     replica::{FieldChange, FieldOperation, Operation, RowAction, Seen, WriteBatch},
-    rows::RowKey,
+    rows::{Query, RowKey, Selection},
 };
 use gossipstore_net::{
-    Options, StorageKind, StoreError, open_stored,
+    Options, Read, StorageKind, StoreError, open_stored,
     storage::{MemoryStorage, Pending, Record, RedbStorage, Storage, StorageError, StorageReader},
 };
 use tokio::{sync::Notify, time::timeout};
@@ -212,11 +213,7 @@ async fn retries_a_checkpoint_whose_pages_could_not_be_read() {
 #[tokio::test]
 async fn a_write_keeps_the_values_that_are_evicted_while_it_waits() {
     let store = with_evicted_values(MemoryStorage::default()).await;
-    let page = store
-        .handle
-        .query(gossipstore_core::rows::Query::all("rows"))
-        .resolve()
-        .await;
+    let page = store.handle.query(Query::all("rows")).resolve().await;
     page.expect("it can be read").expect("it has arrived");
     let mut batch = WriteBatch {
         is_undoable: true,
@@ -231,4 +228,29 @@ async fn a_write_keeps_the_values_that_are_evicted_while_it_waits() {
         .write(WriteBatch::atomic([undo]))
         .await
         .expect("the former value is known");
+}
+
+/// A browser polls a new future in the task that made it. So without a yield before it, the second
+/// step of an index would block the page together with the first.
+#[tokio::test]
+async fn a_query_yields_between_the_first_two_steps_of_its_index() {
+    // The fewest rows that need a second step need no third one.
+    for count in 1..100 {
+        let store = TestStore::new(MemoryStorage::default()).await.expect("it opens");
+        for n in 0..count {
+            let batch = set_text(&n.to_string(), 1);
+            store.handle.write(batch).await.expect("it is stored");
+        }
+        let query = Query {
+            selection: Selection::Count,
+            ..Query::all("rows")
+        };
+        if let Read::Later(mut page) = store.handle.query(query) {
+            assert!((&mut page).now_or_never().is_none(), "the query has not yielded");
+            let (page, _) = page.await.expect("it can be read").expect("it has arrived");
+            assert_eq!(page.count, count);
+            return;
+        }
+    }
+    panic!("no index has needed a second step");
 }
