@@ -33,6 +33,15 @@ struct Block {
     len: usize,
 }
 
+/// An entry as a block has it.
+struct Entry<'a> {
+    /// The length of the longest prefix that its key shares with the previous key.
+    shared: usize,
+    /// The rest of its key.
+    suffix: &'a [u8],
+    value: &'a [u8],
+}
+
 /// A position in a block, and the entry there.
 struct Cursor<'a> {
     bytes: &'a [u8],
@@ -92,24 +101,34 @@ impl PackedMap {
 
 impl Block {
     fn first_key(&self) -> &[u8] {
-        let mut reader = Reader::new(self.bytes.get(1..).unwrap_or_default());
-        read_slice(&mut reader)
+        read_slice(&mut self.bytes.get(1..).unwrap_or_default())
     }
 
     /// Returns the first entry that is not less than a key, and the length of the prefix that the
     /// key shares with the entry before that.
     fn seek(&self, key: &[u8]) -> (Cursor<'_>, usize) {
-        let mut cursor = Cursor::new(&self.bytes);
-        let mut shared = 0;
-        while !cursor.is_at_end() {
-            let common = common_prefix(&cursor.key, key);
-            if cursor.key.get(common) >= key.get(common) {
-                break;
+        let mut index = 0;
+        let mut start = 0;
+        let mut matched = 0;
+        // The skipped keys are not assembled, because that would take most of the time of a `set`.
+        while start < self.bytes.len() {
+            let mut unread = &self.bytes[start..];
+            let entry = Entry::read(&mut unread);
+            // The previous key is less than `key`, and first differs from it after `matched` bytes.
+            // An entry that shares more with the previous key differs in the same way, so it is
+            // less too. Any other entry shares its prefix with `key`, so its suffix decides.
+            if entry.shared <= matched {
+                let rest = &key[entry.shared..];
+                let common = common_prefix(entry.suffix, rest);
+                if entry.suffix.get(common) >= rest.get(common) {
+                    break;
+                }
+                matched = entry.shared + common;
             }
-            shared = common;
-            cursor.advance();
+            index += 1;
+            start = self.bytes.len() - unread.len();
         }
-        (cursor, shared)
+        (Cursor::new(&self.bytes, index, start, key), matched)
     }
 
     fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Option<Vec<u8>> {
@@ -145,7 +164,7 @@ impl Block {
 
     /// Moves the second half of the entries into a new block.
     fn split_off(&mut self) -> Self {
-        let mut cursor = Cursor::new(&self.bytes);
+        let mut cursor = Cursor::new(&self.bytes, 0, 0, &[]);
         (0..self.len / 2).for_each(|_| cursor.advance());
         let mut bytes = Vec::new();
         write_entry(0, &cursor.key, cursor.value, &mut bytes);
@@ -159,13 +178,26 @@ impl Block {
     }
 }
 
+impl<'a> Entry<'a> {
+    /// Takes an entry from the start of `bytes`. It is empty at the end of a block.
+    fn read(bytes: &mut &'a [u8]) -> Self {
+        Self {
+            shared: read_length(bytes),
+            suffix: read_slice(bytes),
+            value: read_slice(bytes),
+        }
+    }
+}
+
 impl<'a> Cursor<'a> {
-    fn new(bytes: &'a [u8]) -> Self {
+    /// Begins at the entry with this index, whose first byte is at `start`. `similar_key` begins
+    /// with the prefix that the key of this entry shares with the previous key.
+    fn new(bytes: &'a [u8], index: usize, start: usize, similar_key: &[u8]) -> Self {
         let mut cursor = Self {
             bytes,
-            index: 0,
-            range: 0..0,
-            key: Vec::with_capacity(64),
+            index,
+            range: start..start,
+            key: similar_key.to_vec(),
             value: &[],
         };
         cursor.read();
@@ -183,11 +215,12 @@ impl<'a> Cursor<'a> {
 
     /// Decodes the entry after `range`.
     fn read(&mut self) {
-        let mut reader = Reader::new(&self.bytes[self.range.end..]);
-        self.key.truncate(reader.varint().unwrap_or(0) as usize);
-        self.key.put(read_slice(&mut reader));
-        self.value = read_slice(&mut reader);
-        self.range = self.range.end..self.bytes.len() - reader.rest().len();
+        let mut unread = &self.bytes[self.range.end..];
+        let entry = Entry::read(&mut unread);
+        self.key.truncate(entry.shared);
+        self.key.put(entry.suffix);
+        self.value = entry.value;
+        self.range = self.range.end..self.bytes.len() - unread.len();
     }
 }
 
@@ -199,10 +232,23 @@ fn write_entry(shared: usize, key: &[u8], value: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// Reads a length and so many bytes. Returns none at the end of a block.
-fn read_slice<'a>(reader: &mut Reader<'a>) -> &'a [u8] {
+/// Takes a varint from the start of `bytes`. Returns 0 at the end of a block.
+fn read_length(bytes: &mut &[u8]) -> usize {
+    // Nearly all lengths have one byte, and a scan reads three for each entry.
+    if let [length @ 0..0x80, rest @ ..] = *bytes {
+        *bytes = rest;
+        return usize::from(*length);
+    }
+    let mut reader = Reader::new(bytes);
     let length = reader.varint().unwrap_or(0);
-    reader.take(length as usize).unwrap_or_default()
+    *bytes = reader.rest();
+    length as usize
+}
+
+/// Takes a length and so many bytes. Returns none at the end of a block.
+fn read_slice<'a>(bytes: &mut &'a [u8]) -> &'a [u8] {
+    let length = read_length(bytes);
+    bytes.split_off(..length).unwrap_or_default()
 }
 
 fn common_prefix(one: &[u8], other: &[u8]) -> usize {
