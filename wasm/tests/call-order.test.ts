@@ -1,10 +1,10 @@
 /** Calls that are not awaited take effect as if each had been awaited. */
-import type { GossipStore } from '@gossipstore/core';
+import type { Collection, GossipStore } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { Doc } from 'yjs';
 import { type Notebook, noteOf, schema } from './notes.js';
 import { seededRandom, seeds } from './random.js';
-import { imported, member, temporaryFolder } from './store.js';
+import { imported, member, open, temporaryFolder } from './store.js';
 
 type Model = Map<string, string[]>;
 
@@ -92,6 +92,28 @@ describe('a read of an evicted value', () => {
       await evictAll(store);
       const [value] = await Promise.all([read(store), write(store)]);
       expect(value).toBe(LARGE);
+    });
+  });
+
+  const ROW_READS: Record<string, (rows: Collection) => Promise<unknown>> = {
+    get: (rows) => rows.get('r'),
+    find: async (rows) => (await rows.find())[0],
+  };
+  const ROW_WRITES: Record<string, (rows: Collection) => Promise<unknown>> = {
+    delete: (rows) => rows.delete('r'),
+    update: (rows) => rows.update('r', { title: 'later' }),
+  };
+
+  describe.each(Object.entries(ROW_READS))('by %s of rows', (_, read) => {
+    it.each(Object.entries(ROW_WRITES))('does not see a later %s of another opening', async (_, write) => {
+      const options = smallCache();
+      const store = await member(options);
+      const other = await open({ ...options, relays: [] }, store.name);
+      const row = { id: 'r', title: 'earlier', text: LARGE };
+      await store.collection('rows').insert(row);
+      await evictAll(store);
+      const [value] = await Promise.all([read(store.collection('rows')), write(other.collection('rows'))]);
+      expect(value).toMatchObject(row);
     });
   });
 

@@ -26,11 +26,12 @@ export class SlowReads {
 }
 
 /**
- * Views and open documents show later writes anyway, so typing does not wait for them. The
- * scheduler orders queries of rows, because they have several pages.
+ * Views and open documents show later writes anyway, so typing does not wait for them. An index can
+ * take seconds to build, so only the scheduler holds writes back for it: those of its own opening.
  */
 function blocksWrites(request: Request): boolean {
-  if (request.call === 'scan') return request.isFirstPage === undefined;
+  if (request.call === 'query' && (request.columns.length > 0 || request.select === 'count')) return false;
+  if (request.call === 'scan' || request.call === 'query') return request.isFirstPage === undefined;
   if (request.call === 'document') return request.known.length === 0;
   return request.call === 'get' || request.call === 'has' || request.call === 'siblings';
 }
