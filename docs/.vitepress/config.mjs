@@ -86,7 +86,6 @@ const SECTIONS = {
     'Relays and mailboxes': 'concepts/relays',
     Tabs: 'concepts/tabs',
     Security: 'security',
-    'Security reference': 'security-reference',
   },
   Operate: {
     Deploy: 'deploy',
@@ -104,18 +103,22 @@ const SECTIONS = {
     Limits: 'limits',
     'Edge cases': 'edge-cases',
     Integrations: 'integrations',
-    Glossary: 'glossary',
     Versions: 'versions',
-    Protocol: 'protocol',
   },
   Choose: {
     'When not to use it': 'choose/when-not',
     Comparison: 'choose/comparison',
     'From localStorage or Deno KV': 'choose/from-key-value',
-    Benchmarks: 'performance',
     'The size of the download': 'download',
   },
-  Contribute: { Architecture: 'architecture', 'Defects of libp2p': 'libp2p' },
+  Internals: {
+    Architecture: 'architecture',
+    Glossary: 'internals/glossary',
+    Protocol: 'protocol',
+    'Security reference': 'internals/security-reference',
+    'All benchmarks': 'internals/benchmarks',
+    'Defects of libp2p': 'libp2p',
+  },
 };
 
 const sidebar = Object.entries(SECTIONS).map(([text, pages]) => ({

@@ -12,7 +12,7 @@ import { formatJson, formatPage, formatResult } from './harness/report.mjs';
 import { findRegressions, toRecord } from './harness/rows.mjs';
 
 const RESULTS = join(ROOT, 'tests', 'bench', 'results.json');
-const PAGE = join(ROOT, 'docs', 'performance.md');
+const PAGE = join(ROOT, 'docs', 'internals', 'benchmarks.md');
 
 /**
  * The modules in `suites/`, in the order of the page. Each exports a `title`, a `description`, the
@@ -53,7 +53,7 @@ const USAGE = `npm run bench -- <suite>... [--write [--reason <text>]] [--quick]
 ${[...SUITES].map(([name, { title }]) => `  ${name.padEnd(12)}${title}`).join('\n')}
   all         Every suite
 
-  --write     Records the results in tests/bench/results.json, and generates docs/performance.md from it
+  --write     Records the results in tests/bench/results.json, and generates docs/internals/benchmarks.md from it
   --reason    Lets --write record a result that breaks or loosens a guard. It is shown beside the figure
   --quick     Only checks that a suite runs: tiny sizes, a development build, no guards
   --no-build  Uses the package and the relay as they are. GOSSIPSTORE_RELAY may name another relay`;

@@ -1,4 +1,4 @@
-/** Formats results for the terminal, for `results.json` and for `docs/performance.md`. */
+/** Formats results for the terminal, for `results.json` and for `docs/internals/benchmarks.md`. */
 
 import { packagesOf, RIVALS } from '../rivals.mjs';
 import { NOISE_MARGIN, OURS } from './rows.mjs';

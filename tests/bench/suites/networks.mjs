@@ -56,7 +56,7 @@ export async function measure(harness) {
   const paths = await countDocumentedPaths(harness);
   return [
     ...rows,
-    higher('networks that give the [documented path](networks.md#paths)', 'kinds', paths, { exact: true }),
+    higher('networks that give the [documented path](../networks.md#paths)', 'kinds', paths, { exact: true }),
   ];
 }
 

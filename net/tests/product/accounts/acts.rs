@@ -1,5 +1,5 @@
-//! The acts of a thief before the lock-out. "Acts of a thief" in `docs/security-reference.md`
-//! has a statement for each.
+//! The acts of a thief before the lock-out. "Acts of a thief" in
+//! `docs/internals/security-reference.md` has a statement for each.
 
 use gossipstore_core::{
     id::MemberId,
