@@ -70,6 +70,7 @@ const CHECKS = [
     'packages/inspector',
     'packages/create',
     'examples',
+    'tests/bench',
     'tests/e2e',
     'tests/interop',
   ]

@@ -109,6 +109,7 @@ const SECTIONS = {
     'When not to use it': 'choose/when-not',
     Comparison: 'choose/comparison',
     'From localStorage or Deno KV': 'choose/from-key-value',
+    Speed: 'performance',
     'The size of the download': 'download',
   },
   Internals: {

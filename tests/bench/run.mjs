@@ -8,11 +8,13 @@ import { Failure, heading, main, red } from '../../scripts/console.mjs';
 import { ROOT } from '../../scripts/paths.mjs';
 import { setup } from '../../scripts/setup.mjs';
 import { Harness } from './harness/harness.mjs';
-import { formatJson, formatPage, formatResult } from './harness/report.mjs';
+import { formatJson, formatPage, formatResult, formatSummary, withHeadlines } from './harness/report.mjs';
 import { findRegressions, toRecord } from './harness/rows.mjs';
 
 const RESULTS = join(ROOT, 'tests', 'bench', 'results.json');
-const PAGE = join(ROOT, 'docs', 'internals', 'benchmarks.md');
+const BENCHMARKS = join(ROOT, 'docs', 'internals', 'benchmarks.md');
+const SUMMARY = join(ROOT, 'docs', 'performance.md');
+const README = join(ROOT, 'README.md');
 
 /**
  * The modules in `suites/`, in the order of the page. Each exports a `title`, a `description`, the
@@ -46,15 +48,15 @@ const NAMES = [
 const SUITES = new Map();
 for (const name of NAMES) SUITES.set(name, await import(`./suites/${name}.mjs`));
 
-const FLAGS = Object.fromEntries(['write', 'quick', 'no-build', 'help'].map((name) => [name, { type: 'boolean' }]));
-const OPTIONS = { ...FLAGS, reason: { type: 'string' } };
-const USAGE = `npm run bench -- <suite>... [--write [--reason <text>]] [--quick] [--no-build]
+const FLAGS = ['write', 'force', 'quick', 'no-build', 'help'];
+const OPTIONS = Object.fromEntries(FLAGS.map((name) => [name, { type: 'boolean' }]));
+const USAGE = `npm run bench -- <suite>... [--write [--force]] [--quick] [--no-build]
 
 ${[...SUITES].map(([name, { title }]) => `  ${name.padEnd(12)}${title}`).join('\n')}
   all         Every suite
 
-  --write     Records the results in tests/bench/results.json, and generates docs/internals/benchmarks.md from it
-  --reason    Lets --write record a result that breaks or loosens a guard. It is shown beside the figure
+  --write     Records the results in tests/bench/results.json, and generates the figures of the docs from it
+  --force     Lets --write record a result that breaks or loosens a guard. Give the reason in the commit
   --quick     Only checks that a suite runs: tiny sizes, a development build, no guards
   --no-build  Uses the package and the relay as they are. GOSSIPSTORE_RELAY may name another relay`;
 
@@ -80,15 +82,19 @@ await main(async (args) => {
     const result = await Harness.run(SUITES.get(name), profile);
     console.log(`\n${formatResult(result)}`);
     if (options.write) {
-      const { rows, refusals } = toRecord(result.rows, results[name]?.rows, options.reason?.trim());
+      const { rows, refusals } = toRecord(result.rows, results[name]?.rows, options.force);
       regressions.push(...refusals);
-      if (refusals.length > 0) regressions.push(`${name} was not recorded; mend the cause, or pass --reason`);
+      if (refusals.length > 0) regressions.push(`${name} was not recorded; mend the cause, or pass --force`);
       else results[name] = { ...result, rows };
       // After each suite, so that a later failure loses nothing.
       writeFileSync(RESULTS, formatJson(results));
     } else if (!options.quick) regressions.push(...findRegressions(result.rows, results[name]?.rows));
   }
-  if (options.write) writeFileSync(PAGE, formatPage(SUITES, results));
+  if (options.write) {
+    writeFileSync(BENCHMARKS, formatPage(SUITES, results));
+    writeFileSync(SUMMARY, formatSummary(SUITES, results));
+    writeFileSync(README, withHeadlines(readFileSync(README, 'utf8'), results));
+  }
   for (const regression of regressions) console.error(red(`✗ ${regression}`));
   return regressions.length > 0 ? 1 : 0;
 });

@@ -16,7 +16,6 @@ export const NOISE_MARGIN = 1.5;
  * @property {Guard} [guard]
  * @property {number} [baseline] The best recorded ratio to the guard's rival, if this one is worse.
  * @property {number} [slowdown] That of the run, if the guard's limit follows the processor.
- * @property {string} [reason] Why a result that broke the guard was recorded.
  *
  * @typedef {object} Guard One of:
  * @property {true} [exact] A count that is the same in every run. It is no worse than recorded.
@@ -51,21 +50,21 @@ export function findRegressions(rows, recordedRows = []) {
 /**
  * Returns the rows to record, and a message for each row that forbids that.
  *
- * A guard only gets stricter. So a row needs a `reason` if it breaks its guard or the recorded one,
+ * A guard only gets stricter. So a row needs `isForced` if it breaks its guard or the recorded one,
  * or if its guard has been loosened or removed. A row that is within the margin for noise keeps the
  * recorded ratio as its baseline, or else the margins of several runs would add up.
  */
-export function toRecord(rows, recordedRows = [], reason = undefined) {
+export function toRecord(rows, recordedRows = [], isForced = false) {
   const removed = recordedRows.filter((row) => row.guard && !find(rows, row));
-  const refusals = reason ? [] : removed.map(({ what }) => `${what}: the guarded row is gone`);
+  const refusals = isForced ? [] : removed.map(({ what }) => `${what}: the guarded row is gone`);
   const toRow = (row) => {
     const recorded = find(recordedRows, row);
     const problem = findLoosening(row, recorded) ?? findRegression(row, recorded?.guard ? recorded : row);
-    if (problem && !reason) refusals.push(problem);
-    if (problem) return { ...row, reason };
+    if (problem && !isForced) refusals.push(problem);
+    if (problem) return row;
     const baseline = row.guard?.rival && recorded?.guard && ratioOf(recorded, row.guard.rival);
     const isWorseThanBaseline = baseline && isWorse(row.better, ratioOf(row, row.guard.rival), baseline);
-    return { ...row, ...(isWorseThanBaseline && { baseline }), reason: recorded?.reason };
+    return isWorseThanBaseline ? { ...row, baseline } : row;
   };
   return { rows: rows.map(toRow), refusals };
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { formatResult } from './report.mjs';
+import { withHeadlines } from './report.mjs';
 import { findRegressions, higher, lower, OURS, processorLimit, toRecord } from './rows.mjs';
 
 const timing = (values) => lower('write', 'ms', values, { rival: 'Yjs' });
@@ -43,21 +44,22 @@ const RECORDINGS = [
 for (const [name, rows, recorded, expected] of RECORDINGS) {
   test(`--write ${name}`, () => {
     assert.match(toRecord(rows, recorded).refusals.join(), expected);
-    assert.deepEqual(toRecord(rows, recorded, 'a reason').refusals, []);
+    assert.deepEqual(toRecord(rows, recorded, true).refusals, []);
   });
 }
 
-test('--write shows a reason beside the figure, also after later runs', () => {
-  const worse = [timing({ [OURS]: 16, Yjs: 20 }), lower('read', 'ms', 1, { limit: 2 })];
-  const { rows } = toRecord(worse, toRecord(worse, [USUAL], 'it now encrypts').rows);
-  const lines = formatResult({ rows, versions: [] }).split('\n');
-  assert.deepEqual(
-    lines.filter((line) => line.includes('it now encrypts')),
-    ['| write | ms ↓ | **16** | 20 | Yjs; accepted: it now encrypts |'],
-  );
+test('--force makes a worse ratio the new baseline', () => {
+  const { rows } = toRecord([timing({ [OURS]: 16, Yjs: 20 })], [USUAL], true);
+  assert.match(findRegressions([timing({ [OURS]: 25, Yjs: 20 })], rows).join(), /limit is 24/);
 });
 
 test('--write does not let the margins for noise add up', () => {
   const { rows } = toRecord([timing({ [OURS]: 14, Yjs: 20 })], [USUAL]);
   assert.match(toRecord([timing({ [OURS]: 18, Yjs: 20 })], rows).refusals.join(), /limit is 15/);
+});
+
+test('the README has the recorded figures', () => {
+  const read = (path) => readFileSync(new URL(path, import.meta.url), 'utf8');
+  const readme = read('../../../README.md');
+  assert.equal(readme, withHeadlines(readme, JSON.parse(read('../results.json'))));
 });
