@@ -22,7 +22,7 @@ body:
     id: versions
     attributes:
       label: Version and system
-      placeholder: 0.1.0 from the Debian package, on arm64
+      placeholder: 0.2.0 from the Debian package, on arm64
     validations:
       required: true
   - type: textarea

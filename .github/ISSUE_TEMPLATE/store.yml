@@ -27,7 +27,7 @@ body:
     id: versions
     attributes:
       label: Versions
-      placeholder: "@gossipstore/core 0.1.0, relay 0.1.0, Firefox on Android"
+      placeholder: "@gossipstore/core 0.2.0, relay 0.2.0, Firefox on Android"
     validations:
       required: true
   - type: textarea
