@@ -12,21 +12,21 @@ const MEMBERS = PRODUCT('members::no_schedule_violates_a_promise_to_members', 30
 export const PATCHES = [
   {
     promise: 'an event is applied only after its causes',
-    file: 'core/src/replica/gossip.rs',
+    file: 'core/src/replica/receive/gossip.rs',
     from: 'if !is_ready(&txn, applied) {',
     to: 'if !is_ready(&txn, applied) && false {',
     test: REPLICATION,
   },
   {
     promise: 'a write replaces only values that its caller could read',
-    file: 'core/src/replica/write_batch/key_write.rs',
+    file: 'core/src/replica/write/write_batch/key_write.rs',
     from: 'has_read(entry) || writer.owns(entry)',
     to: 'has_read(entry) || writer.could_see(&entry.dot)',
     test: REPLICATION,
   },
   {
     promise: 'a request that is repeated after a crash is executed once',
-    file: 'core/src/replica/opener.rs',
+    file: 'core/src/replica/storage/opener.rs',
     from: 'replica.store.idempotency_log = idempotency_log;',
     to: 'drop(idempotency_log);',
     test: REPLICATION,
@@ -40,7 +40,7 @@ export const PATCHES = [
   },
   {
     promise: 'one wrong clock deletes nothing early',
-    file: 'core/src/replica/expiry.rs',
+    file: 'core/src/replica/upkeep/expiry.rs',
     from: 'let time = self.upkeep.expiry.earlier(now);\n        let can_write',
     to: 'let time = now;\n        let can_write',
     test: CORE('expiry::no_schedule_deletes_early_or_keeps_what_has_expired', 2_000),

@@ -1,6 +1,6 @@
 //! Checks that a replica keeps its own bounds, for simulations with hostile members.
 
-use super::{INPUT_BYTES_MAX, Replica, pending_txns::PENDING_BYTES_MAX, sessions::SESSIONS_MAX};
+use super::{INPUT_BYTES_MAX, Replica, receive::pending_txns::PENDING_BYTES_MAX, sessions::SESSIONS_MAX};
 use crate::{presence::PRESENCES_MAX, sync::STAGE_BYTES_MAX, wire::FRAME_BYTES_MAX};
 
 impl Replica {

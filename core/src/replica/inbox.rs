@@ -2,7 +2,7 @@
 
 use alloc::collections::VecDeque;
 
-use super::{Input, link::PeerKind};
+use super::{Input, peers::link::PeerKind};
 use crate::{id::Peer, ordered::OrderedMap};
 
 /// The most bytes of frames and gossip messages that may queue behind a merge. Above this limit the

@@ -16,87 +16,61 @@
 //! Commands, gossip and sessions all end in `commit`, which produces one batch for storage, one
 //! event for callers and one digest for the peers.
 
-mod acceptance;
-mod agreement;
-mod audit;
-mod author;
-mod backlog;
 #[cfg(feature = "sim")]
 mod bounds;
-mod commands;
 mod config;
-mod credit;
-mod crowded_keys;
-mod delivery;
-mod digests;
-mod durability;
-mod equivocation;
 mod error;
-mod expiry;
-mod gossip;
 mod inbox;
 mod io;
-mod join_event;
-mod known_vectors;
-mod link;
-mod merge;
-mod missing_values;
-mod opener;
-mod pending_command;
-mod pending_txns;
-mod persistence;
+mod peers;
 mod presence;
 mod random;
 mod reads;
-mod recent_hashes;
-mod reload;
-mod repair;
-mod replay;
-mod restore;
-mod retries;
+mod receive;
 mod sessions;
-mod source;
-mod sync_state;
-mod value_fetcher;
-mod value_state;
-mod write_batch;
-mod write_job;
+mod storage;
+mod upkeep;
+mod values;
+mod write;
 
 use alloc::collections::VecDeque;
 use core::cell::RefCell;
 
-pub(crate) use self::source::StoreAt;
-use self::{
-    acceptance::Acceptance,
-    backlog::Backlog,
-    commands::Commands,
-    crowded_keys::CrowdedKeys,
-    digests::Digests,
-    durability::Durability,
-    expiry::Expiry,
-    inbox::{INPUT_BYTES_MAX, Inbox},
-    link::{Link, PeerKind},
-    merge::Merge,
-    pending_txns::PendingTxns,
-    random::Random,
-    reload::{ReloadBackoff, ReloadState},
-    sessions::{Sessions, next_anti_entropy},
-    value_fetcher::ValueFetcher,
-};
+pub(crate) use self::sessions::source::StoreAt;
 pub use self::{
     config::Config,
     error::{CommandError, StorageFailure},
     io::*,
-    opener::{Opened, Opener, OpeningError},
     reads::Item,
-    repair::Repair,
-    replay::Replay,
-    restore::{EditedDocument, Restore, Restored},
-    value_state::ValueState,
-    write_batch::{
-        CausalView, Compaction, DocumentEdit, Expected, FieldChange, FieldOperation, NewRow, Operation, Outcome,
-        RowAction, Seen, Write, WriteBatch,
+    receive::replay::Replay,
+    storage::opener::{Opened, Opener, OpeningError},
+    values::{repair::Repair, value_state::ValueState},
+    write::{
+        restore::{EditedDocument, Restore, Restored},
+        write_batch::{
+            CausalView, Compaction, DocumentEdit, Expected, FieldChange, FieldOperation, NewRow, Operation, Outcome,
+            RowAction, Seen, Write, WriteBatch,
+        },
     },
+};
+use self::{
+    inbox::{INPUT_BYTES_MAX, Inbox},
+    peers::{
+        digests::Digests,
+        link::{Link, PeerKind},
+    },
+    random::Random,
+    receive::{acceptance::Acceptance, merge::Merge, pending_txns::PendingTxns},
+    sessions::{Sessions, next_anti_entropy},
+    storage::durability::Durability,
+    upkeep::{
+        backlog::Backlog,
+        crowded_keys::CrowdedKeys,
+        expiry::Expiry,
+        reload::{ReloadBackoff, ReloadState},
+    },
+    values::value_fetcher::ValueFetcher,
+    write::commands::Commands,
 };
 use crate::{
     budget::Budget,
@@ -126,6 +100,9 @@ const AUTHORS_PER_UNIT: usize = 64;
 
 /// Describing this many events to a peer takes as long as merging one event.
 const ENCODED_PER_UNIT: usize = 8;
+
+/// Freeing this many events takes as long as merging one event.
+const FREED_PER_UNIT: usize = 16;
 
 /// A command first advances the merge in progress by up to this many events. If that completes the
 /// merge, the command is executed before the call returns, else it is queued. Merging so many

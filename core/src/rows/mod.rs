@@ -2,7 +2,7 @@
 //!
 //! Each field that changes gets a key of its own. So dots and siblings do all merging, and this
 //! module needs no state beside the store: [`Row::read`] is a pure function of the live entries of
-//! a range, and [`Indexes`] is a cache of its results. `replica::write_batch` makes the writes.
+//! a range, and [`Indexes`] is a cache of its results. `replica::write` makes the writes.
 //!
 //! Architecture invariant: reading a row takes O(n log n) time for its size and never panics,
 //! for any contents of its entries.

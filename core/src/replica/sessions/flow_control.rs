@@ -1,9 +1,9 @@
 //! Credit-based flow control: a receiver grants more bytes when its disk has the earlier ones
 //! (PROTOCOL.md, "Interrupted sessions").
 
-use super::super::{BatchId, Output, Replica, credit::Writes, value_fetcher::DISK_TIMEOUT};
 use crate::{
     id::Peer,
+    replica::{BatchId, Output, Replica, peers::credit::Writes, values::value_fetcher::DISK_TIMEOUT},
     time::Timestamp,
     wire::{Frame, Tag},
 };

@@ -4,10 +4,10 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::super::{Event, Output, Replica, link::Link, value_fetcher::DISK_TIMEOUT};
 use crate::{
     causality::VersionVector,
     id::Peer,
+    replica::{Event, Output, Replica, peers::link::Link, values::value_fetcher::DISK_TIMEOUT},
     store::SyncPoint,
     sync::Incoming,
     time::Timestamp,

@@ -2,19 +2,19 @@
 //! events visible in one step (PROTOCOL.md, section 3).
 
 mod flow_control;
+mod known_vectors;
 mod long_transfers;
 mod receiver;
 mod sender;
+pub(super) mod source;
 mod stages;
 
 use alloc::{collections::VecDeque, vec::Vec};
 
-pub(super) use self::stages::FREED_PER_UNIT;
-use self::{flow_control::ReceivedStep, stages::Stages};
+use self::{flow_control::ReceivedStep, known_vectors::KnownVectors, stages::Stages};
 use super::{
     Config, Event, Output, Replica, Rights,
-    known_vectors::KnownVectors,
-    link::{Link, PeerKind},
+    peers::link::{Link, PeerKind},
     random::Random,
 };
 use crate::{

@@ -2,12 +2,13 @@
 
 use alloc::{sync::Arc, vec::Vec};
 
-use super::{
-    super::{Replica, acceptance::Arrival, merge::Merge},
-    send_outputs,
-};
+use super::send_outputs;
 use crate::{
     id::Peer,
+    replica::{
+        Replica,
+        receive::{acceptance::Arrival, merge::Merge},
+    },
     sync::{Delta, Incoming, Outgoing, SessionError},
     time::Timestamp,
     wire::{AuthorTable, Base, Frame, Hello, HelloFlags, INCOMPLETE, Tag},

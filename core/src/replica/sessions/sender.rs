@@ -2,16 +2,15 @@
 
 use alloc::{sync::Arc, vec::Vec};
 
-use super::{
-    super::{ENCODED_PER_UNIT, Output, Replica, StoreAt, credit::SendWindow, link::SessionRequest},
-    QUEUED_HELLOS_MAX,
-    long_transfers::LongAnswer,
-    send_outputs,
-};
+use super::{QUEUED_HELLOS_MAX, long_transfers::LongAnswer, send_outputs};
 use crate::{
     budget::Budget,
     causality::{Value, VersionVector},
     id::{Dot, Peer},
+    replica::{
+        ENCODED_PER_UNIT, Output, Replica, StoreAt,
+        peers::{credit::SendWindow, link::SessionRequest},
+    },
     sync::{AnswerOptions, Outgoing, SessionError, VectorDescent},
     time::Timestamp,
     wire::{Base, Hello, INCOMPLETE, SampleRate},

@@ -4,18 +4,15 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::super::{link::HAVE_BLOCKS_MAX, missing_values::REQUESTED_VALUES_MAX};
 use crate::{
     budget::Budget,
+    replica::{FREED_PER_UNIT, peers::link::HAVE_BLOCKS_MAX, values::missing_values::REQUESTED_VALUES_MAX},
     sync::{Applied, Incoming, STAGE_BYTES_MAX, Staged},
     time::Timestamp,
 };
 
 /// How long a stage is kept that belongs to no backlog.
 const TIME_TO_LIVE: Duration = Duration::from_secs(600);
-
-/// Freeing this many events takes as long as merging one event.
-pub(in crate::replica) const FREED_PER_UNIT: usize = 16;
 
 #[derive(Debug, Default)]
 pub(in crate::replica) struct Stages {

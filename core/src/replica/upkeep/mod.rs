@@ -1,0 +1,7 @@
+//! The changes that a replica makes on its own, and their schedules.
+
+pub(super) mod backlog;
+pub(super) mod crowded_keys;
+pub(super) mod expiry;
+mod join_event;
+pub(super) mod reload;
