@@ -5,7 +5,7 @@
 import type { GossipStore } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { targetsOf } from '../ts/hosts/requests/operation.js';
-import { KeySplitter } from '../ts/writing/writes/batch.js';
+import { KeySplitter } from '../ts/writes/batch.js';
 import { collect, failure, open } from './store.js';
 
 const LIMITS = { keyBytes: 1_024, transactionWrites: 65_536, presenceBytes: 4_096 };

@@ -6,7 +6,7 @@ import type { Change } from '@gossipstore/core';
 import { describe, expect, it } from 'vitest';
 import { encodeValue } from '../ts/data/codec/codec.js';
 import type { ChangedEvent } from '../ts/hosts/requests/host.js';
-import { ChangeStream } from '../ts/reading/operations/changes.js';
+import { ChangeStream } from '../ts/keys/changes.js';
 import { collect, failure, open } from './store.js';
 
 async function take<V>(changes: AsyncIterator<Change<V>>, count: number): Promise<Change<V>[]> {

@@ -9,8 +9,8 @@ import { encodeValue } from '../ts/data/codec/codec.js';
 import { UnreadableValue } from '../ts/data/codec/payload.js';
 import type { PresenceEntry } from '../ts/gossipstore.js';
 import type { HostEvent, Request, StoreHost } from '../ts/hosts/requests/host.js';
-import { type Presence, presenceOf } from '../ts/reading/presence/presence.js';
-import { Presences } from '../ts/reading/presence/presences.js';
+import { type Presence, presenceOf } from '../ts/presence/presence.js';
+import { Presences } from '../ts/presence/presences.js';
 import { open } from './store.js';
 
 let requests: Request[];

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { increment, type Query } from '@gossipstore/core';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { decodeValue } from '../ts/data/codec/codec.js';
-import { sortKey } from '../ts/writing/collections/sort-key.js';
+import { sortKey } from '../ts/queries/sort-key.js';
 import { type Card, engineOf, person, two } from './cards.js';
 import { fromHex } from './codec.js';
 import { errorsOf, failure, meet, member, open, temporaryFolder } from './store.js';

@@ -4,10 +4,10 @@
  */
 import { describe, expect, it, vi } from 'vitest';
 import type { Failure } from '../ts/basics/errors.js';
+import { Scheduler } from '../ts/calls/scheduler.js';
 import { unpack } from '../ts/data/codec/packed-values.js';
 import type { Reply, Request, StoreHost } from '../ts/hosts/requests/host.js';
 import { put, targetsOf } from '../ts/hosts/requests/operation.js';
-import { Scheduler } from '../ts/reading/operations/scheduler.js';
 import { engineOf } from './cards.js';
 import { write } from './requests.js';
 import { failure, open } from './store.js';

@@ -5,9 +5,9 @@
 import { between } from '@gossipstore/core';
 import { connect } from '@gossipstore/core/testing';
 import { expect, it } from 'vitest';
-import { Table } from '../ts/reading/views/table.js';
-import { Views } from '../ts/reading/views/views.js';
-import type { Cell } from '../ts/reading/views/window.js';
+import { Table } from '../ts/views/table.js';
+import { Views } from '../ts/views/views.js';
+import type { Cell } from '../ts/views/window.js';
 import { member, open } from './store.js';
 
 it('has the writes of this tab when the call returns, in key order', async () => {

@@ -5,22 +5,26 @@
  */
 
 export { type ErrorCode, GossipStoreError } from './basics/errors.js';
+export type { Collection, RowsView } from './collections/collection.js';
+export type { Form } from './collections/form.js';
+export { type CollectionSchema, defineCollection, defineSchema, typed } from './collections/schema.js';
 export { UnreadableValue } from './data/codec/payload.js';
 export type { OpenOptions } from './data/options.js';
 export type { Schema } from './data/values/schema-types.js';
 export type { DocKind, StoredDoc } from './data/values/stored-doc.js';
 export { StoredFile } from './data/values/stored-file.js';
+export type { ExportOptions, Restored, RestoreOptions } from './files/backup.js';
 export type { Access, MemberRole, SyncState } from './gossipstore.js';
 export type { Status } from './hosts/requests/status.js';
-export type { ExportOptions, Restored, RestoreOptions } from './reading/files/backup.js';
-export type { Change } from './reading/operations/changes.js';
-export type { Range } from './reading/operations/range.js';
-export type { Sibling } from './reading/operations/siblings.js';
-export type { Presence } from './reading/presence/presence.js';
-export type { PresenceChannel, Present } from './reading/presence/presence-channel.js';
-export { add, assign, confirmed, increment, remove } from './reading/rows/operators.js';
-export type { InsertOptions, NewRow, Row, RowChanges, RowConflict } from './reading/rows/row.js';
-export type { ListView, View } from './reading/views/view.js';
+export type { Change } from './keys/changes.js';
+export type { Range } from './keys/range.js';
+export type { Sibling } from './keys/siblings.js';
+export type { Presence } from './presence/presence.js';
+export type { PresenceChannel, Present } from './presence/presence-channel.js';
+export { between } from './queries/between.js';
+export type { Query } from './queries/query.js';
+export { add, assign, confirmed, increment, remove } from './rows/operators.js';
+export type { InsertOptions, NewRow, Row, RowChanges, RowConflict } from './rows/row.js';
 export type { Invitation, JoinOptions } from './stores/membership/invitation.js';
 export type { LinkOptions, OpenLinkOptions } from './stores/membership/link.js';
 export type { LinkPreview } from './stores/membership/link-preview.js';
@@ -28,9 +32,5 @@ export type { Member, Members, OpenInvitation, WaitingMember } from './stores/me
 export type { StoreEventMap } from './stores/store/events.js';
 export type { LeaveOptions } from './stores/store/leave.js';
 export { GossipStore } from './stores/store/store.js';
-export { between } from './writing/collections/between.js';
-export type { Collection, RowsView } from './writing/collections/collection.js';
-export type { Form } from './writing/collections/form.js';
-export type { Query } from './writing/collections/query.js';
-export { type CollectionSchema, defineCollection, defineSchema, typed } from './writing/collections/schema.js';
-export type { Transaction } from './writing/writes/transaction.js';
+export type { ListView, View } from './views/view.js';
+export type { Transaction } from './writes/transaction.js';

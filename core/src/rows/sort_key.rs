@@ -1,5 +1,5 @@
 //! Sort keys: an encoding of values whose bytes sort in the order of queries (PROTOCOL.md,
-//! "Queries"). `wasm/ts/writing/collections/sort-key.ts` makes the same bytes.
+//! "Queries"). `wasm/ts/queries/sort-key.ts` makes the same bytes.
 
 use alloc::vec::Vec;
 

@@ -5,8 +5,8 @@
  * @module
  */
 import type { CollectionConfig } from '@tanstack/db';
-import type { Arriving } from '../reading/views/arrival.js';
 import type { Collection } from '../replicated-store.js';
+import type { Arriving } from '../views/arrival.js';
 
 type Item<T> = T & { id: string };
 

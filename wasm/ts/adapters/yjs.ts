@@ -7,6 +7,7 @@
 import type { Awareness } from 'y-protocols/awareness';
 import { Doc, encodeStateAsUpdate } from 'yjs';
 import { asyncDispose } from '../basics/built-in.js';
+import type { DocumentFormat, DocumentSource } from '../documents/document-format.js';
 import { Binding } from '../extensions/yjs/binding.js';
 import { textOf } from '../extensions/yjs/content.js';
 import { Cursors } from '../extensions/yjs/cursors.js';
@@ -14,7 +15,6 @@ import { revert } from '../extensions/yjs/revert.js';
 import { toSeed } from '../extensions/yjs/seed.js';
 import { compact } from '../extensions/yjs/updates.js';
 import type { DocKind } from '../replicated-store.js';
-import type { DocumentFormat, DocumentSource } from '../writing/documents/document-format.js';
 
 /** The result of `StoredDoc.open`. A write that fails is an `error` event, and is repeated. */
 export interface OpenDoc extends AsyncDisposable {

@@ -3,8 +3,8 @@ import { checkFlag, checkOptions, checkSignal, checkText, invalidOptions } from 
 import { GossipStoreError } from '../../basics/errors.js';
 import type { CheckedOptions, StoreOpener } from '../../data/options.js';
 import type { AnySchema } from '../../data/values/schema-types.js';
-import type { View } from '../../reading/views/view.js';
 import type { GossipStore } from '../../replicated-store.js';
+import type { View } from '../../views/view.js';
 import { call, core, type ProgressOptions, randomBytes } from './calls.js';
 import { CREDENTIALS, type Credentials, rootOf } from './credentials.js';
 import type { AccountLocation } from './device.js';

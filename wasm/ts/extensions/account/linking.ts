@@ -12,9 +12,9 @@
  */
 import { checkFunction, checkOptions, checkSignal, invalidOptions } from '../../basics/check.js';
 import { GossipStoreError } from '../../basics/errors.js';
+import { accessErrors } from '../../calls/access.js';
 import type { CheckedOptions } from '../../data/options.js';
 import type { Status } from '../../hosts/requests/status.js';
-import { accessErrors } from '../../reading/operations/access.js';
 import type { GossipStore } from '../../replicated-store.js';
 import { readField, withField, withoutField } from '../../stores/membership/url-fields.js';
 import { core, randomBytes, randomHex, withStore } from './calls.js';

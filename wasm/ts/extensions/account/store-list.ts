@@ -2,7 +2,7 @@
 import { unlessAborted } from '../../basics/abort.js';
 import { Listeners } from '../../basics/platform/listeners.js';
 import type { AccountEntry } from '../../gossipstore.js';
-import type { View } from '../../reading/views/view.js';
+import type { View } from '../../views/view.js';
 
 /** A store that the person has created or joined, on any device. */
 export interface AccountStore {

@@ -1,6 +1,6 @@
 import { useEffect } from 'react';
+import type { DocumentHandle } from '../../documents/document-handle.js';
 import type { DocKind, StoredDoc } from '../../replicated-store.js';
-import type { DocumentHandle } from '../../writing/documents/document-handle.js';
 import { type Live, useEach } from './live.js';
 import { type Resource, Resources } from './resources.js';
 

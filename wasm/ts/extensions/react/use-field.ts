@@ -1,6 +1,6 @@
 import { useRef, useState } from 'react';
+import type { FieldEditor } from '../../collections/field-editor.js';
 import type { Collection, Row } from '../../replicated-store.js';
-import type { FieldEditor } from '../../writing/collections/field-editor.js';
 
 /** The properties of an input, a textarea or a select that is bound to a field. */
 export interface FieldProps {

@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'react';
+import type { DocumentHandle } from '../../documents/document-handle.js';
 import type { StoredDoc } from '../../replicated-store.js';
-import type { DocumentHandle } from '../../writing/documents/document-handle.js';
 import { failed, type Live, LOADING, loaded, useStable } from './live.js';
 
 interface Text {

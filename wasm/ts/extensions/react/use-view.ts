@@ -1,6 +1,6 @@
 import { useRef } from 'react';
-import type { LiveView } from '../../reading/views/view.js';
 import type { GossipStoreError, View } from '../../replicated-store.js';
+import type { LiveView } from '../../views/view.js';
 import { failed, type Live, LOADING, loaded, type Observer, useEach } from './live.js';
 
 type AnyView = View<unknown> & Partial<Pick<LiveView<unknown, unknown>, 'arrival' | 'hasFilter' | 'hasMore' | 'total'>>;

@@ -1,5 +1,5 @@
+import { isShutOut } from '../../calls/access.js';
 import type { TracedMessage } from '../../gossipstore.js';
-import { isShutOut } from '../../reading/operations/access.js';
 import type { Member, Store } from './member.js';
 
 /** A message between two members that has not arrived yet. Times are those of `Network.now`. */

@@ -5,8 +5,8 @@
 
 import { Doc } from 'yjs';
 import { isStorageFailure } from '../../basics/errors.js';
+import type { DocumentSource, DocumentSubscriber } from '../../documents/document-format.js';
 import { GossipStoreError, type Status } from '../../replicated-store.js';
-import type { DocumentSource, DocumentSubscriber } from '../../writing/documents/document-format.js';
 import { Coverage } from './coverage.js';
 import { EditQueue } from './edit-queue.js';
 import { UpdateLog } from './update-log.js';

@@ -8,8 +8,8 @@ import {
 } from 'y-protocols/awareness';
 import type { Doc } from 'yjs';
 import type { Failure } from '../../basics/errors.js';
-import type { PresenceChannel } from '../../reading/presence/presence-channel.js';
-import type { DocumentSource } from '../../writing/documents/document-format.js';
+import type { DocumentSource } from '../../documents/document-format.js';
+import type { PresenceChannel } from '../../presence/presence-channel.js';
 
 /** The awareness state of one tab, as Yjs encodes it. */
 interface Cursor {

@@ -1,9 +1,9 @@
 /** Stores the edits of an open document: those of one turn together, and failed ones again. */
 import { mergeUpdates } from 'yjs';
 import { type ErrorCode, type GossipStoreError, isStorageFailure } from '../../basics/errors.js';
+import type { DocumentSource } from '../../documents/document-format.js';
 import type { Access } from '../../gossipstore.js';
 import type { Status } from '../../hosts/requests/status.js';
-import type { DocumentSource } from '../../writing/documents/document-format.js';
 import type { UpdateLog } from './update-log.js';
 
 /** The pause before a failed write is repeated, unless another edit comes first. */

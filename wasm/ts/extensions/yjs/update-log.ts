@@ -1,8 +1,8 @@
 /** The stored updates of an open document, with its own that no read has returned yet. */
 import { mergeUpdates } from 'yjs';
 import { areEqualBytes } from '../../data/codec/equal.js';
+import type { Compaction, Updates } from '../../documents/document-format.js';
 import type { Status } from '../../hosts/requests/status.js';
-import type { Compaction, Updates } from '../../writing/documents/document-format.js';
 import { Coverage } from './coverage.js';
 import { compact } from './updates.js';
 

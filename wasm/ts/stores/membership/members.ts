@@ -1,6 +1,7 @@
 /** The members of a store, and the calls of its admins. */
 import { checkFlag, checkOptions, checkText, invalidOptions } from '../../basics/check.js';
 import { Listeners } from '../../basics/platform/listeners.js';
+import type { PendingWrites } from '../../calls/pending-writes.js';
 import { checkLabel } from '../../data/options.js';
 import type {
   InvitationInfo,
@@ -10,8 +11,7 @@ import type {
   MemberRole,
   WaitingInfo,
 } from '../../gossipstore.js';
-import type { PendingWrites } from '../../reading/operations/pending-writes.js';
-import type { View } from '../../reading/views/view.js';
+import type { View } from '../../views/view.js';
 import { checkRole } from './invitation.js';
 import { type LabelRow, type Metadata, textOf } from './metadata.js';
 

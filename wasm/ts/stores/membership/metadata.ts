@@ -4,10 +4,10 @@
  * batches, because those are no steps of `undo`.
  */
 
+import type { Collection } from '../../collections/collection.js';
+import type { Collections } from '../../collections/collections.js';
 import { isLabel } from '../../data/values/label.js';
-import type { View } from '../../reading/views/view.js';
-import type { Collection } from '../../writing/collections/collection.js';
-import type { Collections } from '../../writing/collections/collections.js';
+import type { View } from '../../views/view.js';
 
 const TITLES = '\x01title';
 const TITLE_ID = 'store';

@@ -1,10 +1,10 @@
 /** Waiting for the uploads of a store. */
 
 import { unlessAborted } from '../../basics/abort.js';
+import { accessErrors, isShutOut } from '../../calls/access.js';
+import { hasCopy, untilStatus } from '../../calls/synced.js';
 import type { StoreHost } from '../../hosts/requests/host.js';
 import type { Status } from '../../hosts/requests/status.js';
-import { accessErrors, isShutOut } from '../../reading/operations/access.js';
-import { hasCopy, untilStatus } from '../../reading/operations/synced.js';
 
 /** How long a store may be offline or blocked before it is given up, in milliseconds. */
 const STALL_TIMEOUT_MS = 5_000;

@@ -1,10 +1,10 @@
 /** Sends the unsent writes of stores that the application has not opened. */
 import { checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../../basics/check.js';
+import { hasCopy } from '../../calls/synced.js';
 import { type CheckedOptions, checkOpen, type OpenOptions, type TokenProvider } from '../../data/options.js';
 import { placeOf } from '../../hosts/directory/place.js';
 import { toError, toFailure } from '../../hosts/requests/failure.js';
 import type { Status } from '../../hosts/requests/status.js';
-import { hasCopy } from '../../reading/operations/synced.js';
 import { acquire, isOpen } from '../openings/open-stores.js';
 import { describe, exists, type ListedStore, namesIn } from './list.js';
 import { whyUnsaved } from './saving.js';

@@ -5,6 +5,8 @@
 
 import type { Failure } from '../../basics/errors.js';
 import { isServer } from '../../basics/platform/server.js';
+import { flush } from '../../calls/scheduler.js';
+import type { WriteGroup } from '../../calls/write-group.js';
 import type { CheckedOptions } from '../../data/options.js';
 import { ACCOUNT_PREFIX } from '../../data/values/account-names.js';
 import { type Place, placeOf } from '../../hosts/directory/place.js';
@@ -15,9 +17,7 @@ import { shortestPrefixes } from '../../hosts/requests/prefixes.js';
 import type { StoreState } from '../../hosts/requests/store-state.js';
 import { presenceId, toPresenceId } from '../../hosts/tabs/presence-id.js';
 import { SharedHost } from '../../hosts/tabs/shared-host.js';
-import { flush } from '../../reading/operations/scheduler.js';
-import type { WriteGroup } from '../../reading/operations/write-group.js';
-import { Presences } from '../../reading/presence/presences.js';
+import { Presences } from '../../presence/presences.js';
 import { Opening } from './opening.js';
 import { ProblemLog } from './problem-log.js';
 import { type EngineHost, openStores } from './registry.js';

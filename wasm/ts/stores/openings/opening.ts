@@ -1,7 +1,7 @@
 import type { Failure } from '../../basics/errors.js';
+import { type Destination, Scheduler } from '../../calls/scheduler.js';
 import type { HostEvent, Reply, Request, StoreHost } from '../../hosts/requests/host.js';
 import { offlineStatus } from '../../hosts/requests/offline-status.js';
-import { type Destination, Scheduler } from '../../reading/operations/scheduler.js';
 import type { EngineHost } from './registry.js';
 
 /** The store that the openings of a page share. */

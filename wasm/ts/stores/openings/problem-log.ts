@@ -1,8 +1,8 @@
 /** Warns in the console once about each problem of a store that lasts, with its remedy. */
 
 import { setRealTimeout } from '../../basics/platform/timers.js';
+import { accessErrors, isShutOut } from '../../calls/access.js';
 import type { Status } from '../../gossipstore.js';
-import { accessErrors, isShutOut } from '../../reading/operations/access.js';
 
 /** How long a problem must last, in milliseconds. Most end with the next attempt. */
 const WARNING_DELAY_MS = 5_000;

@@ -1,7 +1,7 @@
 import type { Failure } from '../../basics/errors.js';
+import { accessErrors, memberErrors } from '../../calls/access.js';
 import { toError } from '../../hosts/requests/failure.js';
 import { toStatus } from '../../hosts/requests/status.js';
-import { accessErrors, memberErrors } from '../../reading/operations/access.js';
 import type { Members } from '../membership/members.js';
 import { eventsOf, StoreErrorEvent, type StoreEventTarget } from './events.js';
 import type { Internals } from './internals.js';

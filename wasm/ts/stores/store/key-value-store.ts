@@ -14,10 +14,10 @@ import { fromBytes, toBytes, toSink } from '../../data/codec/payload.js';
 import { asFile } from '../../data/values/attachments.js';
 import type { Entry, IfUntyped, Key, KeysOf, Schema, ValueOf, ValueUnder } from '../../data/values/schema-types.js';
 import type { Read, Written } from '../../data/values/value-types.js';
+import { checkComplete } from '../../files/backup.js';
 import type { ValueBytes } from '../../gossipstore.js';
 import { put } from '../../hosts/requests/operation.js';
-import { checkComplete } from '../../reading/files/backup.js';
-import { checkRange, type Range } from '../../reading/operations/range.js';
+import { checkRange, type Range } from '../../keys/range.js';
 import {
   checkContext,
   checkSet,
@@ -26,10 +26,10 @@ import {
   type SetOptions,
   type Siblings,
   type WriteOptions,
-} from '../../reading/operations/siblings.js';
-import { increment } from '../../reading/rows/operators.js';
-import type { KeyQuery } from '../../reading/views/key-views.js';
-import type { ListView, View } from '../../reading/views/view.js';
+} from '../../keys/siblings.js';
+import { increment } from '../../rows/operators.js';
+import type { KeyQuery } from '../../views/key-views.js';
+import type { ListView, View } from '../../views/view.js';
 import {
   type BatchOptions,
   checkBatch,
@@ -38,8 +38,8 @@ import {
   type ExpiringBatchOptions,
   KeySplitter,
   writeBatch,
-} from '../../writing/writes/batch.js';
-import type { Transaction } from '../../writing/writes/transaction.js';
+} from '../../writes/batch.js';
+import type { Transaction } from '../../writes/transaction.js';
 import { StoreEventTarget } from './events.js';
 import type { Internals } from './internals.js';
 

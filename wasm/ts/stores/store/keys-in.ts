@@ -1,4 +1,4 @@
-import type { Range } from '../../reading/operations/range.js';
+import type { Range } from '../../keys/range.js';
 import type { GossipStore } from './store.js';
 
 /** Returns the keys of a range in order. */

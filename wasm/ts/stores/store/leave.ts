@@ -1,10 +1,10 @@
 /** Leaves a store in one call. Each step can be repeated, so calling it again completes it. */
 import { checkFlag, checkOptions, checkSignal } from '../../basics/check.js';
 import { GossipStoreError } from '../../basics/errors.js';
+import { isShutOut } from '../../calls/access.js';
+import { hasCopy } from '../../calls/synced.js';
 import type { StoreOpener } from '../../data/options.js';
 import type { Status } from '../../hosts/requests/status.js';
-import { isShutOut } from '../../reading/operations/access.js';
-import { hasCopy } from '../../reading/operations/synced.js';
 import type { Members } from '../membership/members.js';
 import { isBusy, isInMailbox, whyUnsaved } from '../on-device/saving.js';
 import type { Internals } from './internals.js';

@@ -2,9 +2,9 @@
 
 import type { GossipStoreError } from '../../basics/errors.js';
 import { TimeSlice } from '../../basics/platform/time-slice.js';
+import type { Compaction } from '../../documents/document-format.js';
+import type { Restored } from '../../files/backup.js';
 import type { EditedDocument, RestoreOutcome } from '../../gossipstore.js';
-import type { Restored } from '../../reading/files/backup.js';
-import type { Compaction } from '../../writing/documents/document-format.js';
 import type { Internals } from './internals.js';
 
 /** Reverts the documents that the engine has listed. The restore must still have its turn. */

@@ -9,6 +9,8 @@ import { asyncDispose } from '../../basics/built-in.js';
 import { checkFile, checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../../basics/check.js';
 import { GossipStoreError } from '../../basics/errors.js';
 import { whenIdle } from '../../basics/platform/tasks.js';
+import { checkSynced, type SyncedOptions, untilSynced } from '../../calls/synced.js';
+import type { Collection } from '../../collections/collection.js';
 import {
   type CheckedOptions,
   checkLabel,
@@ -27,11 +29,6 @@ import type {
   ValueUnder,
 } from '../../data/values/schema-types.js';
 import { checkRead, type ReadOptions } from '../../data/values/stored-file.js';
-import type { MemberChange } from '../../gossipstore.js';
-import { loadWasm } from '../../hosts/engine/load.js';
-import { FORGOTTEN, toError, toFailure } from '../../hosts/requests/failure.js';
-import type { Simulation } from '../../hosts/requests/host.js';
-import type { Status } from '../../hosts/requests/status.js';
 import {
   applyBackup,
   checkComplete,
@@ -43,15 +40,18 @@ import {
   readBackup,
   reportStale,
   writeBackup,
-} from '../../reading/files/backup.js';
-import { type Change, type ChangesOptions, checkChanges } from '../../reading/operations/changes.js';
-import { checkSynced, type SyncedOptions, untilSynced } from '../../reading/operations/synced.js';
-import type { Presence } from '../../reading/presence/presence.js';
-import { untilCopied } from '../../reading/rows/copies.js';
-import type { View } from '../../reading/views/view.js';
-import { seedOrderKeys } from '../../writing/collections/between.js';
-import type { Collection } from '../../writing/collections/collection.js';
-import type { Transaction } from '../../writing/writes/transaction.js';
+} from '../../files/backup.js';
+import type { MemberChange } from '../../gossipstore.js';
+import { loadWasm } from '../../hosts/engine/load.js';
+import { FORGOTTEN, toError, toFailure } from '../../hosts/requests/failure.js';
+import type { Simulation } from '../../hosts/requests/host.js';
+import type { Status } from '../../hosts/requests/status.js';
+import { type Change, type ChangesOptions, checkChanges } from '../../keys/changes.js';
+import type { Presence } from '../../presence/presence.js';
+import { seedOrderKeys } from '../../queries/between.js';
+import { untilCopied } from '../../rows/copies.js';
+import type { View } from '../../views/view.js';
+import type { Transaction } from '../../writes/transaction.js';
 import {
   checkInvitation,
   checkInvite,

@@ -1,0 +1,87 @@
+/** The change of one field, encoded at the call, and its effect on the value that is shown. */
+import { classOf, isPlainObject } from '../basics/built-in.js';
+import { GossipStoreError } from '../basics/errors.js';
+import { decodeValue, encodeValue } from '../data/codec/codec.js';
+import { FILE_DEPTH_OF_FIELD, FILE_DEPTH_OF_PROPERTY, FILES_ANYWHERE, UNDEFINED } from '../data/codec/format.js';
+import { attach, attachedTo } from '../data/values/attachments.js';
+import { compareBytes } from '../queries/sort-key.js';
+import type { FieldOperator, OperatorKind } from '../rows/operators.js';
+import type { RowCell } from '../rows/row-cell.js';
+import type { Receipt } from '../writes/history.js';
+
+export interface Edit {
+  /** The name of the field in the application. */
+  readonly name: string;
+  readonly kind: 'set' | Exclude<OperatorKind, 'confirm'>;
+  /** The encoded value or argument. */
+  readonly bytes: Uint8Array;
+  /** For `set`: whether it is written even if the field has this value. */
+  readonly isConfirmed?: boolean | undefined;
+  readonly origin?: Origin | undefined;
+}
+
+/** The form or the editor that makes an edit. */
+export interface Origin {
+  /** The row that it has opened with. The edit replaces only its values, and this device's own. */
+  readonly opened: RowCell;
+  /** For each set or object that is written item by item, the values that its input has had. */
+  readonly bases?: ReadonlyMap<string, readonly unknown[]>;
+  /** Set when the edit is sent. */
+  receipt?: Receipt | undefined;
+}
+
+/** Encodes a value or an operator. Throws if it cannot be stored. */
+export function toEdit(name: string, change: unknown): Edit {
+  const { kind, argument } = isOperator(change) ? change : ({ kind: 'set', argument: change } as const);
+  // Inside an object, as it is stored: so `undefined` is allowed, and errors name the field.
+  const wrapped = encodeValue({ [name]: argument }, kind === 'assign' ? FILE_DEPTH_OF_PROPERTY : FILE_DEPTH_OF_FIELD);
+  const bytes = attach(wrapped.subarray(1 + encodeValue(name).length), attachedTo(wrapped));
+  return kind === 'confirm' ? { name, kind: 'set', bytes, isConfirmed: true } : { name, kind, bytes };
+}
+
+export function isOperator(change: unknown): change is FieldOperator {
+  return classOf(change) === 'FieldOperator';
+}
+
+/** Returns the value that a field has after an edit. Throws if the edit does not suit its type. */
+export function applyEdit(value: unknown, { name, kind, bytes }: Edit): unknown {
+  const argument = bytes.length === 1 && bytes[0] === UNDEFINED ? undefined : decodeValue(bytes);
+  if (kind === 'set') return argument;
+  if (kind === 'increment') return incremented(name, value === undefined ? 0 : value, argument as number);
+  if (kind === 'assign') {
+    if (value !== undefined && !isPlainObject(value)) throw wrongType(name, 'a plain object');
+    const changed = Object.entries(argument as object);
+    if (value === undefined && changed.every(([, property]) => property === undefined)) return undefined;
+    const properties = new Map([...Object.entries(value ?? {}), ...changed]);
+    for (const [key, property] of changed) if (property === undefined) properties.delete(key);
+    // Encoded and decoded, for the order of the properties that they will be stored in.
+    return decodeValue(encodeValue(Object.fromEntries(properties), FILES_ANYWHERE));
+  }
+  if (value !== undefined && classOf(value) !== 'Set') throw wrongType(name, 'a Set');
+  const elements = new Set(value as Set<unknown> | undefined);
+  const sizeBefore = elements.size;
+  for (const element of argument as unknown[]) elements[kind === 'add' ? 'add' : 'delete'](element);
+  return elements.size === sizeBefore ? value : sorted(elements);
+}
+
+function incremented(name: string, value: unknown, amount: number): number {
+  if (!Number.isSafeInteger(value)) {
+    throw new GossipStoreError('NotACounter', `the field "${name}" holds no integer; set it to one first`);
+  }
+  const sum = (value as number) + amount;
+  if (Number.isSafeInteger(sum)) return sum;
+  throw new GossipStoreError('TooLarge', `the field "${name}" would be beyond 2^53; set it to a smaller number`);
+}
+
+/** Sorts a set as the engine does when it merges one: by the encodings of the elements. */
+export function sorted(elements: ReadonlySet<unknown>): Set<unknown> {
+  const keyed = Array.from(elements, (element) => {
+    const key = encodeValue([element]).reduce((text, byte) => text + String.fromCharCode(byte), '');
+    return { element, key };
+  });
+  return new Set(keyed.sort((a, b) => compareBytes(a.key, b.key)).map(({ element }) => element));
+}
+
+function wrongType(name: string, expected: string): GossipStoreError {
+  return new GossipStoreError('InvalidRow', `the field "${name}" does not hold ${expected}; set it to one first`);
+}

@@ -1,0 +1,59 @@
+/** The interface between a store and a kind of document. The store sees only opaque updates. */
+import type { GossipStoreError } from '../basics/errors.js';
+import type { Status } from '../hosts/requests/status.js';
+import type { PresenceChannel } from '../presence/presence-channel.js';
+
+/** A `DocKind` at run time. Its functions skip malformed updates, or keep them as they are. */
+export interface DocumentFormat {
+  /**
+   * Returns the update that makes this content, or `undefined` for a value of another type.
+   * @param isSeed whether other devices may insert the same content, which must then not double
+   */
+  encode(content: unknown, isSeed: boolean): Uint8Array | undefined;
+  /** Returns as few updates as have the same effect, without deleted content. */
+  compact(updates: readonly Uint8Array[]): Uint8Array[];
+  text(updates: readonly Uint8Array[]): string;
+  /** Returns the update after which all these read like `backup`, unless they do already. */
+  revert(backup: readonly Uint8Array[], later: readonly Uint8Array[]): Uint8Array | undefined;
+  open(source: DocumentSource): Promise<unknown>;
+}
+
+/** An update that includes a new one, and the ids of the stored ones that it replaces. */
+export type Compaction = [merged: Uint8Array, replaces: string[]];
+
+/** Updates by their ids, the oldest first. */
+export type Updates = ReadonlyMap<string, Uint8Array>;
+
+/** One stored document, for as long as it is open. */
+export interface DocumentSource {
+  /** Names the document in messages. */
+  readonly name: string;
+  readonly status: Status;
+  /** The presence channel for its cursors. */
+  readonly channel: PresenceChannel;
+  /** Returns all updates, with the very arrays of `known`. Rejects with `NoSuchRow`. */
+  read(known: Updates): Promise<Updates>;
+  /** Stores an update, or instead the compaction if that is still valid. */
+  append(update: Uint8Array, compaction: Compaction | undefined): Promise<void>;
+  /** Calls `write` at the end of this turn, or before a call that needs it. It must not reject. */
+  defer(write: () => Promise<unknown> | undefined): void;
+  /**
+   * Tells the store of edits that could not be stored, until the returned function is called.
+   * @param save tries again, and rejects if that fails
+   */
+  addUnsaved(save: () => Promise<void>): () => void;
+  /** Informs a subscriber, until the returned function is called. */
+  subscribe(subscriber: DocumentSubscriber): () => void;
+  nameOf(member: string): string | undefined;
+  reportError(error: unknown): void;
+}
+
+export interface DocumentSubscriber {
+  /** The row may have changed. Resolves when that is shown, and never rejects. */
+  refresh(): Promise<void>;
+  onStatus(status: Status): void;
+  /** A backup may carry the stored updates to other devices. */
+  onExported(): void;
+  /** The store has ended. */
+  end(error: GossipStoreError): void;
+}

@@ -1,0 +1,182 @@
+/** The documents of one opening: reads them, and tells the open ones of changes. */
+
+import { GossipStoreError } from '../basics/errors.js';
+import type { PendingWrites } from '../calls/pending-writes.js';
+import type { Scheduler } from '../calls/scheduler.js';
+import type { FileSource } from '../data/values/stored-file.js';
+import type { HostEvent } from '../hosts/requests/host.js';
+import { collectionPrefix } from '../hosts/requests/prefixes.js';
+import type { StatusTracker } from '../hosts/requests/status-tracker.js';
+import type { WatchedPrefixes } from '../keys/watched-prefixes.js';
+import type { Presences } from '../presence/presences.js';
+import type { Access, Writer } from '../writes/writer.js';
+import type { DocumentFormat, DocumentSource, DocumentSubscriber, Updates } from './document-format.js';
+
+/** How many characters of computed texts and their keys are kept: 5,000 notes of 2 KB. */
+const CACHED_LENGTH_MAX = 12_000_000;
+
+/** Where a document is stored. */
+export interface DocumentPlace {
+  readonly collection: string;
+  readonly id: string;
+  readonly field: string;
+  /** Whether `conflicts` has listed it, so that it can be read without its row. */
+  readonly isDeleted?: boolean;
+}
+
+interface DocumentsStore extends Pick<DocumentSource, 'nameOf' | 'reportError'> {
+  readonly scheduler: Scheduler;
+  readonly writer: Writer;
+  readonly pending: PendingWrites;
+  readonly status: StatusTracker;
+  readonly watched: WatchedPrefixes;
+  readonly files: FileSource;
+  readonly presences: Presences;
+}
+
+let openingCount = 0;
+
+export class Documents {
+  readonly #store: DocumentsStore;
+  readonly #number = ++openingCount;
+  readonly #subscribers = new Map<DocumentSubscriber, DocumentPlace>();
+  readonly #unsaved = new Set<() => Promise<void>>();
+  /** The computed texts, each with the ids of its updates. The oldest comes first. */
+  readonly #texts = new Map<string, { readonly ids: string[]; readonly text: string; readonly length: number }>();
+  #cachedLength = 0;
+
+  constructor(store: DocumentsStore) {
+    this.#store = store;
+  }
+
+  get replica(): string | object {
+    return this.#store.files.replica;
+  }
+
+  keyOf({ collection, id, field }: DocumentPlace): string {
+    return [this.#number, collection, id, field].join('\0');
+  }
+
+  /** See `DocumentSource.read`. By default it reads after all earlier calls and edits. */
+  async read(place: DocumentPlace, known: Updates, read?: Access['read']): Promise<Updates> {
+    const entries = (await this.#request(place, [...known.keys()], read)).map(([id, bytes]) => {
+      const update = known.get(id) ?? bytes;
+      if (update) return [id, update] as const;
+      throw new GossipStoreError(
+        'ValueLost',
+        `a part of ${nameOf(place)} is not on this device; try again when it is online`,
+      );
+    });
+    return new Map(entries);
+  }
+
+  async text(place: DocumentPlace, format: DocumentFormat): Promise<string> {
+    const key = this.keyOf(place);
+    const cached = this.#texts.get(key);
+    const compute = async (read?: Access['read']) => {
+      const updates = await this.read(place, new Map(), read);
+      return this.#cache(key, [...updates.keys()], format.text([...updates.values()]));
+    };
+    if (!cached) return compute();
+    const { scheduler, pending } = this.#store;
+    const readNow: Access['read'] = (request) => scheduler.callNow(request);
+    pending.flush();
+    return scheduler.read(async () => {
+      const present = await this.#request(place, cached.ids, readNow);
+      return String(present.map(([id]) => id)) === String(cached.ids) ? cached.text : compute(readNow);
+    });
+  }
+
+  sourceOf(place: DocumentPlace): DocumentSource {
+    const { collection, id, field } = place;
+    const { writer, pending, status, watched, presences } = this.#store;
+    return {
+      name: nameOf(place),
+      get status() {
+        return status.current;
+      },
+      channel: presences.channel(['', collection, id, field].join('\0')),
+      read: (known) => this.read(place, known),
+      append: (update, compaction) => writer.writeDocument({ append: [collection, id, field, update, compaction] }),
+      defer: (write) => pending.defer(write),
+      addUnsaved: (save) => {
+        this.#unsaved.add(save);
+        status.setBlocked(true);
+        return () => {
+          this.#unsaved.delete(save);
+          status.setBlocked(this.#unsaved.size > 0);
+        };
+      },
+      subscribe: (subscriber) => {
+        const unwatch = watched.add(collectionPrefix(collection));
+        this.#subscribers.set(subscriber, place);
+        return () => this.#subscribers.delete(subscriber) && unwatch();
+      },
+      nameOf: this.#store.nameOf,
+      reportError: this.#store.reportError,
+    };
+  }
+
+  /** Resolves when the open documents show all that the engine has. */
+  refresh(): Promise<unknown> {
+    return Promise.all(Array.from(this.#subscribers.keys(), (subscriber) => subscriber.refresh()));
+  }
+
+  /** Repeats the writes that have failed, if there are any. Rejects if one still does. */
+  save(): Promise<unknown> | undefined {
+    if (this.#unsaved.size === 0) return undefined;
+    const saves = Array.from(this.#unsaved, (save) => save());
+    return Promise.allSettled(saves).then(() => Promise.all(saves));
+  }
+
+  onExported(): void {
+    for (const subscriber of this.#subscribers.keys()) subscriber.onExported();
+  }
+
+  onHostEvent(event: HostEvent): void {
+    for (const [subscriber, { collection, id }] of this.#subscribers) {
+      if (event.event === 'status') subscriber.onStatus(event.status);
+      const changes =
+        event.event === 'changed' && event.collections.find((changes) => changes.collection === collection);
+      const hasChanged =
+        changes && (changes.isIncomplete || changes.removed.includes(id) || changes.rows.some((row) => row.id === id));
+      if (hasChanged || event.event === 'reopened') void subscriber.refresh();
+    }
+  }
+
+  end(error: GossipStoreError): void {
+    for (const subscriber of this.#subscribers.keys()) subscriber.end(error);
+  }
+
+  async #request(
+    { collection, id, field, isDeleted }: DocumentPlace,
+    known: string[],
+    read: Access['read'] | undefined,
+  ) {
+    const { scheduler, pending } = this.#store;
+    const request = { call: 'document', collection, id, field, known } as const;
+    if (!read) pending.flush();
+    const { hasRow, updates } = await (read ? read(request) : scheduler.call(request));
+    if (hasRow || (isDeleted && updates.length > 0)) return updates;
+    throw new GossipStoreError(
+      'NoSuchRow',
+      `${collection} has no row ${id}; it was deleted with its documents, or is not stored yet`,
+    );
+  }
+
+  #cache(key: string, ids: string[], text: string): string {
+    const length = key.length + String(ids).length + text.length;
+    this.#cachedLength += length - (this.#texts.get(key)?.length ?? 0);
+    this.#texts.delete(key);
+    for (const [oldest, evicted] of this.#texts.set(key, { ids, text, length })) {
+      if (this.#cachedLength <= CACHED_LENGTH_MAX) break;
+      this.#texts.delete(oldest);
+      this.#cachedLength -= evicted.length;
+    }
+    return text;
+  }
+}
+
+function nameOf({ collection, id, field }: DocumentPlace): string {
+  return `the document \`${field}\` of the row ${id} of ${collection}`;
+}
