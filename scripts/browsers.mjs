@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { Failure, isMain, main } from './console.mjs';
+import { Failure, main } from './console.mjs';
 import { PACKAGE_DIST, ROOT } from './paths.mjs';
 
 const ALLOWED = [
@@ -82,4 +82,4 @@ async function checkPackage() {
   );
 }
 
-if (isMain(import.meta.url)) await main(checkPackage);
+if (import.meta.main) await main(checkPackage);

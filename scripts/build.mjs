@@ -6,7 +6,7 @@ import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { bindgen, buildEngine, buildNative, DEBUG_ENGINE_ENV } from '../wasm/scripts/engine.mjs';
 import { buildPackage, isPackageBuilt } from '../wasm/scripts/package.mjs';
-import { dim, duration, Failure, heading, isMain, main, run } from './console.mjs';
+import { dim, duration, Failure, heading, main, run } from './console.mjs';
 import {
   CHAOS_PAGE_DIST,
   DEMO_DIST,
@@ -144,7 +144,7 @@ function vite(label, folder) {
   return run(label, VITE, ['build', '--logLevel', 'warn'], { cwd: join(ROOT, folder) });
 }
 
-if (isMain(import.meta.url)) {
+if (import.meta.main) {
   await main(async (args) => {
     const startedAt = Date.now();
     const profile = args.includes('--dev') ? 'dev' : 'release';

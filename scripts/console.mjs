@@ -1,8 +1,7 @@
 // How the scripts run other programs and report to the user. Every long step shows progress. Every
 // failure shows the end of the program's output and how to fix the problem.
 import { spawn } from 'node:child_process';
-import { realpathSync } from 'node:fs';
-import { pathToFileURL } from 'node:url';
+import { styleText } from 'node:util';
 import { childEnv, ROOT } from './paths.mjs';
 
 /** How often a quiet step reports that it is still running, if there is no terminal. */
@@ -15,11 +14,10 @@ const TERMINATION_TIMEOUT_MS = 5_000;
 const TAIL_LINES_MAX = 60;
 
 const isInteractive = process.stdout.isTTY === true && !process.env.CI;
-const colour = (code, text) => (process.stdout.isTTY && !process.env.NO_COLOR ? `\x1b[${code}m${text}\x1b[0m` : text);
-export const bold = (text) => colour('1', text);
-export const dim = (text) => colour('2', text);
-export const green = (text) => colour('32', text);
-export const red = (text) => colour('31', text);
+export const bold = (text) => styleText('bold', text);
+export const dim = (text) => styleText('dim', text);
+export const green = (text) => styleText('green', text);
+export const red = (text) => styleText('red', text);
 
 /** An error whose message is enough for the user. It is shown without a stack trace. */
 export class Failure extends Error {
@@ -241,9 +239,4 @@ export async function main(run) {
   }
   // Ends the remaining child processes of a script that failed half-way.
   for (const child of children) signal(child, 'SIGTERM');
-}
-
-/** Returns whether this module was started as a script, rather than imported. */
-export function isMain(url) {
-  return process.argv[1] !== undefined && url === pathToFileURL(realpathSync(process.argv[1])).href;
 }

@@ -1,9 +1,9 @@
 // Formats all source files, and applies the safe fixes of the linters.
-import { heading, isMain, main, run } from './console.mjs';
+import { heading, main, run } from './console.mjs';
 import { npmBin } from './paths.mjs';
 import { setup } from './setup.mjs';
 
-if (isMain(import.meta.url)) {
+if (import.meta.main) {
   await main(async () => {
     await setup(['format']);
     heading('Formatting');

@@ -7,7 +7,7 @@
 // again, and adds the inputs of `tests/fuzz/found` that cover more code.
 import { existsSync, mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { Failure, heading, isMain, main, outputOf, run } from './console.mjs';
+import { Failure, heading, main, outputOf, run } from './console.mjs';
 import { ROOT, TARGET } from './paths.mjs';
 
 const FUZZ = join(ROOT, 'tests', 'fuzz');
@@ -101,7 +101,7 @@ function parse(args) {
   return { targets: targets.length > 0 ? targets : FUZZ_TARGETS, seconds, corpus: args.includes('--corpus') };
 }
 
-if (isMain(import.meta.url)) {
+if (import.meta.main) {
   await main(async (args) => {
     const { targets, seconds, corpus } = parse(args);
     heading('Fuzzing');

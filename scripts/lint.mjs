@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { build, buildAnyPackage } from './build.mjs';
-import { Failure, heading, isMain, main, red, run } from './console.mjs';
+import { Failure, heading, main, red, run } from './console.mjs';
 import { npmBin, PACKAGE_DIST, ROOT, TOOLS_BIN } from './paths.mjs';
 import { setup } from './setup.mjs';
 import { BARE_TARGET, WASM32 } from './versions.mjs';
@@ -100,4 +100,4 @@ async function lint() {
   if (failed.length > 0) throw new Failure(`lint failed: ${failed.join(', ')}`);
 }
 
-if (isMain(import.meta.url)) await main(lint);
+if (import.meta.main) await main(lint);

@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import MarkdownIt from 'markdown-it';
-import { Failure, isMain, main } from './console.mjs';
+import { Failure, main } from './console.mjs';
 import { ROOT } from './paths.mjs';
 
 const RELATIVE_PATH = /^[\w.][\w./-]*$/;
@@ -67,4 +67,4 @@ function checkPages() {
   );
 }
 
-if (isMain(import.meta.url)) await main(checkPages);
+if (import.meta.main) await main(checkPages);

@@ -1,5 +1,5 @@
 // The locations of files: in the checkout, and in the cache that all checkouts share.
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempDisposableSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -128,10 +128,6 @@ export const findFirefox = () =>
 
 /** Calls `use` with a temporary folder, and removes it afterwards. */
 export async function withFolder(use) {
-  const folder = mkdtempSync(join(tmpdir(), 'gossipstore-'));
-  try {
-    return await use(folder);
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'gossipstore-'));
+  return await use(folder.path);
 }

@@ -4,14 +4,10 @@
 // `paths.mjs`).
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import manifest from '../package.json' with { type: 'json' };
-import { dim, duration, Failure, green, heading, isMain, main, outputOf, run } from './console.mjs';
+import { dim, duration, Failure, green, heading, main, outputOf, run } from './console.mjs';
 import { ROOT, TOOLS, TOOLS_BIN } from './paths.mjs';
 import { provideSystemTools, RETRY, SYSTEM_TOOLS } from './system-tools.mjs';
 import { BARE_TARGET, CARGO_TOOLS, RUST_FOR_NPM, WASM32 } from './versions.mjs';
-
-/** The oldest major version of Node, from `engines` of package.json. */
-const NODE_MIN = Number(/\d+/.exec(manifest.engines.node)[0]);
 
 /**
  * Installs the tools of every build, and the given tools.
@@ -25,7 +21,6 @@ const NODE_MIN = Number(/\d+/.exec(manifest.engines.node)[0]);
 export async function setup(tools = [], { areOptional = false, compile } = {}) {
   const startedAt = Date.now();
   heading('Setting up');
-  needNode();
   // Before all other steps, whose progress would hide sudo's question.
   const missing = await provideSystemTools(['compiler', ...tools]);
   if (missing.has('compiler') || (missing.size > 0 && !areOptional)) {
@@ -48,14 +43,6 @@ async function needRustTools(tools) {
     ...(tools.includes('mutants') ? ['cargo-mutants'] : []),
   ];
   for (const crate of crates) await needCargoTool(crate);
-}
-
-function needNode() {
-  if (Number.parseInt(process.versions.node, 10) >= NODE_MIN) return;
-  throw new Failure(
-    `Node ${process.versions.node} is too old`,
-    `install Node ${NODE_MIN} or newer, from https://nodejs.org or with your version manager`,
-  );
 }
 
 async function needRust(wantedTargets, wantedComponents) {
@@ -138,6 +125,6 @@ async function needNpmPackages() {
   });
 }
 
-if (isMain(import.meta.url)) {
+if (import.meta.main) {
   await main(async () => void (await setup(Object.keys(SYSTEM_TOOLS).filter((tool) => SYSTEM_TOOLS[tool].packages))));
 }

@@ -4,7 +4,7 @@ import { mkdirSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { build, buildAnyPackage, compileForApps, SITE } from './build.mjs';
-import { bold, dim, Failure, handleInterruption, heading, isMain, main } from './console.mjs';
+import { bold, dim, Failure, handleInterruption, heading, main } from './console.mjs';
 import { ROOT, relayBinary, STATE } from './paths.mjs';
 import { choosePort, startRelay } from './relay.mjs';
 import { setup } from './setup.mjs';
@@ -23,7 +23,7 @@ function lanAddress() {
   throw new Failure('this machine is in no network', 'connect it to the Wi-Fi of the phone, or leave out --lan');
 }
 
-if (isMain(import.meta.url)) {
+if (import.meta.main) {
   await main(async (args) => {
     const unknown = args.find((arg) => arg !== '--lan');
     if (unknown) throw new Failure(`there is no option '${unknown}'`, 'the only one is --lan');

@@ -14,7 +14,7 @@
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { build } from './build.mjs';
-import { dim, duration, Failure, green, handleInterruption, heading, isMain, main, outputOf, red } from './console.mjs';
+import { dim, duration, Failure, green, handleInterruption, heading, main, outputOf, red } from './console.mjs';
 import { failed, sum } from './results.mjs';
 import { setup } from './setup.mjs';
 import { TIERS } from './tiers.mjs';
@@ -142,7 +142,7 @@ function report(outcomes, skipped, remediesOf) {
   return total.failed === 0 ? 0 : 1;
 }
 
-if (isMain(import.meta.url)) {
+if (import.meta.main) {
   await main(async (args) => {
     try {
       const plan = parse(args);

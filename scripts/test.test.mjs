@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { stripVTControlCharacters } from 'node:util';
 import { passed } from './results.mjs';
 import { parse, runKinds } from './test.mjs';
 import { TIERS } from './tiers.mjs';
@@ -12,7 +13,7 @@ test('runs the kinds that have their tools, and names the other kinds and tiers'
     { name: 'e2e', tier: 'quick', tools: ['chromium'], run: passed },
   ];
   assert.equal(await runKinds({ kinds }, new Map([['webkit', 'install it']])), 0);
-  const output = mock.calls.map((call) => call.arguments[0]).join('\n');
+  const output = stripVTControlCharacters(mock.calls.map((call) => call.arguments[0]).join('\n'));
   assert.match(output, /– webkit\s+→ install it\s+Tiers.*\s+– merge.*\s+– gate.*\s+– soak.*\s+1 passed, 0 failed$/);
 });
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
+import { stripVTControlCharacters } from 'node:util';
 import { GossipStore } from '@gossipstore/core';
 import { start } from '../../../scripts/console.mjs';
 import { freePort, portIsFree } from '../../../scripts/relay.mjs';
@@ -15,7 +16,7 @@ test('one address serves a store, also after a kill, and Ctrl-C ends all parts',
   cluster.stderr.pipe(process.stderr);
   let output = '';
   for await (const line of createInterface(cluster.stdout)) {
-    output += `${line}\n`;
+    output += `${stripVTControlCharacters(line)}\n`;
     if (line.includes('Ctrl-C')) break;
   }
   cluster.stdout.resume();
