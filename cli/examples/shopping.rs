@@ -1,4 +1,4 @@
-//! A native member of a shopping list; see `docs/guides/native-rust.md`.
+//! A native member of a shopping list; see `docs/start/node.md`.
 
 use std::{env, error::Error, time::Duration};
 

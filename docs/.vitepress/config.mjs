@@ -15,16 +15,12 @@ const SITE = `/${process.env.GOSSIPSTORE_BASE ?? ''}/`.replace(/\/+/g, '/');
 /** The pages of each section, by their titles. */
 const SECTIONS = {
   Start: {
-    'Five minutes': 'start/five-minutes',
-    'Tutorial: build a board': 'start/tutorial',
+    'Your first app': 'start/five-minutes',
     React: 'start/react',
     'Vue, Svelte, Solid and Angular': 'start/frameworks',
-    SvelteKit: 'start/sveltekit',
-    'Browser extensions': 'start/extensions',
-    'Bundlers, or none': 'start/loading',
-    'Node, Bun and Deno': 'node',
-    'Native Rust': 'guides/native-rust',
-    Examples: 'examples',
+    'Bundlers and platforms': 'start/bundlers',
+    'Node, Bun, Deno and Rust': 'start/node',
+    Adapters: 'start/adapters',
   },
   'Store data': {
     'Model your data': 'guides/data',
@@ -102,13 +98,11 @@ const SECTIONS = {
     Errors: 'errors',
     Limits: 'limits',
     'Edge cases': 'edge-cases',
-    Integrations: 'integrations',
     Versions: 'versions',
   },
   Choose: {
     'When not to use it': 'choose/when-not',
     Comparison: 'choose/comparison',
-    'From localStorage or Deno KV': 'choose/from-key-value',
     Speed: 'performance',
     'The size of the download': 'download',
   },

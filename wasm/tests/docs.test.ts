@@ -159,7 +159,7 @@ it.for(examples.filter(({ needsPage }) => needsPage))('runs $name in a page', as
 });
 
 it('turns the React template into a shared board in the tutorial', async () => {
-  const page = await runInPage(finalFile('docs/start/tutorial.md', 'src/main.tsx'));
+  const page = await runInPage(finalFile('docs/start/five-minutes.md', 'src/main.tsx'));
   const [ideas, done] = [page.getByRole('region', { name: 'Ideas' }), page.getByRole('region', { name: 'Done' })];
   await page.getByLabel('New card').fill('Lisbon');
   await page.keyboard.press('Enter');

@@ -1,4 +1,4 @@
-/** The program of the guide "A native Rust program" shares a store with the package. */
+/** The program of "Native Rust" in `docs/start/node.md` shares a store with the package. */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { programsFolder, ROOT } from '../../scripts/paths.mjs';
 import { Relay } from './accounts.js';
 
-const guide = readFileSync(join(ROOT, 'docs/guides/native-rust.md'), 'utf8');
+const guide = readFileSync(join(ROOT, 'docs/start/node.md'), 'utf8');
 
 it('shows only code of the example', () => {
   const example = readFileSync(join(ROOT, 'cli/examples/shopping.rs'), 'utf8');

@@ -84,7 +84,7 @@ function buildDocumented(t, project, file, page) {
 }
 
 test('works in SvelteKit, which then starts offline @soak', async (t) => {
-  const consumer = buildDocumented(t, 'sveltekit', 'src/service-worker.js', 'docs/start/sveltekit.md');
+  const consumer = buildDocumented(t, 'sveltekit', 'src/service-worker.js', 'docs/start/frameworks.md');
   const built = readdirSync(join(consumer.folder, '.svelte-kit/output/client'), { recursive: true });
   assert.ok(built.some((name) => name.endsWith('.wasm.br')));
   const server = await consumer.serve('start');
@@ -100,6 +100,6 @@ test('works in SvelteKit, which then starts offline @soak', async (t) => {
 });
 
 test('works in an extension @soak', async (t) => {
-  const { folder } = buildDocumented(t, 'extension', 'manifest.json', 'docs/start/extensions.md');
+  const { folder } = buildDocumented(t, 'extension', 'manifest.json', 'docs/start/bundlers.md');
   assert.deepEqual(await visitExtension(join(folder, 'dist')), ['visit 1', 'visit 2']);
 });

@@ -7,7 +7,7 @@ import { chromiumOnly } from '../world.ts';
 
 const PAGES = [
   'docs/',
-  'docs/start/tutorial.html',
+  'docs/start/five-minutes.html',
   'docs/choose/comparison.html',
   'docs/concepts/siblings.html',
   'docs/api/@gossipstore/core/interfaces/Collection.html',
@@ -55,7 +55,7 @@ test('code shows its types on hover, also those from an earlier block @gate', as
   const { page } = await visit({ path: 'docs/start/five-minutes.html' });
   // The page reacts to the pointer only after its hydration.
   await page.waitForFunction(() => '__vue_app__' in (document.getElementById('app') ?? {}));
-  await page.locator('pre').getByText('insert', { exact: true }).hover();
+  await page.locator('pre', { hasText: 'input.onchange' }).getByText('insert', { exact: true }).hover();
   await expect(page.getByRole('tooltip')).toContainText(/NewRow<\{\s+text: string/);
   await expectAccessible(page, '[role=tooltip]');
   await page.keyboard.press('Escape');
