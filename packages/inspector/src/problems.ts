@@ -85,7 +85,7 @@ function* lastingProblems(status: Status): Iterable<Problem> {
     } else if (error) yield { title: `The relay ${host} refuses this device`, text: error, page: 'relay.md' };
     if (clockAheadMs !== undefined) {
       const text = `it is ${Math.round(-clockAheadMs / 60_000)} minutes ahead of ${host}. Correct one of the two`;
-      yield { title: 'The clock of this device may be wrong', text, page: 'concepts/siblings.md' };
+      yield { title: 'The clock of this device may be wrong', text, page: 'how-it-works.md#why-not-clocks' };
     }
     const refusal = mailboxes.find(({ relay }) => relay === address)?.error;
     if (refusal && state === 'connected') {

@@ -27,8 +27,8 @@ const playground = (page: Page) => page.locator('gossipstore-playground');
 const button = (root: Page | Locator, name: string | RegExp) => root.getByRole('button', { name });
 const replica = (page: Page, name: string) => page.getByRole('group', { name, exact: true });
 
-function drawn(page: Page): Promise<State[]> {
-  return page.locator('.replica').evaluateAll((cards) =>
+function drawn(root: Page | Locator): Promise<State[]> {
+  return root.locator('.replica').evaluateAll((cards) =>
     cards.map((card) => {
       const texts = (selector: string) => Array.from(card.querySelectorAll(selector), (node) => `${node.textContent}`);
       const vector = texts('.count').map(Number);
@@ -43,8 +43,8 @@ function drawn(page: Page): Promise<State[]> {
   );
 }
 
-function held(page: Page): Promise<State[]> {
-  return playground(page).evaluate(({ player }: Playground) => {
+function held(element: Locator): Promise<State[]> {
+  return element.evaluate(({ player }: Playground) => {
     const stores = [...player.world.stores.values()];
     const stateOf = async (store: GossipStore) => {
       const values = async (key: string) => (await store.getSiblings<string>(key)).values.map(({ value }) => value);
@@ -58,12 +58,12 @@ function held(page: Page): Promise<State[]> {
 }
 
 /** Takes the next step. Returns the drawn state after it, which the replicas must hold. */
-async function takeStep(page: Page): Promise<State[]> {
-  const done = await page.locator('.guide li.done').count();
-  await page.locator('.outcome .primary').click();
-  await expect(page.locator('.guide li.done')).toHaveCount(done + 1, { timeout: 60_000 });
-  const states = await drawn(page);
-  expect(states).toEqual(await held(page));
+async function takeStep(page: Page, element = playground(page)): Promise<State[]> {
+  const done = await element.locator('.guide li.done').count();
+  await element.locator('.outcome .primary').click();
+  await expect(element.locator('.guide li.done')).toHaveCount(done + 1, { timeout: 60_000 });
+  const states = await drawn(element);
+  expect(states).toEqual(await held(element));
   return states;
 }
 
@@ -100,7 +100,7 @@ test('free play with the keyboard and held messages is repeated by its copied li
     await expect(replica(page, name).locator('[data-key=room] button')).toBeFocused();
   }
   await expect(page.getByText('3 different states')).toBeVisible();
-  expect(await drawn(page)).toEqual(await held(page));
+  expect(await drawn(page)).toEqual(await held(playground(page)));
   await button(page, 'Hold messages').click();
   await expect(page.getByText('All in sync')).toBeVisible({ timeout: 60_000 });
   await expect(page.locator('.playground')).toHaveAttribute('aria-busy', 'false', { timeout: 60_000 });
@@ -111,7 +111,7 @@ test('free play with the keyboard and held messages is repeated by its copied li
   await expect(copy.getByRole('log').locator('p')).toHaveText(
     await page.getByRole('log').locator('p').allTextContents(),
   );
-  expect(await drawn(copy)).toEqual(await held(page));
+  expect(await drawn(copy)).toEqual(await held(playground(page)));
   expect((await drawn(copy))[0]?.room.toSorted()).toEqual(['<i>Ada', '<i>Dev']);
 });
 
@@ -124,9 +124,10 @@ test('a damaged link starts the tour, and says so', async ({ visit }) => {
 test('a page of the docs plays its scene on a phone, and nothing travels with reduced motion @gate', async ({
   visit,
 }) => {
-  const { page } = await visit({ path: 'docs/concepts/siblings.html', reducedMotion: 'reduce', ...SMALL_PHONE });
-  await expect(page.locator('.replica')).toHaveCount(3);
-  const places = await playground(page).evaluateHandle(({ shadowRoot }) => {
+  const { page } = await visit({ path: 'docs/how-it-works.html', reducedMotion: 'reduce', ...SMALL_PHONE });
+  const scene = page.locator('gossipstore-playground[scene=siblings]');
+  await expect(scene.locator('.replica')).toHaveCount(3);
+  const places = await scene.evaluateHandle(({ shadowRoot }) => {
     const places = new Set<string>();
     const record = () => {
       for (const { style } of shadowRoot?.querySelectorAll<HTMLElement>('.parcel') ?? []) places.add(style.top);
@@ -134,7 +135,7 @@ test('a page of the docs plays its scene on a phone, and nothing travels with re
     new MutationObserver(record).observe(shadowRoot as Node, { subtree: true, attributes: true, childList: true });
     return places;
   });
-  expect(lunches(await takeStep(page))).toEqual(Array(3).fill('pizza+ramen'));
+  expect(lunches(await takeStep(page, scene))).toEqual(Array(3).fill('pizza+ramen'));
   // Each direction of the two links has one place.
   expect(await places.evaluate(({ size }) => size > 0 && size <= 4)).toBe(true);
   await expectAccessible(page);

@@ -9,7 +9,7 @@ const PAGES = [
   'docs/',
   'docs/start/five-minutes.html',
   'docs/choose/comparison.html',
-  'docs/concepts/siblings.html',
+  'docs/how-it-works.html',
   'docs/api/@gossipstore/core/interfaces/Collection.html',
   'docs/errors.html',
   'examples/',
