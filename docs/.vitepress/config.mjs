@@ -93,8 +93,7 @@ const SECTIONS = {
     Versions: 'versions',
   },
   Choose: {
-    'When not to use it': 'choose/when-not',
-    Comparison: 'choose/comparison',
+    'Is it right for your app?': 'choose',
     Speed: 'performance',
     'The size of the download': 'download',
   },

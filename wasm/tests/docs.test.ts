@@ -47,7 +47,7 @@ for (const name of [
 
 const docs = readdirSync(join(ROOT, 'docs')).flatMap((name) => {
   if (name.endsWith('.md')) return [`docs/${name}`];
-  const isSection = ['start', 'guides', 'choose', 'internals'].includes(name);
+  const isSection = ['start', 'guides', 'internals'].includes(name);
   return isSection ? readdirSync(join(ROOT, 'docs', name)).map((page) => `docs/${name}/${page}`) : [];
 });
 

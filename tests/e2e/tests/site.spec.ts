@@ -8,7 +8,7 @@ import { chromiumOnly } from '../world.ts';
 const PAGES = [
   'docs/',
   'docs/start/five-minutes.html',
-  'docs/choose/comparison.html',
+  'docs/choose.html',
   'docs/how-it-works.html',
   'docs/api/@gossipstore/core/interfaces/Collection.html',
   'docs/errors.html',
