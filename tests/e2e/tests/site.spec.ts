@@ -24,19 +24,37 @@ test('the board leads to the docs, their search finds a guide, and they lead bac
   const { page } = await visit();
   await page.getByRole('link', { name: 'Docs' }).click();
   await page.getByRole('button', { name: 'Search' }).click();
-  const guides = { pagination: 'Long lists', 'audit log': 'History and audit', sum: 'Totals', csv: 'Import a CSV' };
-  for (const [words, title] of Object.entries(guides)) {
-    await page.getByRole('searchbox').fill(words);
-    await expect(page.getByRole('option').first()).toContainText(title);
-  }
   await page.getByRole('searchbox').fill('fractional indexing');
   await page.getByRole('link', { name: /Ordered lists/ }).click();
-  await expect(page.getByRole('heading', { level: 1 })).toContainText('Ordered lists');
-  expect(await page.evaluate(async () => (await fetch('../llms.txt')).text())).toContain(
-    '/docs/guides/ordered-lists.md',
-  );
+  await expect(page.getByRole('heading', { level: 1 })).toContainText('Model your data');
+  expect(await page.evaluate(async () => (await fetch('../llms.txt')).text())).toContain('/docs/guides/data.md');
   await page.getByRole('link', { name: 'Board', exact: true }).click();
   await expect(page).toHaveTitle(/^Lisbon/);
+});
+
+/** Words that people search for, and the section that must come first. */
+const SEARCHES = {
+  logout: 'guides/accounts.html#sign-out-logout',
+  'not syncing': 'guides/testing.html#if-a-store-is-not-syncing',
+  permissions: 'guides/members.html#members-roles-and-permissions',
+  'read-only': 'guides/invitations.html#share-read-only-or-limit-a-link',
+  'self-host': 'deploy.html#deploy-in-five-minutes-self-host-a-relay',
+  pagination: 'guides/queries.html#pagination',
+  'audit log': 'guides/recipes.html#history-and-audit-log',
+  sum: 'guides/queries.html#keep-a-sum-for-each-group-up-to-date',
+  csv: 'guides/large-data.html#import-a-csv-file',
+};
+
+test('the search of the docs lists the right guide first', async ({ visit }) => {
+  const { page } = await visit({ path: 'docs/' });
+  // The button works only after the page's hydration.
+  await page.waitForFunction(() => '__vue_app__' in (document.getElementById('app') ?? {}));
+  await page.getByRole('button', { name: 'Search' }).click();
+  for (const [words, section] of Object.entries(SEARCHES)) {
+    await page.getByRole('searchbox').fill(words);
+    const first = page.getByRole('option').first().getByRole('link');
+    await expect.soft(first, words).toHaveAttribute('href', `/docs/${section}`);
+  }
 });
 
 test('an example runs twice beside its source, and gets its sample data once @gate', async ({ visit }) => {
