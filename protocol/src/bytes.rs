@@ -1,7 +1,6 @@
 //! Reading and writing primitive values: bytes, varints and text.
 
 use alloc::vec::Vec;
-use core::fmt;
 
 /// Reads from a slice, never beyond its end.
 #[derive(Clone, Debug)]
@@ -104,16 +103,19 @@ impl<'a> Reader<'a> {
 }
 
 /// Why a [`Reader`] cannot read a value.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum DecodeError {
     /// The message ends too early.
+    #[error("the message ends too early")]
     Truncated,
     /// Surplus bytes follow the end of the message.
+    #[error("{bytes} surplus bytes follow the end of the message")]
     Trailing {
         /// The number of surplus bytes.
         bytes: usize,
     },
     /// A length or count exceeds its bound.
+    #[error("{field}: {length} exceeds the bound of {max}")]
     TooLong {
         /// The part of the message that is too long.
         field: &'static str,
@@ -123,21 +125,9 @@ pub enum DecodeError {
         max: u64,
     },
     /// A number is not valid at its position. The text names the field.
+    #[error("{0} is out of range")]
     OutOfRange(&'static str),
 }
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Truncated => write!(f, "the message ends too early"),
-            Self::Trailing { bytes } => write!(f, "{bytes} surplus bytes follow the end of the message"),
-            Self::TooLong { field, length, max } => write!(f, "{field}: {length} exceeds the bound of {max}"),
-            Self::OutOfRange(field) => write!(f, "{field} is out of range"),
-        }
-    }
-}
-
-impl core::error::Error for DecodeError {}
 
 /// Maps signed to unsigned numbers so that numbers near 0 stay small.
 #[inline]

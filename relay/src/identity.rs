@@ -2,8 +2,6 @@
 //! derived.
 
 use std::{
-    error::Error,
-    fmt,
     fs::{self, File, TryLockError},
     io::{self, Read as _, Write as _},
     path::{Path, PathBuf},
@@ -32,10 +30,11 @@ enum Origin {
 }
 
 /// The reason why an identity file cannot be used. No existing file has been changed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum IdentityError {
     /// The file exists but cannot be read.
+    #[error("cannot read the identity file {path}: {error}")]
     Unreadable {
         /// Path of the identity file.
         path: PathBuf,
@@ -43,21 +42,30 @@ pub enum IdentityError {
         error: io::Error,
     },
     /// The file does not contain a valid key.
+    #[error(
+        "the identity file {path} does not contain a libp2p key; restore a backup, or move it to get a new identity"
+    )]
     NotAKey {
         /// Path of the identity file.
         path: PathBuf,
     },
     /// Another running relay uses the file.
+    #[error("another relay uses the identity file {path}; choose a different file for each relay with --identity")]
     InUse {
         /// Path of the identity file.
         path: PathBuf,
     },
     /// The file of a cluster does not exist.
+    #[error(
+        "there is no identity file {path}, and a cluster never generates one; copy the relay's key there. For a \
+         new relay, start once without --database"
+    )]
     Missing {
         /// Path of the identity file.
         path: PathBuf,
     },
     /// The file does not exist and cannot be created.
+    #[error("cannot create the identity file {path}: {error}; choose another path with --identity")]
     NotCreated {
         /// Path of the identity file.
         path: PathBuf,
@@ -65,39 +73,6 @@ pub enum IdentityError {
         error: io::Error,
     },
 }
-
-impl fmt::Display for IdentityError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreadable { path, error } => {
-                write!(f, "cannot read the identity file {}: {error}", path.display())
-            }
-            Self::NotAKey { path } => write!(
-                f,
-                "the identity file {} does not contain a libp2p key; restore a backup, or move it to get a new identity",
-                path.display()
-            ),
-            Self::InUse { path } => write!(
-                f,
-                "another relay uses the identity file {}; choose a different file for each relay with --identity",
-                path.display()
-            ),
-            Self::Missing { path } => write!(
-                f,
-                "there is no identity file {}, and a cluster never generates one; copy the relay's key there. For a \
-                 new relay, start once without --database",
-                path.display()
-            ),
-            Self::NotCreated { path, error } => write!(
-                f,
-                "cannot create the identity file {}: {error}; choose another path with --identity",
-                path.display()
-            ),
-        }
-    }
-}
-
-impl Error for IdentityError {}
 
 impl Identity {
     /// Returns a new identity that is not stored in a file.

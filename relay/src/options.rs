@@ -1,6 +1,6 @@
 //! The options of a relay, and the errors that keep it from starting.
 
-use std::{error::Error, fmt, io, net::SocketAddr, time::Duration};
+use std::{io, net::SocketAddr, time::Duration};
 
 use libp2p::Multiaddr;
 
@@ -64,11 +64,12 @@ impl Options {
 }
 
 /// The reason why a relay did not start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
     /// The relay cannot listen on an address: another program uses it, or it belongs to another
     /// machine.
+    #[error("cannot listen on {address}: {}", explain_listen(error))]
     Listen {
         /// The address from the options.
         address: SocketAddr,
@@ -76,8 +77,10 @@ pub enum StartError {
         error: io::Error,
     },
     /// The options contain no address to listen on.
+    #[error("no address to listen on; give at least one")]
     NoAddress,
     /// The relay cannot keep mailboxes in its storage.
+    #[error("{}", explain_mailboxes(storage, error))]
     Mailboxes {
         /// The storage from the options.
         storage: Storage,
@@ -85,6 +88,11 @@ pub enum StartError {
         error: io::Error,
     },
     /// The storage has mailboxes of another key. Nothing was changed.
+    #[error(
+        "{storage} has mailboxes of another key{}, which no member would find; restore its relay.key, or \
+         give this relay an empty place with --data or --database",
+        owner.as_ref().map_or_default(|owner| format!(" ({owner})"))
+    )]
     OtherKey {
         /// The storage from the options.
         storage: Storage,
@@ -92,61 +100,40 @@ pub enum StartError {
         owner: Option<String>,
     },
     /// The keys for tokens cannot be read.
+    #[error("cannot verify tokens: {error}")]
     Tokens {
         /// The reason, with the path or the URL.
         error: io::Error,
     },
     /// The certificate or its key cannot be used.
+    #[error("cannot set up TLS: {error}")]
     Tls {
         /// The reason, with the path of the file.
         error: io::Error,
     },
     /// The transport could not be set up.
+    #[error("cannot set up the transport: {error}")]
     Transport {
         /// The underlying error.
         error: io::Error,
     },
 }
 
-impl fmt::Display for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Listen { address, error } if error.kind() == io::ErrorKind::AddrInUse => {
-                write!(
-                    f,
-                    "cannot listen on {address}: the address is in use; stop the other program or choose another port"
-                )
-            }
-            Self::Listen { address, error } if error.kind() == io::ErrorKind::PermissionDenied => write!(
-                f,
-                "cannot listen on {address}: ports below 1024 need root or the capability CAP_NET_BIND_SERVICE"
-            ),
-            Self::Tls { error } => write!(f, "cannot set up TLS: {error}"),
-            Self::Listen { address, error } => write!(f, "cannot listen on {address}: {error}"),
-            Self::NoAddress => write!(f, "no address to listen on; give at least one"),
-            Self::Tokens { error } => write!(f, "cannot verify tokens: {error}"),
-            Self::Mailboxes {
-                storage: Storage::Cluster(_),
-                error,
-            } => write!(f, "cannot use the cluster: {}", error.to_string().replace('\n', " ")),
-            Self::Mailboxes {
-                storage: Storage::Folder(data),
-                error,
-            } => write!(
-                f,
-                "cannot keep mailboxes in {}: {error}; choose another folder with --data, or turn mailboxes off with \
-                 --no-mailboxes",
-                data.display()
-            ),
-            Self::OtherKey { storage, owner } => write!(
-                f,
-                "{storage} has mailboxes of another key{}, which no member would find; restore its relay.key, or \
-                 give this relay an empty place with --data or --database",
-                owner.as_ref().map_or_else(String::new, |owner| format!(" ({owner})"))
-            ),
-            Self::Transport { error } => write!(f, "cannot set up the transport: {error}"),
-        }
+fn explain_listen(error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::AddrInUse => "the address is in use; stop the other program or choose another port".into(),
+        io::ErrorKind::PermissionDenied => "ports below 1024 need root or the capability CAP_NET_BIND_SERVICE".into(),
+        _ => error.to_string(),
     }
 }
 
-impl Error for StartError {}
+fn explain_mailboxes(storage: &Storage, error: &io::Error) -> String {
+    match storage {
+        Storage::Cluster(_) => format!("cannot use the cluster: {}", error.to_string().replace('\n', " ")),
+        Storage::Folder(data) => format!(
+            "cannot keep mailboxes in {}: {error}; choose another folder with --data, or turn mailboxes off with \
+             --no-mailboxes",
+            data.display()
+        ),
+    }
+}

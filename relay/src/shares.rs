@@ -3,8 +3,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
-    error::Error,
-    fmt,
     hash::Hash,
 };
 
@@ -29,16 +27,9 @@ pub(crate) struct Shares<K> {
 }
 
 /// The error when no item is available for a source. Nothing has changed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("no capacity left for this address")]
 pub(crate) struct Full;
-
-impl fmt::Display for Full {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("no capacity left for this address")
-    }
-}
-
-impl Error for Full {}
 
 impl<K: Copy + Eq + Hash> Shares<K> {
     pub(crate) fn new(capacity: usize, per_source: usize) -> Self {

@@ -1,7 +1,5 @@
 //! The limits of a cache.
 
-use core::fmt;
-
 /// The limits of a cache: a number of entries, a number of bytes, or both. [`Limits::new`] rejects
 /// limits of zero.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,21 +58,12 @@ impl Default for Limits {
 }
 
 /// The reason why [`Limits::new`] rejected its arguments.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum LimitError {
     /// The limit on entries is zero.
+    #[error("the item limit of a cache must be at least 1; omit it for no limit")]
     ZeroItems,
     /// The limit on bytes is zero.
+    #[error("the byte limit of a cache must be at least 1; omit it for no limit")]
     ZeroBytes,
 }
-
-impl fmt::Display for LimitError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::ZeroItems => "the item limit of a cache must be at least 1; omit it for no limit",
-            Self::ZeroBytes => "the byte limit of a cache must be at least 1; omit it for no limit",
-        })
-    }
-}
-
-impl core::error::Error for LimitError {}

@@ -13,7 +13,6 @@
 //! The checksum detects accidental damage. It does not protect against an attacker.
 
 use alloc::{string::String, vec::Vec};
-use core::fmt;
 
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 use sha2::{Digest as _, Sha256};
@@ -62,12 +61,17 @@ pub struct Invitation {
 }
 
 /// Why text is not a valid invitation.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvitationError {
     /// The text is empty.
+    #[error("the invitation is empty; copy the whole link")]
     Empty,
     /// The text contains a character that no invitation has.
+    #[error(
+        "character {at} of the invitation is '{}', which no invitation contains; copy the whole link, and nothing else",
+        found.escape_default()
+    )]
     Character {
         /// The invalid character.
         found: char,
@@ -75,6 +79,7 @@ pub enum InvitationError {
         at: usize,
     },
     /// The end of the invitation is missing.
+    #[error("the invitation is cut off after {found} of {expected} characters; copy the whole link")]
     Truncated {
         /// The number of characters given.
         found: usize,
@@ -82,6 +87,7 @@ pub enum InvitationError {
         expected: usize,
     },
     /// Further characters follow the invitation.
+    #[error("the invitation has {expected} characters, but {found} were given; copy the link, and nothing else")]
     Trailing {
         /// The number of characters given.
         found: usize,
@@ -89,44 +95,15 @@ pub enum InvitationError {
         expected: usize,
     },
     /// The checksum does not match: some characters were changed.
+    #[error("the invitation was changed on its way; copy the link again, or ask for a new one")]
     Damaged,
     /// This software does not support the version of the invitation.
+    #[error("the invitation has version {0}, which this software does not support; update the software")]
     Version(u8),
     /// The invitation is undamaged, but its contents are not valid.
+    #[error("the invitation {0}; ask for a new one")]
     Malformed(&'static str),
 }
-
-impl fmt::Display for InvitationError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Empty => write!(f, "the invitation is empty; copy the whole link"),
-            Self::Character { found, at } => write!(
-                f,
-                "character {at} of the invitation is '{}', which no invitation contains; copy the whole link, and nothing else",
-                found.escape_default()
-            ),
-            Self::Truncated { found, expected } => write!(
-                f,
-                "the invitation is cut off after {found} of {expected} characters; copy the whole link"
-            ),
-            Self::Trailing { found, expected } => write!(
-                f,
-                "the invitation has {expected} characters, but {found} were given; copy the link, and nothing else"
-            ),
-            Self::Damaged => write!(
-                f,
-                "the invitation was changed on its way; copy the link again, or ask for a new one"
-            ),
-            Self::Version(version) => write!(
-                f,
-                "the invitation has version {version}, which this software does not support; update the software"
-            ),
-            Self::Malformed(problem) => write!(f, "the invitation {problem}; ask for a new one"),
-        }
-    }
-}
-
-impl core::error::Error for InvitationError {}
 
 impl Invitation {
     /// Encodes the invitation as text.

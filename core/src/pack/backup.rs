@@ -6,7 +6,7 @@
 //! ```
 
 use alloc::{sync::Arc, vec, vec::Vec};
-use core::{fmt, mem};
+use core::mem;
 
 use super::{Chunk, PackReader, PackRoot, Recorder, index::shorten};
 use crate::{
@@ -29,14 +29,20 @@ const HEAD_BYTES: usize = MAGIC.len() + 1 + 16 + 8 + 32 + CHECKSUM_BYTES;
 const EVENTS_PER_STEP: usize = 4_000;
 
 /// The reason why a file is not a valid backup.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BackupError {
     /// It is another kind of file.
+    #[error("the file is not a GossipStore export")]
     WrongFormat,
     /// The file has this other version of the format.
+    #[error(
+        "the file has version {0}, and this GossipStore reads version {VERSION}; use {age} one",
+        age = if *.0 > VERSION { "a newer" } else { "an older" }
+    )]
     Version(u8),
     /// The file is damaged or truncated.
+    #[error("the file is damaged or was cut short; use another copy")]
     Damaged,
 }
 
@@ -192,19 +198,3 @@ impl Import {
         })
     }
 }
-
-impl fmt::Display for BackupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::WrongFormat => write!(f, "the file is not a GossipStore export"),
-            Self::Version(version) => write!(
-                f,
-                "the file has version {version}, and this GossipStore reads version {VERSION}; use {} one",
-                if *version > VERSION { "a newer" } else { "an older" }
-            ),
-            Self::Damaged => write!(f, "the file is damaged or was cut short; use another copy"),
-        }
-    }
-}
-
-impl core::error::Error for BackupError {}

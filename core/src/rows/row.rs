@@ -1,7 +1,6 @@
 //! A row as a reader gets it.
 
 use alloc::vec::Vec;
-use core::fmt;
 
 use super::{
     DocumentVersion, Fields, ROW_BYTES_MAX, RowKey, RowVersion, ValueSource, cbor, documents_in,
@@ -72,13 +71,18 @@ pub struct FieldAuthor {
 }
 
 /// Why a row cannot be read.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Unreadable {
     /// An entry holds bytes that no honest replica writes.
+    #[error("it is malformed")]
     Malformed,
     /// The row is larger than [`ROW_BYTES_MAX`].
+    #[error("it is larger than 16 MiB")]
     TooLarge,
     /// A value is not on this device.
+    #[error(
+        "a part of it is not on this device, and no connected member has it (it is fetched from the next one that does)"
+    )]
     ValueLost,
 }
 
@@ -171,15 +175,3 @@ fn merge_fields(
     map.extend(pairs);
     Ok(map.into())
 }
-
-impl fmt::Display for Unreadable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Malformed => "it is malformed",
-            Self::TooLarge => "it is larger than 16 MiB",
-            Self::ValueLost => "a part of it is not on this device, and no connected member has it (it is fetched from the next one that does)",
-        })
-    }
-}
-
-impl core::error::Error for Unreadable {}

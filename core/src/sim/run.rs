@@ -1,7 +1,6 @@
 //! A run of one seed, from its profile to its outcome.
 
 use alloc::{format, string::String, vec::Vec};
-use core::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::{
@@ -24,7 +23,8 @@ pub struct Outcome {
 }
 
 /// A violation of the guarantees by a replica.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("seed {seed} step {step}: {message}")]
 pub struct Violation {
     /// The seed of the run.
     pub seed: u64,
@@ -33,14 +33,6 @@ pub struct Violation {
     /// The description.
     pub message: String,
 }
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "seed {} step {}: {}", self.seed, self.step, self.message)
-    }
-}
-
-impl core::error::Error for Violation {}
 
 impl Violation {
     /// Returns the command that replays the run. It reproduces runs of [`run`] only, because it

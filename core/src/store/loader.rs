@@ -7,7 +7,6 @@
 //! because another program may have written the records.
 
 use alloc::vec::Vec;
-use core::fmt;
 
 use super::{
     OwnAuthors, Store,
@@ -23,17 +22,21 @@ use crate::{
 
 /// Why the events on a disk are not the contents of a store. The remedy is to open an empty store
 /// and to fetch the data from peers.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LoadError {
     /// The event number of a dot is out of range.
+    #[error("the event number of {0} is out of range")]
     DotNumber(Dot),
     /// The version vector does not cover an event that is stored, removed or in the frontier. The
     /// vector is too old, or an update of it was lost.
+    #[error("{0} is stored but not covered by the version vector")]
     NotCovered(Dot),
     /// An event is stored twice.
+    #[error("{0} is stored twice")]
     Duplicate(Dot),
     /// An entry is live although a stored event removes it. The removal was lost.
+    #[error("{0} is live although a stored event removes it")]
     NotRemoved(Dot),
 }
 
@@ -185,16 +188,3 @@ fn check_number(dot: &Dot) -> Result<(), LoadError> {
         Err(LoadError::DotNumber(*dot))
     }
 }
-
-impl fmt::Display for LoadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::DotNumber(dot) => write!(f, "the event number of {dot} is out of range"),
-            Self::NotCovered(dot) => write!(f, "{dot} is stored but not covered by the version vector"),
-            Self::Duplicate(dot) => write!(f, "{dot} is stored twice"),
-            Self::NotRemoved(dot) => write!(f, "{dot} is live although a stored event removes it"),
-        }
-    }
-}
-
-impl core::error::Error for LoadError {}

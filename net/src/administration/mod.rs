@@ -7,7 +7,7 @@ mod lock_out;
 mod options;
 mod reading;
 
-use std::{error::Error, fmt, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use gossipstore_core::{
     id::MemberId,
@@ -56,12 +56,17 @@ pub struct InviteOptions {
 }
 
 /// Why a member or an invitation was not changed.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum MembersError {
     /// The rules do not allow it. Nothing was changed.
-    Refused(MemberError),
+    #[error(transparent)]
+    Refused(#[from] MemberError),
     /// Too few mailboxes have answered, or have taken the change.
+    #[error(
+        "a mailbox cannot be used ({reason}); try again when that is mended{}",
+        option.map_or_default(|option| format!(", or pass `{option}` and lose the writes and changes of members that only it has"))
+    )]
     MailboxUnreachable {
         /// Why the first of the others has not.
         reason: String,
@@ -69,21 +74,37 @@ pub enum MembersError {
         option: Option<&'static str>,
     },
     /// The store had other members, which no mailbox lists now. Nothing was changed.
+    #[error(
+        "the store had other members, whom no mailbox shows now, and who would lose their roles; resume after one of them was online, or pass `skipSilentRelays`"
+    )]
     MembersLost,
     /// The store has no mailboxes, and none of its other writers is linked. Nothing was changed.
+    #[error(
+        "the store has no mailbox and no other writer is online, so newcomers may be unknown here; try again later, or pass `force`"
+    )]
     NoWriterLinked,
     /// No mailbox knows the member yet, or it waits for an admin. Nothing was changed.
+    #[error(
+        "no mailbox lists this member yet, so its keys cannot be replaced; try again when an admin has been online or has accepted it"
+    )]
     NotAccepted,
     /// Writes or files exist only on this device. Nothing was changed.
+    #[error("some writes or files exist only on this device; sync first, or pass `discard`")]
     UnsavedWrites,
     /// A relay's address is invalid, or the system provides no random bytes. Nothing was changed.
+    #[error(transparent)]
     Setup(OpenError),
     /// The member has stranded writes, which its removal would give up. Nothing was changed.
+    #[error(
+        "this member has stranded writes, which its removal would give up; accept them first, make it a reader for now, or pass `force`"
+    )]
     StrandedWrites,
     /// The name of the store or its relays do not fit an invitation. Nothing was changed.
-    Invitation(InvitationError),
+    #[error(transparent)]
+    Invitation(#[from] InvitationError),
     /// The store is closed, or the change is made but not durable.
-    Store(StoreError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
 }
 
 impl Members {
@@ -331,53 +352,3 @@ impl InviteOptions {
             .ok_or(MemberError::InvalidTerms)
     }
 }
-
-impl From<MemberError> for MembersError {
-    fn from(error: MemberError) -> Self {
-        Self::Refused(error)
-    }
-}
-
-impl From<InvitationError> for MembersError {
-    fn from(error: InvitationError) -> Self {
-        Self::Invitation(error)
-    }
-}
-
-impl From<StoreError> for MembersError {
-    fn from(error: StoreError) -> Self {
-        Self::Store(error)
-    }
-}
-
-impl fmt::Display for MembersError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(error) => error.fmt(f),
-            Self::MailboxUnreachable { reason, option } => {
-                write!(f, "a mailbox cannot be used ({reason}); try again when that is mended")?;
-                option.map_or(Ok(()), |option| {
-                    write!(f, ", or pass `{option}` and lose the writes and changes of members that only it has")
-                })
-            }
-            Self::MembersLost => f.write_str(
-                "the store had other members, whom no mailbox shows now, and who would lose their roles; resume after one of them was online, or pass `skipSilentRelays`",
-            ),
-            Self::NoWriterLinked => f.write_str(
-                "the store has no mailbox and no other writer is online, so newcomers may be unknown here; try again later, or pass `force`",
-            ),
-            Self::NotAccepted => f.write_str(
-                "no mailbox lists this member yet, so its keys cannot be replaced; try again when an admin has been online or has accepted it",
-            ),
-            Self::UnsavedWrites => f.write_str("some writes or files exist only on this device; sync first, or pass `discard`"),
-            Self::Setup(error) => error.fmt(f),
-            Self::StrandedWrites => f.write_str(
-                "this member has stranded writes, which its removal would give up; accept them first, make it a reader for now, or pass `force`",
-            ),
-            Self::Invitation(error) => error.fmt(f),
-            Self::Store(error) => error.fmt(f),
-        }
-    }
-}
-
-impl Error for MembersError {}

@@ -27,7 +27,8 @@ pub struct Download {
 }
 
 /// The reason why a request has failed.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{reason}")]
 pub struct HttpError {
     /// The HTTP status. `None` if there was no answer.
     pub status: Option<u16>,
@@ -63,11 +64,3 @@ impl HttpError {
         }
     }
 }
-
-impl fmt::Display for HttpError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.reason)
-    }
-}
-
-impl std::error::Error for HttpError {}

@@ -12,7 +12,7 @@
 //! ```
 
 use std::{
-    fmt, io,
+    io,
     pin::Pin,
     task::{Context, Poll, ready},
 };
@@ -24,16 +24,9 @@ use futures::{AsyncRead, AsyncWrite};
 const ACK_UNIT_BYTES: usize = 32 * 1024;
 
 /// The other end acknowledged zero bytes, or more than were sent.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("it acknowledged data that was never sent")]
 pub(crate) struct AckOverflow;
-
-impl fmt::Display for AckOverflow {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "it acknowledged data that was never sent")
-    }
-}
-
-impl std::error::Error for AckOverflow {}
 
 /// The writing end of a stream. It accepts data only while the unacknowledged bytes fit into the
 /// window.

@@ -5,7 +5,7 @@
 
 use std::{
     collections::VecDeque,
-    fmt, io,
+    io,
     pin::Pin,
     task::{Context, Poll, ready},
 };
@@ -16,26 +16,17 @@ use futures::{AsyncRead, AsyncWrite};
 const LENGTH_BYTES_MAX: usize = 3;
 
 /// Why no more frames can be read.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum ReadError {
     /// The other end announced a frame above the length limit.
+    #[error("the announced frame has {bytes} bytes; at most {max} are allowed")]
     TooLong { bytes: u32, max: usize },
     /// The other end closed the stream.
+    #[error("it was closed")]
     Closed,
     /// The stream broke.
+    #[error("it broke: {0}")]
     Io(io::Error),
-}
-
-impl fmt::Display for ReadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TooLong { bytes, max } => {
-                write!(f, "the announced frame has {bytes} bytes; at most {max} are allowed")
-            }
-            Self::Closed => write!(f, "it was closed"),
-            Self::Io(error) => write!(f, "it broke: {error}"),
-        }
-    }
 }
 
 /// Writes frames in order. The caller has to limit the number of waiting frames.

@@ -34,7 +34,6 @@ mod window;
 
 use std::{
     collections::{HashMap, VecDeque},
-    fmt,
     task::{Context, Poll},
 };
 
@@ -89,27 +88,15 @@ pub(crate) struct Links {
 }
 
 /// Why a connection was refused.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum Denied {
     /// There is a better connection to the same member.
+    #[error("there is a better connection to this member")]
     Redundant,
     /// There are [`LINKS_MAX`] other links, or too many connections that have not authenticated.
+    #[error("{LINKS_MAX} devices are linked already, or too many connections are authenticating")]
     Full,
 }
-
-impl fmt::Display for Denied {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Redundant => write!(f, "there is a better connection to this member"),
-            Self::Full => write!(
-                f,
-                "{LINKS_MAX} devices are linked already, or too many connections are authenticating"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for Denied {}
 
 impl Links {
     /// Makes the behaviour without any links. Peers in `relays` never become links.

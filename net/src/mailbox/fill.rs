@@ -1,8 +1,6 @@
 //! Copies a store to all its mailboxes, and proves that each copy is complete. That is how a store
 //! moves to another relay.
 
-use std::{error::Error, fmt};
-
 use gossipstore_core::roster::MemberError;
 
 use super::{Mailboxes, relay_copy::RelayCopy};
@@ -11,15 +9,19 @@ use crate::status::{Access, MailboxState, Status};
 const STRANDED: &str = "it has writes only from a removed member; wait for a writer that has them, or accept them";
 
 /// Why a mailbox may lack a part of the store. The others are filled all the same.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum FillError {
     /// This member may not upload.
+    #[error("only a writer can fill mailboxes; ask one to do it")]
     NotAWriter,
     /// Another device has signed this one out.
+    #[error("{}", MemberError::SignedOut)]
     SignedOut,
     /// The store has no relays.
+    #[error("the store has no mailboxes; open it with relays, and with their mailboxes")]
     NoRelays,
     /// A mailbox could not be read or written.
+    #[error("the mailbox at {relay} is not complete: {reason}; mend that, and try again")]
     Incomplete {
         /// The address of its relay.
         relay: String,
@@ -76,21 +78,3 @@ fn problem_of<'a>(relay: &str, status: &'a Status) -> Option<&'a str> {
         Some(mailbox) => Some(mailbox.error.as_deref().unwrap_or("the store is closed")),
     }
 }
-
-impl fmt::Display for FillError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotAWriter => f.write_str("only a writer can fill mailboxes; ask one to do it"),
-            Self::SignedOut => MemberError::SignedOut.fmt(f),
-            Self::NoRelays => f.write_str("the store has no mailboxes; open it with relays, and with their mailboxes"),
-            Self::Incomplete { relay, reason } => {
-                write!(
-                    f,
-                    "the mailbox at {relay} is not complete: {reason}; mend that, and try again"
-                )
-            }
-        }
-    }
-}
-
-impl Error for FillError {}

@@ -274,39 +274,21 @@ pub struct Part<'a> {
 }
 
 /// Why bytes are not a valid request.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RequestError {
     /// The member uses another version of the mailbox protocol.
+    #[error("the member uses protocol version {0}, this relay uses version {VERSION}")]
     Version(u8),
     /// The request was damaged on its way.
+    #[error("its checksum is wrong, so it was damaged on its way")]
     Checksum,
     /// This version has no action with this number.
+    #[error("action {0} is unknown")]
     UnknownAction(u8),
     /// A field is malformed.
-    Decode(DecodeError),
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
 }
-
-impl From<DecodeError> for RequestError {
-    fn from(error: DecodeError) -> Self {
-        Self::Decode(error)
-    }
-}
-
-impl fmt::Display for RequestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Version(version) => write!(
-                f,
-                "the member uses protocol version {version}, this relay uses version {VERSION}"
-            ),
-            Self::Checksum => f.write_str("its checksum is wrong, so it was damaged on its way"),
-            Self::UnknownAction(action) => write!(f, "action {action} is unknown"),
-            Self::Decode(error) => error.fmt(f),
-        }
-    }
-}
-
-impl core::error::Error for RequestError {}
 
 impl Action<'_> {
     /// Returns the lowest role that may ask for this action. `None` if the access key is enough.

@@ -1,7 +1,6 @@
 //! The stored operations of a store, and their meaning.
 
 use alloc::{sync::Arc, vec::Vec};
-use core::fmt;
 
 use super::{
     Column, Credential, Enrollment, Identity, Invitation, Member, Operation, OperationId, PackHash, Role, Statement,
@@ -27,13 +26,18 @@ pub enum Names {
 }
 
 /// Why offered operations were not merged. The log has not changed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum LogError {
     /// An operation that would be stored has a wrong signature.
+    #[error("an operation of the membership log has a wrong signature")]
     Signature,
     /// The bytes of an offer are no operations.
+    #[error("an operation of the membership log is malformed")]
     Malformed,
     /// An owner has handed the store over twice, and the offer has the other handover.
+    #[error(
+        "a former owner has handed the store over twice, and this relay follows the other owner; move to another relay"
+    )]
     OwnerConflict,
 }
 
@@ -509,20 +513,6 @@ impl Log {
             .ok()
     }
 }
-
-impl fmt::Display for LogError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Signature => "an operation of the membership log has a wrong signature",
-            Self::Malformed => "an operation of the membership log is malformed",
-            Self::OwnerConflict => {
-                "a former owner has handed the store over twice, and this relay follows the other owner; move to another relay"
-            }
-        })
-    }
-}
-
-impl core::error::Error for LogError {}
 
 fn waiting_id(join: &Operation) -> OperationId {
     let mut id = join.id;

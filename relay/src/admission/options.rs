@@ -1,6 +1,6 @@
 //! The options of admission.
 
-use std::{error::Error, fmt, path::PathBuf, str::FromStr};
+use std::{fmt, path::PathBuf, str::FromStr};
 
 use hyper::Uri;
 
@@ -72,7 +72,8 @@ impl fmt::Debug for TokenKeys {
 pub struct AllowedOrigin(String);
 
 /// The error for a text that is no [`AllowedOrigin`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("give a scheme and a host without a path, such as https://app.example.org or https://*.example.org")]
 pub struct InvalidOrigin;
 
 impl AllowedOrigin {
@@ -116,14 +117,6 @@ impl FromStr for AllowedOrigin {
         Ok(Self(text.strip_suffix(default_port).unwrap_or(text).into()))
     }
 }
-
-impl fmt::Display for InvalidOrigin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("give a scheme and a host without a path, such as https://app.example.org or https://*.example.org")
-    }
-}
-
-impl Error for InvalidOrigin {}
 
 #[cfg(test)]
 mod tests {

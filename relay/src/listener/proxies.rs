@@ -1,6 +1,6 @@
 //! Trusted proxies: reverse proxies from which the relay accepts the address of the client.
 
-use std::{fmt, net::IpAddr, str::FromStr};
+use std::{net::IpAddr, str::FromStr};
 
 /// An IP address, or a network in CIDR notation: `127.0.0.1`, `10.0.0.0/8`, `2001:db8::/32`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -10,16 +10,9 @@ pub struct AddressRange {
 }
 
 /// The error for a text that is not a valid [`AddressRange`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("give an IP address, or a network such as 10.0.0.0/8")]
 pub struct InvalidRange;
-
-impl fmt::Display for InvalidRange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("give an IP address, or a network such as 10.0.0.0/8")
-    }
-}
-
-impl std::error::Error for InvalidRange {}
 
 impl AddressRange {
     /// Returns whether the range contains the address. An IPv4-mapped IPv6 address counts as its

@@ -13,7 +13,6 @@ mod name;
 mod options;
 
 use std::{
-    error::Error,
     fmt,
     io::{self, Read},
     ops::Range,
@@ -49,7 +48,8 @@ pub(crate) struct Room {
 
 /// The cause of an [`io::Error`]: the index has changed since it was read, so the work on the
 /// mailbox has to start over.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the mailbox has changed meanwhile")]
 pub(crate) struct Outdated;
 
 /// The operations of a storage. All of them block, and a write returns only when it is durable.
@@ -116,14 +116,6 @@ pub(crate) trait Objects: fmt::Debug + Send + Sync {
     /// Gives up the storage after the last write.
     fn close(&self) {}
 }
-
-impl fmt::Display for Outdated {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the mailbox has changed meanwhile")
-    }
-}
-
-impl Error for Outdated {}
 
 impl From<Outdated> for io::Error {
     fn from(outdated: Outdated) -> Self {

@@ -1,8 +1,6 @@
 //! Opening a replica from the records of a disk, one by one and in slices. Loading 100,000 entries
 //! takes a browser some hundred milliseconds.
 
-use core::fmt;
-
 use crate::{
     budget::Budget,
     disk::{DiskContents, DiskEntry, DiskError, DiskReader, PointReader, StoragePlanner},
@@ -17,14 +15,16 @@ use crate::{
 };
 
 /// Why the records on a disk do not form a valid replica.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpeningError {
     /// The records cannot be read: they are damaged or incomplete, belong to another store, or have
     /// a newer format.
-    Disk(DiskError),
+    #[error(transparent)]
+    Disk(#[from] DiskError),
     /// The records are intact, but their contents contradict each other.
-    Replica(LoadError),
+    #[error(transparent)]
+    Replica(#[from] LoadError),
 }
 
 /// A replica that is being loaded from the records of its disk.
@@ -194,26 +194,3 @@ impl Opener {
         self.loader.add_entry(entry, *persisted, self.reader.vector())
     }
 }
-
-impl From<DiskError> for OpeningError {
-    fn from(error: DiskError) -> Self {
-        Self::Disk(error)
-    }
-}
-
-impl From<LoadError> for OpeningError {
-    fn from(error: LoadError) -> Self {
-        Self::Replica(error)
-    }
-}
-
-impl fmt::Display for OpeningError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Disk(error) => write!(f, "{error}"),
-            Self::Replica(error) => write!(f, "{error}"),
-        }
-    }
-}
-
-impl core::error::Error for OpeningError {}
