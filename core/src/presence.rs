@@ -47,7 +47,7 @@ pub const THROTTLE_INTERVAL: Duration = Duration::from_millis(50);
 /// How far the clock of a presence may be ahead of the local clock. No honest and useful clock is
 /// further ahead. Without this bound, an attacker could publish another tab's presence with the
 /// greatest possible clock, and later messages of that tab would be ignored.
-pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+pub const CLOCK_SKEW_MAX: Duration = Duration::from_hours(24);
 
 /// Stands for the host of a presence that a tab knew before the replica was opened here. A real
 /// host has this id only by an unlikely coincidence.

@@ -41,7 +41,7 @@ impl Hlc {
 /// How far a remote timestamp may push this replica's clock ahead of the local time. A transaction
 /// whose timestamp is further ahead is still stored, because replicas that rejected it by their
 /// local time would diverge. The clock just does not follow it.
-pub const DRIFT_MAX: Duration = Duration::from_secs(5 * 60);
+pub const DRIFT_MAX: Duration = Duration::from_mins(5);
 
 /// The hybrid logical clock of one replica. Its timestamps strictly increase, and they exceed every
 /// observed timestamp that is not more than [`DRIFT_MAX`] ahead of the local time.

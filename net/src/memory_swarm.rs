@@ -13,7 +13,7 @@ use libp2p::{
 };
 
 /// Long enough that no connection is closed as idle while a test does something else.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Returns a swarm with the behaviour that `behaviour` makes for its peer id, and its address.
 pub(crate) fn swarm<B: NetworkBehaviour>(behaviour: impl FnOnce(PeerId) -> B) -> (Swarm<B>, Multiaddr) {

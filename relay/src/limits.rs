@@ -55,7 +55,7 @@ impl Default for Limits {
             circuits: 8_192,
             circuits_per_peer: 128,
             connections_per_address: 256,
-            circuit_duration: Duration::from_secs(2 * 60 * 60),
+            circuit_duration: Duration::from_hours(2),
             circuit_bytes: 1024 * MIB,
             circuit_bytes_per_second: MIB,
             address_bytes_per_second: 8 * MIB,
@@ -69,7 +69,7 @@ impl Default for Limits {
 const BURST_SECONDS: u64 = 32;
 
 /// Lifetime of a reservation. Members renew it automatically.
-pub(crate) const RESERVATION_DURATION: Duration = Duration::from_secs(60 * 60);
+pub(crate) const RESERVATION_DURATION: Duration = Duration::from_hours(1);
 
 /// Rate limit for the reservation and circuit requests of one address. Many members may share an
 /// address (a school, an office), and they all reconnect at once after a restart of the relay.

@@ -10,7 +10,7 @@ use std::{
 use prometheus_client::metrics::{counter::Counter, family::Family};
 
 /// Interval at which the refusals are logged, if there were any.
-pub(crate) const LOG_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 type Totals = Family<[(&'static str, &'static str); 1], Counter>;
 

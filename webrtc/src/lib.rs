@@ -68,40 +68,36 @@
 mod address;
 mod behaviour;
 mod candidates;
-#[cfg(target_arch = "wasm32")]
-mod channel;
 mod config;
-#[cfg(target_arch = "wasm32")]
-mod connection;
 mod error;
 mod framing;
 mod handler;
-#[cfg(target_arch = "wasm32")]
-mod handshake;
-#[cfg(target_arch = "wasm32")]
-mod js_error;
-#[cfg(target_arch = "wasm32")]
-mod outbound;
-#[cfg(target_arch = "wasm32")]
-mod peer;
 mod request;
 mod signaling;
 mod state;
-#[cfg(target_arch = "wasm32")]
-mod stream;
-#[cfg(target_arch = "wasm32")]
-mod transport;
 mod turn;
 
 pub use address::is_circuit;
 pub use behaviour::Behaviour;
 pub use candidates::Obstacle;
 pub use config::{Config, IceServer};
-#[cfg(target_arch = "wasm32")]
-pub use connection::Connection;
 pub use error::{ConnectionError, Error};
 pub use handler::Handler;
-#[cfg(target_arch = "wasm32")]
-pub use stream::Stream;
-#[cfg(target_arch = "wasm32")]
-pub use transport::{Transport, new};
+
+cfg_select! {
+    target_arch = "wasm32" => {
+        mod channel;
+        mod connection;
+        mod handshake;
+        mod js_error;
+        mod outbound;
+        mod peer;
+        mod stream;
+        mod transport;
+
+        pub use connection::Connection;
+        pub use stream::Stream;
+        pub use transport::{Transport, new};
+    }
+    _ => {}
+}

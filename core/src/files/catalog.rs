@@ -29,20 +29,20 @@ use crate::{
 pub const BUCKETS: u8 = 64;
 
 /// How long the answer of a mailbox allows an eviction.
-pub const CONFIRMATION_LIFETIME: Duration = Duration::from_secs(10 * 60);
+pub const CONFIRMATION_LIFETIME: Duration = Duration::from_mins(10);
 
 /// How long a file stays after its last reference, for undo and for copies that were made offline.
-const GARBAGE_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
+const GARBAGE_RETENTION: Duration = Duration::from_hours(24);
 
 /// How long a file stays after its last reference and its last use, also if space is needed. An
 /// undo may follow, or the file may be about to get its first reference.
-const GARBAGE_RETENTION_MIN: Duration = Duration::from_secs(10 * 60);
+const GARBAGE_RETENTION_MIN: Duration = Duration::from_mins(10);
 
 /// How long a file with a note stays after its last use. It lets the next visit resume a transfer.
-const NOTED_RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+const NOTED_RETENTION: Duration = Duration::from_hours(90 * 24);
 
 /// A use is stored only if the one before is older than this.
-const USE_RESOLUTION: Duration = Duration::from_secs(60);
+const USE_RESOLUTION: Duration = Duration::from_mins(1);
 
 /// The files of which a device has parts.
 #[derive(Clone, Debug, Default)]

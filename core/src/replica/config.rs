@@ -113,7 +113,7 @@ impl Config {
             gap_timeout: Duration::from_millis(300),
             repair_delay: Duration::from_millis(1_500),
             digest_delay: Duration::from_millis(150),
-            anti_entropy_interval: Duration::from_secs(180),
+            anti_entropy_interval: Duration::from_mins(3),
             event_bytes_max: Frame::PAYLOAD_BYTES_MAX,
             leaves_bytes_max: 16 * 1024,
             vector_authors_max: 1_024,

@@ -10,7 +10,7 @@ use crate::{
 
 /// A member's further names and keys in one period are left out. A later exchange brings the last.
 const CHANGES_MAX: usize = 20;
-const PERIOD: Duration = Duration::from_secs(60);
+const PERIOD: Duration = Duration::from_mins(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Throttle {

@@ -30,7 +30,7 @@ const STEP_BYTES: usize = 256 * 1024;
 const DIRTY_ROWS_MAX: usize = 20_000;
 
 /// An index that is not declared, and was not used for this long, is dropped when another is built.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The most indexes. Each takes about 40 bytes for a row with a short id.
 const INDEXES_MAX: usize = 64;

@@ -27,7 +27,7 @@ fn the_bytes_of_files_and_of_an_expiring_put_never_change() {
     rows::write(
         &mut driver,
         [Operation::Expiring(
-            Duration::from_secs(60),
+            Duration::from_mins(1),
             Operation::Key(put("a", "b")).into(),
         )],
     );

@@ -60,7 +60,7 @@ fn a_merge_drops_the_values_of_lowest_rank_and_reports_them() {
 #[test]
 fn keeps_as_many_siblings_as_the_limit_allows() {
     let mut reader = crowded(16, |number| format!("value {number:02}"));
-    reader.advance_time(Duration::from_secs(60));
+    reader.advance_time(Duration::from_mins(1));
     assert_eq!((reader.values("k").len(), dropped(&reader)), (16, vec![]));
     assert_eq!(
         reader.replica.author(),
@@ -98,7 +98,7 @@ fn a_write_that_supersedes_all_siblings_prevents_the_merge() {
     let context = Some(reader.replica.siblings("k").context);
     let write = crate::support::put_with_context("k", "one for all", context);
     reader.transact([write]).expect("a valid write");
-    reader.advance_time(Duration::from_secs(60));
+    reader.advance_time(Duration::from_mins(1));
     assert_eq!(
         (reader.values("k"), dropped(&reader)),
         (vec!["one for all".to_owned()], vec![])

@@ -298,8 +298,8 @@ fn a_value_that_nobody_has_does_not_hold_back_its_sibling() {
     connect(&mut source, &mut newcomer);
     for _ in 0..5 {
         settle(&mut source, &mut newcomer);
-        source.advance_time(Duration::from_secs(60));
-        newcomer.advance_time(Duration::from_secs(60));
+        source.advance_time(Duration::from_mins(1));
+        newcomer.advance_time(Duration::from_mins(1));
     }
     assert_eq!((newcomer.replica.len(), deferred(&newcomer)), (1, 1));
 }

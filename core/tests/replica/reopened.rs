@@ -415,7 +415,7 @@ fn authors_accepted_from_several_liars_reach_others_within_hours() {
             // Connect as the same peer again.
             member.peers = peer;
             claim(&mut member, &mut stored, 200_000..350_000, false);
-            stored.driver.now = stored.driver.now + Duration::from_secs(30 * 60);
+            stored.driver.now = stored.driver.now + Duration::from_mins(30);
         }
         hours += 1;
     }

@@ -98,7 +98,7 @@ fn keeps_the_fields_of_200_members_who_write_offline() {
             write(member, [Operation::Row(key("r"), RowAction::Upsert([change].into()))]);
             meet(&mut hub, member);
         }
-        hub.advance_time(Duration::from_secs(60));
+        hub.advance_time(Duration::from_mins(1));
         let fields = decode(&read(&hub, "r").expect("the row exists").fields);
         assert_eq!(fields.as_map().map(Vec::len), Some(200 + usize::from(is_inserted)));
         assert!(
@@ -296,7 +296,7 @@ fn a_device_that_was_away_for_a_month_deletes_no_update_of_a_row_that_is_back() 
     meet(&mut cy, &mut ann);
     meet(&mut cy, &mut ben);
     write(&mut ann, [undo]);
-    cy.advance_time(Duration::from_secs(40 * 86_400));
+    cy.advance_time(Duration::from_hours(40 * 24));
     meet(&mut cy, &mut ann);
     assert_eq!(values(&ann, "title"), ["tea".into()]);
 }
@@ -315,7 +315,7 @@ fn a_reader_with_many_expired_keys_sleeps_until_it_may_write() {
     }
     assert!(ann.replica.poll_timeout().is_none_or(|at| at > ann.now));
     ann.feed(Input::SetRights(Rights::Write));
-    ann.advance_time(Duration::from_secs(60));
+    ann.advance_time(Duration::from_mins(1));
     assert_eq!(ann.replica.live_dots().count(), 0);
 }
 

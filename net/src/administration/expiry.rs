@@ -8,7 +8,7 @@ use gossipstore_core::{roster::Roster, time::Timestamp};
 use super::Members;
 
 /// The longest time between two looks at the expiry dates. The clock may jump.
-const CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
+const CHECK_INTERVAL: Duration = Duration::from_mins(10);
 
 impl Members {
     /// Reports each invitation that expires. It never ends.

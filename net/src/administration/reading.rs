@@ -29,7 +29,7 @@ const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long it waits for the first log: the longest one, at 300 kbit/s. The request to a silent
 /// relay ends much earlier by itself.
-const LOG_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const LOG_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The names of the options that go on without an answer, as an application spells them.
 const FORCE: Option<&str> = Some("force");

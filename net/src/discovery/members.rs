@@ -43,11 +43,11 @@ pub(crate) const MEMBERS_TARGET: usize = 6;
 pub(crate) const MEMBERS_MAX: usize = 12;
 
 /// How long a node does not dial a member after closing a surplus link to it.
-const PRUNE_BACKOFF: Duration = Duration::from_secs(60);
+const PRUNE_BACKOFF: Duration = Duration::from_mins(1);
 
 /// How often a node explores, and for how long.
-const EXPLORATION_INTERVAL: Duration = Duration::from_secs(10 * 60);
-const EXPLORATION_TIME: Duration = Duration::from_secs(60);
+const EXPLORATION_INTERVAL: Duration = Duration::from_mins(10);
+const EXPLORATION_TIME: Duration = Duration::from_mins(1);
 
 /// How many members are remembered. More than enough to choose from.
 const MEMBERS_KNOWN_MAX: usize = 512;

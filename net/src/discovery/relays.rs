@@ -50,12 +50,12 @@ const STABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// How long to wait before dialling an address again at which another relay of the list has
 /// answered. That relay serves the store already.
-const DUPLICATE_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);
+const DUPLICATE_RETRY_DELAY: Duration = Duration::from_mins(5);
 
 /// The pause after a relay has not admitted this device. A new token ends it.
 const REFUSAL_BACKOFF: Backoff = Backoff {
     base: Duration::from_secs(2),
-    cap: Duration::from_secs(60),
+    cap: Duration::from_mins(1),
 };
 
 /// How many relays serve as STUN servers. Each further one slows down the search for a path.

@@ -22,7 +22,7 @@ use crate::{
 
 /// After how long an unused connection is closed. Connections in use keep themselves alive. This
 /// only has to cover the time until a new connection is first used.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How many gossip messages a store publishes in one turn. The queues of the links can then drain
 /// while a large burst of writes is published.

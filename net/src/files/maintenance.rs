@@ -20,7 +20,7 @@ const SCAN_PAUSE: Duration = Duration::from_millis(250);
 
 /// The pause before files that nobody had are asked for again, at first and at the longest.
 const FETCH_RETRY_DELAY: Duration = Duration::from_secs(1);
-const FETCH_RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+const FETCH_RETRY_DELAY_MAX: Duration = Duration::from_mins(1);
 
 impl Files {
     /// Runs all tasks. It never ends.

@@ -21,11 +21,11 @@ const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 const PART_BYTES_MIN: usize = 16 * 1024;
 
 /// Parts that have shrunk double after this time, because their failure may have had another cause.
-const PART_GROWTH_INTERVAL: Duration = Duration::from_secs(10 * 60);
+const PART_GROWTH_INTERVAL: Duration = Duration::from_mins(10);
 
 /// How long a relay has to begin its answer, at first and after several timeouts in a row.
 const ANSWER_TIMEOUT_MIN: Duration = Duration::from_secs(8);
-pub(super) const ANSWER_TIMEOUT_MAX: Duration = Duration::from_secs(120);
+pub(super) const ANSWER_TIMEOUT_MAX: Duration = Duration::from_mins(2);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Direction {

@@ -42,7 +42,7 @@ const TIMER_LAG_MAX: Duration = Duration::from_millis(200);
 /// Each replacement of a relay's connection doubles the time for answers, up to this factor, until
 /// there was none for this long. On a very slow line, the node's own upload delays its pings.
 const TIMEOUT_FACTOR_MAX: u32 = 32;
-const TIMEOUT_FACTOR_TTL: Duration = Duration::from_secs(60);
+const TIMEOUT_FACTOR_TTL: Duration = Duration::from_mins(1);
 
 /// The interval between pings on a direct connection, in use and at the longest. It is half of the
 /// time for which the connection has been idle.
@@ -65,7 +65,7 @@ impl Kind {
         match self {
             Self::Direct => (idle / 2).clamp(DIRECT_INTERVAL_MIN, DIRECT_INTERVAL_MAX),
             Self::Relay => Duration::from_secs(15),
-            Self::Circuit(_) => Duration::from_secs(120),
+            Self::Circuit(_) => Duration::from_mins(2),
         }
     }
 }

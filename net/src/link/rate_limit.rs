@@ -200,7 +200,7 @@ mod tests {
     #[test]
     fn allows_one_burst_after_a_quiet_period() {
         let mut bucket = TokenBucket::new(Rates::FRAMES, NOW);
-        let later = NOW + Duration::from_secs(3_600);
+        let later = NOW + Duration::from_hours(1);
         let burst = usize::try_from(Rates::FRAMES.count_per_ms * BURST_MS).unwrap();
         assert!((0..burst).all(|_| bucket.charge_frame(cost(100), later).is_none()));
         assert_eq!(
@@ -236,7 +236,7 @@ mod tests {
         let max = Duration::from_millis(10_000 + 100_000 / 2);
         assert!(worked <= max + work && worked + 4 * work >= max, "{worked:?}");
         // A very long operation does not pause reading for so long that the peer gives up.
-        let long = Duration::from_secs(3_600);
+        let long = Duration::from_hours(1);
         let until = bucket.charge_frame(Cost { bytes: 10, work: long }, now);
         assert_eq!(until, Some(now + Duration::from_secs(10)));
 

@@ -16,7 +16,7 @@ const SAMPLE_DURATION: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// How long a measurement is valid. Then the path gets another try.
-const SAMPLE_TTL: Duration = Duration::from_secs(60);
+const SAMPLE_TTL: Duration = Duration::from_mins(1);
 
 /// The assumed rate of a circuit that was not measured, in bytes per second.
 const ASSUMED_CIRCUIT_RATE: u64 = 4_000_000;

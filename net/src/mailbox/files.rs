@@ -29,7 +29,7 @@ const SCAN_PAUSE: Duration = Duration::from_millis(100);
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long such an upload may stall before this device continues it.
-const HELP_DELAY: Duration = Duration::from_secs(60);
+const HELP_DELAY: Duration = Duration::from_mins(1);
 
 /// From so many failures in a row on, even one without the relay's word is a problem of files.
 /// After an outage, this task has ended by then.

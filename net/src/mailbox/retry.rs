@@ -15,7 +15,7 @@ pub(super) const FIRST_PAUSE: Duration = Duration::from_secs(2);
 pub(super) const SHORT_PAUSE: Duration = Duration::from_secs(20);
 
 /// The same after a failure that has cost the device much work, or needs somebody else to act.
-pub(super) const LONG_PAUSE: Duration = Duration::from_secs(5 * 60);
+pub(super) const LONG_PAUSE: Duration = Duration::from_mins(5);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Retry {

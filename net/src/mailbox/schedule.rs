@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn a_write_shortens_only_the_pause_after_a_lack_of_room() {
-        let end = START + Duration::from_secs(300);
+        let end = START + Duration::from_mins(5);
         for (is_full, expected) in [(false, end), (true, START + SHORT_PAUSE)] {
             let mut schedule = after_first_sync();
             schedule.retry.not_before = end;

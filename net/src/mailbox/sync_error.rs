@@ -18,7 +18,7 @@ use crate::{error::StoreError, line::HttpError, storage::StorageError};
 const PAUSE_MS_PER_BYTE: u64 = 10;
 
 /// The longest pause after a refusal for lack of room, unless the request was long.
-const FULL_PAUSE: Duration = Duration::from_secs(60);
+const FULL_PAUSE: Duration = Duration::from_mins(1);
 
 pub(super) const NO_ROOM_FOR_LOG: &str =
     "the relay or the quota is too full for the last changes of members; delete data, or ask its operator";

@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use crate::runtime::backoff::Backoff;
 
 /// The pause after too many failures. By then the network may have changed unnoticed.
-const COOLDOWN: Duration = Duration::from_secs(60 * 60);
+const COOLDOWN: Duration = Duration::from_hours(1);
 
 /// When attempts are repeated.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +24,7 @@ impl RetryPolicy {
     pub(crate) const SLOW: Self = Self {
         backoff: Backoff {
             base: Duration::from_secs(2),
-            cap: Duration::from_secs(60),
+            cap: Duration::from_mins(1),
         },
         failures_max: u32::MAX,
     };

@@ -90,20 +90,17 @@ pub trait StorageReader: fmt::Debug + MaybeSend + MaybeSync + 'static {
     }
 }
 
-/// `Send` on platforms with threads.
-#[cfg(not(target_arch = "wasm32"))]
-pub use std::marker::Send as MaybeSend;
-/// `Send` on platforms with threads.
-#[cfg(target_arch = "wasm32")]
-pub trait MaybeSend {}
-#[cfg(target_arch = "wasm32")]
-impl<T> MaybeSend for T {}
+cfg_select! {
+    target_arch = "wasm32" => {
+        /// `Send` on platforms with threads.
+        pub trait MaybeSend {}
+        impl<T> MaybeSend for T {}
 
-/// `Sync` on platforms with threads.
-#[cfg(not(target_arch = "wasm32"))]
-pub use std::marker::Sync as MaybeSync;
-/// `Sync` on platforms with threads.
-#[cfg(target_arch = "wasm32")]
-pub trait MaybeSync {}
-#[cfg(target_arch = "wasm32")]
-impl<T> MaybeSync for T {}
+        /// `Sync` on platforms with threads.
+        pub trait MaybeSync {}
+        impl<T> MaybeSync for T {}
+    }
+    _ => {
+        pub use std::marker::{Send as MaybeSend, Sync as MaybeSync};
+    }
+}

@@ -56,7 +56,7 @@ mod platform {
     const CIRCUITS_PER_PEER_MAX: usize = 8;
 
     /// The duration of a reservation. Members renew it automatically.
-    const RESERVATION_DURATION: Duration = Duration::from_secs(60 * 60);
+    const RESERVATION_DURATION: Duration = Duration::from_hours(1);
 
     /// The rate limit for the requests of one member: `BURST` at once, and one more in each
     /// `REFILL_INTERVAL` interval. A node seeks twelve members at most.

@@ -24,11 +24,11 @@ use crate::{
 /// The difference from which a relay's clock is reported as wrong. Relays of other vendors may
 /// grant reservations for two hours instead of one, which looks like a clock that is one hour
 /// ahead.
-const SKEW_MIN: Duration = Duration::from_secs(90 * 60);
+const SKEW_MIN: Duration = Duration::from_mins(90);
 
 /// How much a reported difference has to change before it is updated, so that rounding does not
 /// make the status flicker.
-const SKEW_STEP: Duration = Duration::from_secs(60);
+const SKEW_STEP: Duration = Duration::from_mins(1);
 
 /// The relays of an endpoint. Clones share them.
 #[derive(Clone, Default, Debug)]
@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn does_not_update_a_reported_difference_for_small_changes() {
         let (relays, relay, at) = relays();
-        relays.set_time(&relay, NOW + Duration::from_secs(3 * 60 * 60), at);
+        relays.set_time(&relay, NOW + Duration::from_hours(3), at);
         let reported = relays.clock_skew_ms(&relay, NOW, at);
         assert_eq!(relays.clock_skew_ms(&relay, Timestamp(NOW.0 + 1), at), reported);
         assert_ne!(relays.clock_skew_ms(&relay, Timestamp(NOW.0 + HOUR), at), reported);

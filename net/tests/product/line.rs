@@ -642,7 +642,7 @@ fn an_invitation_can_be_made_offline_after_a_sleep() {
     network.set_asleep(ADA, false);
     let members = network.app(ADA).store.members();
     let options = InviteOptions {
-        ttl: Some(Duration::from_secs(3_600)),
+        ttl: Some(Duration::from_hours(1)),
         ..InviteOptions::default()
     };
     network

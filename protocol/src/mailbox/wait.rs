@@ -23,7 +23,7 @@ pub const WAIT_PROTOCOL: &str = "/gossipstore/wait/1";
 pub const WAIT_TIME: Duration = Duration::from_secs(25);
 
 /// The same on a WebSocket, which has pings of its own.
-pub const SOCKET_WAIT_TIME: Duration = Duration::from_secs(60 * 60);
+pub const SOCKET_WAIT_TIME: Duration = Duration::from_hours(1);
 
 /// The most mailboxes in one [`Wait`].
 pub const WATCHES_MAX: usize = 512;

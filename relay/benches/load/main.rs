@@ -45,7 +45,7 @@ const STORES_EACH: usize = 20;
 /// The time in which each store of such a device polls its mailbox once.
 const POLL_PERIOD: Duration = Duration::from_secs(240 / DIVISOR as u64);
 const TOKEN_SECRET: &str = "the secret of the backend in this bench";
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 struct Relay {
     process: Child,

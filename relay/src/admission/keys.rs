@@ -21,7 +21,7 @@ const SECRET_BYTES_MIN: usize = 32;
 
 /// A key set is downloaded again at this interval, or earlier if no key verifies a token. Any
 /// client can send such a token, so two downloads are at least `REFRESH_PAUSE` apart.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(10 * 60);
+const REFRESH_INTERVAL: Duration = Duration::from_mins(10);
 const REFRESH_PAUSE: Duration = Duration::from_secs(10);
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);

@@ -14,7 +14,7 @@ use crate::mailboxes::Refusal;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Time for a whole body. The longest ones have 2 MiB, which takes four minutes at 8 KiB a second.
-const BODY_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+const BODY_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Size from which on a body takes a slot among the large ones, in bytes.
 pub(super) const LARGE_BYTES: usize = 64 * 1024;

@@ -14,7 +14,7 @@ use tokio::{
 
 /// Time in which a client must accept some of the data that waits for it. TCP alone would wait for
 /// hours for a client that does not read.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+const WRITE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A socket whose writes fail after [`WRITE_TIMEOUT`] without progress.
 #[derive(Debug)]

@@ -34,7 +34,7 @@ impl MailboxOptions {
             files_bytes: 2 * GIB,
             subject_bytes: GIB,
             total_bytes: 16 * GIB,
-            retention: Duration::from_secs(90 * 24 * 60 * 60),
+            retention: Duration::from_hours(90 * 24),
         }
     }
 }

@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn an_allowance_returns_within_a_day_and_not_much_sooner() {
-        const HOUR: Duration = Duration::from_secs(60 * 60);
+        const HOUR: Duration = Duration::from_hours(1);
         for rate in [UPLOAD_RATE, PUT_RATE] {
             let buckets = SiteBuckets::new(rate);
             let start = Instant::now();

@@ -21,14 +21,14 @@ use crate::{
     storage::{Catalog, ObjectId, Queries},
 };
 
-const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
+const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
 
 /// The pause before the failed parts of a sweep are repeated. It doubles each time.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The longest time for which an unchanged mailbox in a database is left alone. The operator may
 /// shorten the retention meanwhile.
-const POSTPONEMENT_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const POSTPONEMENT_MAX: Duration = Duration::from_hours(30 * 24);
 
 /// Interval at which the free space is measured while nobody uploads.
 const ROOM_INTERVAL: Duration = Duration::from_secs(15);

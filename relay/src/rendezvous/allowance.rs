@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::limits::REQUESTS_PER_MINUTE;
 
-const MINUTE: Duration = Duration::from_secs(60);
+const MINUTE: Duration = Duration::from_mins(1);
 
 /// The requests that one member may still send in the current minute.
 ///

@@ -236,7 +236,7 @@ fn the_rate_limit_refuses_requests_but_keeps_registrations() {
             Some(Response::Discover(Err(Refusal::Unavailable)))
         );
         assert_eq!(fixture.discover(query()), Ok(1));
-        fixture.now += Duration::from_secs(60);
+        fixture.now += Duration::from_mins(1);
     }
 }
 

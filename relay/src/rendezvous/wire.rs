@@ -285,7 +285,7 @@ mod tests {
             let mut registry = Registry::new(1_000, 1_000);
             for _ in 0..1_000 {
                 let record = Bytes::from(vec![0; record_bytes]);
-                let ends = now + Duration::from_secs(600);
+                let ends = now + Duration::from_mins(10);
                 registry
                     .register(PeerId::random(), Source::LOCAL, namespace.clone(), record, ends, now)
                     .unwrap();

@@ -38,7 +38,7 @@ use crate::{
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time after which a connection without reservation, circuit or request is closed.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How many messages of other processes wait for the event loop. Further ones wait in their
 /// sockets.

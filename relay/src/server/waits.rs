@@ -31,7 +31,7 @@ pub(super) type Behaviour = request_response::Behaviour<Codec>;
 
 pub(super) fn behaviour() -> Behaviour {
     let config = Config::default()
-        .with_request_timeout(SOCKET_WAIT_TIME + Duration::from_secs(60))
+        .with_request_timeout(SOCKET_WAIT_TIME + Duration::from_mins(1))
         .with_max_concurrent_streams(STREAMS_MAX);
     Behaviour::new(
         iter::once((StreamProtocol::new(WAIT_PROTOCOL), ProtocolSupport::Inbound)),

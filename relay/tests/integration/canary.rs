@@ -49,7 +49,7 @@ use tokio::{
 };
 
 /// Timeout of every step. It is far longer than any step takes, so only a failure reaches it.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 const ENTRIES: usize = 1_000;
 

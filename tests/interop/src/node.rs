@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// Long enough that no idle connection is closed during a test.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
+const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 
 #[derive(NetworkBehaviour)]
 pub(crate) struct Behaviour {

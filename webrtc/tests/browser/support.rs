@@ -433,5 +433,5 @@ pub(crate) fn is_direct(endpoint: &ConnectedPoint) -> bool {
 }
 
 fn swarm_config() -> swarm::Config {
-    swarm::Config::with_wasm_executor().with_idle_connection_timeout(Duration::from_secs(60))
+    swarm::Config::with_wasm_executor().with_idle_connection_timeout(Duration::from_mins(1))
 }

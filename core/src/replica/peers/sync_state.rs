@@ -17,7 +17,7 @@ use crate::{
 const REPAIR_DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// The longest pause before a peer is asked again after failed sessions.
-const BACKOFF_MAX: Duration = Duration::from_secs(60);
+const BACKOFF_MAX: Duration = Duration::from_mins(1);
 
 /// Returns the pause after so many failures: exponential backoff from `first` up to
 /// [`BACKOFF_MAX`].

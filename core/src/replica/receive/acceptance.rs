@@ -26,7 +26,7 @@ use crate::{
 /// One peer may use one in this many of the free author slots per [`PERIOD`].
 const QUOTA_DIVISOR: usize = 10;
 
-const PERIOD: Duration = Duration::from_secs(60 * 60);
+const PERIOD: Duration = Duration::from_hours(1);
 
 /// A replica that knows at most this many authors beside its own is new to the store. It accepts
 /// all authors that its first session brings, but leaves one slot in [`RESERVE_DIVISOR`] free.

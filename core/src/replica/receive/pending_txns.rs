@@ -19,7 +19,7 @@ pub(in crate::replica) const PENDING_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// How long a pending transaction is kept. A session should have brought its dependencies long
 /// before. If no member has them, or they were made up, the transaction must not take the place of
 /// others.
-const TIME_TO_LIVE: Duration = Duration::from_secs(60);
+const TIME_TO_LIVE: Duration = Duration::from_mins(1);
 
 /// Identifies a transaction in the buffer: its author and its first event number.
 type TxnId = (AuthorId, u64);

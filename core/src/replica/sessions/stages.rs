@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// How long a stage is kept that belongs to no backlog.
-const TIME_TO_LIVE: Duration = Duration::from_secs(600);
+const TIME_TO_LIVE: Duration = Duration::from_mins(10);
 
 #[derive(Debug, Default)]
 pub(in crate::replica) struct Stages {

@@ -24,10 +24,10 @@ use crate::{
 
 /// How long announced events are expected although a source has ended without them. The one that
 /// has announced them may be gone for ever.
-const GIVE_UP_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+const GIVE_UP_AFTER: Duration = Duration::from_hours(24);
 
 /// How often a repeated announcement is stored.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(10 * 60);
+const RENEWAL_INTERVAL: Duration = Duration::from_mins(10);
 
 /// A longer goal is replaced by the next one, so that false announcements cannot fill the memory.
 const GOAL_AUTHORS_MAX: usize = 1_024;

@@ -19,7 +19,7 @@ use crate::{
 const DELETE_DELAY: Duration = Duration::from_secs(5);
 
 /// The shortest time between two deletions. Each is an event, and an upload.
-const DELETE_INTERVAL: Duration = Duration::from_secs(60);
+const DELETE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// How many entries are hidden in one step, and deleted in one transaction.
 const HIDDEN_PER_STEP: usize = 4_000;

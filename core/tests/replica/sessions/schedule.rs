@@ -47,7 +47,7 @@ fn sessions_without_new_events_are_not_repeated() {
     assert_eq!(a.sent.len(), 1, "one session is opened");
     settle(&mut a, &mut b);
     assert_eq!(a.batches.len(), batches + 1);
-    a.advance_time(Duration::from_secs(60));
+    a.advance_time(Duration::from_mins(1));
     assert!(a.sent.is_empty());
 }
 

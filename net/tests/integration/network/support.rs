@@ -38,7 +38,7 @@ use tokio::{
 };
 
 /// The timeout for every condition. It is far longer than needed, so only a failure reaches it.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Keeps members on a busy machine from replacing a connection whose ping is answered late.
 const STALL_FACTOR: u32 = 10;

@@ -80,7 +80,7 @@ impl World {
             self.leave_relays(at)?;
             self.cut(at)?;
         }
-        self.wait(Duration::from_secs(91 * 24 * 60 * 60))?;
+        self.wait(Duration::from_hours(91 * 24))?;
         self.relays
             .iter()
             .for_each(|relay| relay.server.mailboxes.sweep(self.seconds()));

@@ -17,7 +17,7 @@ use super::connector::{Connector, describe};
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Time for a request of the operator, which may read a row for each subject.
-const LONG_TIMEOUT: Duration = Duration::from_secs(120);
+const LONG_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The pause before a lost connection is made again.
 pub(super) const RECONNECT_DELAY: Duration = Duration::from_millis(500);

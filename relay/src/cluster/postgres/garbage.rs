@@ -5,7 +5,7 @@ use std::{io, time::Duration};
 use super::{bucket::Bucket, database::Database, storage::array};
 use crate::storage::{Name, ObjectId};
 
-const INTERVAL: Duration = Duration::from_secs(60);
+const INTERVAL: Duration = Duration::from_mins(1);
 
 /// Other processes skip these rows for an hour. If this one fails, they then take over.
 const CLAIM: &str = "

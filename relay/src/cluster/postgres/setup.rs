@@ -18,7 +18,7 @@ const MIGRATIONS: [&str; 1] = [include_str!("migrations/1.sql")];
 const LOCK: i64 = i64::from_be_bytes(*b"gossipst");
 
 /// Time for a migration, and for the wait for that of another process.
-const MIGRATION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
+const MIGRATION_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(2);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Purpose {

@@ -210,7 +210,7 @@ async fn three_thousand_readers_share_their_fetches_and_hold_up_no_upload() {
     for reader in &mut readers {
         assert!(tokio::task::coop::unconstrained(reader).now_or_never().is_none());
     }
-    has_begun.recv_timeout(Duration::from_secs(60)).unwrap();
+    has_begun.recv_timeout(Duration::from_mins(1)).unwrap();
     respond(owner.put(2, now), now).await;
 
     let before = calls.load(Ordering::SeqCst);

@@ -228,7 +228,7 @@ proptest! {
             (query.cookie, query.known) = (Some(discovered.cookie), known);
             queries.push(query);
         }
-        now += Duration::from_secs(60);
+        now += Duration::from_mins(1);
         registry.expire(now);
         registry.assert_consistent();
         prop_assert!(registry.registrations.is_empty());
@@ -254,7 +254,7 @@ fn rejects_cookies_of_another_namespace_or_registry() {
 #[test]
 fn a_large_namespace_is_sampled_first_and_cookies_continue_to_the_end() {
     let now = Instant::now();
-    let expires_at = now + Duration::from_secs(60);
+    let expires_at = now + Duration::from_mins(1);
     let members = 3 * DISCOVERED_MAX;
     let mut registry = Registry::new(members, members);
     for _ in 0..members {

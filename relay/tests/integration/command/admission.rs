@@ -110,7 +110,7 @@ pub(super) async fn put(store: &Handle, key: &str) {
 pub(super) async fn until(store: &Handle, condition: impl Fn(&Status) -> bool) -> Status {
     let mut events = store.events();
     while !condition(&store.status()) {
-        let event = tokio::time::timeout(Duration::from_secs(60), events.next()).await;
+        let event = tokio::time::timeout(Duration::from_mins(1), events.next()).await;
         event
             .unwrap_or_else(|_| panic!("timed out: {:#?}", store.status()))
             .unwrap();

@@ -415,7 +415,7 @@ fn peak_memory(process: u32) -> u64 {
 /// Opens a WebSocket, with additional request headers, and reads the response.
 fn websocket(relay: &RelayProcess, headers: &str) -> TcpStream {
     let mut socket = TcpStream::connect(("127.0.0.1", relay.port())).unwrap();
-    socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    socket.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
     let request = format!(
         "GET / HTTP/1.1\r\nHost: relay\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
          Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n{headers}\r\n"

@@ -125,7 +125,7 @@ fn answers_and_counts_stun_requests() {
     let client = UdpSocket::bind("127.0.0.1:0").unwrap();
     let address = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let relay = RelayProcess::start(&["--listen-stun", &address.to_string()]);
-    client.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    client.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
     for request in [&[0xff; 2_000][..], b"", b"\0\x01\0\0\x21\x12\xa4\x42transaction1"] {
         client.send_to(request, address).unwrap();
     }

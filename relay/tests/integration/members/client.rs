@@ -20,7 +20,7 @@ use tokio::{
 };
 
 /// Timeout of every step. It is far longer than any step takes, so only a failure reaches it.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The lifetime with which members register, in seconds.
 pub(crate) const DEFAULT_TTL_SECONDS: u64 = 300;
