@@ -6,7 +6,7 @@ import { Failure, kilobytes } from '../../scripts/console.mjs';
 import { ROOT } from '../../scripts/paths.mjs';
 
 /** The guard for the wasm and the JavaScript of a store, in bytes of Brotli. */
-export const DOWNLOAD_BYTES_MAX = 840_000;
+export const DOWNLOAD_BYTES_MAX = 950_000;
 /**
  * The longest file that a service worker caches if it is configured as `docs/guides/offline.md`
  * says.

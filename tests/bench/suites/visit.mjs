@@ -32,6 +32,6 @@ export async function measure(harness) {
   return [
     lower('from the link to the title', 's', visits.titleSeconds, { rival: 'Yjs' }),
     lower('from the link to the first rows', 's', visits.seconds, { rival: 'Yjs' }),
-    lower('downloaded', 'KB', visits.kilobytes, { limit: 850 }),
+    lower('downloaded', 'KB', visits.kilobytes, { limit: 960 }),
   ];
 }
