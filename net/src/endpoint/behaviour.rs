@@ -4,36 +4,15 @@
 
 use std::io;
 
-use libp2p::{
-    identity::Keypair,
-    relay,
-    swarm::{FromSwarm, NetworkBehaviour},
-};
+use libp2p::{identity::Keypair, relay, swarm::NetworkBehaviour};
 use rand::{SeedableRng as _, rngs::StdRng};
 
 use crate::{
     discovery::requests::Requests,
     link::Links,
     runtime::environment::Environment,
-    transport::{
-        direct,
-        event_filter::{EventFilter, Filter},
-        known_relays::KnownRelays,
-    },
+    transport::{direct, known_relays::KnownRelays},
 };
-
-pub(crate) type Swarm = libp2p::Swarm<EventFilter<Behaviour, NoListenerErrors>>;
-
-/// No behaviour uses that event, and its error can print any address (see
-/// [`dial_error`](crate::transport::dial_error)).
-pub(crate) struct NoListenerErrors;
-
-impl Filter for NoListenerErrors {
-    #[inline(always)]
-    fn accepts(event: &FromSwarm) -> bool {
-        !matches!(event, FromSwarm::ListenerError(_))
-    }
-}
 
 /// All protocols that an endpoint speaks on its connections.
 #[derive(NetworkBehaviour)]

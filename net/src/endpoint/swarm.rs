@@ -3,7 +3,7 @@
 use std::{io, num::NonZeroUsize, time::Duration};
 
 use libp2p::{
-    Transport as _,
+    Swarm, Transport as _,
     core::{ConnectedPoint, muxing::StreamMuxerBox, upgrade::Version},
     identity::Keypair,
     relay,
@@ -11,13 +11,13 @@ use libp2p::{
 };
 use rand::rngs::StdRng;
 
-use super::behaviour::{Behaviour, Swarm};
+use super::behaviour::Behaviour;
 use crate::{
     discovery::reservation_expiry::Connection,
     runtime::environment::Environment,
     storage::MaybeSend,
     transport,
-    transport::{direct, event_filter::EventFilter, known_relays::KnownRelays},
+    transport::{direct, known_relays::KnownRelays},
 };
 
 /// After how long an unused connection is closed. Connections in use keep themselves alive. This
@@ -37,7 +37,7 @@ pub(super) fn spawn(task: impl Future<Output = ()> + MaybeSend + 'static) {
 }
 
 /// Builds a swarm. It does not listen or dial yet.
-pub(super) fn build(rng: &mut StdRng, relays: KnownRelays, environment: &Environment) -> io::Result<Swarm> {
+pub(super) fn build(rng: &mut StdRng, relays: KnownRelays, environment: &Environment) -> io::Result<Swarm<Behaviour>> {
     // Each endpoint gets a new identity. Nobody can track a person from one visit to the next, and
     // two copies of a browser profile do not share an identity.
     let keypair = Keypair::generate_ed25519();
@@ -61,7 +61,7 @@ pub(super) fn build(rng: &mut StdRng, relays: KnownRelays, environment: &Environ
     let config = Config::with_tokio_executor();
     Ok(Swarm::new(
         transport,
-        EventFilter::new(behaviour),
+        behaviour,
         peer,
         config
             // Saves a round trip for each stream.

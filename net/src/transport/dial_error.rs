@@ -1,7 +1,4 @@
 //! Messages for network errors that help people to fix the problem.
-//!
-//! None of them is a message of libp2p with an address. To print one, every page would have to
-//! download the encodings of some forty protocols, and tables of Unicode.
 
 use std::{error::Error, io};
 

@@ -27,21 +27,13 @@ type Transport = Boxed<(PeerId, StreamMuxerBox)>;
 mod platform {
     use std::{num::NonZeroU32, time::Duration};
 
-    use libp2p::{
-        Multiaddr, Transport as _,
-        multiaddr::Protocol,
-        relay,
-        swarm::{FromSwarm, NetworkBehaviour},
-    };
+    use libp2p::{Multiaddr, Transport as _, multiaddr::Protocol, relay, swarm::NetworkBehaviour};
     use libp2p_webrtc_browser as webrtc;
 
     use super::*;
     use crate::{
         limits::LINKS_MAX,
-        transport::{
-            dial_error::explain_transport,
-            event_filter::{EventFilter, Filter},
-        },
+        transport::{address_filter::AddressFilter, dial_error::explain_transport},
     };
 
     /// The longest transfer over one circuit, in bytes. Two members exchange handshakes, an offer,
@@ -68,7 +60,7 @@ mod platform {
         /// Sets up direct connections over circuits.
         signalling: webrtc::Behaviour,
         /// Grants reservations to members, and relays circuits between them.
-        relaying: EventFilter<relay::Behaviour, OnlyWebRtcAddress>,
+        relaying: AddressFilter<relay::Behaviour>,
     }
 
     /// Returns the change of reservations that an event reports, if there is one.
@@ -105,21 +97,6 @@ mod platform {
             .circuit_src_per_peer(BURST, REFILL_INTERVAL)
     }
 
-    /// Members with a reservation here reach this node, and others through it, by WebRTC only. But
-    /// each reservation with a member adds an external address. libp2p's relay would send all of
-    /// these to those members, which would take each for one more address of their own.
-    pub(crate) struct OnlyWebRtcAddress;
-
-    impl Filter for OnlyWebRtcAddress {
-        fn accepts(event: &FromSwarm) -> bool {
-            match event {
-                FromSwarm::ExternalAddrConfirmed(confirmed) => *confirmed.addr == webrtc_address(),
-                FromSwarm::ExternalAddrExpired(expired) => *expired.addr == webrtc_address(),
-                _ => true,
-            }
-        }
-    }
-
     /// Sets the STUN and TURN servers for new connections.
     pub(crate) fn set_ice_servers(behaviour: &mut Behaviour, ice: Vec<IceServer>) {
         let servers = ice.into_iter().map(|server| webrtc::IceServer {
@@ -140,7 +117,11 @@ mod platform {
         let (direct, signalling) = webrtc::new(local, webrtc::Config::default());
         let behaviour = Behaviour {
             signalling,
-            relaying: EventFilter::new(relay::Behaviour::new(local, relay_config())),
+            // Members with a reservation here reach this node, and others through it, by WebRTC
+            // only.
+            relaying: AddressFilter::new(relay::Behaviour::new(local, relay_config()), |address| {
+                *address == webrtc_address()
+            }),
         };
         let direct = direct.map(|(peer, connection), _| (peer, StreamMuxerBox::new(connection)));
         // WebRTC comes first, because the transport for circuits would accept its addresses too.

@@ -5,10 +5,10 @@
 //! circuits of their relays. Browsers also connect directly by WebRTC ([`direct`]).
 
 pub(crate) mod address;
+#[cfg(target_arch = "wasm32")]
+mod address_filter;
 pub(crate) mod dial_error;
 pub(crate) mod direct;
-pub(crate) mod event_filter;
-mod handshake;
 pub(crate) mod known_relays;
 #[cfg(target_arch = "wasm32")]
 pub(crate) mod websocket;
@@ -26,13 +26,10 @@ use libp2p::{
     },
     identity::Keypair,
     multiaddr::Protocol,
-    relay, yamux,
+    noise, relay, yamux,
 };
 
-use crate::{
-    status::PeerPath,
-    transport::{address::leads_through_member, handshake::Handshake},
-};
+use crate::{status::PeerPath, transport::address::leads_through_member};
 
 /// The timeout for setting up a connection: from the first byte until it is encrypted and
 /// multiplexed.
@@ -47,8 +44,8 @@ pub(crate) fn build(
     keypair: &Keypair,
     circuits: relay::client::Transport,
 ) -> io::Result<Boxed<(PeerId, StreamMuxerBox)>> {
-    let noise = Handshake::new(keypair)?;
-    let member_noise = noise.clone().with_prologue(MEMBER_PROLOGUE);
+    let noise = noise::Config::new(keypair).map_err(io::Error::other)?;
+    let member_noise = noise.clone().with_prologue(MEMBER_PROLOGUE.into());
     // The address of a circuit begins like the address of its relay, so the other transports would
     // accept it too. Circuits therefore come first.
     let to_members = secure(erase(circuits), member_noise);
@@ -71,7 +68,7 @@ where
 }
 
 /// Encrypts and multiplexes the connections of a transport.
-fn secure(transport: Boxed<Box<dyn Socket>>, noise: Handshake) -> Boxed<(PeerId, StreamMuxerBox)> {
+fn secure(transport: Boxed<Box<dyn Socket>>, noise: noise::Config) -> Boxed<(PeerId, StreamMuxerBox)> {
     let encrypted = transport.upgrade(Version::V1Lazy).authenticate(noise);
     encrypted
         .multiplex(yamux::Config::default())

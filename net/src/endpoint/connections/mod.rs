@@ -12,7 +12,7 @@ use std::{
 
 use futures::StreamExt as _;
 use gossipstore_core::time::Timestamp;
-use libp2p::{PeerId, core::transport::ListenerId, swarm::ConnectionId};
+use libp2p::{PeerId, Swarm, core::transport::ListenerId, swarm::ConnectionId};
 use rand::{
     SeedableRng as _,
     rngs::{SmallRng, StdRng},
@@ -20,7 +20,7 @@ use rand::{
 use web_time::Instant;
 
 pub(super) use self::notice::{Notice, SharedEvent, StoreEvent};
-use super::{behaviour::Swarm, swarm};
+use super::{behaviour::Behaviour, swarm};
 use crate::{
     discovery::{
         peer_exchange::Introductions,
@@ -41,7 +41,7 @@ use crate::{
 };
 
 pub(super) struct Connections {
-    pub(super) swarm: WakeGate<Swarm>,
+    pub(super) swarm: WakeGate<Swarm<Behaviour>>,
     pub(super) relays: Relays,
     pub(super) introductions: Introductions,
     pub(super) liveness: Liveness,

@@ -1,10 +1,10 @@
-//! A wrapper that keeps some events of the swarm from a behaviour.
+//! A wrapper that reports only some of the node's external addresses to a behaviour.
+//!
+//! Each reservation with a member adds an external address. Without the filter, libp2p's relay
+//! behaviour would send all of these addresses to each member with a reservation here, which would
+//! take each of them for one more address of its own.
 
-use std::{
-    marker::PhantomData,
-    ops::{Deref, DerefMut},
-    task::{Context, Poll},
-};
+use std::task::{Context, Poll};
 
 use libp2p::{
     Multiaddr, PeerId,
@@ -12,44 +12,23 @@ use libp2p::{
     swarm::{
         ConnectionDenied, ConnectionId, FromSwarm, NetworkBehaviour, THandler, THandlerInEvent, THandlerOutEvent,
         ToSwarm,
+        behaviour::{ExternalAddrConfirmed, ExternalAddrExpired},
     },
 };
 
-/// A choice of events.
-pub(crate) trait Filter: 'static {
-    fn accepts(event: &FromSwarm) -> bool;
-}
-
-/// Wraps `B` so that it sees only the events that `F` accepts.
-pub(crate) struct EventFilter<B, F> {
+/// Wraps `B` so that it sees only the external addresses that `filter` accepts.
+pub(crate) struct AddressFilter<B> {
     inner: B,
-    filter: PhantomData<F>,
+    filter: fn(&Multiaddr) -> bool,
 }
 
-impl<B, F> EventFilter<B, F> {
-    pub(crate) fn new(inner: B) -> Self {
-        Self {
-            inner,
-            filter: PhantomData,
-        }
+impl<B> AddressFilter<B> {
+    pub(crate) fn new(inner: B, filter: fn(&Multiaddr) -> bool) -> Self {
+        Self { inner, filter }
     }
 }
 
-impl<B, F> Deref for EventFilter<B, F> {
-    type Target = B;
-
-    fn deref(&self) -> &B {
-        &self.inner
-    }
-}
-
-impl<B, F> DerefMut for EventFilter<B, F> {
-    fn deref_mut(&mut self) -> &mut B {
-        &mut self.inner
-    }
-}
-
-impl<B: NetworkBehaviour, F: Filter> NetworkBehaviour for EventFilter<B, F> {
+impl<B: NetworkBehaviour> NetworkBehaviour for AddressFilter<B> {
     type ConnectionHandler = B::ConnectionHandler;
     type ToSwarm = B::ToSwarm;
 
@@ -96,11 +75,12 @@ impl<B: NetworkBehaviour, F: Filter> NetworkBehaviour for EventFilter<B, F> {
             .handle_established_outbound_connection(connection, peer, address, role, port_use)
     }
 
-    // Inlined, so that the compiler drops the events that are never accepted.
-    #[inline(always)]
     fn on_swarm_event(&mut self, event: FromSwarm) {
-        if F::accepts(&event) {
-            self.inner.on_swarm_event(event);
+        match event {
+            FromSwarm::ExternalAddrConfirmed(ExternalAddrConfirmed { addr })
+            | FromSwarm::ExternalAddrExpired(ExternalAddrExpired { addr })
+                if !(self.filter)(addr) => {}
+            other => self.inner.on_swarm_event(other),
         }
     }
 
