@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { GossipStore } from '@gossipstore/core';
 import { Account } from '@gossipstore/core/account';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Relay } from './accounts.js';
 import { failure, open } from './store.js';
 
@@ -112,6 +112,29 @@ it('leaves a store exposed until a call reports it, also after a sign-in', async
   const { failed, shared } = await next.signOutOthers({ phrase, resume: true });
   expect({ failed, shared }).toEqual({ failed: [], shared: [{ id: trip.id, name: 'trip' }] });
 }, 40_000);
+
+it('warns at each sign-in and unlock until a lock-out is finished', async () => {
+  const other = await new Relay().start();
+  onTestFinished(() => other.destroy());
+  const { thief: laptop, phrase, signIn } = await steal([other.url]);
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const warnings = () => warn.mock.calls.filter(([text]) => text.includes('`resume: true`')).length;
+  await other.stop();
+  await (await signIn()).signOutOthers({ phrase });
+  expect(warnings()).toBe(0);
+
+  const next = await signIn();
+  expect(warnings()).toBe(1);
+  await expect.poll(() => laptop.status).toBe('signed-out');
+  await laptop.unlock({ phrase });
+  expect(warnings()).toBe(2);
+
+  await other.start();
+  await next.signOutOthers({ phrase, resume: true });
+  await signIn();
+  expect(warnings()).toBe(2);
+});
 
 it('names a shared store again after an abort', async () => {
   const { trip, phrase, signIn } = await steal();

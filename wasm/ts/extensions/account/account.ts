@@ -318,6 +318,7 @@ export class Account {
    */
   async unlock(credentials: Credentials & { signal?: AbortSignal | undefined }): Promise<void> {
     await this.#life.unlock(rootOf('unlock', checkOptions('unlock', credentials, [...CREDENTIALS, 'signal'])));
+    warnOfExposed(this.stores.current);
   }
 
   /**
@@ -349,6 +350,7 @@ export class Account {
         await present.#life.renew(proof);
       }
       entry.account = present ?? new Account(await Lifecycle.signIn(entry.tabs, options, first));
+      warnOfExposed(entry.account.stores.current);
       return entry.account;
     });
   }
@@ -360,6 +362,15 @@ function entryOf(location: AccountLocation): RegistryEntry {
   const entry = registry.get(key) ?? { tabs: new Tabs(location) };
   if (location.storage !== 'memory') registry.set(key, entry);
   return entry;
+}
+
+/** A sign-in is the moment at which the app has the credentials to finish a lock-out. */
+function warnOfExposed(stores: readonly AccountStore[]): void {
+  if (!stores.some(({ exposed }) => exposed)) return;
+  console.warn(
+    'GossipStore: devices that were signed out can still use some stores of this account; ' +
+      'call `account.signOutOthers` with `resume: true`',
+  );
 }
 
 function taken(): GossipStoreError {
