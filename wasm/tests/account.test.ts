@@ -134,6 +134,7 @@ it('signs others out, and takes their offline writes and stores after they sign 
   await here.set('secret', 2);
   await there.reconnect();
   await expect.poll(() => [phone.status, errors[0]?.code]).toEqual(['signed-out', 'LockedOut']);
+  expect(errors[0]?.message).toContain('`account.unlock`');
   await failure('LockedOut', () => there.link());
   await failure('LockedOut', () => open({ account: phone }, 'new'));
   await failure('UnsavedWrites', () => phone.signOut());

@@ -137,6 +137,17 @@ describe('while a file is being added', () => {
   });
 });
 
+it('leads from an insert with a file in an object to `upsert` with `assign`', async () => {
+  const rows = (await member()).collection('rows');
+  const more = { a: new Blob(['a']) };
+  for (const refused of [more, assign(more)]) {
+    const { message } = await failure('ValueNotStorable', () => rows.insert({ id: 'r', more: refused }));
+    expect(message).toContain('`update` or `upsert`');
+  }
+  await rows.upsert('r', { more: assign(more) });
+  expect(await rows.get('r')).toMatchObject({ more: { a: { size: 1 } } });
+});
+
 it('takes files as fields and by `assign`, with a schema, conflicts and undo', async () => {
   const schema = z.object({
     photo: z.file().max(5).optional(),

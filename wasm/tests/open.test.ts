@@ -183,7 +183,8 @@ it('reports to each handle of a store the changes that it watches', async () => 
 });
 
 it('rejects a secret that is not random', async () => {
-  await failure('InvalidOptions', () => GossipStore.open('zeros', { secret: new Uint8Array(32) }));
+  const { message } = await failure('InvalidOptions', () => GossipStore.open('zeros', { secret: new Uint8Array(32) }));
+  expect(message).toMatch(/draw it once .* and keep it/);
 });
 
 it('rejects another store under the name of an open one', async () => {

@@ -34,7 +34,7 @@ export function accessErrors(status: Status): GossipStoreError[] {
     errors.push(new GossipStoreError('Removed', `this member has left the store; ${remedy}`));
   }
   if (access === 'signed-out') {
-    const remedy = 'it keeps its data, and sends its writes when it has signed in again';
+    const remedy = 'it keeps its data; call `account.unlock`, and it sends its writes';
     errors.push(new GossipStoreError('LockedOut', `another device has signed this one out; ${remedy}`));
   }
   if (writesRejected) {

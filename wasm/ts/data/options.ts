@@ -237,7 +237,7 @@ export function checkOpen(name: unknown, options: OpenOptions | undefined): Chec
     throw invalidOptions('open', `\`secret\` must be a Uint8Array of ${SECRET_BYTES} bytes`);
   }
   if (secretBytes && isPlainlyNotRandom(secretBytes)) {
-    throw invalidOptions('open', '`secret` is easy to guess; draw its bytes with `crypto.getRandomValues`');
+    throw invalidOptions('open', '`secret` is easy to guess; draw it once with `crypto.getRandomValues`, and keep it');
   }
   if (relays !== undefined && !Array.isArray(relays)) {
     throw invalidOptions('open', "`relays` must be an array of URLs, such as ['ws://localhost:9091']");

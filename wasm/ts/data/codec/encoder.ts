@@ -129,7 +129,7 @@ export class Encoder {
     if (!file) throw this.#unsupportedTypeError(value);
     const isEntry = this.#containers.length <= this.#fileDepth && this.#containers.every(isPlainObject);
     if (!isEntry && this.#fileDepth !== FILES_ANYWHERE) {
-      const remedy = 'give it a key or a field of its own, or write it into the object of a field by `assign`';
+      const remedy = 'give it a key or a field of its own, or pass `assign({ … })` to `update` or `upsert`';
       throw this.#error('is a file, which cannot be stored here', remedy);
     }
     if (file.size > FILE_BYTES_MAX) throw new GossipStoreError('TooLarge', 'a file may have up to 8 GiB; split it');

@@ -81,6 +81,7 @@ const REMEDIES: ReadonlyMap<string, string> = new Map([
   ['File', 'it lacks `arrayBuffer`, as in jsdom; use the File of node:buffer'],
   ['Blob', 'it lacks `arrayBuffer`, as in jsdom; use the Blob of node:buffer'],
   ['FileList', 'store each of its files under a key or field of its own'],
+  ['FieldOperator', 'an operator must be the whole value of a field in `update` or `upsert`'],
   ['Float16Array', 'store a Float32Array: not every browser has Float16Array'],
   ['Number', 'store the number that it holds: valueOf()'],
   ['String', 'store the string that it holds: valueOf()'],
