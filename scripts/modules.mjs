@@ -39,7 +39,7 @@ function rejectCycles(folder, imports, remedy) {
 }
 
 await main(async () => {
-  rejectCycles('wasm/ts', typeScriptImports(), 'see "The floors of wasm/ts" in docs/architecture.md');
+  rejectCycles('wasm/ts', typeScriptImports(), 'see "The floors of wasm/ts" in docs/internals/architecture.md');
   for (const crate of CRATES) {
     const lines = (await outputOf('crawk', ['--path', crate, 'deps']))?.split('\n').filter(Boolean) ?? [];
     const imports = lines.map((line) => line.split(' -> ').map((path) => path.split('::')));

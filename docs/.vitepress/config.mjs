@@ -68,7 +68,7 @@ const SECTIONS = {
     'The size of the download': 'download',
   },
   Internals: {
-    Architecture: 'architecture',
+    Architecture: 'internals/architecture',
     Glossary: 'internals/glossary',
     Protocol: 'protocol',
     'Security reference': 'internals/security-reference',

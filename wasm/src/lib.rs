@@ -6,7 +6,7 @@
 //! plain objects to Rust values and back. The rules of the store are in core, the rules of the
 //! network in net, and conveniences (iterators, typed values, events) in `ts/`.
 //!
-//! How values are passed between JavaScript and Rust (see `docs/architecture.md`):
+//! How values are passed between JavaScript and Rust (see `docs/internals/architecture.md`):
 //! * Values are bytes in a `Uint8Array`. The facade's codec encodes and decodes them; this crate
 //!   never looks inside.
 //! * Batches are columns (an array of keys beside an array of values), passed in one call.
