@@ -11,12 +11,16 @@ use toml::{Table, Value};
 
 use super::arguments::Arguments;
 
+const VARIABLE_PREFIX: &str = "GOSSIPSTORE_RELAY_";
+
 /// Returns the arguments. Ends the process after `--help`, or if one of them is invalid.
 pub(crate) fn read() -> Result<Arguments, String> {
     let command = Arguments::command().mut_args(with_variable);
     let mut flags: Vec<_> = std::env::args_os().collect();
     // An option may need another one that only the file has.
     let explicit = command.clone().ignore_errors(true).get_matches_from(&flags);
+    // After `--help`, and before clap reports an option that an unknown variable was meant to set.
+    check_variables(&command)?;
     if let Some(path) = explicit.get_one::<PathBuf>("config") {
         flags.extend(
             read_config_flags(path, &command, &explicit)
@@ -27,7 +31,7 @@ pub(crate) fn read() -> Result<Arguments, String> {
 }
 
 fn variable_of(option: &Arg) -> String {
-    format!("GOSSIPSTORE_RELAY_{}", option.get_id().as_str().to_uppercase())
+    format!("{VARIABLE_PREFIX}{}", option.get_id().as_str().to_uppercase())
 }
 
 fn with_variable(option: Arg) -> Arg {
@@ -40,6 +44,43 @@ fn with_variable(option: Arg) -> Arg {
     match std::env::var_os(&variable).is_some_and(is_unset) {
         true => option,
         false => option.env(variable).hide_env(true),
+    }
+}
+
+/// Fails if a variable has the relay's prefix, but belongs to no option. An empty one is not set.
+fn check_variables(command: &Command) -> Result<(), String> {
+    let known: Vec<_> = command.get_arguments().map(variable_of).collect();
+    let mut unknown = Vec::new();
+    for (name, value) in std::env::vars_os() {
+        let name = name.to_string_lossy().into_owned();
+        let is_set = name.starts_with(VARIABLE_PREFIX) && !value.is_empty();
+        if is_set && !known.contains(&name) && !is_service_link(&name, &value.to_string_lossy()) {
+            unknown.push(name);
+        }
+    }
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    unknown.sort();
+    Err(format!(
+        "there is no option for {} in the environment; --help lists all options, and CHANGELOG.md gives the upgrade \
+         step for those of earlier versions",
+        unknown.join(", ")
+    ))
+}
+
+/// Returns whether a variable has a form that Kubernetes or a link of Docker sets for a service.
+/// It has the relay's prefix if the service's name begins with `gossipstore-relay`.
+fn is_service_link(name: &str, value: &str) -> bool {
+    let words: Vec<_> = name.split('_').collect();
+    match words[..] {
+        [.., "SERVICE", "HOST"] => true,
+        // An operator who means the relay's own port gives a number, and must get the error.
+        [.., "PORT"] if value.contains("://") => true,
+        [.., "NAME"] if value.starts_with('/') => true,
+        [.., "PORT", _, "TCP" | "UDP" | "SCTP"] => true,
+        [.., "PORT", _, "TCP" | "UDP" | "SCTP", _] => true,
+        _ => name.contains("_SERVICE_PORT") || name.contains("_ENV_"),
     }
 }
 

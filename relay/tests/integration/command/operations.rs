@@ -1,8 +1,8 @@
 //! Configuration, logs, health checks and metrics.
 
-use std::{fs, net::UdpSocket, time::Duration};
+use std::{fs, net::UdpSocket, process::Command, time::Duration};
 
-use super::{RelayProcess, assert_start_fails, command};
+use super::{EPHEMERAL, RelayProcess, assert_start_fails, command};
 
 #[test]
 fn flags_override_the_environment_and_both_the_file() {
@@ -45,10 +45,80 @@ fn empty_variables_and_switches_that_are_off_count_as_not_set() {
         ("DOMAIN", ""),
         ("MAX_CIRCUITS", ""),
         ("QUIET", ""),
+        ("NO_SUCH_OPTION", ""),
     ] {
         command.env(format!("GOSSIPSTORE_RELAY_{name}"), value);
     }
     assert_eq!(RelayProcess::spawn(&mut command).stop("-TERM").0, Some(0));
+}
+
+/// Returns a command with these variables, whose names lack the prefix.
+fn command_with_variables(arguments: &[&str], variables: &[(&str, &str)]) -> Command {
+    let mut command = command(arguments);
+    for (name, value) in variables {
+        command.env(format!("GOSSIPSTORE_RELAY_{name}"), value);
+    }
+    command
+}
+
+#[test]
+fn refuses_unknown_variables_by_name() {
+    let old_cluster = [
+        ("STORAGE", "s3://bucket"),
+        ("PEER", "127.0.0.1:9092"),
+        ("CLUSTER_SECRET", "hidden"),
+        ("LISTEN_CLUSTER", "127.0.0.1:0"),
+    ];
+    for (variables, names) in [
+        (&[("MAX_CIRCUIT", "1")][..], "GOSSIPSTORE_RELAY_MAX_CIRCUIT"),
+        (&[("PORT", "9091")], "GOSSIPSTORE_RELAY_PORT"),
+        (&[("NAME", "relay")], "GOSSIPSTORE_RELAY_NAME"),
+        (
+            &old_cluster,
+            "GOSSIPSTORE_RELAY_CLUSTER_SECRET, GOSSIPSTORE_RELAY_PEER, GOSSIPSTORE_RELAY_STORAGE",
+        ),
+    ] {
+        // The start fails for this file, too, so that a missing check cannot make the test hang.
+        let output = command_with_variables(&["--config=missing.toml"], variables)
+            .output()
+            .unwrap();
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{log}");
+        assert!(
+            log.contains(&format!("no option for {names} in the environment")),
+            "{log}"
+        );
+        assert!(log.contains("CHANGELOG.md") && !log.contains("hidden"), "{log}");
+    }
+}
+
+#[test]
+fn prints_its_help_despite_an_unknown_variable() {
+    let output = command_with_variables(&["--help"], &[("STORAGE", "s3://bucket")])
+        .output()
+        .unwrap();
+    assert!(output.status.success());
+    assert!(String::from_utf8(output.stdout).unwrap().contains("--database"));
+}
+
+#[test]
+fn starts_with_the_variables_that_kubernetes_and_docker_set_for_services() {
+    let variables = [
+        ("SERVICE_HOST", "127.0.0.1"),
+        ("SERVICE_PORT", "9090"),
+        ("SERVICE_PORT_WEB_SOCKET", "9090"),
+        ("PORT", "tcp://127.0.0.1:9090"),
+        ("PORT_9090_TCP", "tcp://127.0.0.1:9090"),
+        ("PORT_9090_TCP_PROTO", "tcp"),
+        ("PORT_9090_TCP_PORT", "9090"),
+        ("PORT_3478_UDP_ADDR", "127.0.0.1"),
+        ("METRICS_SERVICE_HOST", "127.0.0.1"),
+        ("METRICS_PORT", "tcp://127.0.0.1:9100"),
+        ("NAME", "/second/gossipstore-relay"),
+        ("ENV_GOSSIPSTORE_RELAY_DATA", "/data"),
+    ];
+    let relay = RelayProcess::spawn(&mut command_with_variables(&EPHEMERAL, &variables));
+    assert_eq!(relay.stop("-TERM").0, Some(0));
 }
 
 #[test]
