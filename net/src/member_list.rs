@@ -7,7 +7,7 @@ use gossipstore_core::{
     roster::Roster,
     time::Timestamp,
 };
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The members and the open invitations.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -28,7 +28,7 @@ pub struct MemberList {
 }
 
 /// The rights of a member. Each role includes the lower ones.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub enum MemberRole {

@@ -4,15 +4,17 @@
 //! of the facade. It is reported as a [`Failure`] with the code `Internal`, because a panic would
 //! stop all stores of the tab.
 
+use std::fmt;
+
 use gossipstore_core::{
     causality::{Key, is_reserved},
     limits::KEY_BYTES_MAX,
     replica::{CommandError, Value, Write},
 };
-use js_sys::{Array, Uint8Array};
-use serde::{Serialize, Serializer};
+use js_sys::Array;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use tsify::Tsify;
-use wasm_bindgen::{JsCast, JsValue};
+use wasm_bindgen::JsValue;
 
 use crate::error::Failure;
 
@@ -101,8 +103,10 @@ pub(crate) fn integer(number: f64) -> Result<i64, Failure> {
     }
 }
 
-pub(crate) fn bytes(value: JsValue) -> Option<Vec<u8>> {
-    value.dyn_ref::<Uint8Array>().map(Uint8Array::to_vec)
+/// Reads a request of the facade. Fails if a part is missing or has the wrong type.
+pub(crate) fn from_js<T: de::DeserializeOwned>(request: JsValue) -> Result<T, Failure> {
+    serde_wasm_bindgen::from_value(request)
+        .map_err(|error| Failure::internal(format_args!("a request has a value of the wrong type ({error})")))
 }
 
 /// Converts a value to a plain JavaScript value, as its derived declaration describes it.
@@ -125,6 +129,27 @@ impl Serialize for Bytes {
 #[derive(Debug, Tsify)]
 #[tsify(type = "Uint8Array")]
 pub(crate) struct InputBytes(pub(crate) Value);
+
+impl<'de> Deserialize<'de> for InputBytes {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+
+        impl de::Visitor<'_> for Visitor {
+            type Value = InputBytes;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a Uint8Array")
+            }
+
+            fn visit_bytes<E>(self, bytes: &[u8]) -> Result<InputBytes, E> {
+                Ok(InputBytes(bytes.into()))
+            }
+        }
+
+        // A `Vec<u8>` would be read as a sequence, with a call into JavaScript for each byte.
+        deserializer.deserialize_bytes(Visitor)
+    }
+}
 
 /// The bytes of a value. `null`: neither this device's storage nor any connected member has them.
 #[derive(Debug, Tsify)]

@@ -23,7 +23,6 @@ pub mod error;
 pub mod event;
 #[cfg(target_arch = "wasm32")]
 pub mod indexed_db;
-mod input;
 pub mod invitation;
 pub mod limits;
 #[cfg(target_arch = "wasm32")]

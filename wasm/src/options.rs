@@ -2,13 +2,13 @@
 
 use gossipstore_core::cache;
 use gossipstore_net::{Endpoints, Environment, FileLimit, IceServer, Invitation, Membership, Options};
+use serde::Deserialize;
 use tsify::Tsify;
 use wasm_bindgen::JsValue;
 
 use crate::{
-    convert::InputBytes,
+    convert::{self, InputBytes},
     error::Failure,
-    input::{self, FromInput, Input},
     invitation::{membership_of, secret_of},
 };
 
@@ -18,7 +18,7 @@ thread_local! {
 }
 
 /// The options of `open` that the engine needs. The facade has checked them.
-#[derive(Tsify)]
+#[derive(Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 struct StoreOptions {
     name: String,
@@ -72,32 +72,7 @@ struct StoreOptions {
     stall_factor: Option<u32>,
 }
 
-impl FromInput for StoreOptions {
-    fn from_input(input: &Input<'_>) -> Self {
-        Self {
-            name: input.field("name"),
-            secret: input.field("secret"),
-            membership: input.field("membership"),
-            is_new_store: input.field("isNewStore"),
-            is_log_only: input.field("isLogOnly"),
-            storage_key: input.field("storageKey"),
-            invitation: input.field("invitation"),
-            member_name: input.field("memberName"),
-            relays: input.field("relays"),
-            ice: input.field("ice"),
-            cache: input.field("cache"),
-            files: input.field("files"),
-            resume_from: input.field("resumeFrom"),
-            recovery_copy: input.field("recoveryCopy"),
-            disconnected: input.field("disconnected"),
-            needs_token: input.field("needsToken"),
-            connection: input.field("connection"),
-            stall_factor: input.field("stallFactor"),
-        }
-    }
-}
-
-#[derive(Tsify)]
+#[derive(Deserialize, Tsify)]
 struct IceServerOptions {
     urls: Vec<String>,
     #[serde(default)]
@@ -106,36 +81,17 @@ struct IceServerOptions {
     credential: Option<String>,
 }
 
-impl FromInput for IceServerOptions {
-    fn from_input(input: &Input<'_>) -> Self {
-        Self {
-            urls: input.field("urls"),
-            username: input.field("username"),
-            credential: input.field("credential"),
-        }
-    }
-}
-
 /// The limits are at least 1, and may exceed every integer type.
-#[derive(Default, Tsify)]
+#[derive(Default, Deserialize, Tsify)]
 #[serde(default, rename_all = "camelCase")]
 struct CacheLimits {
     max_items: Option<f64>,
     max_memory_bytes: Option<f64>,
 }
 
-impl FromInput for CacheLimits {
-    fn from_input(input: &Input<'_>) -> Self {
-        Self {
-            max_items: input.field("maxItems"),
-            max_memory_bytes: input.field("maxMemoryBytes"),
-        }
-    }
-}
-
 /// Converts [`StoreOptions`] to the options of the node, and the endpoints that it uses.
 pub(crate) fn read(options: JsValue) -> Result<(Options, Endpoints), Failure> {
-    let options: StoreOptions = input::read(options)?;
+    let options: StoreOptions = convert::from_js(options)?;
     let secret = options.secret.map(|bytes| secret_of(&bytes.0)).transpose()?;
     let ice = options.ice.map(|list| list.into_iter().map(ice_server).collect());
     let limits = options.cache.unwrap_or_default();

@@ -9,13 +9,10 @@ use gossipstore_core::{
     replica::{Item, Key, Moment, Replica, Scan},
 };
 use gossipstore_net::Values;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
-use crate::{
-    convert::ValueBytes,
-    input::{FromInput, Input},
-};
+use crate::convert::ValueBytes;
 
 /// The highest number of keys in a page. Passing a key to JavaScript takes about half a
 /// microsecond, so a page takes about 0.1 ms: short compared to a frame of the screen, long
@@ -35,7 +32,7 @@ const PAGE_BYTES_MAX: usize = 1024 * 1024;
 const PAGE_VISITS_MAX: usize = 16 * 1024;
 
 /// A range of keys in the order of their code points, and which data to return for it.
-#[derive(Debug, Default, Tsify)]
+#[derive(Debug, Default, Deserialize, Tsify)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct ScanRequest {
     prefix: Option<String>,
@@ -53,24 +50,6 @@ pub(crate) struct ScanRequest {
     bulk: bool,
     /// Only keys that existed when the first page of the range was read: its `startMoment`.
     start_moment: Option<String>,
-}
-
-impl FromInput for ScanRequest {
-    fn from_input(input: &Input<'_>) -> Self {
-        Self {
-            prefix: input.field("prefix"),
-            gte: input.field("gte"),
-            gt: input.field("gt"),
-            lte: input.field("lte"),
-            lt: input.field("lt"),
-            reverse: input.flag("reverse"),
-            limit: input.field("limit"),
-            values: input.flag("values"),
-            conflicts: input.flag("conflicts"),
-            bulk: input.flag("bulk"),
-            start_moment: input.field("startMoment"),
-        }
-    }
 }
 
 /// One page of a range: as many keys as are returned at once, all read at one moment.

@@ -6,17 +6,14 @@ use gossipstore_core::{
     replica::Key,
     rows::{Column, Conflict, FieldAuthor, Page, Query, Row, RowKey, Selection, Unreadable},
 };
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
-use crate::{
-    convert::{Bytes, InputBytes},
-    input::{FromInput, Input},
-};
+use crate::convert::{Bytes, InputBytes};
 
 /// A range of the rows of a collection, by their positions: the sort keys of the columns, and then
 /// the id.
-#[derive(Debug, Tsify)]
+#[derive(Debug, Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RowQueryRequest {
     collection: String,
@@ -41,23 +38,6 @@ pub(crate) struct RowQueryRequest {
     /// Whether to keep the index for as long as the store is open.
     #[tsify(optional)]
     is_declared: Option<bool>,
-}
-
-impl FromInput for RowQueryRequest {
-    fn from_input(input: &Input<'_>) -> Self {
-        Self {
-            collection: input.field("collection"),
-            columns: input.field("columns"),
-            prefixes: input.field("prefixes"),
-            ranges: input.field("ranges"),
-            from: input.field("from"),
-            until: input.field("until"),
-            reverse: input.field("reverse"),
-            limit: input.field("limit"),
-            select: input.field("select"),
-            is_declared: input.field("isDeclared"),
-        }
-    }
 }
 
 /// The first rows of a query, all read at one moment.

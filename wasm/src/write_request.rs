@@ -13,17 +13,16 @@ use gossipstore_core::{
 };
 use gossipstore_net::Executed;
 use js_sys::{Int32Array, Uint8Array, Uint32Array};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
 use crate::{
     convert::{self, Bytes, InputBytes},
     error::Failure,
-    input::{FromInput, Input},
 };
 
 /// Writes of rows and keys that make one transaction.
-#[derive(Debug, Tsify)]
+#[derive(Debug, Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct WriteRequest {
     /// Each sees the result of those before it.
@@ -43,21 +42,8 @@ pub(crate) struct WriteRequest {
     time: f64,
 }
 
-impl FromInput for WriteRequest {
-    fn from_input(input: &Input<'_>) -> Self {
-        Self {
-            operations: input.field("operations"),
-            expected_keys: input.field("expectedKeys"),
-            expected_rows: input.field("expectedRows"),
-            is_atomic: input.field("isAtomic"),
-            is_undoable: input.field("isUndoable"),
-            time: input.field("time"),
-        }
-    }
-}
-
 /// One step of a batch.
-#[derive(Debug, Tsify)]
+#[derive(Debug, Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum WriteOperation {
     /// Key, value, context and time to live in milliseconds. Without a value, it deletes.
@@ -80,61 +66,27 @@ pub(crate) enum WriteOperation {
     Undo(Vec<InputBytes>),
 }
 
-impl FromInput for WriteOperation {
-    fn from_input(input: &Input<'_>) -> Self {
-        let (name, data) = input.variant();
-        match name.as_str() {
-            "put" => Self::Put(data.item(0), data.item(1), data.item(2), data.item(3)),
-            "puts" => Self::Puts(data.read()),
-            "add" => Self::Add(data.item(0), data.item(1)),
-            "insert" => Self::Insert(
-                data.item(0),
-                data.item(1),
-                data.item(2),
-                data.item(3),
-                data.item(4),
-                data.item(5),
-            ),
-            "append" => Self::Append(data.item(0), data.item(1), data.item(2), data.item(3), data.item(4)),
-            "update" => Self::Update(data.item(0), data.item(1), data.item(2)),
-            "upsert" => Self::Upsert(data.item(0), data.item(1), data.item(2)),
-            "delete" => Self::Delete(data.item(0), data.item(1), data.item(2)),
-            "undo" => Self::Undo(data.read()),
-            _ => input.invalid(Self::Undo(Vec::new())),
-        }
-    }
-}
-
 /// Puts and deletes without contexts, as columns, which cross into wasm faster than objects.
-#[derive(Debug, Tsify)]
+#[derive(Debug, Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PackedPuts {
     /// All keys in one string.
     keys: String,
     /// The length of each key in UTF-16 units.
+    #[serde(with = "serde_wasm_bindgen::preserve")]
     key_lengths: Uint32Array,
     /// All values in one buffer.
+    #[serde(with = "serde_wasm_bindgen::preserve")]
     bytes: Uint8Array,
     /// The length of each value. It is negative for a delete.
+    #[serde(with = "serde_wasm_bindgen::preserve")]
     lengths: Int32Array,
     /// The time to live of each value, in milliseconds.
     ttl: Option<f64>,
 }
 
-impl FromInput for PackedPuts {
-    fn from_input(input: &Input<'_>) -> Self {
-        Self {
-            keys: input.field("keys"),
-            key_lengths: input.field("keyLengths"),
-            bytes: input.field("bytes"),
-            lengths: input.field("lengths"),
-            ttl: input.field("ttl"),
-        }
-    }
-}
-
 /// A change of one field.
-#[derive(Debug, Tsify)]
+#[derive(Debug, Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EncodedChange {
     field: String,
@@ -150,19 +102,6 @@ pub(crate) struct EncodedChange {
     version: String,
     /// Whether it also replaces the present winner, because the caller does not show the row.
     is_blind: bool,
-}
-
-impl FromInput for EncodedChange {
-    fn from_input(input: &Input<'_>) -> Self {
-        Self {
-            field: input.field("field"),
-            kind: input.field("kind"),
-            value: input.field("value"),
-            fallback: input.field("fallback"),
-            version: input.field("version"),
-            is_blind: input.field("isBlind"),
-        }
-    }
 }
 
 /// The result of a batch.

@@ -9,7 +9,7 @@ use gossipstore_net::{
     NewMember, Root, Sighting, Slot, unite_relays,
 };
 use js_sys::{Array, Promise};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
@@ -17,14 +17,13 @@ use super::{WasmStore, members::id_of};
 use crate::{
     convert::{self, Bytes, InputBytes},
     error::Failure,
-    input::{self, FromInput, Input},
     invitation::{membership_of, secret_of},
     promise::promise,
 };
 
 /// A call of an account. Up to `OnLockedOut` it goes to the account's own store, and the others to
 /// one of its stores. The flag at the end of a lock-out says whether to skip silent relays.
-#[derive(Tsify)]
+#[derive(Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 enum AccountCall {
     /// The root, and whether the account need not exist. Replies with a membership.
@@ -57,31 +56,6 @@ enum AccountCall {
     /// The authority, the next owner, and whether to force it.
     HandOver(String, String, bool),
     Visit,
-}
-
-impl FromInput for AccountCall {
-    fn from_input(input: &Input<'_>) -> Self {
-        let (name, data) = input.variant();
-        match name.as_str() {
-            "find" => Self::Find(data.item(0), data.item(1)),
-            "signInFirst" => Self::SignInFirst(data.item(0), data.item(1)),
-            "signIn" => Self::SignIn(data.read()),
-            "list" => Self::List,
-            "add" => Self::Add(data.item(0), data.item(1), data.item(2), data.item(3)),
-            "setHints" => Self::SetHints(data.read()),
-            "record" => Self::Record(data.item(0), data.item(1), data.item(2)),
-            "beginLockOut" => Self::BeginLockOut(data.item(0), data.item(1), data.item(2)),
-            "authority" => Self::Authority(data.item(0), data.item(1)),
-            "onLockedOut" => Self::OnLockedOut(data.item(0), data.item(1)),
-            "member" => Self::Member,
-            "uniteRelays" => Self::UniteRelays(data.read()),
-            "useKeys" => Self::UseKeys(data.read()),
-            "lockOut" => Self::LockOut(data.item(0), data.item(1), data.item(2), data.item(3), data.item(4)),
-            "handOver" => Self::HandOver(data.item(0), data.item(1), data.item(2)),
-            "visit" => Self::Visit,
-            _ => input.invalid(Self::List),
-        }
-    }
 }
 
 #[derive(Serialize, Tsify)]
@@ -151,7 +125,7 @@ impl WasmStore {
         &self,
         #[wasm_bindgen(unchecked_param_type = "AccountCall")] call: JsValue,
     ) -> Result<Promise, Failure> {
-        let (handle, call) = (self.handle()?.clone(), input::read(call)?);
+        let (handle, call) = (self.handle()?.clone(), convert::from_js(call)?);
         Ok(promise(execute(handle, call)))
     }
 }

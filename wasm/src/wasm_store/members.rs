@@ -8,19 +8,15 @@ use gossipstore_net::{
     RevokeOptions,
 };
 use js_sys::Promise;
+use serde::Deserialize;
 use tsify::Tsify;
 use wasm_bindgen::prelude::*;
 
 use super::WasmStore;
-use crate::{
-    convert,
-    error::Failure,
-    input::{self, FromInput, Input},
-    promise::promise,
-};
+use crate::{convert, error::Failure, promise::promise};
 
 /// A change of the membership log. The facade has checked the types.
-#[derive(Tsify)]
+#[derive(Deserialize, Tsify)]
 #[serde(rename_all = "camelCase")]
 enum MemberChange {
     /// The role, the number of uses, the expiry in seconds since 1970, whether it is public, and
@@ -41,36 +37,6 @@ enum MemberChange {
     AcceptStrandedWrites,
 }
 
-impl FromInput for MemberChange {
-    fn from_input(input: &Input<'_>) -> Self {
-        let (name, data) = input.variant();
-        match name.as_str() {
-            "invite" => Self::Invite(data.item(0), data.item(1), data.item(2), data.item(3), data.item(4)),
-            "setRole" => Self::SetRole(data.item(0), data.item(1), data.item(2)),
-            "remove" => Self::Remove(data.item(0), data.item(1), data.item(2)),
-            "revoke" => Self::Revoke(data.item(0), data.item(1), data.item(2)),
-            "handOver" => Self::HandOver(data.item(0), data.item(1)),
-            "compact" => Self::Compact(data.read()),
-            "leave" => Self::Leave(data.read()),
-            "keepReturned" => Self::KeepReturned,
-            "setName" => Self::SetName(data.read()),
-            "acceptStrandedWrites" => Self::AcceptStrandedWrites,
-            _ => input.invalid(Self::KeepReturned),
-        }
-    }
-}
-
-impl FromInput for MemberRole {
-    fn from_input(input: &Input<'_>) -> Self {
-        match input.read::<String>().as_str() {
-            "reader" => Self::Reader,
-            "writer" => Self::Writer,
-            "admin" => Self::Admin,
-            _ => input.invalid(Self::Reader),
-        }
-    }
-}
-
 #[wasm_bindgen]
 impl WasmStore {
     /// Returns the members and the open invitations.
@@ -88,7 +54,7 @@ impl WasmStore {
         &self,
         #[wasm_bindgen(unchecked_param_type = "MemberChange")] change: JsValue,
     ) -> Result<Promise, Failure> {
-        let (members, change) = (self.handle()?.members(), input::read(change)?);
+        let (members, change) = (self.handle()?.members(), convert::from_js(change)?);
         Ok(promise(async move {
             match change {
                 MemberChange::Invite(role, uses, seconds, is_public, name) => {

@@ -16,7 +16,6 @@ use crate::{
     catch_up,
     convert::{self, Bytes, ValueBytes},
     error::Failure,
-    input,
     page::ScanRequest,
     promise::promise,
     query::{RowPage, RowQueryRequest},
@@ -105,7 +104,7 @@ impl WasmStore {
         &self,
         #[wasm_bindgen(unchecked_param_type = "ScanRequest")] request: JsValue,
     ) -> Result<JsValue, Failure> {
-        let request: ScanRequest = input::read(request)?;
+        let request: ScanRequest = convert::from_js(request)?;
         self.read_values(move |replica, values| request.page(replica, values))
     }
 
@@ -115,7 +114,7 @@ impl WasmStore {
         &self,
         #[wasm_bindgen(unchecked_param_type = "RowQueryRequest")] request: JsValue,
     ) -> Result<JsValue, Failure> {
-        let request: RowQueryRequest = input::read(request)?;
+        let request: RowQueryRequest = convert::from_js(request)?;
         to_js_or_promise(self.handle()?.query(request.into()), |page| page.map(RowPage::new))
     }
 

@@ -14,7 +14,6 @@ use super::WasmStore;
 use crate::{
     convert,
     error::Failure,
-    input,
     promise::promise,
     write_request::{WriteOutcome, WriteRequest},
 };
@@ -35,7 +34,7 @@ impl WasmStore {
         client: Option<f64>,
         n: Option<f64>,
     ) -> Result<JsValue, Failure> {
-        let mut batch = WriteBatch::try_from(input::read::<WriteRequest>(request)?)?;
+        let mut batch = WriteBatch::try_from(convert::from_js::<WriteRequest>(request)?)?;
         let (handle, request) = (self.handle()?.clone(), request_id(client, n));
         let Some(values) = handle.load_for(&mut batch) else {
             return submit(&handle, batch, request);
