@@ -2,10 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::{
-    id::{AuthorId, Dot},
-    ordered,
-};
+use crate::id::{AuthorId, Dot};
 
 /// The dots of the siblings that a reader has read. A write that carries a context supersedes
 /// exactly these siblings. Any other sibling stays, as a conflict that the application can show.
@@ -24,7 +21,7 @@ impl Context {
     /// Returns a context with these dots, in any order.
     pub fn new(dots: impl IntoIterator<Item = Dot>) -> Self {
         let mut dots: Vec<Dot> = dots.into_iter().collect();
-        ordered::sort(&mut dots);
+        dots.sort_unstable();
         Self { dots }
     }
 

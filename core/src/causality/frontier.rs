@@ -1,11 +1,11 @@
 //! The frontier: the transactions that no other visible transaction depends on.
 
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use crate::{
     causality::{Tips, Txn, VersionVector},
     id::{Dot, TxnHash},
-    ordered,
 };
 
 /// A tip of the frontier: a transaction that no other visible one depends on.
@@ -30,9 +30,8 @@ impl Frontier {
     /// equivocated. Then the greater hash is kept, so that all replicas that know both tips agree.
     pub fn new(tips: impl IntoIterator<Item = Tip>) -> Self {
         let mut tips: Vec<Tip> = tips.into_iter().collect();
-        // Ascending by dot, and descending by hash: the hashes are swapped on purpose. The next
-        // step keeps the first tip of each dot.
-        ordered::sort_by(&mut tips, |one, other| (one.dot, other.hash) < (other.dot, one.hash));
+        // The next step keeps the first tip of each dot, which has the highest hash.
+        tips.sort_unstable_by_key(|tip| (tip.dot, Reverse(tip.hash)));
         tips.dedup_by_key(|tip| tip.dot);
         Self {
             tips: tips.into_iter().collect(),
@@ -93,7 +92,7 @@ impl Frontier {
         let mut sorted_deps: Vec<Dot> = Vec::new();
         if self.tips.len() > 1 && deps.len() > 1 {
             sorted_deps.extend(deps.iter().map(|tip| tip.dot));
-            ordered::sort(&mut sorted_deps);
+            sorted_deps.sort_unstable();
         }
         let is_dependency = |dot: &Dot| {
             if sorted_deps.is_empty() {

@@ -6,7 +6,6 @@ use super::{Key, Value};
 use crate::{
     files::Reference,
     id::{ContentHash, Dot},
-    ordered,
 };
 
 /// The value of an event: in memory, or evicted and represented by its hash and length. Two values
@@ -121,9 +120,9 @@ pub fn distinct<'a>(values: impl Iterator<Item = &'a StoredValue> + Clone) -> Ve
 pub(crate) fn first_occurrences(values: &[&[u8]]) -> Vec<usize> {
     let mut indexes: Vec<usize> = (0..values.len()).collect();
     // The first of several equal values stays first.
-    ordered::sort_by(&mut indexes, |one, other| (values[*one], one) < (values[*other], other));
+    indexes.sort_unstable_by_key(|&index| (values[index], index));
     indexes.dedup_by(|later, first| values[*later] == values[*first]);
-    ordered::sort(&mut indexes);
+    indexes.sort_unstable();
     indexes
 }
 

@@ -21,7 +21,7 @@ use gossipstore_relay_protocol::bytes::{DecodeError, Reader, Writer as _};
 use super::{FILE_BYTES_MAX, FileId, FileKey, Reference};
 use crate::{
     id::ContentHash,
-    ordered::{self, OrderedMap, OrderedSet},
+    ordered::{OrderedMap, OrderedSet},
     time::Timestamp,
 };
 
@@ -290,7 +290,7 @@ impl Catalog {
             order.push((since.flatten().is_none(), record.used_at, *id));
         }
         // Garbage goes first.
-        ordered::sort(&mut order);
+        order.sort_unstable();
         let (mut removed, mut unconfirmed) = (Vec::new(), Vec::new());
         let mut bytes = self.bytes;
         for (is_referenced, used_at, id) in order {

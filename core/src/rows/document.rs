@@ -7,7 +7,6 @@ use base64ct::{Base64UrlUnpadded, Encoding as _};
 use super::{RowKey, entries_of};
 use crate::{
     causality::{Entry, Key},
-    ordered,
     store::Store,
 };
 
@@ -50,9 +49,7 @@ pub(crate) fn updates_in(row: &RowKey, field: &str, entries: &[Entry]) -> Vec<(K
     let updates = winners(&entries[from..])
         .map_while(|entry| Some((Key::from(entry.key.strip_prefix(prefix.as_str())?), entry.clone())));
     let mut updates = Vec::from_iter(updates);
-    ordered::sort_by(&mut updates, |(_, one), (_, other)| {
-        (one.hlc, one.dot) < (other.hlc, other.dot)
-    });
+    updates.sort_unstable_by_key(|(_, entry)| (entry.hlc, entry.dot));
     updates
 }
 

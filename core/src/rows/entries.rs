@@ -1,6 +1,7 @@
 //! Takes the entries of rows out of a store, with their values.
 
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
 use super::{Register, RowKey, is_marker, take_expired};
 use crate::{
@@ -78,9 +79,9 @@ pub(crate) fn siblings_in<'a>(entries: &'a [Entry], key: &str) -> &'a [Entry] {
     &entries[..entries.partition_point(|entry| entry.key == *key)]
 }
 
-/// Returns whether an entry comes before another one in [`entries_of`].
-pub(crate) fn rank_order(one: &Entry, other: &Entry) -> bool {
-    (&one.key, other.hlc, other.dot) < (&other.key, one.hlc, one.dot)
+/// Compares two entries by their order in [`entries_of`].
+pub(crate) fn rank_order(one: &Entry, other: &Entry) -> Ordering {
+    (&one.key, other.hlc, other.dot).cmp(&(&other.key, one.hlc, one.dot))
 }
 
 /// Returns about how many bytes these entries take.

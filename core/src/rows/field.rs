@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     causality::{Entry, counter, first_occurrences},
-    ordered,
     time::Hlc,
 };
 
@@ -220,7 +219,7 @@ impl<'a> Field<'a> {
             Some((name, register))
         });
         let mut items = Vec::from_iter(items);
-        ordered::sort_by(&mut items, |(one, _), (other, _)| one < other);
+        items.sort_by(|(one, _), (other, _)| one.cmp(other));
         items
     }
 
@@ -281,7 +280,7 @@ impl<'a> Field<'a> {
                 let candidate = values.get(rank).or(values.first())?;
                 Some((&name[..], candidate.value))
             }));
-            ordered::sort(&mut pairs);
+            pairs.sort_unstable();
             let value = match kind {
                 Item::Property => cbor::encode_map(&pairs),
                 Item::Element => cbor::encode_set(&pairs),
@@ -331,6 +330,6 @@ pub(crate) fn items_of(value: &[u8]) -> Option<Vec<Pair<'_>>> {
         return cbor::pairs(value);
     };
     let mut pairs: Vec<Pair<'_>> = elements.into_iter().map(|element| (element, cbor::TRUE)).collect();
-    ordered::sort(&mut pairs);
+    pairs.sort_unstable();
     Some(pairs)
 }

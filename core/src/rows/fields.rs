@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::{Candidate, Field, RowKey, Unreadable, cbor};
-use crate::{causality::Entry, ordered};
+use crate::causality::Entry;
 
 /// The CBOR tag 128 in front of the map of a head that a seed has written.
 pub(crate) const SEED_TAG: &[u8] = &[0xd8, 128];
@@ -41,7 +41,7 @@ impl<'a> Fields<'a> {
         let initial = self.initial.as_ref().map_err(|error| *error)?.iter();
         let mut names: Vec<&str> = initial.filter_map(|(name, _)| cbor::text(name)).collect();
         names.extend(self.later.iter().filter_map(|entry| self.row.field_of(&entry.key)));
-        ordered::sort_by(&mut names, |one, other| (one.len(), one) < (other.len(), other));
+        names.sort_unstable_by_key(|name| (name.len(), *name));
         names.dedup();
         Ok(names)
     }
@@ -81,9 +81,9 @@ fn initial_values(heads: &[Entry]) -> Result<Vec<(&[u8], Candidate<'_>)>, Unread
         }
     }
     if heads.len() > 1 {
-        ordered::sort_by(&mut initial, |(name, one), (other_name, other)| {
+        initial.sort_by(|(name, one), (other_name, other)| {
             let order = name.cmp(other_name).then(one.is_weak.cmp(&other.is_weak));
-            order.is_lt() || order.is_eq() && super::rank_order(one.entry, other.entry)
+            order.then_with(|| super::rank_order(one.entry, other.entry))
         });
     }
     Ok(initial)

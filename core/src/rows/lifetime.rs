@@ -32,7 +32,7 @@ pub(crate) fn take_expired(row: &RowKey, entries: &mut Vec<Entry>, time: Timesta
         .iter()
         .map(|head| (head.expires.is_none(), head.expires, head.hlc))
         .collect();
-    crate::ordered::sort(&mut by_expiry);
+    by_expiry.sort_unstable();
     let mut began = time;
     for (_, expires, hlc) in by_expiry.iter().rev() {
         if expires.is_none_or(|at| at > began) {

@@ -7,14 +7,12 @@
 //! that no key names was written concurrently, and is in conflict with the entries.
 
 use alloc::{string::String, vec::Vec};
+use core::cmp::Reverse;
 
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 
 use super::{RowKey, Total, Unreadable, cbor};
-use crate::{
-    causality::{Entry, first_occurrences},
-    ordered,
-};
+use crate::causality::{Entry, first_occurrences};
 
 /// The bytes of a hash that make a digest. A digest only has to tell apart the concurrent values
 /// of one field. Shorter values are their own digests.
@@ -61,7 +59,7 @@ pub(crate) struct Register<'a> {
 impl<'a> Register<'a> {
     /// Takes the entries of one register, in any order.
     pub(crate) fn new(row: &'a RowKey, mut entries: Vec<&'a Entry>) -> Self {
-        ordered::sort_by(&mut entries, |one, other| outranks(one, other));
+        entries.sort_unstable_by_key(|&entry| Reverse(rank(entry)));
         Self {
             row,
             entries,
@@ -81,7 +79,7 @@ impl<'a> Register<'a> {
     /// Returns the registers of some entries, in the order of their keys.
     pub(crate) fn all(row: &'a RowKey, entries: impl Iterator<Item = &'a Entry>) -> Vec<Self> {
         let mut keyed = Vec::from_iter(entries.map(|entry| (row.split_digest(&entry.key).0, entry)));
-        ordered::sort_by(&mut keyed, |(one, _), (other, _)| one < other);
+        keyed.sort_unstable_by_key(|(register, _)| *register);
         let groups = keyed.chunk_by(|(one, _), (other, _)| one == other);
         let registers = groups.map(|group| Self::new(row, group.iter().map(|(_, entry)| *entry).collect()));
         registers.collect()
@@ -100,7 +98,7 @@ impl<'a> Register<'a> {
             values.push(Candidate { value, entry, is_weak });
         }
         if embedded_count > 0 && values.len() > embedded_count {
-            ordered::sort_by(&mut values, |one, other| outranks(one.entry, other.entry));
+            values.sort_by_key(|value| Reverse(rank(value.entry)));
         }
         if values.len() > 1 {
             let firsts = first_occurrences(&Vec::from_iter(values.iter().map(|one| one.value)));
@@ -120,7 +118,7 @@ impl<'a> Register<'a> {
                     .filter(|entry| holds(entry, PIN))
                     .map(|entry| &*entry.key),
             );
-            ordered::sort(&mut pin_keys);
+            pin_keys.sort_unstable();
             for entry in &self.entries {
                 let (_, digest) = self.row.split_digest(&entry.key);
                 if holds(entry, PIN) || holds(entry, RENEWAL) && pin_keys.binary_search(&&*entry.key).is_ok() {
@@ -129,8 +127,8 @@ impl<'a> Register<'a> {
                     named.push(digest);
                 }
             }
-            ordered::sort(&mut named);
-            ordered::sort(&mut pinned);
+            named.sort_unstable();
+            pinned.sort_unstable();
             embedded.retain(|one| {
                 let is_named = |digest: &str| {
                     named.binary_search(&digest).is_ok() && pinned.binary_search(&(digest, one.entry.hlc)).is_err()
@@ -192,7 +190,12 @@ pub(crate) fn holds(entry: &Entry, value: &[u8]) -> bool {
     entry.value.loaded().is_some_and(|loaded| **loaded == *value)
 }
 
-/// Returns whether an entry wins over another. The key comes before the dot, which a copy changes.
+/// Returns whether an entry wins over another.
 pub(crate) fn outranks(one: &Entry, other: &Entry) -> bool {
-    (one.hlc, &one.key, one.dot) > (other.hlc, &other.key, other.dot)
+    rank(one) > rank(other)
+}
+
+/// The key comes before the dot, which a copy changes.
+fn rank(entry: &Entry) -> impl Ord {
+    (entry.hlc, &entry.key, entry.dot)
 }

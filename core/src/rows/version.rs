@@ -7,7 +7,6 @@ use base64ct::{Base64UrlUnpadded, Encoding as _};
 use crate::{
     causality::Entry,
     id::{AuthorId, Dot},
-    ordered,
     wire::bytes::{Reader, Writer as _},
 };
 
@@ -26,7 +25,7 @@ pub struct RowVersion {
 impl RowVersion {
     pub(crate) fn of(entries: &[Entry]) -> Self {
         let mut last_dots: Vec<Dot> = entries.iter().map(|entry| entry.dot).collect();
-        ordered::sort(&mut last_dots);
+        last_dots.sort_unstable();
         last_dots.dedup_by(|later, kept| {
             let is_same = later.author == kept.author;
             if is_same {

@@ -9,7 +9,7 @@ use core::ops::Bound::{Excluded, Included, Unbounded};
 
 use super::{Change, EntryRef, Origin, Store, entry_slot::Slot};
 use crate::{
-    ordered::{self, OrderedMap, OrderedSet},
+    ordered::{OrderedMap, OrderedSet},
     time::Timestamp,
 };
 
@@ -88,7 +88,7 @@ impl Store {
             self.expiries.hidden_until = time;
             return Vec::new();
         }
-        ordered::sort(&mut keys);
+        keys.sort_unstable();
         keys.dedup();
         keys.into_iter().for_each(|key| self.step.touched.push(key));
         self.step.hidden_until = Some(time);

@@ -17,7 +17,6 @@ use crate::{
     causality::{Dots, Entry, Equivocation, Frontier, Value, VersionVector},
     id::Dot,
     limits::DOT_NUMBER_MAX,
-    ordered,
 };
 
 /// Why the events on a disk are not the contents of a store. The remedy is to open an empty store
@@ -142,7 +141,7 @@ impl Loader {
             mut keys_with_siblings,
             ..
         } = self;
-        ordered::sort(&mut keys_with_siblings);
+        keys_with_siblings.sort_unstable();
         keys_with_siblings.dedup();
         for key in keys_with_siblings {
             let (view, sum) = store.key_view(key, false);

@@ -15,7 +15,6 @@ use crate::{
         distinct,
     },
     id::{AuthorId, Dot},
-    ordered,
 };
 
 impl Store {
@@ -159,7 +158,7 @@ impl Store {
         let mut authors: Vec<_> = indexes
             .map(|(author, live_index)| (self.authors.id(author), live_index))
             .collect();
-        ordered::sort_by(&mut authors, |(one, _), (other, _)| one < other);
+        authors.sort_unstable_by_key(|(author, _)| *author);
         for (author, live_index) in authors {
             hasher.update(&author.0);
             hasher.update(live_index.digest());

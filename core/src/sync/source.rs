@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use crate::{
     causality::{Dots, EntryRef, Equivocation, Frontier, Key, VersionVector},
     id::{AuthorId, Dot},
-    ordered,
     wire::LiveBlock,
 };
 
@@ -43,7 +42,7 @@ pub trait Source {
                 .map(|first| first.hlc)
         };
         let mut aged: Vec<_> = authors.iter().map(|author| (age(author), *author)).collect();
-        ordered::sort(&mut aged);
+        aged.sort_unstable();
         authors
             .iter_mut()
             .zip(aged)

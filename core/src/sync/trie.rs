@@ -7,7 +7,6 @@ use super::Source;
 use crate::{
     causality::{VersionVector, event_fingerprint},
     id::AuthorId,
-    ordered,
     ordered::{OrderedMap, OrderedSet},
     wire::{AuthorTable, Bits, Item, LiveItem, Prefix, RADIX, SampleRate, masked, write_inner, write_leaf},
 };
@@ -125,7 +124,7 @@ impl Trie<LiveItem> {
                 }
             }
         }
-        ordered::sort_by(&mut items, |(one, _), (other, _)| one < other);
+        items.sort_unstable_by_key(|(node, _)| *node);
         Self { salt, items }
     }
 }

@@ -13,7 +13,6 @@ use futures::{
 use gossipstore_core::{
     disk,
     id::{Dot, Peer},
-    ordered,
     ordered::OrderedMap,
     replica::{Input, Key, StoredValue, Value, ValueRef},
     rows,
@@ -60,7 +59,7 @@ fn lanes(refs: Vec<ValueRef>) -> Vec<Vec<ValueRef>> {
             false => lanes[0].push(value_ref),
         }
     }
-    ordered::sort_by(&mut lanes[0], |one, other| one.key < other.key);
+    lanes[0].sort_unstable_by(|one, other| one.key.cmp(&other.key));
     lanes
 }
 

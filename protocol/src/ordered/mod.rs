@@ -1,12 +1,10 @@
-//! Sorted maps, sets and lists with little machine code.
+//! Sorted maps and sets with little machine code.
 
 mod map;
 mod set;
-mod sort;
 
 pub use map::{Entry, Iter, OrderedMap};
 pub use set::OrderedSet;
-pub use sort::{sort, sort_by};
 
 /// Implements `Ord` for an id that wraps an array of bytes, with the order that `derive` gives.
 ///

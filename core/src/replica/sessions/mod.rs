@@ -19,7 +19,6 @@ use super::{
 };
 use crate::{
     id::{MemberId, Peer},
-    ordered,
     sync::SessionError,
     time::Timestamp,
     wire::{Frame, INCOMPLETE, Tag},
@@ -141,9 +140,7 @@ impl Replica {
             link.wants_session && link.is_source() && link.incoming.is_none() && link.queued_hellos < QUEUED_HELLOS_MAX
         });
         let mut candidates: Vec<_> = candidates.collect();
-        ordered::sort_by(&mut candidates, |(peer, link), (other, other_link)| {
-            (link.active_at, *peer) < (other_link.active_at, *other)
-        });
+        candidates.sort_unstable_by_key(|(peer, link)| (link.active_at, **peer));
         let peers: Vec<Peer> = candidates.into_iter().map(|(peer, _)| *peer).collect();
         for peer in peers {
             if open < SESSIONS_MAX && !self.postpone_backlog(peer, now) {

@@ -8,7 +8,7 @@ use super::write_batch::{is_later_update, later_than, reads_same, unwritten_entr
 use crate::{
     causality::{Entry, Key, Value, VersionVector, counter},
     limits::TXN_EVENTS_MAX,
-    ordered::{self, OrderedSet},
+    ordered::OrderedSet,
     replica::{Operation, Replica, WriteBatch},
     rows::{self, DocumentVersion, Field, Fields, Part, Place, RowKey, Total, cbor},
     store::{Scan, Store},
@@ -246,7 +246,7 @@ fn leading_parts(row: &RowKey, present: &[Entry], wanted: &[Entry]) -> Vec<Vec<E
     }
     parts
         .iter_mut()
-        .for_each(|part| ordered::sort_by(part, rows::rank_order));
+        .for_each(|part| part.sort_unstable_by(rows::rank_order));
     parts
 }
 
@@ -264,7 +264,7 @@ fn with_kept(row: &RowKey, backup: &Fields<'_>, kept: Vec<Entry>, present: &Fiel
             .cloned(),
     );
     entries.extend_from_slice(&kept);
-    ordered::sort_by(&mut entries, rows::rank_order);
+    entries.sort_unstable_by(rows::rank_order);
 
     let merged = Fields::new(row, &entries);
     let (mut compensated, mut wholes) = (Vec::new(), Vec::new());
@@ -282,7 +282,7 @@ fn with_kept(row: &RowKey, backup: &Fields<'_>, kept: Vec<Entry>, present: &Fiel
             && let Some(mut replacing) = compensate(row, name, &before, added, hlc)
         {
             // After an earlier restore, the values may be right already.
-            ordered::sort_by(&mut replacing, rows::rank_order);
+            replacing.sort_unstable_by(rows::rank_order);
             let stored = &present.entries[..present.whole.entries.len()];
             let is_same = |(one, other): (&Entry, &Entry)| one.key == other.key && one.value == other.value;
             if stored.len() == replacing.len() && stored.iter().zip(&replacing).all(is_same) {
@@ -292,13 +292,13 @@ fn with_kept(row: &RowKey, backup: &Fields<'_>, kept: Vec<Entry>, present: &Fiel
             wholes.extend(replacing);
         }
     }
-    ordered::sort(&mut compensated);
+    compensated.sort_unstable();
     entries.retain(|entry| {
         let (register, _) = row.split_digest(&entry.key);
         compensated.binary_search_by_key(&register, Key::as_str).is_err()
     });
     entries.extend(wholes);
-    ordered::sort_by(&mut entries, rows::rank_order);
+    entries.sort_unstable_by(rows::rank_order);
     entries
 }
 

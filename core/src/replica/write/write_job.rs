@@ -15,7 +15,6 @@ use crate::{
     causality::{Dots, Entry, Key, Tip},
     id::{AuthorId, Dot},
     limits::{REMOVES_MAX, TXN_EVENTS_MAX},
-    ordered,
     replica::{BatchId, CausalView, CommandError, CommandId, Event, Origin, Output, Replica, RequestId},
     rows::is_metadata,
     store::Scan,
@@ -106,7 +105,7 @@ impl Replica {
             CommandKind::Remove(mut dots) => {
                 dots.retain(|dot| self.store.key_of(dot).is_some());
                 // Neighbours take a byte each on the wire.
-                ordered::sort(&mut dots);
+                dots.sort_unstable();
                 dots.dedup();
                 job.size = dots.len();
                 job.plan.delete(&dots);

@@ -7,7 +7,6 @@ use crate::{
     causality::{Dots, Entry, Key, Kind, StoredValue},
     id::{AuthorId, Dot},
     limits::DOT_NUMBER_MAX,
-    ordered,
     rows::{self, RowKey},
     store::Store,
     time::{Hlc, Timestamp},
@@ -181,7 +180,7 @@ impl Draft {
         self.hlc = later_than(&copies, self.hlc);
         puts.iter_mut().for_each(|put| put.hlc = self.hlc);
         puts.extend(copies);
-        ordered::sort(&mut removes);
+        removes.sort_unstable();
         // Most drafts have one entry, and a batch may have 65,536 drafts.
         if self.removed.is_empty() {
             self.removed.reserve_exact(removes.len());
@@ -195,12 +194,12 @@ impl Draft {
             self.added += 1;
             put.dot = Dot::new(AuthorId([u8::MAX; 16]), DOT_NUMBER_MAX + self.added);
         }
-        ordered::sort_by(&mut puts, rows::rank_order);
+        puts.sort_unstable_by(rows::rank_order);
         // Both lists are sorted, so one pass merges them.
         let merged = Vec::with_capacity(self.entries.len() + puts.len());
         let mut kept = core::mem::replace(&mut self.entries, merged).into_iter().peekable();
         for put in puts {
-            while let Some(entry) = kept.next_if(|entry| rows::rank_order(entry, &put)) {
+            while let Some(entry) = kept.next_if(|entry| rows::rank_order(entry, &put).is_lt()) {
                 self.entries.push(entry);
             }
             self.entries.push(put);

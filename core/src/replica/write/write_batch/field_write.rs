@@ -10,7 +10,6 @@ use crate::{
     causality::{Entry, Key, counter},
     files::Reference,
     limits::KEY_BYTES_MAX,
-    ordered,
     rows::{
         self, Candidate, DIGEST_BYTES_MAX, Field, Item, PIN, Part, REMINDER, RENEWAL, Register, RowKey, Subtotal,
         TRACE, Total, Unreadable,
@@ -107,7 +106,7 @@ impl FieldWriter<'_> {
                 .filter_map(|entry| entry.value.loaded())
                 .flat_map(|whole| self.property_keys(whole)),
         );
-        ordered::sort(&mut earlier_keys);
+        earlier_keys.sort_unstable();
         let (mut pins, mut renewed) = (Vec::new(), Vec::new());
         for entry in self.field.parts() {
             if !is_seen(entry) || !self.field.part(entry).is_of_items() {
@@ -130,8 +129,8 @@ impl FieldWriter<'_> {
         if is_confirmed && had_value {
             pins.extend_from_slice(&own_keys);
         }
-        ordered::sort(&mut renewed);
-        ordered::sort(&mut pins);
+        renewed.sort_unstable();
+        pins.sort_unstable();
         pins.dedup();
         for key in pins {
             let value = match own_keys.binary_search(&key) {
@@ -150,7 +149,7 @@ impl FieldWriter<'_> {
             let key = self.row.item(&self.change.field, Item::Property, name)?;
             Some(self.row.with_digest(&key, &rows::digest(property)))
         }));
-        ordered::sort(&mut keys);
+        keys.sort_unstable();
         keys
     }
 
@@ -160,7 +159,7 @@ impl FieldWriter<'_> {
         let keys = self.replace(&self.field.whole, self.row.field(&self.change.field), changes);
         // Both lists are sorted, because a writer may have forged thousands of entries.
         let mut removed = changes.removes()[removes_before..].to_vec();
-        ordered::sort(&mut removed);
+        removed.sort_unstable();
         let mut staying = self.field.whole.entries.clone();
         staying.retain(|entry| removed.binary_search(&entry.dot).is_err());
         let is_based = |basis: &Entry| staying.binary_search_by(|entry| basis.hlc.cmp(&entry.hlc)).is_ok();
@@ -222,7 +221,7 @@ impl FieldWriter<'_> {
 
     fn set_items(&self, kind: Item, items: Option<Vec<Pair<'_>>>, changes: &mut Changes) -> Result<(), CommandError> {
         let mut items = items.ok_or(CommandError::Malformed)?;
-        ordered::sort(&mut items);
+        items.sort_unstable();
         items.dedup();
         let (empty, expected) = match kind {
             Item::Property => (cbor::EMPTY_MAP, "a plain object"),
@@ -348,7 +347,7 @@ impl FieldWriter<'_> {
         let is_replaced = |one: &&Candidate<'_>| self.has_seen(one.entry) || is_blind && Some(one.value) == shown;
         let replaced = unreplaced.iter().filter(|one| !one.is_weak).filter(is_replaced);
         keys.extend(replaced.map(|one| self.row.with_digest(&key, &one.digest())));
-        ordered::sort(&mut keys);
+        keys.sort_unstable();
         keys.dedup();
         if keys.is_empty() { [key].into() } else { keys }
     }

@@ -10,7 +10,6 @@ use crate::{
     causality::{Dots, Entry, is_reserved},
     id::Dot,
     limits::REMOVES_MAX,
-    ordered,
     time::Hlc,
 };
 
@@ -74,7 +73,7 @@ impl Plan {
         let expiries = heads.iter().map(|head| head.expires);
         let row_expires = expiries.reduce(|one, other| Some(one?.max(other?))).flatten();
         let mut removed = draft.removed;
-        ordered::sort_by(&mut removed, |one, other| one.key < other.key);
+        removed.sort_unstable_by(|one, other| one.key.cmp(&other.key));
         // Backwards: of two puts under one key, the later dot has the higher rank.
         for mut entry in draft.entries.into_iter().rev().filter(is_new) {
             while let Some(other) = removed.pop_if(|other| other.key > entry.key) {

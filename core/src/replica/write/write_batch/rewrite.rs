@@ -9,7 +9,6 @@ use super::{
 };
 use crate::{
     causality::{Entry, Key, Kind, VersionVector, is_reserved},
-    ordered,
     rows::{Part, Place, RowKey, siblings_in},
 };
 
@@ -33,7 +32,7 @@ pub(super) fn apply(
     }
     let others = if is_part { &[] } else { &draft.entries[..] };
     let mut keys: Vec<&Key> = others.iter().chain(wanted).map(|entry| &entry.key).collect();
-    ordered::sort(&mut keys);
+    keys.sort_unstable();
     keys.dedup();
     keys.retain(|key| !row.as_ref().is_some_and(|row| is_later_update(row, key, wanted)));
     let is_seen = |entry: &Entry| seen.covers(&entry.dot);
@@ -53,7 +52,7 @@ pub(super) fn apply(
             Place::Field(name, Part::Whole) => Some(name),
             _ => None,
         }));
-        ordered::sort(&mut set_since);
+        set_since.sort_unstable();
         keys.retain(|key| {
             row.field_of(key)
                 .is_none_or(|name| set_since.binary_search(&name).is_err())
