@@ -267,7 +267,7 @@ impl<'a> Field<'a> {
         if !is_shown && items.iter().all(|(_, values)| values.is_empty()) {
             return Ok(Vec::new());
         }
-        let mut kept = container.map_or_else(Vec::new, |container| container.items);
+        let mut kept = container.map_or_default(|container| container.items);
         kept.retain(|(name, _)| items.binary_search_by(|(other, _)| other[..].cmp(name)).is_err());
         let most_disputed = items.iter().map(|(_, values)| values).max_by_key(|values| values.len());
         let writers = match most_disputed.filter(|values| kind == Item::Property && values.len() > 1) {

@@ -71,7 +71,7 @@ impl IdempotencyLog {
             return (request.n < window.last).then(|| [Refusal { operations: 0..0, kind }].into());
         }
         let refused = window.refused.iter().find(|(n, _)| *n == request.n);
-        Some(refused.map_or_else(Vec::new, |(_, refusals)| refusals.clone()))
+        Some(refused.map_or_default(|(_, refusals)| refusals.clone()))
     }
 
     /// Records that a request was executed, apart from its refusals.

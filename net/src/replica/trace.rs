@@ -125,7 +125,7 @@ impl SharedReplica {
         let trace = &mut self.lock().trace;
         trace
             .as_mut()
-            .map_or_else(Vec::new, |trace| std::mem::take(&mut trace.0).into())
+            .map_or_default(|trace| std::mem::take(&mut trace.0).into())
     }
 
     /// Counts an envelope of a link in the status, and traces it. Returns whether the link is

@@ -105,11 +105,9 @@ impl Waiters {
             self.executed.notify();
         }
         self.wake_readers(replica);
-        while self
+        while let Some((_, waiter)) = self
             .durable
-            .front()
-            .is_some_and(|(batch, _)| is_disk_failing || replica.has_persisted(*batch))
-            && let Some((_, waiter)) = self.durable.pop_front()
+            .pop_front_if(|(batch, _)| is_disk_failing || replica.has_persisted(*batch))
         {
             let _ = waiter.send(Ok(()));
         }

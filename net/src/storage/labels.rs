@@ -43,7 +43,7 @@ impl Labels {
         }
         let [low, high] = self
             .around(key)
-            .map(|label| label.map_or_else(Vec::new, |label| numbers(label)));
+            .map(|label| label.map_or_default(|label| numbers(label)));
         let label = encode(&between(&low, &high));
         self.insert(key.into(), label.clone());
         label

@@ -104,9 +104,8 @@ impl ReceiveWindow {
 
     /// Counts the bytes as stored whose writes are done.
     pub(in crate::replica) fn advance(&mut self, is_done: impl Fn(&Writes) -> bool) {
-        while let Some(&(position, _)) = self.unstored.front().filter(|(_, writes)| is_done(writes)) {
+        while let Some((position, _)) = self.unstored.pop_front_if(|(_, writes)| is_done(writes)) {
             self.stored = position;
-            self.unstored.pop_front();
         }
     }
 

@@ -154,7 +154,7 @@ impl EventWriter {
         let previous = self.previous.key.as_bytes();
         let shared = key.bytes().zip(previous).take_while(|(a, b)| a == *b).count();
         // Split at a character boundary, so that the remembered key stays valid UTF-8.
-        let shared = (0..=shared).rev().find(|at| key.is_char_boundary(*at)).unwrap_or(0);
+        let shared = key.floor_char_boundary(shared);
         let rest = &key[shared..];
         out.varint(shared as u64);
         out.varint(rest.len() as u64);
