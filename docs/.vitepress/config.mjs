@@ -73,7 +73,7 @@ const SECTIONS = {
     Protocol: 'protocol',
     'Security reference': 'internals/security-reference',
     'All benchmarks': 'internals/benchmarks',
-    'Defects of libp2p': 'libp2p',
+    'Defects of libp2p': 'internals/libp2p',
   },
 };
 
