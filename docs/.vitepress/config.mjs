@@ -73,6 +73,7 @@ const SECTIONS = {
     Protocol: 'protocol',
     'Security reference': 'internals/security-reference',
     'All benchmarks': 'internals/benchmarks',
+    'The size of the build': 'internals/build-size',
     'Defects of libp2p': 'internals/libp2p',
   },
 };

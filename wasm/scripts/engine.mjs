@@ -1,5 +1,5 @@
-// Compiles the engine and generates its bindings. `docs/download.md` gives the cost of each setting
-// of the published engine.
+// Compiles the engine and generates its bindings. `docs/internals/build-size.md` gives the cost of
+// each setting of the published engine.
 import { createHash } from 'node:crypto';
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
