@@ -43,12 +43,12 @@ pub enum OpenError {
         /// The problem that was found.
         reason: String,
     },
-    /// A newer version has written the stored data, in this format. It was left unchanged.
+    /// A newer version has written the stored data, in the format that the error names. It was left
+    /// unchanged.
     #[error(
-        "the stored data of this store cannot be read: {}; update GossipStore, and the store opens with all its data",
-        DiskError::Format(*.0)
+        "the stored data of this store cannot be read: {0}; update GossipStore, and the store opens with all its data"
     )]
-    NewerFormat(u8),
+    NewerFormat(DiskError),
     /// The storage cannot be read at present. Its contents were left unchanged.
     #[error(
         "the stored data of this store cannot be read at present and was left unchanged: {0}; try to open the store again"
@@ -77,7 +77,8 @@ pub enum OpenError {
 impl From<OpeningError> for OpenError {
     fn from(error: OpeningError) -> Self {
         match error {
-            OpeningError::Disk(DiskError::Format(format)) if format > FORMAT => Self::NewerFormat(format),
+            OpeningError::Disk(error @ DiskError::Format(format)) if format > FORMAT => Self::NewerFormat(error),
+            OpeningError::Disk(error @ DiskError::RowVersion(_)) => Self::NewerFormat(error),
             error => damaged(&error),
         }
     }

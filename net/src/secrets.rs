@@ -329,7 +329,7 @@ mod tests {
     #[test]
     fn refuses_stored_data_without_a_secret() {
         let mut storage = MemoryStorage::default();
-        let vectors = include_str!("../../core/tests/vectors/disk.json");
+        let vectors = include_str!("../../core/tests/vectors/disk-12.json");
         let mut vectors: BTreeMap<String, String> = serde_json::from_str(vectors).unwrap();
         assert!(vectors.remove("0000").is_some(), "the membership record");
         let mut stored = Transaction::default();

@@ -28,6 +28,7 @@ const HASHES: Record<number, string> = {
   31: 'd893d21fdb8d1952',
   32: '7f87c08d16385c91',
   33: '22434cb05e33fbf9',
+  34: '22434cb05e33fbf9',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -8,8 +8,10 @@
 
 mod entry;
 mod note;
+mod released;
 mod root;
 
 pub use entry::{Entry, EntryHead, Slot};
 pub use note::Note;
+pub use released::text_of_cbor_hint;
 pub use root::Root;

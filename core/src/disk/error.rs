@@ -10,10 +10,17 @@ use crate::{causality::Key, id::StoreId, wire::WireError};
 pub enum DiskError {
     /// Another version of GossipStore has written the records, in this format.
     #[error(
-        "it has format {0}, and this version of GossipStore supports only format {supported}",
-        supported = super::FORMAT
+        "it has format {0}, and this version of GossipStore reads formats {oldest} to {present}",
+        oldest = super::released::FORMAT,
+        present = super::FORMAT
     )]
     Format(u8),
+    /// A newer version of GossipStore has written rows of this version.
+    #[error(
+        "it has rows of version {0}, and this version of GossipStore reads them up to version {present}",
+        present = crate::rows::VERSION
+    )]
+    RowVersion(u8),
     /// The records belong to another store.
     #[error("it belongs to another store, {0}")]
     Store(StoreId),

@@ -33,7 +33,7 @@ impl StoredMembership {
     pub fn read([state, last, roster]: [Option<(&[u8], &[u8])>; 3]) -> Result<Option<Self>, DiskError> {
         if let Some((key, record)) = state {
             // Reject a newer format with its number, before anything else is read.
-            State::strip_format(unseal(key, record, Key::State.name())?)?;
+            State::split_format(unseal(key, record, Key::State.name())?)?;
         }
         let payload = match last {
             Some((key, record)) if key == Key::Membership.bytes() => unseal(key, record, Key::Membership.name())?,
@@ -110,11 +110,20 @@ mod tests {
         let lost = Err(DiskError::MembershipMissing);
         for (format, expected) in [(FORMAT, lost), (99, Err(DiskError::Format(99)))] {
             let mut older = Transaction::default();
-            older.put(Key::State, [format].into());
+            older.put(Key::State, [format, crate::rows::VERSION].into());
             let mut records = OrderedMap::new();
             older.apply(&mut records);
             assert_eq!(read(&records), expected);
         }
+    }
+
+    #[test]
+    fn names_a_later_version_of_the_rows() {
+        let mut newer = Transaction::default();
+        newer.put(Key::State, [FORMAT, 99].into());
+        let mut records = Default::default();
+        newer.apply(&mut records);
+        assert_eq!(read(&records), Err(DiskError::RowVersion(99)));
     }
 
     #[test]

@@ -49,6 +49,9 @@ pub struct StoragePlanner {
     /// Whether the values for a checkpoint could not be read. No batch waits for pages then.
     is_unreadable: bool,
     has_state: bool,
+    /// Replaces a state record of an earlier format, with the next commit. An earlier release then
+    /// refuses the disk, and cannot misread that commit.
+    migrated_state: Option<Vec<u8>>,
     /// The preview that is not written yet.
     preview: Option<Preview>,
     relay_ahead_ms: Option<i64>,
@@ -76,6 +79,8 @@ pub(super) struct Layout {
     /// The number of records in the segments of the ring.
     pub(super) ring_records: usize,
     pub(super) dead_bodies: Vec<Dot>,
+    /// The state record in the present format, if the disk has an earlier one.
+    pub(super) migrated_state: Option<Vec<u8>>,
 }
 
 /// Which other work a transaction may do.
@@ -114,6 +119,7 @@ impl StoragePlanner {
             unreported: None,
             is_unreadable: false,
             has_state: false,
+            migrated_state: None,
             preview: None,
             relay_ahead_ms: None,
             draft: Transaction::default(),
@@ -138,6 +144,7 @@ impl StoragePlanner {
             segments: Segments::restore(layout.segments, layout.ring_records),
             dead_bodies: layout.dead_bodies,
             has_state: true,
+            migrated_state: layout.migrated_state,
             ..Self::new(store, sizes)
         };
         planner.backpressure.on_stored(planner.fill());
@@ -370,6 +377,9 @@ impl StoragePlanner {
             // store, even if the replica holds entries.
             transaction.put(RecordKey::State, State::empty(self.store).encode());
         }
+        if let Some(state) = self.migrated_state.take() {
+            transaction.put(RecordKey::State, state);
+        }
         for (dot, record) in mem::take(&mut self.bodies) {
             transaction.put_sealed(RecordKey::Body(dot), record);
             self.draft_values.push(dot);
@@ -455,6 +465,7 @@ impl StoragePlanner {
             idempotency_log: store.idempotency_log().clone(),
             totals: store.totals(),
         };
+        self.migrated_state = None;
         transaction.put(RecordKey::State, state.encode());
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! base  = the caller's bytes
-//! patch = digest of the version vector (16), totals, two times (8 each), the caller's bytes
+//! patch = format (1), version of the rows (1), digest of the version vector (16), totals,
+//!         two times (8 each), the caller's bytes
 //! ```
 //!
 //! The patch is short, and goes along with each commit. Both records are a cache. They count only
@@ -15,7 +16,7 @@ use core::ops::Range;
 
 use super::{
     record::{Key, unseal},
-    state::write_totals,
+    state::{VERSIONS, write_totals},
 };
 use crate::{id::Digest, store::Totals, time::Timestamp};
 
@@ -25,9 +26,10 @@ pub struct PreviewVersion(Vec<u8>);
 
 impl PreviewVersion {
     /// Returns the version of a store with this digest of its vector, and these totals. The totals
-    /// tell when an entry was removed without an event.
+    /// tell when an entry was removed without an event. Another release may read the same entries
+    /// differently, so its previews do not count.
     pub fn new(digest: Digest, totals: Totals) -> Self {
-        let mut bytes = digest.0.to_vec();
+        let mut bytes = [&VERSIONS[..], &digest.0].concat();
         write_totals(totals, &mut bytes);
         Self(bytes)
     }

@@ -8,7 +8,7 @@ use super::{
     planner::Layout,
     record::{FIRST_COMMIT, Key as RecordKey, Transaction, unseal},
     ring,
-    state::State,
+    state::{State, VERSIONS},
 };
 use crate::{
     causality::{Dots, Entry, Equivocation, Frontier, Key, Value, VersionVector},
@@ -402,6 +402,7 @@ impl DiskReader {
         if state.store != self.store {
             return Err(DiskError::Store(state.store));
         }
+        self.layout.migrated_state = (!payload.starts_with(&VERSIONS)).then(|| state.encode());
         self.vector = mem::take(&mut state.vector);
         self.frontier = mem::take(&mut state.frontier);
         self.forks = mem::take(&mut state.forks);

@@ -2,7 +2,7 @@
 //! last truncation of the journal.
 //!
 //! ```text
-//! state       = format (1 byte), store (16 bytes),
+//! state       = format (1 byte), version of the rows (1 byte), store (16 bytes),
 //!               varint number of the first commit that still counts,
 //!               varint number of the commit after the last one that is included here,
 //!               vector, frontier, calls, totals, hashes, forks, own authors
@@ -28,11 +28,13 @@ use alloc::vec::Vec;
 use super::{
     DiskError, FORMAT,
     record::{FIRST_COMMIT, Key},
+    released,
 };
 use crate::{
     causality::{Equivocation, Frontier, Tip, VersionVector},
     id::{AuthorId, Dot, StoreId, TxnHash},
     limits::FORKS_MAX,
+    rows,
     store::{
         CLIENTS_MAX, ClientId, ClientWindow, Delivery, IdempotencyLog, OwnAuthors, REQUEST_WINDOW, Totals,
         read_refusals, write_refusals,
@@ -43,6 +45,9 @@ use crate::{
         read_evidence, write_evidence,
     },
 };
+
+/// The first bytes of a state record that this version writes.
+pub(super) const VERSIONS: [u8; 2] = [FORMAT, rows::VERSION];
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct State {
@@ -57,6 +62,13 @@ pub(super) struct State {
     pub(super) own_authors: OwnAuthors,
     pub(super) idempotency_log: IdempotencyLog,
     pub(super) totals: Totals,
+}
+
+/// Whether each client is followed by its refusals. See [`released`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Layout {
+    WithRefusals,
+    WithoutRefusals,
 }
 
 impl State {
@@ -76,7 +88,7 @@ impl State {
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::from([FORMAT]);
+        let mut out = Vec::from(VERSIONS);
         out.extend(self.store.0);
         out.varint(self.first_commit);
         out.varint(self.next_commit);
@@ -109,22 +121,28 @@ impl State {
         out
     }
 
-    /// Returns a state record without its format. Fails if this version does not support the
-    /// format.
-    pub(super) fn strip_format(payload: &[u8]) -> Result<&[u8], DiskError> {
-        match payload.split_first() {
-            Some((&FORMAT, rest)) => Ok(rest),
-            Some((&other, _)) => Err(DiskError::Format(other)),
-            None => Err(Key::State.damaged(WireError::Truncated)),
+    /// Splits a state record into its format and the fields from the store on. Fails if this
+    /// version does not know the format, or the version of the rows.
+    pub(super) fn split_format(payload: &[u8]) -> Result<(u8, &[u8]), DiskError> {
+        match *payload {
+            [FORMAT, ..=rows::VERSION, ref rest @ ..] => Ok((FORMAT, rest)),
+            [FORMAT, rows, ..] => Err(DiskError::RowVersion(rows)),
+            [released::FORMAT, ref rest @ ..] => Ok((released::FORMAT, rest)),
+            [] | [FORMAT] => Err(Key::State.damaged(WireError::Truncated)),
+            [other, ..] => Err(DiskError::Format(other)),
         }
     }
 
     pub(super) fn decode(payload: &[u8]) -> Result<Self, DiskError> {
-        let rest = Self::strip_format(payload)?;
-        Self::read(&mut Reader::new(rest)).map_err(|error| Key::State.damaged(error))
+        let state = match Self::split_format(payload)? {
+            (FORMAT, rest) => Self::read(rest, Layout::WithRefusals),
+            (_, rest) => released::read_state(rest),
+        };
+        state.map_err(|error| Key::State.damaged(error))
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, WireError> {
+    pub(super) fn read(bytes: &[u8], layout: Layout) -> Result<Self, WireError> {
+        let reader = &mut Reader::new(bytes);
         let store = StoreId(reader.array()?);
         let (first_commit, next_commit) = (reader.varint()?, reader.varint()?);
         let mut vector = VersionVector::new();
@@ -143,8 +161,10 @@ impl State {
                 earlier: u64::from_le_bytes(reader.array()?),
                 refused: Vec::new(),
             };
-            for _ in 0..reader.length("refused requests", REQUEST_WINDOW as usize + 1)? {
-                window.refused.push((reader.varint()?, read_refusals(reader)?));
+            if layout == Layout::WithRefusals {
+                for _ in 0..reader.length("refused requests", REQUEST_WINDOW as usize + 1)? {
+                    window.refused.push((reader.varint()?, read_refusals(reader)?));
+                }
             }
             idempotency_log.push(window);
         }

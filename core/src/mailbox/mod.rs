@@ -29,6 +29,7 @@ mod key_pack;
 mod keyring;
 mod known_list;
 mod packs;
+mod released;
 mod summary;
 
 pub use gossipstore_relay_protocol::{list::*, mailbox::*};
@@ -36,3 +37,4 @@ pub use key_pack::KeyId;
 pub use keyring::Keyring;
 pub use known_list::KnownList;
 pub use packs::{Defect, Pack, Packs, Rotation, Sealed, Spooled, Upload};
+pub use summary::VERSION as PACK_VERSION;

@@ -9,7 +9,7 @@
 
 use alloc::vec::Vec;
 
-use super::{PACKS_MAX, PackId, key_pack::PackKey};
+use super::{PACKS_MAX, PackId, key_pack::PackKey, released};
 use crate::{
     id::AuthorId,
     pack::PackCipher,
@@ -19,8 +19,9 @@ use crate::{
     },
 };
 
-/// The version of the summary and of its pack.
-const VERSION: u8 = 2;
+/// The version of the summary and of its pack. Before a device uploads another one, the membership
+/// log has to say that the store needs a newer version: a device of ddb4f455 replaces it otherwise.
+pub const VERSION: u8 = 2;
 
 /// The nonces of the two sealed parts.
 const FACTS: u64 = 0;
@@ -29,7 +30,7 @@ const COUNTS: u64 = 1;
 /// The last event of some authors.
 pub(super) type Counts = Vec<(AuthorId, u64)>;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Summary {
     pub(super) index_length: u64,
     pub(super) text_length: u64,
@@ -90,16 +91,9 @@ impl<'a> OpenedFacts<'a> {
             VERSION => {}
             other => return Err(WireError::Version(other)),
         }
-        let summary = Summary {
-            index_length: reader.varint()?,
-            text_length: reader.varint()?,
-            lost_values: reader.varint()?,
-            reports: (0..reader.length("reports", PACKS_MAX)?)
-                .map(|_| reader.array().map(PackId))
-                .collect::<Result<_, _>>()?,
-            recent: decode(reader.rest())?,
-            counts: Counts::new(),
-        };
+        let lengths = [reader.varint()?, reader.varint()?];
+        let rest = reader.rest();
+        let summary = read_facts(lengths, rest).or_else(|_| read_facts(lengths, &released::with_lost_values(rest)))?;
         Ok(Self {
             summary,
             sealed_counts: outer.rest(),
@@ -124,6 +118,20 @@ pub(super) fn seal_parts(facts: Vec<u8>, counts: Vec<u8>, key: &PackKey, id: Pac
     [out, facts, cipher.seal(COUNTS, counts)].concat()
 }
 
+fn read_facts([index_length, text_length]: [u64; 2], rest: &[u8]) -> Result<Summary, WireError> {
+    let mut reader = Reader::new(rest);
+    Ok(Summary {
+        index_length,
+        text_length,
+        lost_values: reader.varint()?,
+        reports: (0..reader.length("reports", PACKS_MAX)?)
+            .map(|_| reader.array().map(PackId))
+            .collect::<Result<_, _>>()?,
+        recent: decode(reader.rest())?,
+        counts: Counts::new(),
+    })
+}
+
 fn cipher(key: &PackKey, id: PackId, salt: &[u8]) -> PackCipher {
     PackCipher::new(&key.0, &[&id.0, salt].concat())
 }
@@ -144,4 +152,57 @@ fn decode(bytes: &[u8]) -> Result<Counts, WireError> {
         counts.push((AuthorId(reader.array()?), reader.varint()?));
     }
     Ok(counts)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::{format, vec};
+
+    use super::*;
+
+    const ID: PackId = PackId([2; 16]);
+
+    fn key() -> PackKey {
+        PackKey([1; 32].into())
+    }
+
+    fn summary() -> Summary {
+        Summary {
+            index_length: 300,
+            text_length: 70_000,
+            lost_values: 0,
+            reports: vec![PackId([3; 16])],
+            recent: vec![(AuthorId([4; 16]), 5)],
+            counts: vec![(AuthorId([4; 16]), 5), (AuthorId([6; 16]), 700)],
+        }
+    }
+
+    #[test]
+    fn matches_the_golden_vector() {
+        let sealed = Summary {
+            lost_values: 9,
+            ..summary()
+        }
+        .seal(&key(), ID);
+        let path = format!("{}/tests/vectors/summary-{VERSION}.hex", env!("CARGO_MANIFEST_DIR"));
+        let recorded = std::fs::read_to_string(&path).unwrap_or_default();
+        assert_eq!(base16ct::lower::encode_string(&sealed), recorded.trim(), "{path}");
+    }
+
+    #[test]
+    fn reads_the_layout_without_lost_values() {
+        for (reports, recent) in [(0, 0), (1, 0), (0, 1), (1, 1)] {
+            let mut summary = summary();
+            summary.reports.truncate(reports);
+            summary.recent.truncate(recent);
+            let mut facts = vec![VERSION];
+            for number in [summary.index_length, summary.text_length, reports as u64] {
+                facts.varint(number);
+            }
+            summary.reports.iter().for_each(|id| facts.put(&id.0));
+            facts.put(&encode(&summary.recent));
+            let sealed = seal_parts(facts, encode(&summary.counts), &key(), ID);
+            assert_eq!(Summary::open(&sealed, &key(), ID), Ok(summary));
+        }
+    }
 }

@@ -1,9 +1,12 @@
 //! Backups: a pack of one segment from the empty vector, without encryption.
 //!
 //! ```text
-//! backup = "GossipStore file", version (1), store (16), length of the index (8), hash of the last
-//!          chunk (32), the first half of the BLAKE3 hash of all before (16), pack
+//! backup = "GossipStore file", version (1), version of the rows (1), store (16), length of the
+//!          index (8), hash of the last chunk (32), the first half of the BLAKE3 hash of all
+//!          before (16), pack
 //! ```
+//!
+//! Version 2 lacks the version of the rows.
 
 use alloc::{sync::Arc, vec, vec::Vec};
 use core::mem;
@@ -15,15 +18,19 @@ use crate::{
     id::{Dot, StoreId},
     ordered::OrderedMap,
     replica::Replay,
+    rows,
     store::{Scan, Store},
     sync::{Applied, STAGE_BYTES_MAX, STAGED_EVENT_BYTES, Staged},
     wire::{BUNDLE_BYTES, WireError, bytes::Reader},
 };
 
 const MAGIC: &[u8; 16] = b"GossipStore file";
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
+const OLDEST_VERSION: u8 = 2;
 const CHECKSUM_BYTES: usize = 16;
-const HEAD_BYTES: usize = MAGIC.len() + 1 + 16 + 8 + 32 + CHECKSUM_BYTES;
+/// The bytes of the head after the versions.
+const FIELDS_BYTES: usize = 16 + 8 + 32 + CHECKSUM_BYTES;
+const HEAD_BYTES: usize = MAGIC.len() + 2 + FIELDS_BYTES;
 
 /// How many events one step of an export looks at: a few milliseconds of work.
 const EVENTS_PER_STEP: usize = 4_000;
@@ -37,10 +44,16 @@ pub enum BackupError {
     WrongFormat,
     /// The file has this other version of the format.
     #[error(
-        "the file has version {0}, and this GossipStore reads version {VERSION}; use {age} one",
+        "the file has version {0}, and this GossipStore reads versions {OLDEST_VERSION} to {VERSION}; use {age} one",
         age = if *.0 > VERSION { "a newer" } else { "an older" }
     )]
     Version(u8),
+    /// The file has rows of this later version.
+    #[error(
+        "the file has rows of version {0}, and this GossipStore reads them up to version {present}; use a newer one",
+        present = rows::VERSION
+    )]
+    RowVersion(u8),
     /// The file is damaged or truncated.
     #[error("the file is damaged or was cut short; use another copy")]
     Damaged,
@@ -62,6 +75,7 @@ pub struct Export {
 pub struct Import {
     id: StoreId,
     file: Vec<u8>,
+    head_bytes: usize,
     reader: PackReader,
     staged: Staged,
 }
@@ -109,7 +123,14 @@ impl Export {
         );
         self.file.append(&mut self.recorder.take());
         let PackRoot { index_length, hash, .. } = recorded?.root;
-        let mut head = [&MAGIC[..], &[VERSION], &self.id.0, &index_length.to_le_bytes(), &hash].concat();
+        let mut head = [
+            &MAGIC[..],
+            &[VERSION, rows::VERSION],
+            &self.id.0,
+            &index_length.to_le_bytes(),
+            &hash,
+        ]
+        .concat();
         head.extend(shorten(blake3::hash(&head).as_bytes()));
         self.file[..HEAD_BYTES].copy_from_slice(&head);
         Some(mem::take(&mut self.file))
@@ -131,10 +152,13 @@ impl Import {
     /// # Errors
     /// If it is another kind of file, has another version, or is damaged.
     pub fn new(file: Vec<u8>) -> Result<Self, BackupError> {
-        match file.strip_prefix(MAGIC).ok_or(BackupError::WrongFormat)?.first() {
-            Some(&other) if other != VERSION => Err(BackupError::Version(other)),
-            _ => Self::read_head(file).map_err(|_| BackupError::Damaged),
-        }
+        let head_bytes = match *file.strip_prefix(MAGIC).ok_or(BackupError::WrongFormat)? {
+            [VERSION, rows, ..] if rows > rows::VERSION => return Err(BackupError::RowVersion(rows)),
+            [VERSION, ..] | [] => HEAD_BYTES,
+            [OLDEST_VERSION, ..] => HEAD_BYTES - 1,
+            [other, ..] => return Err(BackupError::Version(other)),
+        };
+        Self::read_head(file, head_bytes).map_err(|_| BackupError::Damaged)
     }
 
     /// Verifies and decodes the next chunk. Returns the backup after the last.
@@ -143,7 +167,7 @@ impl Import {
     /// If the file is damaged.
     pub fn step(&mut self) -> Result<Option<Backup>, BackupError> {
         let span = self.reader.next_span(None, 0).ok_or(BackupError::Damaged)?;
-        let bytes = &self.file[HEAD_BYTES + span.bytes.start as usize..];
+        let bytes = &self.file[self.head_bytes + span.bytes.start as usize..];
         match self.reader.read_chunk(&span, bytes, span.chunks.start) {
             Ok(Chunk::Bundle { bundle, .. }) => {
                 // The target replica is not known here, so stage the whole bundle: the empty vector
@@ -176,16 +200,16 @@ impl Import {
         }
     }
 
-    fn read_head(file: Vec<u8>) -> Result<Self, WireError> {
-        let (head, pack) = file.split_at_checked(HEAD_BYTES).ok_or(WireError::Truncated)?;
-        let mut fields = Reader::new(&head[MAGIC.len() + 1..]);
+    fn read_head(file: Vec<u8>, head_bytes: usize) -> Result<Self, WireError> {
+        let (head, pack) = file.split_at_checked(head_bytes).ok_or(WireError::Truncated)?;
+        let mut fields = Reader::new(&head[head_bytes - FIELDS_BYTES..]);
         let id = StoreId(fields.array()?);
         let root = PackRoot {
             length: pack.len() as u64,
             index_length: u64::from_le_bytes(fields.array()?),
             hash: fields.array()?,
         };
-        if fields.rest() != shorten(blake3::hash(&head[..HEAD_BYTES - CHECKSUM_BYTES]).as_bytes()) {
+        if fields.rest() != shorten(blake3::hash(&head[..head_bytes - CHECKSUM_BYTES]).as_bytes()) {
             return Err(WireError::OutOfRange("checksum"));
         }
         let mut reader = PackReader::new(None, root, Arc::default(), &VersionVector::new())?;
@@ -193,6 +217,7 @@ impl Import {
         Ok(Self {
             id,
             file,
+            head_bytes,
             reader,
             staged: Staged::default(),
         })

@@ -5,7 +5,7 @@ use alloc::{sync::Arc, vec, vec::Vec};
 use super::{MemberError, Roster, RosterOutput};
 use crate::{
     account::Note,
-    membership::{Authority, Delegation, KeySource, Member, Operation, PackHash, Role, Table, keys::device_seed},
+    membership::{Authority, Delegation, KeySource, Member, Operation, PackHash, Role, keys::device_seed},
     time::Timestamp,
 };
 
@@ -103,6 +103,12 @@ impl Roster {
         &self.record.lost_notes
     }
 
+    /// Keeps a note of an account that its log lacks.
+    pub fn keep_note(&mut self, note: &[u8]) {
+        self.keep_lost_notes([note].into_iter());
+        self.store();
+    }
+
     /// Forgets a lost note, because it was written again or is forged. The next record stores that.
     pub fn forget_lost_note(&mut self, note: &[u8]) {
         self.record.lost_notes.retain(|lost| lost != note);
@@ -120,7 +126,7 @@ impl Roster {
             .iter()
             .filter(|policy| log.is_account() && !log.contains(&policy.id));
         for policy in refused.filter_map(|policy| log.open_owners_policy(policy)) {
-            self.keep_lost_notes(policy.table());
+            self.keep_lost_notes(policy.table().notes());
         }
         if self.record.lost_notes.len() > before {
             self.store();
@@ -129,12 +135,12 @@ impl Roster {
     }
 
     /// Keeps those notes of an account that its log lacks.
-    pub(super) fn keep_lost_notes(&mut self, before: &Table) {
+    pub(super) fn keep_lost_notes<'a>(&mut self, notes: impl Iterator<Item = &'a [u8]>) {
         if !self.is_account() {
             return;
         }
         let is_kept = |note: &[u8]| self.log.has_note(note) || self.lost_notes().iter().any(|lost| lost == note);
-        let mut lost: Vec<_> = before.notes().filter(|note| !is_kept(note)).collect();
+        let mut lost: Vec<_> = notes.filter(|note| !is_kept(note)).collect();
         if lost.is_empty() {
             return;
         }

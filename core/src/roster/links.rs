@@ -15,7 +15,7 @@ use crate::{
     },
     replica::Input,
     time::Timestamp,
-    wire::{FileFrame, LogFrame, LogState, Message, PartKind, WireError, bytes::Reader},
+    wire::{FileFrame, LogFrame, LogState, Message, PartKind, WireError, bytes::Reader, released},
 };
 
 /// How often a peer is sent operations on request while the log stays the same. A correct one needs
@@ -29,6 +29,8 @@ pub(super) struct Link {
     /// The last LOG in each direction.
     sent: Option<LogState>,
     pub(super) received: Option<LogState>,
+    /// Whether the peer has shown that it is not of a release which misreads this one's data.
+    is_proven: bool,
     /// Whether the peer's log was merged once. It pushes its later changes.
     is_merged: bool,
     /// The digests of both logs when the peer was last asked, and whether its answer is missing.
@@ -63,6 +65,7 @@ impl Roster {
             credential,
             sent: None,
             received: None,
+            is_proven: false,
             is_merged: false,
             asked: None,
             is_asking: false,
@@ -177,6 +180,7 @@ impl Roster {
         match frame {
             LogFrame::Log(state) => {
                 link.received = Some(state);
+                link.is_proven |= state.is_masked || state.roles.is_some();
                 self.ask(peer);
             }
             // Limits the memory for unfinished messages, which non-members can send, too. Each link
@@ -266,7 +270,9 @@ impl Roster {
         // This end reports no roles while it may be missing a removal: until it has merged the
         // peer's log, and while the log of a relay is awaited. The wait for a relay does not
         // interrupt a link whose roles are already reported.
-        let is_waiting = !link.is_merged || self.is_awaiting_relay && link.sent.is_none_or(|sent| sent.roles.is_none());
+        let is_waiting = !link.is_proven
+            || !link.is_merged
+            || self.is_awaiting_relay && link.sent.is_none_or(|sent| sent.roles.is_none());
         let roles = own.zip(self.log.role_of(&link.credential)).map(<[Role; 2]>::from);
         let state = LogState {
             roles: roles.filter(|_| !is_waiting),
@@ -305,6 +311,7 @@ impl Roster {
             version: self.version,
             digests: [self.log.decisions_digest(), self.log.digest(Names::Included)],
             roles: None,
+            is_masked: true,
         }
     }
 
@@ -326,11 +333,13 @@ impl Roster {
     }
 
     fn send_parts(&mut self, peer: Peer, kind: PartKind, message: &[u8]) {
-        self.outputs.extend(
-            kind.frames(message)
-                .into_iter()
-                .map(|frame| RosterOutput::Send(peer, frame)),
-        );
+        let needs_probe = kind != PartKind::Ids && self.links.get(&peer).is_some_and(|link| !link.is_proven);
+        let frames = match needs_probe {
+            true => kind.frames(&[&released::PROBE, message].concat()),
+            false => kind.frames(message),
+        };
+        self.outputs
+            .extend(frames.into_iter().map(|frame| RosterOutput::Send(peer, frame)));
     }
 
     fn peers(&self) -> Vec<Peer> {

@@ -37,6 +37,7 @@ use crate::{
     id::{MemberId, Peer},
     membership::{
         Body, KeySource, Keys, Log, LogError, Member, Membership, Names, Operation, PublicKey, Refusal, Role,
+        read_offer,
     },
     ordered::OrderedMap,
     replica::{Input, Rights},
@@ -119,7 +120,8 @@ impl Roster {
         }
         let keys = membership.keys();
         let store = membership.first_owner();
-        let log = match reader.rest() {
+        let stored_log = reader.rest();
+        let log = match stored_log {
             // The first owner's join follows from its secret, so it need not be stored.
             [] if keys.identity() == store && membership.handover.is_none() => {
                 Log::decode(store, keys.join(None, store).bytes())
@@ -151,6 +153,10 @@ impl Roster {
         };
         roster.update_claim();
         roster.follow_log();
+        if roster.is_account() {
+            // The log of 9de12669 took more notes.
+            roster.keep_refused_notes(&read_offer(stored_log)?);
+        }
         // The stored data are those of the stored log's keys.
         roster.outputs.clear();
         roster.update_access(now);
@@ -360,7 +366,7 @@ impl Roster {
                 .as_ref()
                 .is_some_and(|claim| self.log.table().removes(claim.join.enrollment()));
         }
-        self.keep_lost_notes(before.table());
+        self.keep_lost_notes(before.table().notes());
         self.follow_log();
         self.update_access(now);
         self.record.may_need_reload |= is_writer_removed && self.rights() != Rights::Write;

@@ -6,7 +6,7 @@ use alloc::{borrow::Cow, vec::Vec};
 use super::{
     Candidate, Item, Part, Place, Register, RowKey, Subtotal, Total, Unreadable,
     cbor::{self, Pair},
-    digest, is_of_pin, siblings_in,
+    digest, is_of_pin, released, siblings_in,
 };
 use crate::{
     causality::{Entry, counter, first_occurrences},
@@ -28,6 +28,8 @@ pub(crate) struct Field<'a> {
     hidden_seeds: Vec<Candidate<'a>>,
     /// Why the heads cannot be read, if they cannot.
     pub(crate) heads_problem: Option<Unreadable>,
+    /// See [`released::stamp`].
+    pub(super) stamp: Option<&'a Entry>,
 }
 
 /// A value of a field as a reader gets it, and the entry that it is attributed to.
@@ -52,7 +54,12 @@ pub(crate) struct Container<'a> {
 }
 
 impl<'a> Field<'a> {
-    pub(super) fn new(row: &'a RowKey, entries: &'a [Entry], initial: Result<Vec<Candidate<'a>>, Unreadable>) -> Self {
+    pub(super) fn new(
+        row: &'a RowKey,
+        entries: &'a [Entry],
+        initial: Result<Vec<Candidate<'a>>, Unreadable>,
+        stamp: Option<&'a Entry>,
+    ) -> Self {
         let is_whole = |entry: &&Entry| matches!(row.place(&entry.key), Place::Field(_, Part::Whole));
         let mut whole = Register::new(row, entries.iter().take_while(is_whole).collect());
         let heads_problem = initial.as_ref().err().copied();
@@ -68,6 +75,7 @@ impl<'a> Field<'a> {
             whole,
             hidden_seeds,
             heads_problem,
+            stamp,
         }
     }
 
@@ -253,7 +261,7 @@ impl<'a> Field<'a> {
     /// properties are in conflict, the second result has the second value of each, and so on.
     fn merge_items(&self, kind: Item, wholes: &[Candidate<'a>]) -> Result<Vec<Shown<'a>>, Unreadable> {
         let is_item = |entry: &&'a Entry| self.part(entry).is_of_items() && !is_of_pin(entry);
-        let Some(first_item) = self.parts().iter().find(is_item) else {
+        let Some(first_item) = self.parts().iter().find(is_item).or_else(|| released::trace(self)) else {
             return Ok(Vec::new());
         };
         let whole = wholes.iter().find(|one| Item::of(one.value) == Some(kind));

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Candidate, Field, RowKey, Unreadable, cbor};
+use super::{Candidate, Field, RowKey, Unreadable, cbor, released};
 use crate::causality::Entry;
 
 /// The CBOR tag 128 in front of the map of a head that a seed has written.
@@ -57,7 +57,7 @@ impl<'a> Fields<'a> {
             let found = initial[from..].iter().take_while(|(other, _)| *other == name);
             found.map(|(_, candidate)| *candidate).collect()
         });
-        Field::new(self.row, entries, initial)
+        Field::new(self.row, entries, initial, released::stamp(self.row, self.later))
     }
 }
 

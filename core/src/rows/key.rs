@@ -14,11 +14,11 @@
 //! ·collection·id·field·u hash          an update of a document
 //! ```
 
-use alloc::{string::String, vec::Vec};
+use alloc::{borrow::Cow, string::String, vec::Vec};
 
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 
-use super::{cbor, digest};
+use super::{cbor, digest, register::is_digest};
 use crate::{
     causality::{Entry, Key},
     id::Dot,
@@ -164,17 +164,23 @@ impl RowKey {
         [key, if is_whole { "\0\0" } else { "" }, digest].concat().into()
     }
 
-    /// Splits one of the row's keys into the key of its [`Register`](super::Register) and its
-    /// digest, which may be empty.
-    pub(crate) fn split_digest<'a>(&self, key: &'a str) -> (&'a str, &'a str) {
+    /// Returns the key of the [`Register`](super::Register) that one of the row's keys belongs to.
+    pub(crate) fn register_of<'a>(&self, key: &'a str) -> Cow<'a, str> {
         match self.place(key) {
-            Place::Field(name, Part::Whole) => {
-                let (register, rest) = key.split_at(self.0.len() + 1 + name.len());
-                (register, rest.trim_start_matches(SEPARATOR))
+            Place::Field(name, Part::Whole) => key[..self.0.len() + 1 + name.len()].into(),
+            Place::Field(field, Part::Property(name)) => {
+                let length = self.0.len() + "\0\0p\0".len() + field.len() + name.len();
+                // A key of version 1 ends with the name.
+                key.get(..length).map_or_else(|| [key, "\0"].concat().into(), Cow::from)
             }
-            Place::Field(_, Part::Property(_)) => key.split_at(key.rfind(SEPARATOR).map_or(0, |at| at + 1)),
-            _ => (key, ""),
+            _ => key.into(),
         }
+    }
+
+    /// Returns the digest in one of the row's keys, which may be empty.
+    pub(crate) fn digest_of<'a>(&self, key: &'a str) -> &'a str {
+        let rest = key.get(self.register_of(key).len()..);
+        rest.unwrap_or_default().trim_start_matches(SEPARATOR)
     }
 
     fn below(&self, field: &str, kind: &str, name: &str) -> Key {
@@ -194,9 +200,10 @@ impl RowKey {
             Some(("d", "")) => Part::Start,
             Some(("+", _)) => Part::Subtotal,
             Some(("b", _)) => Part::Basis,
-            Some(("p", rest)) => rest
-                .rsplit_once(SEPARATOR)
-                .map_or(Part::Unknown, |(name, _)| Part::Property(name)),
+            Some(("p", rest)) => Part::Property(match rest.rsplit_once(SEPARATOR) {
+                Some((name, last)) if is_digest(last) => name,
+                _ => rest,
+            }),
             Some(("e", text)) => Part::Text(text),
             Some(("n", hex)) => Part::Number(hex),
             Some(("u", id)) => Part::Update(id),
@@ -211,7 +218,7 @@ impl RowKey {
 pub(crate) enum Place<'a> {
     Head,
     Field(&'a str, Part<'a>),
-    /// A key without the name of a field. No honest replica writes one.
+    /// A key without the name of a field.
     Unknown,
 }
 

@@ -18,6 +18,7 @@ mod lifetime;
 mod packed_map;
 mod query;
 mod register;
+pub(crate) mod released;
 mod row;
 mod sort_key;
 mod subtotal;
@@ -43,3 +44,7 @@ pub use row::{Conflict, FieldAuthor, FieldValue, Row, Unreadable};
 pub use sort_key::write_sort_key;
 pub(crate) use subtotal::{Subtotal, Total};
 pub use version::RowVersion;
+
+/// The version of the keys and values that make up a row. Disks and backups state it, and a greater
+/// one is refused. Replicas learn of a greater one from the membership log.
+pub const VERSION: u8 = 2;

@@ -11,7 +11,7 @@ use core::cmp::Reverse;
 
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 
-use super::{RowKey, Total, Unreadable, cbor};
+use super::{RowKey, Total, Unreadable, cbor, released};
 use crate::causality::{Entry, first_occurrences};
 
 /// The bytes of a hash that make a digest. A digest only has to tell apart the concurrent values
@@ -69,17 +69,20 @@ impl<'a> Register<'a> {
 
     /// Finds the register with this key among entries that are sorted by key.
     pub(crate) fn find(row: &'a RowKey, entries: &'a [Entry], key: &str) -> Self {
-        let is_member = |entry: &&Entry| row.split_digest(&entry.key).0 == key;
+        let is_member = |entry: &&Entry| row.register_of(&entry.key) == key;
+        // A property of version 1 lacks the last separator.
+        let first = key.strip_suffix('\0').unwrap_or(key);
         // The keys of a property whose name contains U+0000 may lie between those of another.
-        let is_near = |entry: &&Entry| is_member(entry) || key.ends_with('\0') && entry.key.starts_with(key);
-        let rest = &entries[entries.partition_point(|entry| entry.key.as_str() < key)..];
+        let is_near =
+            |entry: &&Entry| is_member(entry) || first != key && (entry.key == *first || entry.key.starts_with(key));
+        let rest = &entries[entries.partition_point(|entry| entry.key.as_str() < first)..];
         Self::new(row, rest.iter().take_while(is_near).filter(is_member).collect())
     }
 
     /// Returns the registers of some entries, in the order of their keys.
     pub(crate) fn all(row: &'a RowKey, entries: impl Iterator<Item = &'a Entry>) -> Vec<Self> {
-        let mut keyed = Vec::from_iter(entries.map(|entry| (row.split_digest(&entry.key).0, entry)));
-        keyed.sort_unstable_by_key(|(register, _)| *register);
+        let mut keyed = Vec::from_iter(entries.map(|entry| (row.register_of(&entry.key), entry)));
+        keyed.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         let groups = keyed.chunk_by(|(one, _), (other, _)| one == other);
         let registers = groups.map(|group| Self::new(row, group.iter().map(|(_, entry)| *entry).collect()));
         registers.collect()
@@ -120,7 +123,7 @@ impl<'a> Register<'a> {
             );
             pin_keys.sort_unstable();
             for entry in &self.entries {
-                let (_, digest) = self.row.split_digest(&entry.key);
+                let digest = self.row.digest_of(&entry.key);
                 if holds(entry, PIN) || holds(entry, RENEWAL) && pin_keys.binary_search(&&*entry.key).is_ok() {
                     pinned.push((digest, entry.hlc));
                 } else if !is_inert(entry) {
@@ -129,11 +132,17 @@ impl<'a> Register<'a> {
             }
             named.sort_unstable();
             pinned.sort_unstable();
+            let bare = self
+                .entries
+                .iter()
+                .find(|entry| released::is_bare_property(self.row, &entry.key));
             embedded.retain(|one| {
                 let is_named = |digest: &str| {
                     named.binary_search(&digest).is_ok() && pinned.binary_search(&(digest, one.entry.hlc)).is_err()
                 };
-                !one.is_weak && !is_named(&one.digest())
+                !one.is_weak
+                    && !is_named(&one.digest())
+                    && !bare.is_some_and(|entry| released::replaces(self.row, entry, one))
             });
         }
         embedded
@@ -167,6 +176,11 @@ pub(crate) fn digest(value: &[u8]) -> String {
         true => Base64UrlUnpadded::encode_string(value),
         false => Base64UrlUnpadded::encode_string(&blake3::hash(value).as_bytes()[..HASH_BYTES]),
     }
+}
+
+/// Returns whether a text can be the result of [`digest`], or is empty.
+pub(super) fn is_digest(text: &str) -> bool {
+    Base64UrlUnpadded::decode(text, &mut [0; HASH_BYTES]).is_ok()
 }
 
 /// Returns whether an entry has no value: it marks a removal, or is inert.

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::{Add, Sub};
 
-use super::cbor;
+use super::{cbor, released};
 use crate::causality::{Entry, StoredValue, Value, counter};
 
 /// The CBOR tag 129 in front of the total in the marker of a counted field.
@@ -54,13 +54,11 @@ impl Subtotal {
 
     /// Decodes a subtotal. Any other value adds nothing.
     pub(crate) fn decode(value: &StoredValue) -> Self {
-        match decode(&[], value).as_deref() {
-            Some(&[revision, increments, amount]) => Self {
-                revision,
-                total: Total { increments, amount },
-            },
-            _ => Self::default(),
-        }
+        let numbers = decode(&[], value).unwrap_or_default();
+        let numbers = numbers[..].try_into().ok().or_else(|| released::subtotal(&numbers));
+        let [revision, increments, amount] = numbers.unwrap_or_default();
+        let total = Total { increments, amount };
+        Self { revision, total }
     }
 
     /// Returns the encoding of the next revision. `None` if it overflows.

@@ -15,6 +15,7 @@ use super::{
     Frame, WireError,
     bytes::Reader,
     kind::{IDS, LOG, OPERATIONS},
+    released,
 };
 
 /// A frame about the membership log.
@@ -34,6 +35,8 @@ pub struct LogState {
     pub(crate) digests: [LogDigest; 2],
     /// The roles of the sender and the receiver, if the sender is ready to exchange data.
     pub(crate) roles: Option<[Role; 2]>,
+    /// Whether a frame without roles has its digests masked; see [`released`].
+    pub(crate) is_masked: bool,
 }
 
 /// The kind of a message that may take several frames.
@@ -53,12 +56,15 @@ impl<'a> LogFrame<'a> {
         let part = match (kind, second & !1) {
             (LOG, _) => {
                 let digests = [LogDigest(reader.array()?), LogDigest(reader.array()?)];
-                let [own, yours] = reader.array()?.map(Role::from_byte);
+                let roles: [u8; 2] = reader.array()?;
+                let is_masked = roles[0] == released::MASKED[0];
+                let [own, yours] = roles.map(Role::from_byte);
                 reader.finish()?;
                 return Ok(Self::Log(LogState {
                     version: second,
-                    digests,
+                    digests: if is_masked { released::invert(digests) } else { digests },
                     roles: own.zip(yours).map(Into::into),
+                    is_masked,
                 }));
             }
             (IDS, 0) => PartKind::Ids,
@@ -75,8 +81,13 @@ impl<'a> LogFrame<'a> {
                 version,
                 digests,
                 roles,
+                is_masked,
             }) => {
-                let roles = roles.map_or([0; 2], |roles| roles.map(|role| role as u8));
+                let (digests, roles) = match roles {
+                    Some(roles) => (digests, roles.map(|role| role as u8)),
+                    None if is_masked => (released::invert(digests), released::MASKED),
+                    None => (digests, [0; 2]),
+                };
                 [&[LOG, version][..], &digests[0].0, &digests[1].0, &roles].concat()
             }
             Self::Part(kind, bytes, has_more) => {

@@ -21,6 +21,7 @@ mod leaves;
 mod log_frame;
 mod message;
 mod presence;
+pub(crate) mod released;
 mod trie;
 
 pub use authors::AuthorTable;

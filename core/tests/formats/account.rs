@@ -10,7 +10,7 @@ use gossipstore_core::{
     time::Timestamp,
 };
 
-use crate::golden::{Vectors, hex, recorded};
+use crate::golden::{Vectors, assert_recorded, hex};
 
 /// 2025-06-15, in seconds since 1970.
 const TODAY: u64 = 1_750_000_000;
@@ -88,7 +88,7 @@ fn derived_values_match_the_golden_vectors() {
         ("sealed record", hex(&record)),
     ];
     let actual = Vectors::from_iter(actual.map(|(name, value)| (name.into(), value)));
-    assert_eq!(actual, recorded("account", Some(&actual)));
+    assert_recorded("account", &actual);
 }
 
 #[test]

@@ -2,17 +2,17 @@
 
 use std::iter;
 
-use data_encoding::HEXLOWER;
 use gossipstore_core::{
     cache::Limits,
     pack::{BackupError, Export},
     replica::{Config, Replica, Value},
+    rows,
     testing::noise,
 };
 
 use crate::{
     disk::{every_kind, visible},
-    golden::{hex, recorded},
+    golden::{hex, recorded, unhex},
     support::{
         Driver, config,
         stored::{SMALL, StoredReplica, put, store},
@@ -52,16 +52,13 @@ fn reads_the_golden_vectors() {
     let mut long = every_kind();
     long.transact([put("large", vec![7; 140_000])]);
     let replicas = [("one session", &short), ("bundles and an index", &long.driver.replica)];
-    let files = recorded(
-        "backup",
-        Some(
-            &replicas
-                .map(|(name, replica)| (name.into(), hex(&export(replica))))
-                .into(),
-        ),
-    );
-    for (name, replica) in replicas {
-        assert_holds(&HEXLOWER.decode(files[name].as_bytes()).unwrap(), replica);
+    let actual = replicas.map(|(name, replica)| (name.into(), hex(&export(replica))));
+    let file = export(&short);
+    let present = recorded(&format!("backup-{}.{}", file[16], file[17]), Some(&actual.into()));
+    for files in [recorded("backup-2", None), present] {
+        for (name, replica) in replicas {
+            assert_holds(&unhex(&files[name]), replica);
+        }
     }
 }
 
@@ -101,7 +98,8 @@ fn refuses_a_file_that_is_damaged_truncated_or_newer() {
         damaged[at] ^= 1 << (at % 8);
         let expected = match at {
             0..16 => BackupError::WrongFormat,
-            16 => BackupError::Version(damaged[16]),
+            16 if damaged[16] != 2 => BackupError::Version(damaged[16]),
+            17 if damaged[17] > rows::VERSION => BackupError::RowVersion(damaged[17]),
             _ => BackupError::Damaged,
         };
         assert_eq!(import(&damaged).err(), Some(expected), "byte {at}");
@@ -110,6 +108,16 @@ fn refuses_a_file_that_is_damaged_truncated_or_newer() {
             matches!(cut, Err(BackupError::WrongFormat | BackupError::Damaged)),
             "cut at {at}"
         );
+    }
+}
+
+#[test]
+fn names_a_later_version_of_the_file_or_of_its_rows() {
+    for (at, expected) in [(16, "has version 99,"), (17, "has rows of version 99,")] {
+        let mut file = export(&every_kind().driver.replica);
+        file[at] = 99;
+        let message = import(&file).unwrap_err().to_string();
+        assert!(message.contains(expected), "{message}");
     }
 }
 

@@ -62,5 +62,5 @@ fn the_bytes_of_files_and_of_an_expiring_put_never_change() {
         .chain(others)
         .map(|(name, bytes)| (name.into(), bytes));
     let actual: Vectors = named.chain(records).map(|(name, bytes)| (name, hex(&bytes))).collect();
-    assert_eq!(actual, golden::recorded("files", Some(&actual)));
+    golden::assert_recorded("files", &actual);
 }

@@ -6,7 +6,9 @@ mod cost;
 mod disk;
 mod files;
 mod golden;
+mod mailbox;
 mod membership;
+mod released_rows;
 mod rows;
 #[path = "../support/mod.rs"]
 mod support;

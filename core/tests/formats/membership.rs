@@ -1,9 +1,7 @@
 //! Golden vectors of everything that is derived from a member's secret, and of all that members
 //! sign. It must never change, because all communication between members relies on it.
-//!
-//! After a deliberate change, record the vectors again with `GOSSIPSTORE_WRITE_VECTORS=1 cargo test
-//! -p gossipstore-core --test formats membership`.
 
+use data_encoding::BASE64URL_NOPAD;
 use gossipstore_core::{
     mailbox::{Action, Keyring, ListQuery, PackId, Packs, Request},
     membership::{Log, Membership, Names, Role, Secret},
@@ -11,7 +9,7 @@ use gossipstore_core::{
     time::Timestamp,
 };
 
-use crate::golden::{Vectors, hex, recorded};
+use crate::golden::{Vectors, assert_recorded, hex, unhex};
 
 /// 2025-06-15, in seconds since 1970.
 const TODAY: u64 = 1_750_000_000;
@@ -100,6 +98,17 @@ fn derived_values() -> Vectors {
 
 #[test]
 fn derived_values_match_the_golden_vectors() {
-    let actual = derived_values();
-    assert_eq!(actual, recorded("membership", Some(&actual)));
+    let mut actual = derived_values();
+    let invitation = BASE64URL_NOPAD.decode(actual["invitation"].as_bytes()).unwrap();
+    for (name, format, version) in [
+        ("invitation", "invitation", invitation[0]),
+        ("request", "request", unhex(&actual["request"])[0]),
+        ("LOG", "handshake", unhex(&actual["LOG"]).pop().unwrap()),
+    ] {
+        assert_recorded(
+            &format!("{format}-{version}"),
+            &Vectors::from_iter(actual.remove_entry(name)),
+        );
+    }
+    assert_recorded("membership", &actual);
 }

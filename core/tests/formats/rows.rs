@@ -3,7 +3,7 @@
 
 use gossipstore_core::{
     replica::{FieldOperation, NewRow, Operation, RowAction, Scan},
-    rows::write_sort_key,
+    rows::{VERSION, write_sort_key},
 };
 
 use crate::{
@@ -73,7 +73,7 @@ fn the_entries_of_a_row_never_change() {
         "merged".into(),
         hex(&read(&driver, "r").expect("the row exists").fields),
     );
-    assert_eq!(actual, golden::recorded("rows", Some(&actual)));
+    golden::assert_recorded(&format!("rows-{VERSION}"), &actual);
 }
 
 /// Values in ascending order.
@@ -123,5 +123,5 @@ fn sort_keys_follow_the_order_of_values_and_never_change() {
         keys.push(key);
     }
     assert!(keys.is_sorted_by(|one, next| one < next && !next.starts_with(one)));
-    assert_eq!(actual, golden::recorded("sort-keys", Some(&actual)));
+    golden::assert_recorded("sort-keys", &actual);
 }

@@ -12,7 +12,7 @@ use std::{
 use futures::FutureExt as _;
 use gossipstore_core::{
     id::Digest,
-    mailbox::{Defect, Packs, Watch},
+    mailbox::{Defect, PACK_VERSION, Packs, Watch},
     membership::{LogDigest, Names},
     replica::Input,
     time::Timestamp,
@@ -525,7 +525,7 @@ impl RelayCopy {
         let work = &mut self.work;
         if step == Step::Upload || defect.is_some() {
             let lack_of_room = client.visits().log.lacks_room().then_some(NO_ROOM_FOR_LOG);
-            work.error = defect.map(explain).or(lack_of_room).map(Into::into);
+            work.error = defect.map(explain).or(lack_of_room.map(Into::into));
         }
         let is_changed = work
             .packs
@@ -582,12 +582,19 @@ impl Work {
     }
 }
 
-fn explain(defect: Defect) -> &'static str {
+fn explain(defect: Defect) -> String {
     match defect {
         Defect::Damaged => {
             "a part of it cannot be read, so data may be missing here; members repair it once a writer has missed it, \
              or `eraseMailbox` gives that part up"
+                .into()
         }
-        Defect::Locked => "its key was not given to this member yet; that happens when a writer is online",
+        Defect::Locked => "its key was not given to this member yet; that happens when a writer is online".into(),
+        Defect::UnknownFormat(Some(version)) => format!(
+            "a part of it has version {version}, and this GossipStore reads version {PACK_VERSION}; update the app"
+        ),
+        Defect::UnknownFormat(None) => {
+            "a part of it has a format that this GossipStore does not know; update the app".into()
+        }
     }
 }

@@ -150,7 +150,7 @@ impl fmt::Display for SyncError {
                 f.write_str(&printable(reason))
             }
             Self::Unanswered { .. } | Self::Declined { .. } | Self::NoRoomForPack(_) | Self::PacksKeepChanging => f.write_str("the list of packs keeps changing"),
-            Self::Invalid(error) => write!(f, "the relay has sent invalid data: {error}"),
+            Self::Invalid(error) => write!(f, "the relay has sent invalid data, and may need an update: {error}"),
             Self::Denied(Access::Joining) => {
                 f.write_str("the relay does not know the invitation yet; the admin who made it has to be online once")
             }

@@ -45,7 +45,7 @@ fn main() {
 
 /// Returns the golden vectors by name.
 fn vectors() -> BTreeMap<String, Vec<u8>> {
-    let text = include_str!("../../../core/tests/vectors/wire.json");
+    let text = include_str!("../../../core/tests/vectors/wire-1.json");
     let vectors: BTreeMap<String, String> = serde_json::from_str(text).expect("the vectors are valid JSON");
     let bytes = |hex: &str| {
         let digits = hex

@@ -67,7 +67,7 @@ impl Packs {
     /// A removed writer may have made that key up, so no device waits for it. But it may also be
     /// real, and with a member that is away. So the packs stay, and are reported as stranded.
     pub(super) fn has_abandoned_packs(&self) -> bool {
-        !self.unread.is_empty() && !self.awaits_key && self.current.is_some()
+        !self.unread.is_empty() && !self.awaits_key && self.unknown_format.is_none() && self.current.is_some()
     }
 
     /// Returns whether a member has events only in late packs. Its removal would give them up.

@@ -5,7 +5,7 @@
 
 use alloc::{sync::Arc, vec::Vec};
 
-use super::{Health, Pack, PackId, Packs, rotation::ListedKeys};
+use super::{Defect, Health, Pack, PackId, Packs, rotation::ListedKeys};
 use crate::{
     causality::VersionVector,
     mailbox::{
@@ -160,6 +160,15 @@ impl Packs {
         let is_for_others = self.is_for_others(header, summary.as_ref());
         let has_unread_parent = self.unread.iter().any(|(id, _)| Some(*id) == listed.parent);
         match (since, key, summary) {
+            // Its signature shows that these are the writer's bytes, and no damage. Once that
+            // writer is removed, the pack no longer blocks anything.
+            (.., Some(Err(error))) if !self.of_ended_keys.contains(&listed.id) => {
+                self.unknown_format = Some(Defect::UnknownFormat(match error {
+                    WireError::Version(version) => Some(version),
+                    _ => None,
+                }));
+                self.add_unread(listed, hash);
+            }
             // Another device may be able to read this pack, so it must never be replaced from here.
             _ if is_for_others || has_unread_parent => {
                 let is_shared = |pack: &ListedKeys| pack.is_valid && pack.keys.contains(&header.key);
@@ -189,7 +198,8 @@ impl Packs {
                     key,
                 });
             }
-            // Its parent or its key is missing, or its summary is malformed. Nobody can read it.
+            // Its parent or its key is missing, or a former writer's summary is malformed.
+            // Nobody can read it.
             _ => return self.void.push(listed.id),
         }
         self.mark_used(header.key);
@@ -202,14 +212,20 @@ mod tests {
 
     use super::*;
     use crate::{
-        mailbox::{header::PackBytes, summary::seal_parts},
-        membership::{Body, Draft, Enrollment, Membership, Secret, Statement, Table, Value},
+        id::AuthorId,
+        mailbox::{PACK_VERSION, header::PackBytes, summary::seal_parts},
+        membership::{Membership, Secret},
         roster::Roster,
         time::Timestamp,
     };
 
     #[test]
-    fn a_pack_of_a_later_version_is_void_unless_the_log_needs_that_version() {
+    fn a_writers_pack_of_an_unknown_format_is_named_and_never_replaced() {
+        assert_kept(vec![3], Defect::UnknownFormat(Some(3)));
+        assert_kept(vec![PACK_VERSION], Defect::UnknownFormat(None));
+    }
+
+    fn assert_kept(facts: Vec<u8>, defect: Defect) {
         let membership = Membership::of_owner(Secret::new([7; 32]), "list");
         let roster = Roster::open(membership, &[], None, Timestamp::default()).unwrap();
         let (keys, log, ids) = (roster.keys(), roster.log(), [PackId([1; 16]), PackId([2; 16])]);
@@ -227,7 +243,7 @@ mod tests {
                 length: key_pack.len() as u64,
                 hash: Default::default(),
             },
-            contents: Contents::Events(&seal_parts(vec![3], Vec::new(), &key, ids[1])),
+            contents: Contents::Events(&seal_parts(facts, Vec::new(), &key, ids[1])),
         }
         .sign(ids[1], None, keys, log.store());
         let list = [(ids[0], &key_header), (ids[1], &later)].map(|(id, summary)| Listed {
@@ -238,14 +254,13 @@ mod tests {
             pack: None,
         });
 
-        let packs = Packs::new(&list, &keyring, log);
-        assert_eq!((packs.void, packs.unread), (vec![ids[1]], vec![]));
-
-        let mut table = Table::default();
-        table.insert(Statement::new(Enrollment::default(), Value::NeedsNewerVersion));
-        let policy = Draft::new(keys.identity(), Body::Policy(table, Vec::new()));
-        let log = log.merge(&[policy.sign(&keys.pair.signing, log.store())]);
-        let packs = Packs::new(&list, &keyring, &log.unwrap().unwrap());
-        assert_eq!((packs.void, packs.unread), (vec![], vec![(ids[1], None)]));
+        let mut packs = Packs::new(&list, &keyring, log);
+        let mut vector = VersionVector::new();
+        vector.advance(AuthorId([1; 16]), 1);
+        assert_eq!(packs.defect(&vector), Some(defect));
+        assert!(packs.choose_key(log, 0));
+        packs.give_up_stranded(&vector);
+        let upload = packs.plan(PackId([3; 16]), &vector, true, keys.identity()).unwrap();
+        assert_eq!(upload.replaces, []);
     }
 }

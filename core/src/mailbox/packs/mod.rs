@@ -57,6 +57,8 @@ pub struct Packs {
     unread: Vec<(PackId, Option<PackId>)>,
     unread_hashes: Vec<PackHash>,
     needs_newer_version: bool,
+    /// The defect of the last pack of a present writer whose summary this version cannot read.
+    unknown_format: Option<Defect>,
     /// The valid packs that no present writer has signed or built on.
     of_ended_keys: Vec<PackId>,
     /// See [`Self::give_up_stranded`].
@@ -120,6 +122,9 @@ pub enum Defect {
     Damaged,
     /// The keys of some packs were not given to this member yet.
     Locked,
+    /// A present writer has signed a pack with this unknown version, or with a summary of an
+    /// unknown layout.
+    UnknownFormat(Option<u8>),
 }
 
 impl Packs {
@@ -223,7 +228,9 @@ impl Packs {
     /// unknown or false, and a writer that has data replaces it with its next upload.
     pub fn defect(&self, vector: &VersionVector) -> Option<Defect> {
         let is_missing = |pack: &Pack| pack.is_lost(vector) && !self.of_ended_keys.contains(&pack.id);
-        if !self.unread.is_empty() && !self.has_abandoned_packs() {
+        if self.unknown_format.is_some() {
+            self.unknown_format
+        } else if !self.unread.is_empty() && !self.has_abandoned_packs() {
             Some(Defect::Locked)
         } else if self.packs.iter().any(is_missing) || self.void.len() > self.late.len() && vector.is_empty() {
             Some(Defect::Damaged)

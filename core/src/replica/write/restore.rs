@@ -294,8 +294,8 @@ fn with_kept(row: &RowKey, backup: &Fields<'_>, kept: Vec<Entry>, present: &Fiel
     }
     compensated.sort_unstable();
     entries.retain(|entry| {
-        let (register, _) = row.split_digest(&entry.key);
-        compensated.binary_search_by_key(&register, Key::as_str).is_err()
+        let register = row.register_of(&entry.key);
+        compensated.binary_search_by_key(&&*register, Key::as_str).is_err()
     });
     entries.extend(wholes);
     entries.sort_unstable_by(rows::rank_order);

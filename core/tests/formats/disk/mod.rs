@@ -1,10 +1,6 @@
 //! Tests of the storage format. The disk holds the complete replica, takes little more space than
 //! the live entries, and reports damage. Each test keeps a replica beside a map of records, and
 //! opens the replica again from those records, some of which were altered.
-//!
-//! After a deliberate change of the format, which needs a new version and a reader for the previous
-//! one, record the vectors again with `GOSSIPSTORE_WRITE_VECTORS=1 cargo test --workspace
-//! --test disk`.
 
 mod damage;
 mod fencing;

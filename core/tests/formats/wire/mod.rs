@@ -1,5 +1,5 @@
 //! Tests of the wire format. The bytes that peers exchange do not change, and each frame is decoded
-//! to the values that were encoded. The golden vectors in `vectors/wire.json` have one entry for
+//! to the values that were encoded. The golden vectors in `vectors/wire-1.json` have one entry for
 //! each shape of frame, made from the values in `samples`.
 //!
 //! After a deliberate change of the format, which also needs a change of PROTOCOL.md and a new
@@ -20,7 +20,7 @@ use gossipstore_core::{
 };
 use samples::{TAG, author, dot, end, events, frames, key_of, leaves, live_items, presences, txn, vector, written};
 
-use crate::golden::{Vectors, hex, recorded};
+use crate::golden::{Vectors, assert_recorded, hex};
 
 #[test]
 fn frames_match_the_golden_vectors() {
@@ -28,7 +28,7 @@ fn frames_match_the_golden_vectors() {
         .into_iter()
         .map(|(name, bytes)| (name.to_owned(), hex(&bytes)))
         .collect();
-    assert_eq!(frames, recorded("wire", Some(&frames)));
+    assert_recorded(&format!("wire-{}", gossipstore_core::wire::VERSION), &frames);
 }
 
 #[test]

@@ -628,6 +628,47 @@ fn takes_a_removal_from_a_later_version_and_knows_that_it_is_outdated() {
     assert!(!owner.log().needs_newer_version() && owner.log().members().len() == 1);
 }
 
+/// A peer of 9de12669 cannot read the probe, and so never reports roles. One of ddb4f455 does.
+#[test]
+fn authorizes_a_peer_of_an_earlier_release_only_after_it_has_read_the_probe() {
+    let mut owner = owner();
+    let ticket = invite(&mut owner, Role::Writer, 1);
+    let member = add(&mut owner, &ticket, 1);
+    let (peer, log) = (Peer(1), member.log());
+    let digests = [log.decisions_digest().0, log.digest(Names::Included).0].concat();
+    let log_frame = |roles: [u8; 2]| [&[32, 0][..], &digests, &roles].concat();
+    let exchange = |owner: &mut Roster, frame: &[u8]| {
+        owner.receive(peer, Message::parse(frame).unwrap(), NOW);
+        let outputs = std::iter::from_fn(|| owner.poll_output());
+        Vec::from_iter(outputs.filter_map(|output| match output {
+            RosterOutput::Send(_, frame) => Some(frame),
+            _ => None,
+        }))
+    };
+    owner.connect(peer, member.keys().credential(), NOW);
+
+    // The logs are equal, and the peer must not learn that.
+    let [sent] = &exchange(&mut owner, &log_frame([0, 0]))[..] else {
+        panic!("one LOG")
+    };
+    assert!(sent[2..18] != digests[..16] && sent[18..34] != digests[16..]);
+    assert_eq!(Role::from_byte(sent[34]), None);
+
+    let mut ids = Vec::new();
+    OperationId::write_all(&log.ids(Names::Included), &mut ids);
+    let [answer] = &exchange(&mut owner, &PartKind::Ids.frames(&ids)[0])[..] else {
+        panic!("one answer")
+    };
+    assert_eq!((answer[2], read_offer(&answer[2..]).unwrap().len()), (255, 0));
+    assert_eq!(owner.peer_role(peer), None);
+
+    let sent = exchange(&mut owner, &log_frame([Role::Writer as u8, Role::Admin as u8]));
+    assert_eq!(
+        (owner.peer_role(peer), &sent[0][2..34]),
+        (Some(Role::Writer), &digests[..])
+    );
+}
+
 #[test]
 fn gossip_of_a_linked_member_is_verified_before_it_is_forwarded() {
     let mut owner = owner();

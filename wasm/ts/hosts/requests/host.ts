@@ -40,9 +40,10 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
 /**
  * The version of the messages between tabs, which carry these requests, replies and events. Tabs
  * with different versions cannot share a store, so the newer one takes it over.
- * `wasm/tests/tabs-version.test.ts` fails if it has to be raised.
+ * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
+ * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 33;
+export const TABS_VERSION = 34;
 
 import type { Place } from '../directory/place.js';
 

@@ -14,7 +14,7 @@ use crate::{
         self, Candidate, DIGEST_BYTES_MAX, Field, Item, PIN, Part, REMINDER, RENEWAL, Register, RowKey, Subtotal,
         TRACE, Total, Unreadable,
         cbor::{self, Pair, UNDEFINED},
-        holds, integer_of,
+        holds, integer_of, released,
     },
 };
 
@@ -121,7 +121,7 @@ impl FieldWriter<'_> {
             renewed.extend(is_renewed.then(|| entry.key.clone()));
             let stays = is_renewed || rows::is_of_pin(entry) && !is_own;
             changes.remove((!stays || is_confirmed).then_some(entry));
-            if (is_renewed || !stays) && !self.row.split_digest(&entry.key).1.is_empty() {
+            if (is_renewed || !stays) && !self.row.digest_of(&entry.key).is_empty() {
                 pins.push(entry.key.clone());
             }
         }
@@ -341,7 +341,13 @@ impl FieldWriter<'_> {
             if self.has_seen(entry) || is_blind && is_shown(entry) {
                 changes.remove([*entry]);
                 // The embedded value that the entry has replaced must not return.
-                keys.extend((entry.key != key && !rows::is_of_pin(entry)).then(|| entry.key.clone()));
+                if released::is_bare_property(self.row, &entry.key) {
+                    let embedded = register.embedded.iter();
+                    let replaced = embedded.filter(|one| !one.is_weak && released::replaces(self.row, entry, one));
+                    keys.extend(replaced.map(|one| self.row.with_digest(&key, &one.digest())));
+                } else if entry.key != key && !rows::is_of_pin(entry) {
+                    keys.push(entry.key.clone());
+                }
             }
         }
         let is_replaced = |one: &&Candidate<'_>| self.has_seen(one.entry) || is_blind && Some(one.value) == shown;

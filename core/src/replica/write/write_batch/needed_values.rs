@@ -73,7 +73,7 @@ impl Needed {
                     let entries = rows::entries_of(store, &row);
                     let has_properties = entries.iter().any(|entry| is_property(&row, entry));
                     for entry in entries {
-                        let difference = differences.get(row.split_digest(&entry.key).0);
+                        let difference = differences.get(&*row.register_of(&entry.key));
                         if difference.is_some_and(|difference| !difference.added.is_empty()) {
                             self.for_undo.insert(entry.dot, entry.clone());
                         }

@@ -208,7 +208,7 @@ impl Undo<'_, '_> {
             Place::Field(name, part) if part.is_of_items() => latest(&self.row.field(name), true),
             _ => None,
         };
-        of_whole.max(latest(self.row.split_digest(key).0, false))
+        of_whole.max(latest(&self.row.register_of(key), false))
     }
 
     fn was_set_since(&self, register: &str) -> bool {
@@ -218,7 +218,7 @@ impl Undo<'_, '_> {
     }
 
     fn was_added(&self, entry: &Entry) -> bool {
-        let difference = self.differences.get(self.row.split_digest(&entry.key).0);
+        let difference = self.differences.get(&*self.row.register_of(&entry.key));
         difference.is_some_and(|difference| difference.added.iter().any(|added| entry.is_copy_of(added)))
     }
 }
@@ -236,7 +236,7 @@ fn keep_later_properties(draft: &Draft, row: &RowKey, names: &[&str], difference
             .whole_values()
             .and_then(|wholes| field.containers(Item::Property, &wholes));
         for (_, register) in field.items(Item::Property, containers.unwrap_or_default().first()) {
-            let (key, _) = row.split_digest(&register.entries[0].key);
+            let key = &*row.register_of(&register.entries[0].key);
             let is_later = |entry: &&Entry| !rows::is_inert(entry) && !was_there(differences, key, entry);
             let has_later = register.entries.iter().any(is_later);
             for earlier in register.unreplaced().iter().filter(|_| has_later) {

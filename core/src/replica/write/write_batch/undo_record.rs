@@ -73,7 +73,7 @@ impl Recorder {
         let changed = removed.map(|entry| (entry, REMOVED));
         for (entry, role) in changed.chain(draft.added().map(|entry| (entry, ADDED))) {
             self.write(entry, role);
-            registers.extend([row.head().clone(), row.split_digest(&entry.key).0.into()]);
+            registers.extend([row.head().clone(), Key::from(&*row.register_of(&entry.key))]);
             registers.extend(row.field_of(&entry.key).map(|name| row.field(name)));
         }
         if draft.siblings(row.head()).iter().any(is_new) {
@@ -123,7 +123,7 @@ pub(super) fn decode(record: &[u8]) -> Result<OrderedMap<RowKey, Differences>, C
     while !reader.is_empty() {
         let (role, entry) = read_entry(&mut reader).map_err(|_| CommandError::Malformed)?;
         let row = RowKey::of(&entry.key).ok_or(CommandError::Malformed)?;
-        let register = row.split_digest(&entry.key).0.into();
+        let register = Key::from(&*row.register_of(&entry.key));
         let difference = rows.entry(row).or_default().entry(register).or_default();
         match role {
             REMOVED => difference.removed.push(entry),
