@@ -12,19 +12,23 @@ use gossipstore_core::{
     replica::{Replica, Value, Write},
 };
 
-use super::{Account, AccountError};
+use super::{Account, AccountError, released::NOTE};
 use crate::{replica::hint_cache::Hints, status::MailboxState};
 
-/// The longest value in bytes, and that of a rekey with its list of packs.
-pub(super) const HINT_BYTES_MAX: usize = 512;
-const REKEY_BYTES_MAX: usize = 2 * 1024;
+/// The longest value in bytes, and that of a rekey with its list of packs, of relays and of a note.
+const HINT_BYTES_MAX: usize = 512;
+pub(super) const LONG_HINT_BYTES_MAX: usize = 2 * 1024;
 
 /// The key of the person's name. All others are a prefix and a slot.
-const NAME: &str = "name";
+pub(super) const NAME: &str = "name";
 pub(super) const REKEY: &str = "rekey/";
 pub(super) const RELAYS: &str = "relays/";
 pub(super) const SHARED: &str = "shared/";
-const PREFIXES: [&str; 7] = [REKEY, RELAYS, SHARED, "hidden/", "left/", "title/", "visited/"];
+pub(super) const HIDDEN: &str = "hidden/";
+pub(super) const LEFT: &str = "left/";
+pub(super) const TITLE: &str = "title/";
+pub(super) const VISITED: &str = "visited/";
+const PREFIXES: [&str; 7] = [REKEY, RELAYS, SHARED, HIDDEN, LEFT, TITLE, VISITED];
 
 impl Account {
     /// Writes hints, or deletes those without a value.
@@ -39,15 +43,20 @@ impl Account {
     }
 
     async fn write_hints(&self, hints: Vec<(String, Option<Value>)>) -> Result<(), AccountError> {
+        let mut converted = self.store.with_hint_cache(|cache| cache.converted.clone());
+        converted.retain(|key, _| hints.iter().all(|(given, _)| given != key));
+        let converted = converted.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
         let mut writes = Vec::new();
-        for (key, value) in hints {
+        for (key, value) in converted.chain(hints) {
             let (key, context) = (key.into(), None);
             writes.push(match value {
                 Some(value) => Write::Put { key, value, context },
                 None => Write::Delete { key, context },
             });
         }
-        Ok(self.handle.transact(writes).await?)
+        self.handle.transact(writes).await?;
+        self.store.with_hint_cache(|cache| cache.converted = Hints::new());
+        Ok(())
     }
 
     pub(super) async fn set_hint(&self, prefix: &str, slot: Slot, value: &[u8]) -> Result<(), AccountError> {
@@ -56,11 +65,8 @@ impl Account {
 
     /// Returns a hint, unless it is absent, too long or unreadable. It never waits for the network.
     pub(super) async fn hint(&self, key: &str) -> Option<Value> {
-        let bytes_max = if key.starts_with(REKEY) {
-            REKEY_BYTES_MAX
-        } else {
-            HINT_BYTES_MAX
-        };
+        let is_long = [REKEY, RELAYS, NOTE].iter().any(|prefix| key.starts_with(prefix));
+        let bytes_max = if is_long { LONG_HINT_BYTES_MAX } else { HINT_BYTES_MAX };
         let is_usable = |replica: &Replica| {
             let (dot, value) = replica.winner(key)?;
             (value.len() <= bytes_max && !replica.value_state(&dot)?.is_missing()).then_some(())
@@ -84,8 +90,13 @@ impl Account {
                 hints.insert(key, value);
             }
         }
+        let converted = self.converted_hints(&hints, slots, generation).await;
+        hints.extend(converted.iter().map(|(key, value)| (key.clone(), value.clone())));
         if self.keys().generation() == generation {
-            self.store.with_hint_cache(|cache| cache.last.clone_from(&hints));
+            self.store.with_hint_cache(|cache| {
+                cache.last.clone_from(&hints);
+                cache.converted = converted;
+            });
         }
         hints
     }
@@ -120,6 +131,7 @@ impl Account {
             }
             self.store.with_hint_cache(|cache| {
                 if std::mem::replace(&mut cache.generation, generation) != generation {
+                    cache.converted = Hints::new();
                     cache.former = std::mem::take(&mut cache.last);
                     cache.former.retain(|key, _| !key.starts_with(REKEY));
                 }

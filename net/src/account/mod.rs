@@ -9,6 +9,7 @@
 mod error;
 mod hints;
 mod relays;
+mod released;
 mod sign_in;
 
 use std::sync::Arc;
@@ -138,6 +139,7 @@ impl Account {
     /// Returns the stores and their hints. It also writes the notes and the hints again that a
     /// lock-out on another device has not seen.
     pub async fn list(&self) -> AccountList {
+        self.keep_notes_of_keys().await;
         // A full disk or log must not hide the list. The next call tries again.
         let _ = self.repeat_lost_notes().await;
         let _ = self.restore_hints(false).await;
@@ -288,6 +290,7 @@ impl Account {
     }
 
     async fn remember_hints(&self) {
+        self.keep_notes_of_keys().await;
         self.hints(&Vec::from_iter(self.entries().keys().copied())).await;
     }
 

@@ -10,7 +10,7 @@ use gossipstore_core::{
 
 use super::{
     Account, AccountError, AccountStore,
-    hints::{HINT_BYTES_MAX, RELAYS, SHARED, key_of},
+    hints::{LONG_HINT_BYTES_MAX, RELAYS, SHARED, key_of},
 };
 use crate::{
     handle::Handle,
@@ -59,7 +59,7 @@ impl Account {
         relays.retain(|relay| !before.contains(relay));
         if !relays.is_empty() {
             relays.extend(before);
-            while relays.len() > LATER_RELAYS_MAX || relays.join("\n").len() > HINT_BYTES_MAX {
+            while relays.len() > LATER_RELAYS_MAX || relays.join("\n").len() > LONG_HINT_BYTES_MAX {
                 relays.pop();
             }
             self.set_hint(RELAYS, slot, relays.join("\n").as_bytes()).await?;

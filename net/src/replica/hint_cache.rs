@@ -12,4 +12,6 @@ pub(crate) struct HintCache {
     pub(crate) generation: u64,
     /// Those from before the last lock-out, until they are written again.
     pub(crate) former: Hints,
+    /// Those of the last reading that are stored in an earlier form. The next write replaces them.
+    pub(crate) converted: Hints,
 }

@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use gossipstore_core::membership::{Keys, Log, Operation};
+use gossipstore_core::{
+    account::{Entry, EntryHead},
+    membership::{Keys, Log, Membership, Operation, Secret},
+    replica::Write,
+};
 use gossipstore_net::NewMember;
 
 use super::{World, assert_kept, client::Flow, run};
@@ -75,6 +79,44 @@ fn a_device_with_a_flooded_log_still_secures_the_stores_in_that_of_a_relay() {
         is_secured.then_some(()).ok_or_else(|| "the store has old keys".into())
     };
     assert_kept(&run(story, 0, 1), "of the two logs");
+}
+
+/// That is where 9de12669 has put an entry when the log was full.
+#[test]
+fn lists_an_entry_in_a_key_also_after_a_lock_out() {
+    let story = |world: &mut World| {
+        world.flood_notes(0)?;
+        let list = world.list(0)?;
+        let membership = Membership::of_owner(Secret::new([9; 32]), "overflow");
+        let head = EntryHead {
+            name: "overflow".into(),
+            added: 0,
+            follows_account: false,
+        };
+        let note = Entry::seal(
+            &head,
+            &membership,
+            &membership.keys(),
+            &world.signer_of(list).keys,
+            &[3; 32],
+        );
+        let put = Write::Put {
+            key: "note/0/1f".into(),
+            value: note.unwrap().into(),
+            context: None,
+        };
+        world.call(list, world.handle(list).transact(vec![put]))?;
+        world.wait(5 * SECOND);
+        world.erase(0);
+        world.sign_in(1)?;
+        world.lock_out_lists(&[1], false)?;
+        let list = world.list(1)?;
+        let account = world.handle(list).account();
+        let listed = world.call(list, async move { Ok::<_, ()>(account.list().await) })?;
+        assert!(listed.stores.iter().any(|store| store.name == "overflow"));
+        Ok(())
+    };
+    assert_kept(&run(story, 0, 1), "of the entry in a key");
 }
 
 impl World {
