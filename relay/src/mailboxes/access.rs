@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use super::{
     Mailboxes,
     blob::Blobs,
-    index::{Index, StoredIndex},
+    index::{Index, NewerFormat, StoredIndex},
     mailbox::{Mailbox, Mode},
     refusal::Refusal,
 };
@@ -63,7 +63,7 @@ impl Mailboxes {
             let (owned_access, owned_work) = (access.clone(), work.clone());
             let attempt = self.run(Mode::Read, move |mailboxes| {
                 let mut mailbox = mailboxes.mailbox(&owned_access, stored, Mode::Read);
-                let result = owned_work(mailboxes, &mut mailbox);
+                let result = mailboxes.work_on(&mut mailbox, &owned_work);
                 (!mailbox.is_changed()).then_some(result).transpose()
             });
             match attempt.await {
@@ -126,7 +126,7 @@ impl Mailboxes {
         let measure = |mailbox: &Mailbox| self.ledger.record(access.name, || mailbox.summary());
         let mut mailbox = self.mailbox(access, self.read_index(access.name)?, Mode::Change);
         measure(&mailbox);
-        let result = work(self, &mut mailbox);
+        let result = self.work_on(&mut mailbox, work);
         if mailbox.is_changed() && !result.as_ref().is_err_and(Refusal::is_failure) {
             let version = mailbox.commit()?;
             let before = mailbox.blobs.stored.intact();
@@ -142,8 +142,17 @@ impl Mailboxes {
         result
     }
 
+    fn work_on<T>(&self, mailbox: &mut Mailbox, work: &impl Work<T>) -> Result<T, Refusal> {
+        mailbox.migrate()?;
+        work(self, mailbox)
+    }
+
     pub(super) fn read_index(&self, name: Name) -> io::Result<StoredIndex> {
-        let stored = StoredIndex::read(&*self.storage, name)?;
+        let stored = StoredIndex::read(&*self.storage, name).inspect_err(|error| {
+            if let Some(newer) = NewerFormat::of(error) {
+                self.journal.report_unusable(name, newer);
+            }
+        })?;
         if let StoredIndex::Damaged(_) = stored {
             self.journal.report_damage(name, "its index cannot be read");
         }

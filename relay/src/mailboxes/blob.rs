@@ -206,7 +206,7 @@ impl Blobs {
             bytes: id.0.into(),
             object_length: bytes.len() as u64,
             checksum: checksum(&bytes),
-            is_damaged: false,
+            ..Piece::default()
         };
         self.storage.put(self.name, id, bytes).map(|()| piece)
     }
@@ -243,7 +243,11 @@ impl Blobs {
             return Ok(Box::new(bytes));
         };
         self.charge_read();
-        let bytes = self.storage.open(self.name, id, range)?;
+        let bytes = self.storage.open(
+            self.name,
+            id,
+            piece.object_offset + range.start..piece.object_offset + range.end,
+        )?;
         Ok(bytes.unwrap_or_else(|| Box::new(io::empty())))
     }
 

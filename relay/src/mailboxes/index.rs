@@ -1,7 +1,7 @@
 //! The index of a mailbox, and the tables of its files: their fields and their bytes.
 //!
 //! ```text
-//! copy = the message in protobuf, its BLAKE3 hash keyed by the format's name
+//! copy = the message in protobuf, its BLAKE3 hash keyed by `FORMAT_KEY`
 //! ```
 //!
 //! Everything in a mailbox depends on these bytes, so a flipped bit must not lose them. A file has
@@ -15,6 +15,10 @@ use prost::Message;
 
 use crate::storage::{Name, Objects, Share, Version};
 
+/// The format of the indexes that this relay writes. An index without one has format 2.
+pub(super) const FORMAT: u32 = 3;
+
+/// Stays the same in all formats. With another key, a relay would take an index for damaged.
 const FORMAT_KEY: &[u8; 32] = b"GossipStore mailbox, version two";
 
 /// The place of an index in the storage.
@@ -29,6 +33,11 @@ pub(super) enum StoredIndex {
 #[derive(Debug)]
 pub(super) struct Damaged;
 
+/// A newer relay has written an index, in this format.
+#[derive(Debug, thiserror::Error)]
+#[error("the mailbox has format {0}, and this relay reads formats 2 to {FORMAT}; the relay needs an update")]
+pub(super) struct NewerFormat(u32);
+
 /// The state of a mailbox.
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Index {
@@ -36,7 +45,7 @@ pub(super) struct Index {
     /// the time of the mailbox's creation. The sweep deletes the mailbox when this is too old.
     #[prost(uint64, tag = "2")]
     pub(super) visited: u64,
-    /// The id of the store, which is needed to evaluate the log.
+    /// The id of the store, which is needed to evaluate the log. Format 2 may have other bytes.
     #[prost(bytes = "vec", tag = "3")]
     pub(super) store: Vec<u8>,
     /// The membership log, and its hash.
@@ -89,6 +98,16 @@ pub(super) struct Index {
     /// Higher with each commit. It orders the hints that reach a process from several others.
     #[prost(fixed64, tag = "20")]
     pub(super) revision: u64,
+    /// See [`FORMAT`]. A relay neither reads nor replaces an index with a greater one.
+    #[prost(uint32, tag = "21")]
+    pub(super) format: u32,
+}
+
+/// The field of an [`Index`] that all formats share.
+#[derive(Message)]
+struct Format {
+    #[prost(uint32, tag = "21")]
+    format: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -117,10 +136,10 @@ pub(super) struct Piece {
     /// The id of the object, or the bytes.
     #[prost(bytes = "vec", tag = "1")]
     pub(super) bytes: Vec<u8>,
-    /// The length of the object, or 0 for bytes in the index.
+    /// Its length in the object, or 0 for bytes in the index.
     #[prost(uint64, tag = "2")]
     pub(super) object_length: u64,
-    /// The first bytes of the object's BLAKE3 hash.
+    /// The first bytes of its BLAKE3 hash.
     #[prost(fixed64, tag = "3")]
     pub(super) checksum: u64,
     /// Whether the object was missing or had another checksum when it was last verified. VERIFY
@@ -128,6 +147,9 @@ pub(super) struct Piece {
     /// this flag and no object, the piece is a *gap*: its bytes have yet to be written.
     #[prost(bool, tag = "4")]
     pub(super) is_damaged: bool,
+    /// Where the piece begins in its object. Only pieces of a file of format 2 share an object.
+    #[prost(uint64, tag = "5")]
+    pub(super) object_offset: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -205,12 +227,21 @@ pub(super) struct Charge {
 }
 
 impl StoredIndex {
-    /// Blocks.
+    /// Blocks. Fails for an index of a later format.
     pub(super) fn read(storage: &dyn Objects, name: Name) -> io::Result<Self> {
         let Some((bytes, version)) = storage.read_index(name)? else {
             return Ok(Self::Missing);
         };
-        Ok(match decode(&bytes) {
+        let index = decode::<Index>(&bytes);
+        let format = match &index {
+            Some(index) => index.format,
+            // A later format may have given its fields other types.
+            None => decode::<Format>(&bytes).unwrap_or_default().format,
+        };
+        if format > FORMAT {
+            return Err(io::Error::other(NewerFormat(format)));
+        }
+        Ok(match index {
             Some(index) => Self::Intact(Arc::new(index), version),
             None => Self::Damaged(version),
         })
@@ -228,6 +259,13 @@ impl StoredIndex {
             Self::Missing => None,
             Self::Damaged(version) | Self::Intact(_, version) => Some(version),
         }
+    }
+}
+
+impl NewerFormat {
+    /// Returns the cause of an error of [`StoredIndex::read`], if it is this one.
+    pub(super) fn of(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
     }
 }
 
@@ -327,6 +365,7 @@ mod tests {
         let index = Index {
             revision: u64::MAX,
             is_taken_down: true,
+            format: FORMAT,
             ..Index::default()
         };
         assert!(encode(&index).len() as u64 <= crate::storage::EMPTY_INDEX_BYTES_MAX);

@@ -51,13 +51,21 @@ impl Journal {
 
     /// Reports the first damage in a mailbox. Each of its readers would find it again.
     pub(super) fn report_damage(&self, name: Name, damage: &str) {
+        self.report_unusable(
+            name,
+            format_args!("a mailbox is damaged: {damage}; restore its files from a backup"),
+        );
+    }
+
+    /// Reports the first reason why a mailbox cannot be used.
+    pub(super) fn report_unusable(&self, name: Name, reason: impl std::fmt::Display) {
         let mut damaged = self.damaged.lock().unwrap_or_else(PoisonError::into_inner);
         if damaged.len() == DAMAGED_MAX {
             damaged.clear();
         }
         if damaged.insert(name) {
             self.metrics.damaged_mailboxes.inc();
-            tracing::warn!(mailbox = %name, "a mailbox is damaged: {damage}; restore its files from a backup");
+            tracing::warn!(mailbox = %name, "{reason}");
         }
     }
 

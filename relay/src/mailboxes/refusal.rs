@@ -9,7 +9,7 @@ use gossipstore_relay_protocol::{
 };
 use hyper::StatusCode;
 
-use super::blob::Gap;
+use super::{blob::Gap, index::NewerFormat};
 use crate::{admission::Denial, storage};
 
 /// The reason why a request was not carried out. The listed packs have not changed.
@@ -206,6 +206,7 @@ impl fmt::Display for Refusal {
                 write!(f, "the relay's storage is unavailable; try again later")
             }
             // The client must not learn paths of the relay's machine.
+            Self::Storage(error) if let Some(newer) = NewerFormat::of(error) => newer.fmt(f),
             Self::Storage(_) => write!(f, "the relay's storage failed"),
         }
     }

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use gossipstore_relay_protocol::members::OperationId;
 use serde::Serialize;
 
 use super::{
@@ -95,7 +94,7 @@ impl Mailboxes {
     }
 
     fn remove_from(&self, mailbox: &mut Mailbox, subject: &str) -> Result<Outcome, Refusal> {
-        let store = OperationId(mailbox.index().store[..].try_into().unwrap_or_default());
+        let store = mailbox.store_id()?.ok_or(Refusal::Damaged)?;
         // Without the log, nothing says who still writes there.
         let log = self.logs.read(mailbox, store)?.map_err(|_| Refusal::Damaged)?;
         if mailbox.is_only_for(subject, &log) {

@@ -11,7 +11,7 @@ use std::{collections::HashSet, io, mem, ops::Range};
 
 use gossipstore_relay_protocol::mailbox::{FileId, FilesDigest, NAMED_FILES_MAX};
 
-use super::Mailbox;
+use super::{Mailbox, released};
 use crate::mailboxes::{
     blob::{self, in_blocks},
     index::{self, Blob, Damaged, DamagedTable, File, FileTable, Shard},
@@ -145,6 +145,7 @@ impl Mailbox {
         let length = blob::length(&data);
         admit(self.files_size(), in_blocks(end.max(length)) - in_blocks(length))?;
         self.write_at(&mut data, offset, bytes)?;
+        self.keep_shared_objects(&data);
         let stored = blob::intact_length(&data);
         let file = File {
             id: id.0.into(),
@@ -217,10 +218,14 @@ impl Mailbox {
                 }
             }
         }
+        table
+            .files
+            .iter_mut()
+            .for_each(|file| released::restore_offsets(&mut file.data));
         Ok(table)
     }
 
-    fn set_table(&mut self, at: usize, Table { files, damaged }: Table) -> io::Result<()> {
+    pub(super) fn set_table(&mut self, at: usize, Table { files, damaged }: Table) -> io::Result<()> {
         let mut digest = FilesDigest::default();
         for file in files.iter().filter(|file| file.garbage_since.is_none()) {
             digest.toggle(&file.id, blob::intact_length(&file.data));

@@ -8,6 +8,7 @@ mod files;
 mod inline;
 mod notices;
 mod packs;
+mod released;
 mod subjects;
 mod unused;
 
@@ -20,7 +21,7 @@ pub(super) use self::{files::GARBAGE_RETENTION, unused::UNUSED_RETENTION};
 use super::{
     blob::{self, BLOCK_BYTES, Blobs, in_blocks},
     charges,
-    index::{Blob, Damaged, Index, Pack, Piece, Shard, StoredIndex},
+    index::{Blob, Damaged, FORMAT, Index, Pack, Piece, Shard, StoredIndex},
     journal::{Cause, Deletion},
 };
 use crate::storage::{ObjectId, Outdated, Summary, Version};
@@ -103,6 +104,7 @@ impl Mailbox {
         // A mailbox may be lost and begin anew. The time keeps its revisions above the old ones.
         let previous = self.blobs.stored.intact().map_or(0, |index| index.revision);
         self.index.revision = previous.saturating_add(1).max(self.now << 20);
+        self.index.format = FORMAT;
         // The new objects stay after a failure, because the swap may have happened nevertheless. If
         // it has not, the sweep deletes them.
         let version = self.blobs.swap_index(&self.index, &self.summary())?;

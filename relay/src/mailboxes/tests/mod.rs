@@ -2,6 +2,7 @@
 
 mod clock;
 mod damage;
+mod formats;
 mod requests;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
