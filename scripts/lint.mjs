@@ -64,6 +64,7 @@ const CHECKS = [
     ],
   ],
   ...[
+    'scripts',
     'wasm',
     'web-demo',
     'docs/playground',

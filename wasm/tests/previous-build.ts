@@ -6,20 +6,17 @@ import { ROOT, TARGET } from '../../scripts/paths.mjs';
 
 const run = promisify(execFile);
 
-/** Returns the last commit that changed the code of a tab, among those that `options` select. */
-async function lastChange(...options: string[]): Promise<string> {
-  const { stdout } = await run('git', ['log', '-1', '--format=%H', ...options, '--', 'wasm/ts'], { cwd: ROOT });
-  return stdout.trim();
-}
+const COMMITS = {
+  '9de12669': '9de126693677e4e2aa8bb5ce039a1218e86b3219',
+  ddb4f455: 'ddb4f455f9d02dee226def235fd0240fbdfe6bb4',
+};
 
 /**
- * Builds the last package with a lower `TABS_VERSION`, and returns its folder. That takes minutes,
- * once, and needs the history of the repository.
+ * Builds the package of a release, and returns its folder. That takes minutes, once, and needs the
+ * history of the repository.
  */
-export async function buildPreviousPackage(): Promise<string> {
-  const raised = await lastChange('-G', 'const TABS_VERSION');
-  // Its parent may already have the new engine, which the old code of a tab does not fit.
-  const commit = await lastChange(`${raised}^`);
+export async function buildReleasedPackage(release: keyof typeof COMMITS): Promise<string> {
+  const commit = COMMITS[release];
   const cwd = join(TARGET, 'previous', commit);
   const dist = join(cwd, 'wasm', 'dist');
   if (existsSync(dist)) return dist;

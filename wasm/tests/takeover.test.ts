@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { expect, it } from 'vitest';
 import { PACKAGE_DIST } from '../../scripts/paths.mjs';
-import { buildPreviousPackage } from './previous-build.js';
+import { buildReleasedPackage } from './previous-build.js';
 import { emptyTab, freeze, open, role, set, tab } from './tabs.js';
 
 type Serve = (page: Page) => Promise<unknown>;
@@ -87,15 +87,15 @@ it('takes over from an older tab that is frozen, and refuses the next one', asyn
   expect(await newer.evaluate(() => stores.list?.size)).toBe(2);
 });
 
-it('takes over from the previous build @soak', { timeout: 3_600_000 }, async () => {
+it('takes over from the release ddb4f455 @soak', { timeout: 3_600_000 }, async () => {
   // The first run compiles an engine.
-  const folder = await buildPreviousPackage();
+  const folder = await buildReleasedPackage('ddb4f455');
   const serve: Serve = (page) =>
     page.route('**/*.{js,wasm}', (route) =>
       route.fulfill({ path: join(folder, new URL(route.request().url()).pathname) }),
     );
   for (const { resolved, stored, errors } of await takeOver(serve)) {
     expect(stored).toBeGreaterThanOrEqual(resolved);
-    expect(errors.at(-1)).toMatch(/Outdated|VersionMismatch/);
+    expect(errors.at(-1)).toBe('Outdated');
   }
 });

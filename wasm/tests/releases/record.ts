@@ -3,10 +3,9 @@ import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { add, assign, increment } from '@gossipstore/core';
-import type { Page } from 'playwright-core';
 import { expect, onTestFinished } from 'vitest';
 import { Relay } from '../accounts.js';
-import { commandLine, sampleTab } from './devices.js';
+import { commandLine, sampleTab, saveSiteData } from './devices.js';
 import * as sample from './sample.js';
 
 /** The texts that people keep, and the ids to which they lead. They protect only the sample. */
@@ -15,7 +14,7 @@ export type Texts = Record<'link' | 'publicLink' | 'phrase' | 'key' | 'store' | 
 /** Links and accounts contain their relay's address. No other test takes a port below 12,000. */
 export const RELAY_PORT = 11_091;
 
-const CENTURY_MS = 100 * 365 * 24 * 60 * 60 * 1000;
+export const CENTURY_MS = 100 * 365 * 24 * 60 * 60 * 1000;
 
 /** Records into a new folder. It fails if the folder exists: a release never changes. */
 export async function record(folder: string): Promise<void> {
@@ -122,10 +121,4 @@ async function type(store: sample.Sample, position: number, text: string) {
   const editor = await (await store.collection('notes').get('trip'))?.body.open();
   editor?.doc.getText().insert(position, text);
   await editor?.close();
-}
-
-/** Saves the records and not the browser's files, which depend on its version and on the origin. */
-async function saveSiteData(page: Page, path: string) {
-  const { origins } = await page.context().storageState({ indexedDB: true });
-  writeFileSync(path, gzipSync(JSON.stringify(origins[0])));
 }

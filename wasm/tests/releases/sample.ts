@@ -6,6 +6,7 @@ import { defineCollection, defineSchema, GossipStore, type OpenOptions, typed } 
 import { Account } from '@gossipstore/core/account';
 import { yjs } from '@gossipstore/core/yjs';
 
+export * as fields from './fields.js';
 export { Account, GossipStore };
 
 type Note = { title: string; likes?: number; tags?: Set<string>; style?: Record<string, string>; photo?: Blob };

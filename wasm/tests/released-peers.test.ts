@@ -1,0 +1,60 @@
+/** Devices that still run a released package, beside this build's devices and relay. */
+import { join } from 'node:path';
+import { GossipStore, increment, type OpenOptions } from '@gossipstore/core';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { Relay } from './accounts.js';
+import { buildReleasedPackage } from './previous-build.js';
+
+// The first run compiles an engine.
+const SLOW = { timeout: 3_600_000 };
+
+async function setUp(release: '9de12669' | 'ddb4f455', mailbox: boolean) {
+  const released: typeof GossipStore = (await import(join(await buildReleasedPackage(release), 'index.js')))
+    .GossipStore;
+  const relay = await new Relay().start();
+  onTestFinished(() => relay.destroy());
+  const options: OpenOptions = { relays: [relay.url], storage: 'memory', connection: 'own', mailbox };
+  const closing = (store: GossipStore) => {
+    onTestFinished(() => store.close());
+    return store;
+  };
+  return {
+    released,
+    open: async (Store: typeof GossipStore) => closing(await Store.open(crypto.randomUUID(), options)),
+    enter: async (Store: typeof GossipStore, link: string) =>
+      closing(await Store.join(link, { ...options, name: crypto.randomUUID() })),
+  };
+}
+
+const likes = async (store: GossipStore) => (await store.collection('notes').get('trip'))?.likes;
+
+describe.each([true, false])('with `mailbox: %s`', (mailbox) => {
+  it.each(['owner', 'newcomer'])('exchanges rows with ddb4f455 as the %s @soak', SLOW, async (role) => {
+    const { released, open, enter } = await setUp('ddb4f455', mailbox);
+    const owner = await open(role === 'owner' ? released : GossipStore);
+    await owner.collection('notes').insert({ id: 'trip', likes: 1 });
+    const newcomer = await enter(role === 'owner' ? GossipStore : released, await owner.link());
+    await expect.poll(() => likes(newcomer)).toBe(1);
+    await newcomer.collection('notes').update('trip', { likes: increment(2) });
+    await expect.poll(() => likes(owner)).toBe(3);
+    for (const store of [owner, newcomer])
+      await expect.poll(() => store.status.peers.map(({ inSync }) => inSync)).toEqual([true]);
+  });
+
+  it.each(['owner', 'newcomer'])('exchanges no data with 9de12669 as the %s @soak', SLOW, async (role) => {
+    const { released, open, enter } = await setUp('9de12669', mailbox);
+    const [OfOwner, OfNewcomer] = role === 'owner' ? [released, GossipStore] : [GossipStore, released];
+    const owner = await open(OfOwner);
+    await owner.set('first', 1);
+    const link = await owner.link();
+    const other = await enter(OfNewcomer, link);
+    await other.set('other', 2);
+    // The control begins later than the other device, and makes all round trips of a link.
+    const control = await enter(OfOwner, link);
+    await control.set('control', 3);
+    await expect.poll(() => owner.status.peers.map(({ inSync }) => inSync)).toEqual([true]);
+    await expect.poll(() => owner.get('control')).toBe(3);
+    expect([await owner.get('other'), await other.get('first')]).toEqual([undefined, undefined]);
+    expect(other.status.peers).toEqual([]);
+  });
+});
