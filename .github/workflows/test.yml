@@ -23,6 +23,9 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          # The test of the formats reads the history.
+          fetch-depth: 0
       - uses: ./.github/actions/prepare
         with:
           cache: ${{ matrix.kinds }}

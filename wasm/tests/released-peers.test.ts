@@ -41,6 +41,18 @@ describe.each([true, false])('with `mailbox: %s`', (mailbox) => {
       await expect.poll(() => store.status.peers.map(({ inSync }) => inSync)).toEqual([true]);
   });
 
+  it.each([false, true])('lets a member of ddb4f455 leave; after an outage: %s @soak', SLOW, async (wasOffline) => {
+    const { released, open, enter } = await setUp('ddb4f455', mailbox);
+    const owner = await open(GossipStore);
+    const member = await enter(released, await owner.link());
+    await expect.poll(() => member.status.peers).toHaveLength(1);
+    if (wasOffline) await owner.disconnect();
+    const left = member.members.leave().then(() => member.synced());
+    if (wasOffline) await owner.reconnect();
+    await left;
+    await expect.poll(() => owner.members.current).toHaveLength(1);
+  });
+
   it.each(['owner', 'newcomer'])('exchanges no data with 9de12669 as the %s @soak', SLOW, async (role) => {
     const { released, open, enter } = await setUp('9de12669', mailbox);
     const [OfOwner, OfNewcomer] = role === 'owner' ? [released, GossipStore] : [GossipStore, released];

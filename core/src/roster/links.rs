@@ -274,8 +274,14 @@ impl Roster {
             || !link.is_merged
             || self.is_awaiting_relay && link.sent.is_none_or(|sent| sent.roles.is_none());
         let roles = own.zip(self.log.role_of(&link.credential)).map(<[Role; 2]>::from);
+        // A member that has left gets no data. It waits for equal digests, and may not know masks.
+        let has_left = self
+            .log
+            .member(&link.credential.identity)
+            .is_some_and(|member| member.role.is_none());
         let state = LogState {
             roles: roles.filter(|_| !is_waiting),
+            is_masked: !link.was_authorized && !has_left,
             ..state
         };
         let theirs = link

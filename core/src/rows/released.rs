@@ -9,8 +9,10 @@
 //! Such entries cannot be migrated: a rewritten one would survive a concurrent delete. So they stay
 //! beside those of the present version until a write replaces them.
 
-use super::{Candidate, Field, RowKey};
-use crate::causality::Entry;
+use alloc::vec::Vec;
+
+use super::{Candidate, Field, Item, RowKey};
+use crate::causality::{Entry, Key};
 
 /// Returns whether this is the key of a property without a digest.
 pub(crate) fn is_bare_property(row: &RowKey, key: &str) -> bool {
@@ -19,8 +21,23 @@ pub(crate) fn is_bare_property(row: &RowKey, key: &str) -> bool {
 
 /// Returns whether an entry is a property without a digest that has replaced an embedded value. Its
 /// writer cannot have seen a later object, so the property of that one stays.
-pub(crate) fn replaces(row: &RowKey, entry: &Entry, embedded: &Candidate<'_>) -> bool {
+pub(super) fn replaces(row: &RowKey, entry: &Entry, embedded: &Candidate<'_>) -> bool {
     entry.hlc >= embedded.entry.hlc && is_bare_property(row, &entry.key)
+}
+
+/// Returns the keys that such a property would have today: one with the digest of each embedded
+/// value that it has replaced. A write goes on from those.
+pub(crate) fn keys_with_digests<'a>(row: &RowKey, field: &Field<'a>, entry: &'a Entry) -> Vec<Key> {
+    let (_, name) = field.part(entry).item().unwrap_or((Item::Property, Vec::new()));
+    // A value that cannot be read has no digest. It then returns as a conflict, which loses nothing.
+    let containers = field
+        .whole_values()
+        .and_then(|wholes| field.containers(Item::Property, &wholes));
+    let embedded = containers.iter().flatten().filter_map(|container| container.get(&name));
+    let replaced = embedded.filter(|one| !one.is_weak && replaces(row, entry, one));
+    replaced
+        .map(|one| row.with_digest(&row.register_of(&entry.key), &one.digest()))
+        .collect()
 }
 
 /// Returns the revision, the increments and the amount of a subtotal. An undo was an addition.

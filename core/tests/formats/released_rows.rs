@@ -120,6 +120,18 @@ fn a_property_is_removed_or_replaced_with_its_object() {
     }
 }
 
+/// Without the pin, a concurrent successor of red would hide the second yellow.
+#[test]
+fn an_object_pins_the_property_that_it_has_anew() {
+    let mut driver = assigned();
+    write(&mut driver, [set("r", "style", color("yellow"))]);
+    let pin = Vec::from_iter(driver.replica.store().entries(&Scan::default()).filter_map(|entry| {
+        let digest = entry.key.split_once("pcolor\0")?.1;
+        Some((digest.to_owned(), hex(entry.value.loaded()?)))
+    }));
+    assert_eq!(pin, [("yLL4zDkW".into(), "d883f6".into())]);
+}
+
 #[test]
 fn a_property_does_not_hide_that_of_a_later_object() {
     let driver = with_entries([

@@ -225,13 +225,11 @@ impl Mailbox {
         Ok(table)
     }
 
-    pub(super) fn set_table(&mut self, at: usize, Table { files, damaged }: Table) -> io::Result<()> {
-        let mut digest = FilesDigest::default();
-        for file in files.iter().filter(|file| file.garbage_since.is_none()) {
-            digest.toggle(&file.id, blob::intact_length(&file.data));
-        }
+    fn set_table(&mut self, at: usize, table: Table) -> io::Result<()> {
+        let digest = table.digest();
+        let Table { files, damaged } = table;
         let shard = Shard {
-            digest: digest.0,
+            digest,
             size: files.iter().map(|file| in_blocks(blob::length(&file.data))).sum(),
             count: files.len() as u64,
             garbage_since: files.iter().filter_map(|file| file.garbage_since).min(),
@@ -269,6 +267,15 @@ impl Mailbox {
 }
 
 impl Table {
+    /// Returns the [`FilesDigest`] of the files that are not garbage.
+    pub(super) fn digest(&self) -> u64 {
+        let mut digest = FilesDigest::default();
+        for file in self.files.iter().filter(|file| file.garbage_since.is_none()) {
+            digest.toggle(&file.id, blob::intact_length(&file.data));
+        }
+        digest.0
+    }
+
     /// Returns the files, if they are all that the shard has.
     pub(super) fn into_complete(self) -> Result<Vec<File>, Damaged> {
         self.damaged.is_empty().then_some(self.files).ok_or(Damaged)

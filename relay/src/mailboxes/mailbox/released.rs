@@ -14,12 +14,15 @@ use crate::mailboxes::{
 };
 
 impl Mailbox {
-    /// Gives the tables of files their digests. The next commit stores the present format.
+    /// Gives the tables of files their digests. That is stored with the next change, so a full disk
+    /// prevents no read.
     pub(in crate::mailboxes) fn migrate(&mut self) -> io::Result<()> {
         for at in 0..self.index.shards.len() {
             let shard = &self.index.shards[at];
-            if self.index.format < FORMAT && shard.count > 0 && shard.digest == 0 {
-                self.set_table(at, self.table(at)?)?;
+            // Only garbage has no digest, unless its table was damaged at the last migration.
+            let may_be_garbage = self.index.format == FORMAT && shard.garbage_since.is_some();
+            if shard.count > 0 && shard.digest == 0 && !may_be_garbage {
+                self.index.shards[at].digest = self.table(at)?.digest();
             }
         }
         Ok(())

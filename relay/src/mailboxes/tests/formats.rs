@@ -149,7 +149,7 @@ fn serves_a_file_whose_pieces_share_an_object_and_counts_it_in_the_digest() {
                 .unwrap(),
             expected
         );
-        assert_eq!(fixture.open().index().format, FORMAT);
+        assert_eq!(fixture.open().index().format, 0, "a read writes nothing");
         assert_eq!(
             (fixture.read(IDS[0]), fixture.verify()),
             (bytes, 3 * PIECE_BYTES as u64)

@@ -121,7 +121,9 @@ impl FieldWriter<'_> {
             renewed.extend(is_renewed.then(|| entry.key.clone()));
             let stays = is_renewed || rows::is_of_pin(entry) && !is_own;
             changes.remove((!stays || is_confirmed).then_some(entry));
-            if (is_renewed || !stays) && !self.row.digest_of(&entry.key).is_empty() {
+            if released::is_bare_property(self.row, &entry.key) {
+                pins.extend(released::keys_with_digests(self.row, &self.field, entry));
+            } else if (is_renewed || !stays) && !self.row.digest_of(&entry.key).is_empty() {
                 pins.push(entry.key.clone());
             }
         }
@@ -342,9 +344,7 @@ impl FieldWriter<'_> {
                 changes.remove([*entry]);
                 // The embedded value that the entry has replaced must not return.
                 if released::is_bare_property(self.row, &entry.key) {
-                    let embedded = register.embedded.iter();
-                    let replaced = embedded.filter(|one| !one.is_weak && released::replaces(self.row, entry, one));
-                    keys.extend(replaced.map(|one| self.row.with_digest(&key, &one.digest())));
+                    keys.extend(released::keys_with_digests(self.row, &self.field, entry));
                 } else if entry.key != key && !rows::is_of_pin(entry) {
                     keys.push(entry.key.clone());
                 }
