@@ -26,7 +26,7 @@ export function presentFormats(root = ROOT): string {
   return [...highest.values(), ''].join('\n');
 }
 
-/** Returns a sentence for each file that differs from the ledger, and for each line that it has lost. */
+/** Returns a sentence for each file that differs from any line that the ledger has had. */
 export function findChanges(root = ROOT): string[] {
   const [present, listed] = [presentLines(root), ledgerLines(root)];
   const pathOf = (line: string) => line.replace(/^\w+ +/, '');

@@ -29,7 +29,7 @@ pub(super) fn replaces(row: &RowKey, entry: &Entry, embedded: &Candidate<'_>) ->
 /// value that it has replaced. A write goes on from those.
 pub(crate) fn keys_with_digests<'a>(row: &RowKey, field: &Field<'a>, entry: &'a Entry) -> Vec<Key> {
     let (_, name) = field.part(entry).item().unwrap_or((Item::Property, Vec::new()));
-    // A value that cannot be read has no digest. It then returns as a conflict, which loses nothing.
+    // A value that cannot be read has no digest. It returns as a conflict, which loses nothing.
     let containers = field
         .whole_values()
         .and_then(|wholes| field.containers(Item::Property, &wholes));

@@ -1,4 +1,4 @@
-/** Writes the store with every kind of field, an account that has a past, and a browser with two tabs. */
+/** Writes the store with every kind of field, an account with a past, and two tabs. */
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
