@@ -4,7 +4,8 @@ import { mkdirSync, mkdtempDisposableSync, rmSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { addNewFiles, findChanges, LEDGER, presentFormats } from './formats.ts';
+import { presentFormats } from './format-versions.ts';
+import { addNewFiles, findChanges, LEDGER } from './formats.ts';
 
 const SAMPLE = 'wasm/tests/vectors/releases/one/sample.backup';
 const VECTOR = 'core/tests/vectors/disk-9.json';

@@ -6,25 +6,16 @@ import { execFileSync } from 'node:child_process';
 import { hash } from 'node:crypto';
 import { appendFileSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
+import { VECTORS } from './format-versions.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
 export const LEDGER = 'scripts/formats.sha256';
 
-const VECTORS = ['core/tests/vectors', 'relay/tests/vectors'];
 const SAMPLES = 'wasm/tests/vectors/releases';
 
 /** These describe behaviour, and no bytes that are stored or sent. */
 const CHANGEABLE = ['core/tests/vectors/cost.json', 'core/tests/vectors/lru.json'];
-
-/** Returns the highest version of each format that has golden vectors, one in each line. */
-export function presentFormats(root = ROOT): string {
-  const names = VECTORS.flatMap((folder) => readdirSync(join(root, folder)));
-  const versioned = names.flatMap((name) => /^[a-z]+-[\d.]+(?=\.[a-z]+$)/.exec(name) ?? []);
-  const ascending = versioned.sort(new Intl.Collator('en', { numeric: true }).compare);
-  const highest = new Map(ascending.map((name) => [name.split('-')[0], name]));
-  return [...highest.values(), ''].join('\n');
-}
 
 /** Returns a sentence for each file that differs from any line that the ledger has had. */
 export function findChanges(root = ROOT): string[] {

@@ -30,7 +30,7 @@ function typeScriptImports() {
 }
 
 function rejectCycles(folder, imports, remedy) {
-  if (imports.length === 0) throw new Failure(`found no imports in ${folder}`);
+  if (imports.length === 0) throw new Failure(`found no imports in ${folder}`, remedy);
   try {
     toposort(imports.flatMap(siblingEdges));
   } catch (error) {

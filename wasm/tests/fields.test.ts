@@ -118,7 +118,7 @@ describe('items', () => {
       () => cards.update('r', { style }),
       () => cards.upsert('r', { style: confirmed(style) }),
     ])
-      expect((await failure('ValueNotStorable', write)).message).toContain('`assign`');
+      expect((await failure('ValueNotStorable', write)).message).toContain('`assign({ … })`');
     await cards.update('r', { style: assign(style) });
   });
 

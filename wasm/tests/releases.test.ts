@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { add, assign, increment } from '@gossipstore/core';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { presentFormats } from '../../scripts/formats.ts';
+import { presentFormats } from '../../scripts/format-versions.ts';
 import { Relay } from './accounts.js';
 import { commandLine, sampleTab } from './releases/devices.js';
 import * as fields from './releases/fields.js';

@@ -11,7 +11,7 @@ pub enum DiskError {
     /// Another version of GossipStore has written the records, in this format.
     #[error(
         "it has format {0}, and this version of GossipStore reads formats {oldest} to {present}",
-        oldest = super::released::FORMAT,
+        oldest = super::OLDEST_FORMAT,
         present = super::FORMAT
     )]
     Format(u8),

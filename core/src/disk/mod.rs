@@ -106,7 +106,6 @@ mod point_reader;
 mod preview;
 mod reader;
 mod record;
-mod released;
 mod ring;
 mod state;
 mod value_ref;
@@ -185,6 +184,9 @@ impl Default for Sizes {
 /// The version of the format. One that no release has written is rejected with its number, before
 /// anything else is read.
 pub const FORMAT: u8 = 13;
+
+/// The first format of a release.
+const OLDEST_FORMAT: u8 = 12;
 
 /// The longest value in bytes that is stored in a commit or page. A longer one gets a record of its
 /// own. It is then written once, and not again with every change of its page.

@@ -12,7 +12,7 @@ use gossipstore_core::{
     replica::{Replica, Value, Write},
 };
 
-use super::{Account, AccountError, released::NOTE};
+use super::{Account, AccountError};
 use crate::{replica::hint_cache::Hints, status::MailboxState};
 
 /// The longest value in bytes, and that of a rekey with its list of packs, of relays and of a note.
@@ -29,6 +29,9 @@ pub(super) const LEFT: &str = "left/";
 pub(super) const TITLE: &str = "title/";
 pub(super) const VISITED: &str = "visited/";
 const PREFIXES: [&str; 7] = [REKEY, RELAYS, SHARED, HIDDEN, LEFT, TITLE, VISITED];
+
+/// The prefix of notes, which only 9de12669 has written as keys.
+pub(super) const NOTE: &str = "note/";
 
 impl Account {
     /// Writes hints, or deletes those without a value.

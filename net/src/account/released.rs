@@ -13,11 +13,9 @@ use gossipstore_core::{
 
 use super::{
     Account,
-    hints::{HIDDEN, LEFT, NAME, REKEY, TITLE, VISITED, key_of},
+    hints::{HIDDEN, LEFT, NAME, NOTE, REKEY, TITLE, VISITED, key_of},
 };
 use crate::replica::hint_cache::Hints;
-
-pub(super) const NOTE: &str = "note/";
 
 /// The most notes that are taken from keys: about as many as fit into the log. A thief can write
 /// such keys, and each entry costs a lock-out one more store.

@@ -23,12 +23,13 @@
 //!               author whose id has left the device counts as sent with all its events
 //! ```
 
+mod released;
+
 use alloc::vec::Vec;
 
 use super::{
-    DiskError, FORMAT,
+    DiskError, FORMAT, OLDEST_FORMAT,
     record::{FIRST_COMMIT, Key},
-    released,
 };
 use crate::{
     causality::{Equivocation, Frontier, Tip, VersionVector},
@@ -66,7 +67,7 @@ pub(super) struct State {
 
 /// Whether each client is followed by its refusals. See [`released`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Layout {
+enum Layout {
     WithRefusals,
     WithoutRefusals,
 }
@@ -125,9 +126,9 @@ impl State {
     /// version does not know the format, or the version of the rows.
     pub(super) fn split_format(payload: &[u8]) -> Result<(u8, &[u8]), DiskError> {
         match *payload {
-            [FORMAT, ..=rows::VERSION, ref rest @ ..] => Ok((FORMAT, rest)),
+            [FORMAT, rows, ref rest @ ..] if rows <= rows::VERSION => Ok((FORMAT, rest)),
             [FORMAT, rows, ..] => Err(DiskError::RowVersion(rows)),
-            [released::FORMAT, ref rest @ ..] => Ok((released::FORMAT, rest)),
+            [OLDEST_FORMAT, ref rest @ ..] => Ok((OLDEST_FORMAT, rest)),
             [] | [FORMAT] => Err(Key::State.damaged(WireError::Truncated)),
             [other, ..] => Err(DiskError::Format(other)),
         }
@@ -141,7 +142,7 @@ impl State {
         state.map_err(|error| Key::State.damaged(error))
     }
 
-    pub(super) fn read(bytes: &[u8], layout: Layout) -> Result<Self, WireError> {
+    fn read(bytes: &[u8], layout: Layout) -> Result<Self, WireError> {
         let reader = &mut Reader::new(bytes);
         let store = StoreId(reader.array()?);
         let (first_commit, next_commit) = (reader.varint()?, reader.varint()?);

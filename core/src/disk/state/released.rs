@@ -3,10 +3,8 @@
 //! It lacks the version of the rows, and exists in two layouts under that one number. In that of
 //! 9de12669, a client ends without the count of its refused requests.
 
-use super::state::{Layout, State};
+use super::{Layout, State};
 use crate::wire::WireError;
-
-pub(super) const FORMAT: u8 = 12;
 
 /// Reads a state record after its format.
 pub(super) fn read_state(bytes: &[u8]) -> Result<State, WireError> {
