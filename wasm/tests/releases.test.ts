@@ -22,8 +22,7 @@ let relay: Relay;
 /** Starts a relay on a copy of the recorded folder before each test. */
 function useRelayOf(folder: string) {
   beforeEach(async () => {
-    // With the usual retention, the recorded mailboxes would have expired.
-    relay = new Relay({ port: RELAY_PORT, options: ['--mailbox-days', '36500'] });
+    relay = new Relay({ port: RELAY_PORT });
     cpSync(join(folder, 'relay'), relay.folder, { recursive: true });
     chmodSync(join(relay.folder, 'identity'), 0o600);
     await relay.start();

@@ -90,7 +90,11 @@ impl Relay {
     pub fn new(number: usize) -> Self {
         let identity = gossipstore_relay::Identity::from_seed([number as u8; 32]);
         let peer = identity.peer_id();
-        let mailboxes = SimulatedMailboxes::new(MailboxOptions::new("".into()), identity);
+        let options = MailboxOptions {
+            deadline: Some(std::time::Duration::from_hours(90 * 24)),
+            ..MailboxOptions::new("".into())
+        };
+        let mailboxes = SimulatedMailboxes::new(options, identity);
         Self {
             mailboxes,
             is_up: true,

@@ -310,15 +310,15 @@ pub(crate) struct Arguments {
 
     /// Time after which a mailbox that no member has read is deleted, in days. Members who come
     /// back later upload their data again. The minimum is 2, because the relay records visits once
-    /// a day.
+    /// a day. Without this, a mailbox is deleted only if the relay is full and no member has read
+    /// it for 90 days, the oldest first.
     #[arg(
         long,
         value_name = "DAYS",
-        default_value_t = (mailboxes().retention.as_secs() / (24 * 60 * 60)) as u32,
         value_parser = clap::value_parser!(u32).range(2..=36_500),
         help_heading = "Mailboxes"
     )]
-    pub(crate) mailbox_days: u32,
+    pub(crate) mailbox_days: Option<u32>,
 
     /// Run as one process of a cluster, on this PostgreSQL database:
     /// postgresql://<USER>:<PASSWORD>@<HOST>/<NAME>.

@@ -76,7 +76,9 @@ pub(crate) fn options(arguments: &Arguments) -> Result<Options, String> {
                 mailbox_bytes: u64::from(arguments.max_mailbox_mib) * MIB,
                 files_bytes: u64::from(arguments.max_files_mib) * MIB,
                 total_bytes: u64::from(arguments.max_mailboxes_mib) * MIB,
-                retention: Duration::from_hours(u64::from(arguments.mailbox_days) * 24),
+                deadline: arguments
+                    .mailbox_days
+                    .map(|days| Duration::from_hours(u64::from(days) * 24)),
             }),
         public_metrics: arguments.public_metrics,
         drain: Duration::from_secs(arguments.drain_seconds.into()),

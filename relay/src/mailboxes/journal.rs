@@ -29,6 +29,7 @@ pub(super) struct Deletion {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Cause {
     Expired,
+    Evicted,
     Subject,
     TakenDown,
     Erased,
@@ -85,6 +86,10 @@ impl Cause {
     fn describe(self) -> (&'static str, &'static str) {
         match self {
             Self::Expired => ("expired", "a mailbox that nobody has visited for --mailbox-days"),
+            Self::Evicted => (
+                "evicted",
+                "the mailbox that nobody has visited for longest, to make room",
+            ),
             Self::Subject => ("subject", "a mailbox of a subject, for the operator"),
             Self::TakenDown => ("taken_down", "a mailbox that the operator has taken down"),
             Self::Erased => ("erased", "the contents of a mailbox, for an admin of its store"),

@@ -10,9 +10,9 @@
 //! same key and storage can answer it. `access` repeats it if another one interferes. `quota`
 //! limits new bytes, by the figures of the `ledger`, `usage` and `charges`.
 //!
-//! `sweep` deletes expired data by the `clock`, and `removal` at the operator's request. In a
-//! folder, both need a `scan`. `journal` reports deletions and damage. `changes` tells waiting
-//! devices of each commit.
+//! `sweep` deletes expired data by the `clock`, `eviction` when room is needed, and `removal` at
+//! the operator's request. In a folder, each needs a `scan`. `journal` reports deletions and
+//! damage. `changes` tells waiting devices of each commit.
 
 mod access;
 mod blob;
@@ -21,6 +21,7 @@ mod charges;
 mod clock;
 #[cfg(feature = "cluster")]
 mod copy;
+mod eviction;
 mod index;
 mod journal;
 mod ledger;
@@ -98,7 +99,7 @@ pub(crate) struct Mailboxes {
 }
 
 impl Mailboxes {
-    /// Claims a storage. Adds the tasks that sweep it and watch its free space.
+    /// Claims a storage. Adds the tasks that sweep it, watch its free space and make room.
     ///
     /// # Errors
     /// Returns an error if the storage cannot be used, or belongs to another relay.
@@ -119,6 +120,7 @@ impl Mailboxes {
         let mailboxes = tokio::task::spawn_blocking(open).await.map_err(io::Error::other)??;
         tasks.spawn(Arc::clone(&mailboxes).sweep_regularly());
         tasks.spawn(Arc::clone(&mailboxes).watch_room());
+        tasks.spawn(Arc::clone(&mailboxes).evict_on_demand());
         Ok(mailboxes)
     }
 

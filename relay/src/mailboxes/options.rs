@@ -20,8 +20,9 @@ pub struct MailboxOptions {
     pub subject_bytes: u64,
     /// Maximum size of all mailboxes, in bytes.
     pub total_bytes: u64,
-    /// Time after which a mailbox that nobody has read is deleted.
-    pub retention: Duration,
+    /// Time after which a mailbox that nobody has read is deleted. Without it, a mailbox goes only
+    /// if the relay is full and nobody has read it for 90 days.
+    pub deadline: Option<Duration>,
 }
 
 impl MailboxOptions {
@@ -34,7 +35,7 @@ impl MailboxOptions {
             files_bytes: 2 * GIB,
             subject_bytes: GIB,
             total_bytes: 16 * GIB,
-            retention: Duration::from_hours(90 * 24),
+            deadline: None,
         }
     }
 }

@@ -1,6 +1,14 @@
 //! The limits on new bytes: of a mailbox, of a subject, of an address, and of the whole relay.
 
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Instant,
+};
+
+use tokio::sync::Notify;
 
 use super::{ledger::Ledger, options::MailboxOptions, refusal::Refusal};
 use crate::{
@@ -62,6 +70,9 @@ pub(super) struct Quota {
     ledger: Arc<Ledger>,
     uploads: SiteBuckets,
     puts: SiteBuckets,
+    /// The most bytes that a request has found no room for, since the last [`Self::shortage`].
+    refused_bytes: AtomicU64,
+    on_refused: Notify,
 }
 
 impl Payer {
@@ -88,6 +99,8 @@ impl Quota {
             ledger,
             uploads: SiteBuckets::new(UPLOAD_RATE),
             puts: SiteBuckets::new(PUT_RATE),
+            refused_bytes: AtomicU64::new(0),
+            on_refused: Notify::new(),
         }
     }
 
@@ -111,7 +124,7 @@ impl Quota {
         let (stored, totals) = self.ledger.usage(payer.subject())?;
         self.check_subject(growth, payer, stored)?;
         if totals.bytes.saturating_add(growth.added) > total_bytes {
-            return Err(Refusal::RelayFull);
+            return Err(self.note_shortage(growth.added, Refusal::RelayFull));
         }
         self.check_disk(growth.added)
     }
@@ -126,7 +139,7 @@ impl Quota {
         self.check_subject(growth, payer, stored)?;
         let max = self.options.total_bytes;
         match totals.bytes.saturating_add(added) > max.saturating_add(max / 64 + REVOCATION_RESERVE) {
-            true => Err(Refusal::RelayFull),
+            true => Err(self.note_shortage(added, Refusal::RelayFull)),
             false => self.check_disk(added).and_then(|()| self.charge(added, payer)),
         }
     }
@@ -139,6 +152,28 @@ impl Quota {
 
     pub(super) fn charge_puts(&self, cost: u64, payer: &Payer) {
         self.puts.take(payer.source, cost, Instant::now());
+    }
+
+    /// Waits until a request finds the relay or its disk full. Returns the bytes that it needs.
+    pub(super) async fn shortage(&self) -> u64 {
+        self.on_refused.notified().await;
+        self.refused_bytes.swap(0, Ordering::Relaxed)
+    }
+
+    /// Returns how many bytes have to be deleted, so that the relay has room for so many new ones.
+    pub(super) fn lacking(&self, added: u64) -> Result<u64, Refusal> {
+        let total = self.ledger.usage("")?.1.bytes.saturating_add(added);
+        let on_disk = self
+            .storage
+            .room()?
+            .map_or(0, |room| added.saturating_sub(room.free_bytes));
+        Ok(total.saturating_sub(self.options.total_bytes).max(on_disk))
+    }
+
+    fn note_shortage(&self, added: u64, refusal: Refusal) -> Refusal {
+        self.refused_bytes.fetch_max(added.max(1), Ordering::Relaxed);
+        self.on_refused.notify_one();
+        refusal
     }
 
     fn check_subject(&self, growth: Growth, payer: &Payer, stored: Stored) -> Result<(), Refusal> {
@@ -157,7 +192,7 @@ impl Quota {
 
     fn check_disk(&self, added: u64) -> Result<(), Refusal> {
         match self.storage.room()?.is_some_and(|room| room.free_bytes < added.max(1)) {
-            true => Err(Refusal::LowDisk),
+            true => Err(self.note_shortage(added, Refusal::LowDisk)),
             false => Ok(()),
         }
     }

@@ -27,7 +27,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The longest time for which an unchanged mailbox in a database is left alone. The operator may
-/// shorten the retention meanwhile.
+/// set or shorten the deadline meanwhile.
 const POSTPONEMENT_MAX: Duration = Duration::from_hours(30 * 24);
 
 /// Interval at which the free space is measured while nobody uploads.
@@ -121,11 +121,11 @@ impl Mailboxes {
     }
 
     fn time_until_expiry(&self, mailbox: &Mailbox, now: Now) -> Duration {
-        if mailbox.size() == 0 {
+        let Some(deadline) = self.options.deadline.filter(|_| mailbox.size() > 0) else {
             return POSTPONEMENT_MAX;
-        }
+        };
         let age = Duration::from_secs(now.earliest.saturating_sub(mailbox.index().visited));
-        (self.options.retention.saturating_sub(age) + SWEEP_INTERVAL).min(POSTPONEMENT_MAX)
+        (deadline.saturating_sub(age) + SWEEP_INTERVAL).min(POSTPONEMENT_MAX)
     }
 
     fn report_skipped(&self, unreadable: &[(u8, String)]) {
@@ -142,7 +142,8 @@ impl Mailboxes {
         if !has_contents(mailbox)? {
             return clean_remains(mailbox, listed, now);
         }
-        if now.earliest.saturating_sub(mailbox.index().visited) > self.options.retention.as_secs() {
+        let age = Duration::from_secs(now.earliest.saturating_sub(mailbox.index().visited));
+        if self.options.deadline.is_some_and(|deadline| age > deadline) {
             return Ok(mailbox.delete(Cause::Expired)?);
         }
         if now.is_trusted {

@@ -66,6 +66,9 @@ pub(crate) trait Queries: fmt::Debug + Send + Sync {
     /// Returns all subjects that have stored something, or only one.
     fn subjects(&self, only: Option<&str>) -> io::Result<HashMap<Arc<str>, Stored>>;
 
+    /// Returns all mailboxes that are not empty.
+    fn mailboxes(&self) -> io::Result<Vec<Name>>;
+
     /// Returns the mailboxes in which a subject has a [`Share`].
     fn mailboxes_of(&self, subject: &str) -> io::Result<Vec<Name>>;
 

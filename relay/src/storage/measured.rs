@@ -182,6 +182,10 @@ impl Queries for Measured<dyn Queries> {
         self.time(Operation::List, None, || self.storage.subjects(only))
     }
 
+    fn mailboxes(&self) -> io::Result<Vec<Name>> {
+        self.time(Operation::List, None, || self.storage.mailboxes())
+    }
+
     fn mailboxes_of(&self, subject: &str) -> io::Result<Vec<Name>> {
         self.time(Operation::List, None, || self.storage.mailboxes_of(subject))
     }

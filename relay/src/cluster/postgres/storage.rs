@@ -257,6 +257,10 @@ impl Queries for PostgresStorage {
         Ok(subjects.filter(|(_, stored)| *stored != Stored::default()).collect())
     }
 
+    fn mailboxes(&self) -> io::Result<Vec<Name>> {
+        names(&self.query_long("SELECT name FROM mailboxes WHERE bytes > 0", &[])?)
+    }
+
     fn mailboxes_of(&self, subject: &str) -> io::Result<Vec<Name>> {
         names(&self.query_long("SELECT name FROM shares WHERE subject = $1", &[&subject])?)
     }

@@ -2,6 +2,7 @@
 
 mod clock;
 mod damage;
+mod eviction;
 mod formats;
 mod requests;
 
@@ -42,8 +43,13 @@ fn name(access: u8) -> Name {
 fn start(data: &TempDir, now: u64) -> Arc<Mailboxes> {
     let options = MailboxOptions {
         subject_bytes: SUBJECT_BYTES,
+        deadline: Some(Duration::from_secs(90 * DAY)),
         ..MailboxOptions::new(data.path().into())
     };
+    start_with(options, data, now)
+}
+
+fn start_with(options: MailboxOptions, data: &TempDir, now: u64) -> Arc<Mailboxes> {
     let storage = Arc::new(Folder::open(data.path()).unwrap());
     let identity = Identity::from_seed([1; 32]);
     Mailboxes::new(options, storage, &identity, Arc::default(), Threads::inline(), now)

@@ -12,7 +12,7 @@ const VISITED = 'visited/';
 
 const HOUR_MS = 60 * 60_000;
 
-/** A store is due this long after its last visit. Relays keep an unused mailbox for 90 days. */
+/** A store is due this long after its last visit. A full relay keeps an unused one for 90 days. */
 const INTERVAL_MS = 7 * 24 * HOUR_MS;
 
 /** How long `close` and `signOut` wait for a round. */
