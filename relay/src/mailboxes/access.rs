@@ -144,6 +144,13 @@ impl Mailboxes {
 
     fn work_on<T>(&self, mailbox: &mut Mailbox, work: &impl Work<T>) -> Result<T, Refusal> {
         mailbox.migrate()?;
+        if let Some(lost) = self.journal.loss(mailbox.blobs.name) {
+            mailbox.record_loss(lost)?;
+            // Until the mark is stored, the work may start over.
+            if !mailbox.is_changed() {
+                self.journal.forget_loss(mailbox.blobs.name);
+            }
+        }
         work(self, mailbox)
     }
 

@@ -142,7 +142,8 @@ pub(super) struct Blobs {
 pub(super) struct BlobReader {
     blobs: Blobs,
     current: io::Take<Box<dyn Read + Send>>,
-    object: Option<ObjectId>,
+    piece: Piece,
+    is_for_member: bool,
     rest: VecDeque<(Piece, Range<u64>)>,
 }
 
@@ -158,8 +159,18 @@ impl Blobs {
         BlobReader {
             blobs: self.clone(),
             current: zeros(0),
-            object: None,
+            piece: Piece::default(),
+            is_for_member: false,
             rest: blob.iter().filter_map(overlap).collect(),
+        }
+    }
+
+    /// Like [`Self::reader`], for a reply. It fails with [`Outdated`] at a lost piece of a listed
+    /// pack that has no mark yet: the packs have to be protected before a member can see the loss.
+    pub(super) fn reader_for_member(&self, blob: &[Piece], range: Range<u64>) -> BlobReader {
+        BlobReader {
+            is_for_member: true,
+            ..self.reader(blob, range)
         }
     }
 
@@ -251,6 +262,15 @@ impl Blobs {
         Ok(bytes.unwrap_or_else(|| Box::new(io::empty())))
     }
 
+    fn is_of_listed_pack(&self, id: ObjectId) -> bool {
+        let mut packs = self.stored.intact().into_iter().flat_map(|index| &index.packs);
+        packs.any(|pack| {
+            objects(&pack.summary)
+                .chain(objects(&pack.data))
+                .any(|other| other == id)
+        })
+    }
+
     /// Decides why the bytes of an object are missing. Fails with [`Outdated`] unless it is lost.
     ///
     /// A commit deletes the objects that it no longer refers to, and none is referred to again. So
@@ -282,14 +302,20 @@ impl Read for BlobReader {
                 return Ok(count);
             }
             if self.current.limit() > 0 {
-                self.object.map(|id| self.blobs.confirm_loss(id)).transpose()?;
+                if let Some(id) = self.piece.object() {
+                    self.blobs.confirm_loss(id)?;
+                    if self.is_for_member && !self.piece.is_damaged && self.blobs.is_of_listed_pack(id) {
+                        self.blobs.journal.note_loss(self.blobs.name, id);
+                        return Err(Outdated.into());
+                    }
+                }
                 self.current = zeros(self.current.limit());
                 continue;
             }
             let Some((piece, range)) = self.rest.pop_front() else {
                 return Ok(0);
             };
-            self.object = piece.object();
+            self.piece = piece.clone();
             self.current = self.blobs.open(piece, range.clone())?.take(range.end - range.start);
         }
     }

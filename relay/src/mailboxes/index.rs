@@ -16,7 +16,7 @@ use prost::Message;
 use crate::storage::{Name, Objects, Share, Version};
 
 /// The format of the indexes that this relay writes. An index without one has format 2.
-pub(super) const FORMAT: u32 = 3;
+pub(super) const FORMAT: u32 = 4;
 
 /// Stays the same in all formats. With another key, a relay would take an index for damaged.
 const FORMAT_KEY: &[u8; 32] = b"GossipStore mailbox, version two";
@@ -101,6 +101,9 @@ pub(super) struct Index {
     /// See [`FORMAT`]. A relay neither reads nor replaces an index with a greater one.
     #[prost(uint32, tag = "21")]
     pub(super) format: u32,
+    /// The protected packs that members have replaced; see `mailbox::damage`.
+    #[prost(message, repeated, tag = "22")]
+    pub(super) set_aside: Vec<Pack>,
 }
 
 /// The field of an [`Index`] that all formats share.
@@ -166,6 +169,9 @@ pub(super) struct Pack {
     /// The time of its last part, or at which it was replaced.
     #[prost(uint64, tag = "5")]
     pub(super) modified: u64,
+    /// Its position among the packs that were listed when damage was found, from 1. Otherwise 0.
+    #[prost(uint64, tag = "6")]
+    pub(super) protection: u64,
 }
 
 /// A [`FileTable`], and the facts that are needed without reading it.
@@ -294,7 +300,12 @@ impl Index {
 
     /// Iterates over all pieces except those of files, which the tables have.
     pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
-        let packs = self.packs.iter().chain(&self.replaced).chain(&self.uploads);
+        let packs = self
+            .packs
+            .iter()
+            .chain(&self.replaced)
+            .chain(&self.uploads)
+            .chain(&self.set_aside);
         let packs = packs.flat_map(|pack| pack.data.iter().chain(&pack.summary));
         let tables = self.shards.iter().flat_map(Shard::tables).flatten();
         packs.chain(&self.log).chain(tables).chain(&self.unused)

@@ -1,11 +1,14 @@
 //! Reports deletions and damage, in the log and in the metrics.
 
 use std::{
-    collections::HashSet,
+    collections::{HashMap, HashSet},
     sync::{Arc, Mutex, PoisonError},
 };
 
-use crate::{metrics::Metrics, storage::Name};
+use crate::{
+    metrics::Metrics,
+    storage::{Name, ObjectId},
+};
 
 /// How many damaged mailboxes are remembered. Beyond that, some are reported again.
 const DAMAGED_MAX: usize = 64 * 1024;
@@ -15,6 +18,8 @@ pub(super) struct Journal {
     metrics: Arc<Metrics>,
     /// The mailboxes whose damage this process has reported.
     damaged: Mutex<HashSet<Name>>,
+    /// For some mailboxes, an object of a pack that a reply has missed and the index does not mark.
+    losses: Mutex<HashMap<Name, ObjectId>>,
 }
 
 /// Some things of one kind that a commit deletes.
@@ -38,6 +43,7 @@ pub(super) enum Cause {
     Replaced,
     Unused,
     DamagedTable,
+    SetAside,
 }
 
 impl Journal {
@@ -47,6 +53,7 @@ impl Journal {
         Self {
             metrics,
             damaged: Mutex::default(),
+            losses: Mutex::default(),
         }
     }
 
@@ -68,6 +75,28 @@ impl Journal {
             self.metrics.damaged_mailboxes.inc();
             tracing::warn!(mailbox = %name, "{reason}");
         }
+    }
+
+    /// Leaves a lost object to the next work on its mailbox, because a reply cannot change that.
+    pub(super) fn note_loss(&self, name: Name, object: ObjectId) {
+        let mut losses = self.losses.lock().unwrap_or_else(PoisonError::into_inner);
+        if losses.len() == DAMAGED_MAX {
+            losses.clear();
+        }
+        losses.insert(name, object);
+    }
+
+    /// Returns the object of [`Self::note_loss`].
+    pub(super) fn loss(&self, name: Name) -> Option<ObjectId> {
+        self.losses
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&name)
+            .copied()
+    }
+
+    pub(super) fn forget_loss(&self, name: Name) {
+        self.losses.lock().unwrap_or_else(PoisonError::into_inner).remove(&name);
     }
 
     pub(super) fn report_deletion(&self, name: Name, Deletion { cause, count, bytes }: Deletion) {
@@ -97,6 +126,7 @@ impl Cause {
             Self::Upload => ("upload", "unfinished uploads"),
             Self::Replaced => ("replaced_pack", "packs that members have replaced"),
             Self::DamagedTable => ("damaged_table", "damaged tables of files that nobody has restored"),
+            Self::SetAside => ("damaged_pack", "packs of a damaged mailbox that nobody has restored"),
             Self::Unused => ("unused_object", "objects that no index refers to"),
         }
     }

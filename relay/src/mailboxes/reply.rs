@@ -131,7 +131,7 @@ impl Content {
     pub(super) fn range(blobs: &Blobs, blob: &[Piece], range: Range<u64>) -> Self {
         let count = range.end - range.start;
         Self {
-            stored: Some(blobs.reader(blob, range).take(count)),
+            stored: Some(blobs.reader_for_member(blob, range).take(count)),
             ..Self::default()
         }
     }
@@ -161,7 +161,7 @@ impl Content {
         // Members keep the headers of their last list, and normally get only a reference to such a
         // header. A damaged pack is listed in full. Otherwise a member with an intact copy would
         // not see the damage, and would not replace the pack.
-        let is_intact = !pack.summary.iter().chain(&pack.data).any(|piece| piece.is_damaged);
+        let is_intact = !pack.is_damaged();
         let name = PackName::of(pack.pack_id(), pack.parent_id());
         if let Some(position) = list.query.known.iter().position(|known| is_intact && *known == name) {
             ListItem::write_known(position, chunk);
@@ -175,7 +175,10 @@ impl Content {
             blob::length(&pack.summary)
         };
         let is_included = length <= list.query.included_bytes_max.min(list.budget).min(CHUNK_BYTES as u64);
-        let bytes = is_included.then(|| list.blobs.read(&pack.data)).transpose()?;
+        let mut bytes = is_included.then(Vec::new);
+        if let Some(bytes) = &mut bytes {
+            list.blobs.reader_for_member(&pack.data, 0..length).read_to_end(bytes)?;
+        }
         list.budget -= u64::from(is_included) * length;
         let listed = Listed {
             id: pack.pack_id(),

@@ -149,6 +149,7 @@ impl Mailboxes {
         if now.is_trusted {
             mailbox.correct_future_visit();
         }
+        mailbox.review_packs(listed, now.earliest)?;
         mailbox.trim(self.options.mailbox_bytes, now.earliest);
         mailbox.collect_garbage(now.earliest.saturating_sub(GARBAGE_RETENTION))?;
         Ok(mailbox.collect_unused(listed, now.earliest)?)

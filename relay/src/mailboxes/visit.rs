@@ -82,8 +82,9 @@ impl Visit<'_> {
                 Err(Refusal::Conflict("the packs have changed"))
             }
             Action::Files { ids, all_of } => {
+                // The packs that are set aside may need files that the writer does not know.
                 let stored = match role >= Some(Role::Writer) {
-                    true => mailbox.name_files(ids, all_of.is_some())?,
+                    true => mailbox.name_files(ids, all_of.is_some() && mailbox.index().set_aside.is_empty())?,
                     false => mailbox.file_lengths(ids)?,
                 };
                 Ok(Content::numbers(
@@ -243,6 +244,10 @@ impl Visit<'_> {
         let is_member = self.authenticate(mailbox, &log).is_some();
         if is_member {
             mailbox.note_visit();
+            // A newcomer should not have to wait for the sweep.
+            if query.known.is_empty() {
+                mailbox.look_for_restored_packs()?;
+            }
         }
         let (merge_time, source) = (&self.mailboxes.merge_time, self.payer.source);
         // Anybody can ask for a long log and have it withheld, so the copy is charged, too.

@@ -30,9 +30,9 @@ const FILES_MAX: u64 = 2 * NAMED_FILES_MAX as u64;
 /// How many damaged tables a shard remembers, because each request tries to read them.
 const DAMAGED_TABLES_MAX: usize = 4;
 
-/// Seconds for which the operator can restore a damaged table. Until then, no unused object of its
-/// mailbox is deleted.
-const DAMAGED_RETENTION: u64 = 30 * 24 * 60 * 60;
+/// Seconds for which the operator can restore a damaged pack or table. With such a table, no unused
+/// object of its mailbox is deleted until then.
+pub(super) const DAMAGED_RETENTION: u64 = 30 * 24 * 60 * 60;
 
 /// The files of a shard, as far as they can be read.
 ///

@@ -4,6 +4,7 @@
 //! visible at once. Objects without a reference are deleted last. So a mailbox is valid whenever
 //! the relay is killed, and of two processes that change it at once, one starts over.
 
+mod damage;
 mod files;
 mod inline;
 mod notices;
@@ -131,7 +132,14 @@ impl Mailbox {
 
     /// Returns the room that the mailbox takes, in bytes.
     pub(super) fn size(&self) -> u64 {
-        self.charged_size() + self.index.replaced.iter().map(Pack::size).sum::<u64>()
+        self.charged_size()
+            + self
+                .index
+                .replaced
+                .iter()
+                .chain(&self.index.set_aside)
+                .map(Pack::size)
+                .sum::<u64>()
     }
 
     pub(super) fn summary(&self) -> Summary {
@@ -151,9 +159,11 @@ impl Mailbox {
         let has_garbage = |shard: &Shard| shard.garbage_since.is_some() || !shard.damaged.is_empty();
         !(index.uploads.is_empty() && index.replaced.is_empty() && index.unused.is_empty())
             || index.shards.iter().any(has_garbage)
+            || !index.set_aside.is_empty()
+            || self.has_damaged_pack()
     }
 
-    /// Returns the size without the replaced packs, which end within minutes.
+    /// Returns the size without the replaced packs, which their uploader no longer wants.
     fn charged_size(&self) -> u64 {
         let Index {
             packs, uploads, log, ..
@@ -249,7 +259,12 @@ impl Mailbox {
         self.dropped = self.blobs.list()?;
         self.dropped.retain(|id| !log.contains(id));
         let index = self.change();
-        for packs in [&mut index.packs, &mut index.replaced, &mut index.uploads] {
+        for packs in [
+            &mut index.packs,
+            &mut index.replaced,
+            &mut index.uploads,
+            &mut index.set_aside,
+        ] {
             packs.clear();
         }
         index.shards.clear();

@@ -1,6 +1,6 @@
 //! The packs of a mailbox: their upload in parts, and the rules of the list.
 
-use std::{collections::HashSet, io, mem, ops::Range};
+use std::{collections::HashSet, mem};
 
 use gossipstore_relay_protocol::mailbox::{Listing, PACKS_MAX, PackId, Part};
 
@@ -53,21 +53,13 @@ impl Pack {
 }
 
 impl Mailbox {
-    /// Marks the damaged pieces of a listed pack: of its summary, and in a range of its bytes.
-    pub(in crate::mailboxes) fn verify_pack(&mut self, id: PackId, range: &Range<u64>) -> io::Result<()> {
-        if let Some(pack) = self.index.packs.iter_mut().find(|pack| pack.pack_id() == id) {
-            self.is_changed |= self.blobs.mark_damaged(&mut pack.summary, &(0..u64::MAX))?;
-            self.is_changed |= self.blobs.mark_damaged(&mut pack.data, range)?;
-        }
-        Ok(())
-    }
-
-    /// Returns a pack that is listed, or was until a few minutes ago.
+    /// Returns a pack that is listed, or was and is still kept.
     pub(in crate::mailboxes) fn pack(&self, id: PackId) -> Option<&Pack> {
         self.index
             .packs
             .iter()
             .chain(&self.index.replaced)
+            .chain(&self.index.set_aside)
             .find(|pack| pack.id == id.0)
     }
 
@@ -117,18 +109,16 @@ impl Mailbox {
             data,
             summary: self.store(part.listing.as_ref().map_or(&[], |listing| listing.summary))?,
             modified: self.now,
+            protection: 0,
         };
-        let now = self.now;
         let index = self.change();
         index.uploads.retain(|upload| upload.id != pack.id);
-        let unlisted = index.packs.extract_if(.., |pack| replaced.contains(&pack.pack_id()));
-        index
-            .replaced
-            .extend(unlisted.map(|pack| Pack { modified: now, ..pack }));
+        let unlisted = Vec::from_iter(index.packs.extract_if(.., |pack| replaced.contains(&pack.pack_id())));
         match part.listing {
             Some(_) => index.packs.push(pack),
             None => index.uploads.push(pack),
         }
+        self.keep_replaced(unlisted);
         Ok(stored)
     }
 
@@ -198,11 +188,12 @@ impl Mailbox {
         });
     }
 
-    /// Deletes some uploads, or some replaced packs. `is_dropped` gets them newest first, with the
-    /// number of newer ones.
-    fn drop_packs(&mut self, cause: Cause, mut is_dropped: impl FnMut(usize, &Pack) -> bool) {
+    /// Deletes some uploads, some packs that were set aside, or some replaced ones. `is_dropped`
+    /// gets them newest first, with the number of newer ones.
+    pub(super) fn drop_packs(&mut self, cause: Cause, mut is_dropped: impl FnMut(usize, &Pack) -> bool) {
         let list = match cause {
             Cause::Upload => &mut self.index.uploads,
+            Cause::SetAside => &mut self.index.set_aside,
             _ => &mut self.index.replaced,
         };
         let mut dropped = Vec::new();

@@ -8,10 +8,7 @@ use std::{collections::HashSet, io};
 use gossipstore_relay_protocol::members::{Identity, OperationId, read_operations};
 
 use super::Mailbox;
-use crate::mailboxes::{
-    blob,
-    index::{FORMAT, Piece},
-};
+use crate::mailboxes::{blob, index::Piece};
 
 impl Mailbox {
     /// Gives the tables of files their digests. That is stored with the next change, so a full disk
@@ -20,7 +17,7 @@ impl Mailbox {
         for at in 0..self.index.shards.len() {
             let shard = &self.index.shards[at];
             // Only garbage has no digest, unless its table was damaged at the last migration.
-            let may_be_garbage = self.index.format == FORMAT && shard.garbage_since.is_some();
+            let may_be_garbage = self.index.format > 0 && shard.garbage_since.is_some();
             if shard.count > 0 && shard.digest == 0 && !may_be_garbage {
                 self.index.shards[at].digest = self.table(at)?.digest();
             }

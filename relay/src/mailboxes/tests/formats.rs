@@ -83,6 +83,7 @@ fn an_index_and_a_table_match_the_golden_vector() {
             data: blob(2),
             summary: blob(3),
             modified: 4,
+            protection: 6,
         }]
     };
     let index = Index {
@@ -125,6 +126,7 @@ fn an_index_and_a_table_match_the_golden_vector() {
         log_damaged_since: Some(19),
         revision: 20,
         format: FORMAT,
+        set_aside: pack(22),
     };
     let files = vec![File {
         id: vec![1],

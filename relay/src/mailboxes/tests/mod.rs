@@ -4,6 +4,7 @@ mod clock;
 mod damage;
 mod eviction;
 mod formats;
+mod lost_packs;
 mod requests;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};

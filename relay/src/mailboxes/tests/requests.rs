@@ -32,14 +32,14 @@ const FILE: FileId = FileId([1; 16]);
 /// Longer than the bytes that may lie in an index.
 const PART: [u8; 5_000] = [7; 5_000];
 
-struct Owner(Keys);
+pub(super) struct Owner(pub(super) Keys);
 
 impl Owner {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self(Membership::of_owner(Secret::new([1; 32]), "list").keys())
     }
 
-    fn sign(&self, action: Action<'_>, time: u64) -> Vec<u8> {
+    pub(super) fn sign(&self, action: Action<'_>, time: u64) -> Vec<u8> {
         let request = Request {
             access: AccessKey([1; 32]),
             store: self.0.identity(),
@@ -58,7 +58,7 @@ impl Owner {
         )
     }
 
-    fn create(&self) -> Vec<u8> {
+    pub(super) fn create(&self) -> Vec<u8> {
         self.offer(self.0.join(None, self.0.identity()).bytes())
     }
 

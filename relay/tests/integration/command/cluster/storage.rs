@@ -118,7 +118,7 @@ fn sweep_after(days: u64, data: &TempDir) {
         .args(["-f", "+0", "printenv", "LD_PRELOAD"])
         .output();
     let library = String::from_utf8(library.unwrap().stdout).unwrap();
-    let mut command = command_with_data(data.path(), &[]);
+    let mut command = command_with_data(data.path(), &["--mailbox-days", "90"]);
     command.env("LD_PRELOAD", library.trim());
     command
         .env("FAKETIME", format!("+{days}d"))

@@ -1,0 +1,183 @@
+//! Packs that members replace while objects are lost come back with those objects.
+
+use std::{fs, path::PathBuf};
+
+use gossipstore_core::mailbox::{AnswerHash, ListHead, ListItem, ListQuery, Listing, read_list};
+use gossipstore_relay_protocol::mailbox::{AccessKey, Action, FileId, PackId, Part};
+
+use super::{Fixture, IDS, requests::Owner};
+use crate::{
+    Identity,
+    mailboxes::{Payer, Refusal, simulated::complete},
+    source::Source,
+    storage::Name,
+};
+
+/// A summary or a pack of this length is an object. A list with it has several chunks.
+const LONG: usize = 100_000;
+
+/// A mailbox with the key pack 1, the snapshot 2, its child 3 with a long summary, and its child 4.
+struct Store {
+    fixture: Fixture,
+    owner: Owner,
+}
+
+impl Store {
+    fn new() -> Self {
+        let (mut fixture, owner) = (Fixture::new(), Owner::new());
+        fixture.name = Name::of(&AccessKey([1; 32]), owner.0.identity());
+        let store = Self { fixture, owner };
+        store.send(store.owner.create()).unwrap();
+        for (id, parent, lengths) in [(1, 0, [5_000, 9]), (2, 0, [9, 9]), (3, 2, [9, LONG]), (4, 3, [9, 9])] {
+            store.put(id, parent, lengths, &[]);
+        }
+        store
+    }
+
+    fn send(&self, request: Vec<u8>) -> Result<Vec<u8>, Refusal> {
+        let payer = Payer {
+            source: Source::subject("ann"),
+            account: None,
+            is_guest: false,
+        };
+        let mut reply = complete(self.fixture.mailboxes.respond(request.clone(), payer, self.fixture.now))?;
+        let mut answer = reply.first.to_vec();
+        while let Some(rest) = reply.rest {
+            (reply.first, reply.rest) = rest.next()?;
+            answer.extend_from_slice(&reply.first);
+        }
+        let key = Identity::from_seed([1; 32]).signing_key().public();
+        Ok(AnswerHash::new(&request).verify(answer, &key).unwrap())
+    }
+
+    fn request(&self, action: Action<'_>) -> Result<Vec<u8>, Refusal> {
+        self.send(self.owner.sign(action, self.fixture.now))
+    }
+
+    fn put(&self, id: u8, parent: u8, [bytes, summary]: [usize; 2], replaces: &[u8]) {
+        let (bytes, summary) = (&vec![id; bytes], &vec![id; summary]);
+        let listing = Some(Listing {
+            parent: (parent > 0).then_some(PackId([parent; 16])),
+            key_pack: None,
+            replaces: replaces.iter().map(|id| PackId([*id; 16])).collect(),
+            summary,
+        });
+        let (id, offset) = (PackId([id; 16]), 0);
+        self.request(Action::Put(Part {
+            id,
+            offset,
+            listing,
+            bytes,
+        }))
+        .unwrap();
+    }
+
+    /// Returns the packs that a newcomer can read, and tries again once, as a member does.
+    fn readable(&self) -> Vec<u8> {
+        let query = ListQuery {
+            included_bytes_max: 5_000,
+            ..ListQuery::default()
+        };
+        let list = || self.request(Action::List(query.clone(), None));
+        let answer = list().or_else(|_| list()).unwrap();
+        let items = read_list(ListHead::split(&answer).unwrap().1).unwrap();
+        let packs = items.into_iter().filter_map(ListItem::whole);
+        let intact = packs.filter(|pack| {
+            [pack.summary, pack.pack.unwrap()]
+                .concat()
+                .iter()
+                .all(|byte| *byte == pack.id.0[0])
+        });
+        intact.map(|pack| pack.id.0[0]).collect()
+    }
+
+    /// Moves the object of a pack away. Returns its place and its bytes.
+    fn lose(&self, id: u8) -> (PathBuf, Vec<u8>) {
+        let mailbox = self.fixture.open();
+        let pack = mailbox.pack(PackId([id; 16])).unwrap();
+        let object = pack.data.iter().chain(&pack.summary).find_map(|piece| piece.object());
+        let path = self.fixture.path(object.unwrap());
+        let bytes = fs::read(&path).unwrap();
+        fs::remove_file(&path).unwrap();
+        (path, bytes)
+    }
+}
+
+#[test]
+fn packs_return_with_a_lost_summary_although_their_ancestors_were_replaced_too() {
+    let mut store = Store::new();
+    let (path, bytes) = store.lose(3);
+    assert_eq!(store.readable(), [1, 2, 4]);
+    store.put(5, 2, [9, 9], &[3, 4]);
+    store.put(6, 0, [9, 9], &[2, 5]);
+    store.fixture.restart(store.fixture.now);
+    store.fixture.run_days(29);
+    assert_eq!(store.readable(), [1, 6]);
+    fs::write(path, bytes).unwrap();
+    assert_eq!(store.readable(), [1, 2, 3, 4, 6]);
+
+    store.put(7, 0, [9, 9], &[2, 3, 4, 6]);
+    assert_eq!(store.readable(), [1, 7], "the protection has ended");
+}
+
+#[test]
+fn intact_packs_return_with_their_key_pack() {
+    let store = Store::new();
+    let (path, bytes) = store.lose(1);
+    assert_eq!(store.readable(), [2, 3, 4]);
+    store.put(5, 0, [9, 9], &[1]);
+    store.put(6, 0, [9, 9], &[2, 3, 4]);
+    assert_eq!(store.readable(), [5, 6]);
+    fs::write(path, bytes).unwrap();
+    store.fixture.sweep();
+    assert_eq!(store.fixture.open().index().packs.len(), 6);
+    assert_eq!(store.readable(), [1, 2, 3, 4, 5, 6]);
+}
+
+#[test]
+fn a_member_that_has_seen_the_loss_replaces_nothing_after_the_restore() {
+    let store = Store::new();
+    let (path, bytes) = store.lose(3);
+    store.readable();
+    fs::write(path, bytes).unwrap();
+    store.fixture.sweep();
+    store.put(5, 2, [9, 9], &[3, 4]);
+    assert_eq!(store.readable(), [1, 2, 3, 4, 5]);
+}
+
+#[test]
+fn the_report_of_wrong_bytes_protects_the_packs() {
+    let store = Store::new();
+    let (path, bytes) = store.lose(3);
+    fs::write(&path, vec![0; LONG]).unwrap();
+    let (id, offset, length) = (FileId([3; 16]), 0, 9);
+    store.request(Action::Verify { id, offset, length }).unwrap();
+    store.put(5, 2, [9, 9], &[3, 4]);
+    fs::write(path, bytes).unwrap();
+    assert_eq!(store.readable(), [1, 2, 3, 4, 5]);
+}
+
+#[test]
+fn the_sweep_finds_a_lost_object_and_gives_its_packs_up_after_a_month() {
+    let mut store = Store::new();
+    store.lose(3);
+    store.fixture.sweep();
+    assert!(store.fixture.has_metric("damaged_mailboxes_total 1"));
+    store.put(5, 2, [9, 9], &[3, 4]);
+    store.fixture.run_days(30);
+    assert!(store.fixture.has_metric(r#"deletions_total{kind="damaged_pack"} 2"#));
+    assert_eq!(store.readable(), [1, 2, 5]);
+}
+
+#[test]
+fn no_file_becomes_garbage_while_packs_are_set_aside() {
+    let mut store = Store::new();
+    store.fixture.write(IDS[0], 0, b"photo").unwrap();
+    store.lose(3);
+    store.readable();
+    store.put(5, 2, [9, 9], &[3, 4]);
+    let (ids, all_of) = (Vec::new(), Some(store.fixture.open().index().digest()));
+    store.request(Action::Files { ids, all_of }).unwrap();
+    store.fixture.run_days(5);
+    assert_eq!(store.fixture.read(IDS[0]), b"photo");
+}
