@@ -102,6 +102,17 @@ impl Bucket {
         Ok(read.and_then(found).map_err(with_remedy)?.is_some())
     }
 
+    /// Checks that the bucket says so if it lacks an object. Otherwise, no loss would be repaired.
+    pub(super) async fn check_missing(&self) -> io::Result<()> {
+        let path = self.prefix.clone().join("never-written");
+        let read = within(OPERATION_TIMEOUT, self.store.get(&path)).await?;
+        found(read).map(drop).map_err(|error| {
+            io::Error::other(format!(
+                "the bucket does not answer NoSuchKey for an object that it lacks; grant s3:ListBucket ({error})"
+            ))
+        })
+    }
+
     pub(super) async fn put(&self, name: Name, id: ObjectId, bytes: Vec<u8>) -> io::Result<()> {
         let _permit = self.puts.enter().await?;
         self.write(&self.path(name, id), bytes).await
@@ -225,9 +236,10 @@ async fn within<T>(timeout: Duration, operation: impl Future<Output = T>) -> io:
     timed.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the bucket does not answer"))
 }
 
+/// A gateway that is being replaced and an unknown bucket answer 404 too, and their objects exist.
 fn found<T>(result: object_store::Result<T>) -> io::Result<Option<T>> {
     match result {
-        Err(Error::NotFound { .. }) => Ok(None),
+        Err(Error::NotFound { source, .. }) if source.to_string().contains("<Code>NoSuchKey</Code>") => Ok(None),
         result => result.map(Some).map_err(io::Error::other),
     }
 }

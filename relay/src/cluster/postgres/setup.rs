@@ -39,6 +39,7 @@ pub(super) async fn prepare(
     let transaction = within(TIMEOUT, client.transaction()).await?;
     within(MIGRATION_TIMEOUT, migrate(&transaction)).await?;
     let is_importing = claim(&transaction, bucket, identity).await?;
+    bucket.check_missing().await?;
     match purpose {
         Purpose::Serve if is_importing => {
             return Err(io::Error::other("an import has not finished; run it again, and it continues").into());

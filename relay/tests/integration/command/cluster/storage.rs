@@ -8,7 +8,7 @@ use std::{
     thread,
 };
 
-use gossipstore_core::mailbox::Action;
+use gossipstore_core::mailbox::{Action, PackId};
 use tempfile::TempDir;
 
 use super::{Postgres, device, parts::eventually, query, settings, start, until_in_mailbox};
@@ -16,7 +16,7 @@ use crate::command::{
     ANY_PORT, RelayProcess,
     admission::{self, put, subjects, token},
     command, command_with_data,
-    mailboxes::Mailbox,
+    mailboxes::{Mailbox, get},
 };
 
 /// A connection to the bucket that fails after some messages, in either direction. So a request is
@@ -51,7 +51,18 @@ impl Outage {
     }
 
     fn set(&self, passed: u128, lost: u128) {
-        *self.plan.lock().unwrap() = Plan { passed, lost };
+        *self.plan.lock().unwrap() = Plan {
+            passed,
+            lost,
+            refusal: None,
+        };
+    }
+
+    /// Answers the downloads whose request contains `pattern` in place of the bucket.
+    fn refuse(&self, pattern: &'static str, status: u16, body: &str) {
+        let length = body.len();
+        let answer = format!("HTTP/1.1 {status} Refused\r\nContent-Length: {length}\r\n\r\n{body}");
+        self.plan.lock().unwrap().refusal = Some((pattern, answer));
     }
 }
 
@@ -60,9 +71,16 @@ impl Outage {
 struct Plan {
     passed: u128,
     lost: u128,
+    refusal: Option<(&'static str, String)>,
 }
 
 impl Plan {
+    fn answer_to(&self, message: &[u8]) -> Option<String> {
+        let (pattern, answer) = self.refusal.as_ref()?;
+        let download = str::from_utf8(message.strip_prefix(b"GET ")?).ok()?;
+        download.contains(pattern).then(|| answer.clone())
+    }
+
     fn loses_next(&mut self) -> bool {
         let is_lost = self.passed == 0 && self.lost > 0;
         self.passed = self.passed.saturating_sub(1);
@@ -74,7 +92,10 @@ impl Plan {
 fn forward(mut from: TcpStream, mut to: TcpStream, plan: &Mutex<Plan>) {
     let mut buffer = vec![0; 1 << 20];
     while let Ok(count @ 1..) = from.read(&mut buffer) {
-        if plan.lock().unwrap().loses_next() || to.write_all(&buffer[..count]).is_err() {
+        let answer = plan.lock().unwrap().answer_to(&buffer[..count]);
+        if let Some(answer) = answer {
+            let _ = from.write_all(answer.as_bytes());
+        } else if plan.lock().unwrap().loses_next() || to.write_all(&buffer[..count]).is_err() {
             break;
         }
     }
@@ -175,6 +196,29 @@ async fn an_outage_of_the_bucket_at_any_point_loses_no_pack_and_leaves_no_object
     assert_eq!((count_in_bucket(&data), &*rows), (1, "1|0"));
     let relay = RelayProcess::alone(data.path(), &[]);
     assert_eq!(Mailbox::at(&relay, 1).await.list().await, listed);
+}
+
+#[tokio::test]
+async fn only_the_code_for_a_missing_object_counts_as_its_loss() {
+    let (data, outage) = (tempfile::tempdir().unwrap(), Outage::start());
+    let relay = RelayProcess::spawn(command_with_data(data.path(), &["-q"]).env("AWS_ENDPOINT", &outage.endpoint));
+    let mailbox = Mailbox::at(&relay, 1).await;
+    mailbox.put(1, None, &[]).await.unwrap();
+    for body in ["", "<h1>Not Found</h1>", "<Error><Code>NoSuchBucket</Code></Error>"] {
+        outage.refuse("/", 404, body);
+        let read = mailbox.send(get(PackId(1_u128.to_be_bytes()))).await;
+        assert_eq!(read.map(|bytes| bytes.len()), Err(Some(500)), "{body}");
+    }
+    outage.set(0, 0);
+    assert_eq!(mailbox.list().await, [1]);
+}
+
+#[test]
+fn a_process_does_not_start_with_a_bucket_that_calls_a_missing_object_forbidden() {
+    let (data, outage) = (tempfile::tempdir().unwrap(), Outage::start());
+    outage.refuse("never-written", 403, "<Error><Code>AccessDenied</Code></Error>");
+    let mut command = command_with_data(data.path(), &[]);
+    assert_fails(command.env("AWS_ENDPOINT", &outage.endpoint), "grant s3:ListBucket");
 }
 
 #[tokio::test]
