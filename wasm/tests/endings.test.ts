@@ -21,7 +21,7 @@ interface Opened {
 interface Ending {
   readonly how: string;
   readonly code: ErrorCode;
-  readonly where: 'memory' | 'a directory' | 'an account';
+  readonly where: 'memory' | 'the fallback to memory' | 'a directory' | 'an account';
   end(opened: Opened): Promise<unknown>;
 }
 
@@ -43,7 +43,7 @@ const plainEndings = (where: Ending['where']): Ending[] => [
 ];
 
 const ENDINGS: Ending[] = [
-  ...(['memory', 'a directory', 'an account'] as const).flatMap(plainEndings),
+  ...(['memory', 'the fallback to memory', 'a directory', 'an account'] as const).flatMap(plainEndings),
   { where: 'an account', how: 'account.close', code: 'Closed', end: ({ account }) => account.close() },
   { where: 'an account', how: 'lock', code: 'Locked', end: ({ account }) => account.lock() },
   { where: 'an account', how: 'signOut', code: 'SignedOut', end: ({ account }) => account.signOut({ discard: true }) },
@@ -81,7 +81,8 @@ async function openIn(where: Ending['where']): Promise<Opened> {
   const device = relay.device();
   const account = where === 'an account' ? (await Account.create({ ...device, encrypt: true })).account : undefined;
   onTestFinished(() => account?.close());
-  const options: OpenOptions = account ? { account } : { ...device, ...(where === 'memory' && { storage: 'memory' }) };
+  const storage = where === 'a directory' ? device.storage : where === 'memory' ? 'memory' : undefined;
+  const options: OpenOptions = account ? { account } : { ...device, storage };
   return { store: await open(options), options, account: account as Account };
 }
 
@@ -136,3 +137,31 @@ it('completes a removal, with the name, if the store is closed at once', async (
   const reopened = await open(options, ada.name);
   await expect.poll(() => reopened.members.get(ben.me)).toMatchObject({ name: 'Ben', role: 'removed' });
 });
+
+it('`leave` ends a store that has fallen back to memory', async () => {
+  const link = await (await open(relay.device())).link();
+  const store = await GossipStore.join(link, { connection: 'own' });
+  await store.synced();
+  await store.leave();
+  await failure('Forgotten', () => store.get('key'));
+});
+
+it('`adopt` ends a store that has fallen back to memory', async () => {
+  const options = { relays: [relay.url] };
+  const store = await open(options);
+  await store.set('key', 1);
+  const { account } = await Account.create(options);
+  onTestFinished(() => account.close());
+  await account.adopt(store.name);
+  await failure('Forgotten', () => store.get('key'));
+  expect(await (await open({ account }, store.name)).get('key')).toBe(1);
+});
+
+it.each(['memory', undefined] as const)(
+  '`forget` ends a store that is being opened with `storage: %s`',
+  async (storage) => {
+    const opening = open({ storage }, 'opening');
+    await GossipStore.forget('opening', { storage, discard: true });
+    await failure('Forgotten', async () => (await opening).get('key'));
+  },
+);

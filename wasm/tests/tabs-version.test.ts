@@ -29,6 +29,7 @@ const HASHES: Record<number, string> = {
   32: '7f87c08d16385c91',
   33: '22434cb05e33fbf9',
   34: '22434cb05e33fbf9',
+  35: '22434cb05e33fbf9',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

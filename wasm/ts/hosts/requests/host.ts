@@ -43,7 +43,7 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
  * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
  * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 34;
+export const TABS_VERSION = 35;
 
 import type { Place } from '../directory/place.js';
 
@@ -232,7 +232,7 @@ export interface Calls {
   /**
    * The last request. All pending calls are answered first. The reply is the store's last event,
    * from which one next opening can continue; see `resumeFrom`. The host ends with `reason`, by
-   * default `Closed`.
+   * default `Closed`. With a reason, a tab does not wait for the answers of its leader.
    */
   close: { request: { reason?: Failure }; reply: string | undefined };
 }

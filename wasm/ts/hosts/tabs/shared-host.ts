@@ -105,7 +105,7 @@ export class SharedHost implements StoreHost {
 
   #execute(request: Request): Promise<unknown> {
     if (request.call === 'open') return this.#open(request);
-    if (request.call === 'close') return this.#close();
+    if (request.call === 'close') return request.reason ? Promise.resolve(this.#end(request.reason)) : this.#close();
     const tab = this.#tab;
     const role = this.#role;
     if (!tab || !role || this.#failure === OUTDATED)

@@ -9,12 +9,12 @@ import type { StorageOption } from '../../data/options.js';
 import { removeDirectory } from '../../hosts/directory/directory.js';
 import { type Place, placeOf } from '../../hosts/directory/place.js';
 import { deleteRecoveryCopy } from '../../hosts/engine/recovery-copy.js';
-import { FORGOTTEN, toError, toFailure } from '../../hosts/requests/failure.js';
+import { toError, toFailure } from '../../hosts/requests/failure.js';
 import type { StoreHost } from '../../hosts/requests/host.js';
 import type { Status } from '../../hosts/requests/status.js';
 import type { Announcement } from '../../hosts/tabs/messages.js';
 import { storeName } from '../../hosts/tabs/names.js';
-import { inspect, isOpen, unregister, whileDeleting } from '../openings/open-stores.js';
+import { endOpenings, inspect, isOpen, whileDeleting } from '../openings/open-stores.js';
 import { exists } from './list.js';
 import { isBusy } from './saving.js';
 
@@ -34,7 +34,7 @@ export function forget(store: string, storage: StorageOption | Place, discard: u
     try {
       const place = await placeOf(store, storage);
       if (!discard && (await exists(store, place))) await refuseUnsaved(store, place);
-      await (place === 'indexeddb' ? removeFromBrowser(store) : removeFromProcess(store, place));
+      await remove(store, place);
     } catch (error) {
       throw toError(toFailure(error));
     }
@@ -88,33 +88,29 @@ function isKept(status: Status): boolean {
   return hasCopy(status) && (isConfirmed || !canAsk);
 }
 
-/**
- * Closes a store that is kept in memory or in a folder, and deletes the folder. A store in
- * IndexedDB with the same name is another store, and stays.
- */
-async function removeFromProcess(store: string, place: Exclude<Place, 'indexeddb'>): Promise<void> {
-  const host = unregister(store, place);
-  if (host && !host.endedBy) await host.call({ call: 'close', reason: FORGOTTEN });
-  if (place !== 'memory') await removeDirectory(place.folder, store);
+/** Ends a store and deletes its data. One with the same name in another place stays. */
+async function remove(store: string, place: Place): Promise<void> {
+  // The other tabs first, so that none of them takes the store over from this one.
+  if (place === 'indexeddb') notifyTabs(storeName(store));
+  await endOpenings(store, place);
+  if (place === 'indexeddb') await removeFromBrowser(store);
+  else if (place !== 'memory') await removeDirectory(place.folder, store);
 }
 
 /** Deletes the store's database and its recovery copy. Resolves when both are gone. */
 async function removeFromBrowser(store: string): Promise<void> {
-  unregister(store, 'indexeddb');
-  const name = storeName(store);
-  notifyTabs(name);
-  const remove = () => {
+  const removeBoth = () => {
     deleteRecoveryCopy(store);
     return removeDatabase(store);
   };
   try {
     // The lock is stolen because a tab that the browser has frozen would never release it.
-    await navigator.locks.request(name, { steal: true }, remove);
+    await navigator.locks.request(storeName(store), { steal: true }, removeBoth);
   } catch (error) {
-    // `remove` throws only this class. Any other error comes from the request for the lock.
+    // `removeBoth` throws only this class. Any other error comes from the request for the lock.
     if (error instanceof GossipStoreError) throw error;
     // This browser has no locks, so there is no other tab to wait for.
-    await remove();
+    await removeBoth();
   }
 }
 

@@ -12,7 +12,8 @@ import { ACCOUNT_PREFIX } from '../../data/values/account-names.js';
 import { type Place, placeOf } from '../../hosts/directory/place.js';
 import { loadWasm } from '../../hosts/engine/load.js';
 import { LocalHost } from '../../hosts/engine/local-host.js';
-import type { Request, Simulation, StoreHost } from '../../hosts/requests/host.js';
+import { FORGOTTEN } from '../../hosts/requests/failure.js';
+import type { Request, Simulation } from '../../hosts/requests/host.js';
 import { shortestPrefixes } from '../../hosts/requests/prefixes.js';
 import type { StoreState } from '../../hosts/requests/store-state.js';
 import { presenceId, toPresenceId } from '../../hosts/tabs/presence-id.js';
@@ -29,6 +30,7 @@ export interface AcquiredStore {
   readonly host: Opening;
   /** Status, size and revision, as the host has last reported them. Shared by all openings. */
   readonly state: StoreState;
+  /** Where the store was asked for. It is in memory instead if the browser stores nothing. */
   readonly place: Place;
   /** The host that all openings share. */
   readonly shared: EngineHost;
@@ -107,14 +109,14 @@ async function share(request: OpenRequest): Promise<AcquiredStore> {
 }
 
 /**
- * Removes a store from the list because it is being deleted from this device. A later `open`
- * creates a new one. Returns the store's host, if the store is open.
+ * Ends all openings of a store in this page with `Forgotten`, wherever its engine runs. A later
+ * `open` creates a new store.
  */
-export function unregister(name: string, place: Place): StoreHost | undefined {
+export async function endOpenings(name: string, place: Place): Promise<void> {
   const key = keyOf(place, name);
   const store = openStores<OpenStore>().get(key);
   openStores().delete(key);
-  return store && flush(store);
+  await store?.forget();
 }
 
 /** A store in memory and a stored one are different stores, even if they have the same name. */
@@ -207,6 +209,15 @@ class OpenStore {
     const closed = this.#close();
     this.closing = closed.then(this.#unregister, this.#unregister);
     return closed;
+  }
+
+  /** Ends the store for all openings of this page, because it is being deleted. */
+  async forget(): Promise<void> {
+    const end = () => this.host.endedBy ?? flush(this).call({ call: 'close', reason: FORGOTTEN });
+    // A tab stops waiting for the others at once. An engine can be closed only when it is open.
+    if (this.host instanceof SharedHost) await end();
+    const [opened] = await Promise.allSettled([this.#opened]);
+    if (opened.status === 'fulfilled') await end();
   }
 
   #watchAll(): void {
