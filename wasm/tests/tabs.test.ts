@@ -139,6 +139,32 @@ it('deletes a store from the device, and a new one with its name starts empty', 
   });
 });
 
+it('lists a store whose database is lost, so that it can be opened or forgotten', async () => {
+  const page = await emptyTab();
+  const found = await page.evaluate(async () => {
+    const { GossipStore } = core;
+    const ids = [];
+    for (const name of ['diary', 'trip']) {
+      const store = await GossipStore.open(name);
+      ids.push(store.id);
+      await store.close();
+      await new Promise((resolve) => (indexedDB.deleteDatabase(`gossipstore/${name}`).onsuccess = resolve));
+    }
+    const listed = await GossipStore.list();
+    const uploaded = await GossipStore.upload({ verify: true });
+    const trip = await GossipStore.open('trip');
+    for (const { name, isLost } of await GossipStore.list()) if (isLost) await GossipStore.forget(name);
+    const diary = await GossipStore.open('diary');
+    return { listed, uploaded, lost: trip.status.storage.lost, areSame: [diary.id === ids[0], trip.id === ids[1]] };
+  });
+  expect(found).toEqual({
+    listed: ['diary', 'trip'].map((name) => ({ name, pending: 0, relays: [], isLost: true })),
+    uploaded: { uploaded: [], failed: [] },
+    lost: expect.stringContaining('it was deleted'),
+    areSame: [false, true],
+  });
+});
+
 it('rejects `forget` while a tab that does not respond has the database open', async () => {
   const [first, second] = [await tab(), await tab()];
   await set(first, 'k', 1);

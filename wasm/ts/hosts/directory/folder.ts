@@ -46,6 +46,7 @@ const PRIVATE_MODE = 0o700;
 /** The longest name of a folder. Most file systems allow 255 bytes, and Windows limits the path. */
 const NAME_LENGTH_MAX = 120;
 const HASH_LENGTH = 32;
+const SHORTENED = /~[\da-f]{32}$/;
 
 /** The room for the small files that LevelDB writes when it opens. */
 const SPARE_BYTES = 64 * 1024;
@@ -116,19 +117,29 @@ export async function withCopyOfData<T>(folder: string, use: (copy: string) => P
   }
 }
 
-/** Returns the names of the stores in a directory. */
-export async function storesIn(directory: string): Promise<string[]> {
+/**
+ * Returns the stores in a directory. A folder that cannot be read may be one, so it is returned with
+ * an error, unless no store would get its name.
+ */
+export async function storesIn(directory: string): Promise<{ name: string; error?: unknown }[]> {
   const node = await importNode();
-  const names: string[] = [];
+  const stores = [];
   for (const entry of await filesIn(directory)) {
     const folder = node.join(directory, entry);
-    if (!(await isStore(folder).catch(() => false))) continue;
+    let error: unknown;
+    try {
+      if (!(await isStore(folder))) continue;
+    } catch (failure) {
+      if ((failure as { cause?: { code?: string } }).cause?.code === 'ENOTDIR') continue;
+      error = failure;
+    }
     // If the marker is damaged, the folder tells the name, unless that was shortened.
     const candidates = [await markedName(folder), new URLSearchParams(`=${entry}`).get('')];
     const name = candidates.find((name) => name && folderName(name, node) === entry);
-    if (name) names.push(name);
+    if (name) stores.push({ name, error });
+    else if (SHORTENED.test(entry)) stores.push({ name: entry, error: error ?? nameless(folder) });
   }
-  return names;
+  return stores;
 }
 
 /** Makes a private folder for a store. Refuses one that has other content. */
@@ -217,6 +228,11 @@ export const DISK_FULL = /ENOSPC|EDQUOT|no space left|quota exceeded|not enough 
 
 function isMissing({ code }: { code?: string }): boolean {
   return code === 'ENOENT';
+}
+
+function nameless(folder: string): GossipStoreError {
+  const remedy = 'open the store by its name, which writes that file again';
+  return new GossipStoreError('StorageUnreadable', `the file ${MARKER} in ${folder} is damaged; ${remedy}`);
 }
 
 function unusable(path: string): (cause: Error) => never {

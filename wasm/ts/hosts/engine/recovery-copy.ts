@@ -29,6 +29,17 @@ export function loadRecoveryCopy(name: string): string | undefined {
   }
 }
 
+/** Returns the names of the stores that have a recovery copy. */
+export function recoveryCopyNames(): string[] {
+  try {
+    const keys = Object.keys(pageStorage() ?? {});
+    return keys.filter((key) => key.startsWith(PREFIX)).map((key) => key.slice(PREFIX.length));
+  } catch {
+    // `loadRecoveryCopy` finds none either.
+    return [];
+  }
+}
+
 /** Returns whether there is no copy, in a page that could have one. */
 export function isRecoveryCopyGone(name: string): boolean {
   try {

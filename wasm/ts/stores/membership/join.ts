@@ -6,14 +6,10 @@
 import { GossipStoreError } from '../../basics/errors.js';
 import { engineChoice } from '../../basics/platform/engine-choice.js';
 import { type CheckedOptions, checkOpen, type StorageOption } from '../../data/options.js';
-import { ACCOUNT_PREFIX } from '../../data/values/account-names.js';
 import { placeOf } from '../../hosts/directory/place.js';
-import { loadWasm } from '../../hosts/engine/load.js';
-import { loadRecoveryCopy } from '../../hosts/engine/recovery-copy.js';
 import { preconnect } from '../../hosts/relays/preconnect.js';
 import { toError, toFailure } from '../../hosts/requests/failure.js';
-import { exists, namesIn } from '../on-device/list.js';
-import { inspect } from '../openings/open-stores.js';
+import { findStores, storeIdOf } from '../on-device/inventory.js';
 import { checkInvitation, checkJoin, decode, type JoinOptions, nameSuffix } from './invitation.js';
 import { peekInvitation } from './invitation-peek.js';
 
@@ -44,7 +40,7 @@ export async function join<S>(
   const isNameFixed = isNameExact && requested !== undefined;
   // A link can give any name to a store that is here. A second replica would trust its relays.
   // The list of those is read while the engine loads.
-  const others = isNameFixed || given.account || given.storage === 'memory' ? [] : namesIn('join', given.storage);
+  const others = isNameFixed || given.account || given.storage === 'memory' ? [] : findStores('join', given.storage);
   // It is awaited below, unless the invitation is refused first.
   Promise.resolve(others).catch(() => {});
   const decoded = await decode(text);
@@ -59,7 +55,7 @@ export async function join<S>(
     const name = freeNames.at(isTaken ? -1 : 0) as string;
     return open({ ...checked, name, invitation: text, store: decoded.store, title });
   }
-  for (const name of new Set([checked.name, ...(await others), ...freeNames])) {
+  for (const name of new Set([checked.name, ...(await others).map(({ name }) => name), ...freeNames])) {
     const resident = await residentOf(name, checked.storage).catch((error) => {
       // Another process may have an unrelated store open.
       if (name === checked.name || freeNames.includes(name) || typeof checked.storage === 'string') throw error;
@@ -78,27 +74,13 @@ export async function join<S>(
   throw new GossipStoreError('NameTaken', `${reason}; give this one another name`);
 }
 
-/** Returns whether this device has a store, or can restore it from its recovery copy. */
-export async function hasStore(name: string, storage: StorageOption): Promise<boolean> {
-  if (name.startsWith(ACCOUNT_PREFIX)) return false;
-  return recoveryOf(name, storage) !== undefined || exists(name, await placeOf(name, storage));
-}
-
 async function residentOf(name: string, storage: StorageOption): Promise<Resident | undefined> {
   try {
-    const recovery = recoveryOf(name, storage);
-    const store = recovery === undefined ? undefined : (await loadWasm()).readRecoveryCopy(recovery);
-    if (store !== undefined) return { store };
-    const place = await placeOf(name, storage);
-    if (!(await exists(name, place))) return undefined;
-    return await inspect(name, place, async ({ state }) => ({ store: state.opened.store }));
+    const store = await storeIdOf(name, await placeOf(name, storage));
+    return store === undefined ? undefined : { store };
   } catch (error) {
     const failure = toFailure(error);
     if (failure.code !== 'StorageUnreadable') throw toError(failure);
     return { store: undefined };
   }
-}
-
-function recoveryOf(name: string, storage: StorageOption): string | undefined {
-  return storage === 'indexeddb' ? loadRecoveryCopy(name) : undefined;
 }

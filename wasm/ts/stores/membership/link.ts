@@ -4,8 +4,9 @@ import { GossipStoreError } from '../../basics/errors.js';
 import { isServer } from '../../basics/platform/server.js';
 import { type CheckedOptions, checkOpen } from '../../data/options.js';
 import type { Schema } from '../../data/values/schema-types.js';
+import { hasStore } from '../on-device/inventory.js';
 import { checkJoin, INVITATION_FIELD, INVITE_OPTIONS, type InviteOptions, type JoinOptions } from './invitation.js';
-import { hasStore, join } from './join.js';
+import { join } from './join.js';
 import { type LinkPreview, splitPreview } from './link-preview.js';
 import { readField, withField, withoutField } from './url-fields.js';
 

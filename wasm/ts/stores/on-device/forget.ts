@@ -15,7 +15,7 @@ import type { Status } from '../../hosts/requests/status.js';
 import type { Announcement } from '../../hosts/tabs/messages.js';
 import { storeName } from '../../hosts/tabs/names.js';
 import { endOpenings, inspect, isOpen, whileDeleting } from '../openings/open-stores.js';
-import { exists } from './list.js';
+import { holdingOf } from './inventory.js';
 import { isBusy } from './saving.js';
 
 /** How long to wait for writes that are on their way to a member or a mailbox, in milliseconds. */
@@ -33,7 +33,7 @@ export function forget(store: string, storage: StorageOption | Place, discard: u
   return whileDeleting(store, async () => {
     try {
       const place = await placeOf(store, storage);
-      if (!discard && (await exists(store, place))) await refuseUnsaved(store, place);
+      if (!discard && (await holdingOf(store, place)) === 'data') await refuseUnsaved(store, place);
       await remove(store, place);
     } catch (error) {
       throw toError(toFailure(error));

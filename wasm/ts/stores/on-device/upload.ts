@@ -6,7 +6,8 @@ import { placeOf } from '../../hosts/directory/place.js';
 import { toError, toFailure } from '../../hosts/requests/failure.js';
 import type { Status } from '../../hosts/requests/status.js';
 import { acquire, isOpen } from '../openings/open-stores.js';
-import { describe, exists, type ListedStore, namesIn } from './list.js';
+import { findStores, holdingOf } from './inventory.js';
+import { describe, type ListedStore } from './list.js';
 import { whyUnsaved } from './saving.js';
 
 /** How many stores are open at once. Each holds its keys in memory. */
@@ -57,11 +58,12 @@ export async function upload(options: UploadOptions | undefined): Promise<Upload
   if (onProgress !== undefined) checkFunction('upload', 'onProgress', onProgress);
   checkSignal('upload', signal)?.throwIfAborted();
 
-  const stored = await namesIn('upload', checked.storage);
+  const stored = new Map((await findStores('upload', checked.storage)).map((found) => [found.name, found]));
   const reasons = new Map<string, string | undefined>();
   const queue: ListedStore[] = [];
-  for (const name of new Set(names ?? stored)) {
-    const store = stored.includes(name) ? await describe(name, checked.storage) : undefined;
+  for (const name of new Set(names ?? stored.keys())) {
+    const found = stored.get(name);
+    const store = found && (await describe(found, checked.storage));
     if (store?.error) reasons.set(name, store.error.message);
     else if (!store && names) reasons.set(name, 'this device has no store of this name');
     else if (store?.relays.length && (store.pending > 0 || verifies)) queue.push(store);
@@ -97,7 +99,7 @@ async function uploadOne(
     const { storage } = options;
     const place = await placeOf(name, storage);
     // Opening would create it again.
-    if (!(await exists(name, place))) return 'the store was deleted';
+    if ((await holdingOf(name, place)) !== 'data') return 'the store was deleted';
     const isTrusted = relays.every((relay) => options.relays?.includes(relay));
     const own = isTrusted ? { ...options, name, relays } : { ...options, name, relays: undefined, token: undefined };
     // A store that this page has open keeps its options.

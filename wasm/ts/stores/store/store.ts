@@ -60,7 +60,7 @@ import {
   type JoinOptions,
   readInvitation,
 } from '../membership/invitation.js';
-import { hasStore, join } from '../membership/join.js';
+import { join } from '../membership/join.js';
 import {
   checkLink,
   type LinkOptions,
@@ -73,7 +73,8 @@ import { type LinkPreview, withPreview } from '../membership/link-preview.js';
 import { Members } from '../membership/members.js';
 import { textOf } from '../membership/metadata.js';
 import { forget } from '../on-device/forget.js';
-import { allNamesIn, type ListedStore, type ListOptions, list } from '../on-device/list.js';
+import { allNamesIn, hasStore } from '../on-device/inventory.js';
+import { type ListedStore, type ListOptions, list } from '../on-device/list.js';
 import { rescue } from '../on-device/rescue.js';
 import { type UploadOptions, type UploadResult, upload } from '../on-device/upload.js';
 import { type AcquiredStore, acquire, acquireSimulated } from '../openings/open-stores.js';
@@ -226,7 +227,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
 
   /**
    * Returns the stores that are kept in this browser or in a directory, in the order of their
-   * names, and how many writes of each exist only here. It uses no network.
+   * names, and how many writes of each exist only here. It uses no network. A store whose data
+   * the browser has lost is listed with `isLost`, and one that cannot be read with `error`.
    */
   static list(options?: ListOptions): Promise<ListedStore[]> {
     return list(options);
