@@ -100,6 +100,44 @@ it('uses the newest options in all tabs, and keeps them if a tab passes none', a
   expect(await get(second, 'k')).toBe(1);
 });
 
+it.each(['ws://', 'relay.example.org'])('refuses the relay %s in one opening, and the others go on', async (relay) => {
+  const [leader, follower, late] = [await tab(), await tab(), await emptyTab()];
+  for (const page of [late, follower, leader]) {
+    const refusal = await page.evaluate(
+      (relay) => core.GossipStore.open('list', { relays: [relay] }).catch(({ code }) => code),
+      relay,
+    );
+    expect(refusal).toBe('InvalidOptions');
+    await set(leader, 'k', 1);
+  }
+  await leader.close();
+  await set(follower, 'k', 2);
+  expect(await follower.evaluate(() => errors)).toEqual([]);
+});
+
+it('remembers `mailbox: false` of any tab, also after the loss of the database', async () => {
+  const relays = ['ws://127.0.0.1:1'];
+  const leader = await tab('list', { relays });
+  const mailboxes = () =>
+    leader.evaluate(async () => {
+      await stores.list?.set('k', 1);
+      return stores.list?.status.mailboxes.length;
+    });
+  const reopen = async (loss?: 'database' | 'localStorage', options = {}) => {
+    await leader.evaluate(async (loss) => {
+      await stores.list?.close();
+      if (loss === 'localStorage') localStorage.clear();
+      if (loss === 'database')
+        await new Promise((done) => (indexedDB.deleteDatabase('gossipstore/list').onsuccess = done));
+    }, loss);
+    await open(leader, 'list', { relays, ...options });
+    return mailboxes();
+  };
+  await (await tab('list', { relays, mailbox: false })).close();
+  expect([await mailboxes(), await reopen('localStorage'), await reopen('database')]).toEqual([0, 0, 0]);
+  expect([await reopen(undefined, { mailbox: true }), await reopen('database')]).toEqual([1, 1]);
+});
+
 it('hands the lead over from a worker to a page', async () => {
   const page = await emptyTab();
   await page.evaluate(async () => {

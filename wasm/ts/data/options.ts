@@ -3,6 +3,7 @@ import { bytesOf, classOf } from '../basics/built-in.js';
 import { checkOptions, checkText, invalidOptions } from '../basics/check.js';
 import { checkLimits } from '../basics/lru/limits.js';
 import { locateWasm, type WasmSource } from '../basics/platform/wasm-source.js';
+import { areSameRelays } from './relay-set.js';
 import { ACCOUNT_PREFIX } from './values/account-names.js';
 import { isLabel, LABEL_BYTES_MAX } from './values/label.js';
 import { isPlainlyNotRandom } from './values/randomness.js';
@@ -88,7 +89,8 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
   /**
    * Whether the relays may keep encrypted copies of the store, so that members who are never online
    * together exchange their data. Relays cannot read the copies, but they learn when and from where
-   * somebody visits the store. Default: `true`.
+   * somebody visits the store. Default: the value that the store was last opened with, at first
+   * `true`.
    */
   mailbox?: boolean | undefined;
   /**
@@ -99,9 +101,9 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
    */
   token?: TokenProvider | undefined;
   /**
-   * `shared` (default): all stores of a page or process use one connection to each relay and to
+   * `shared` (at first): all stores of a page or process use one connection to each relay and to
    * each other device, so a relay can tell which stores one device has. `own`: this store has
-   * connections and a peer id of its own.
+   * connections and a peer id of its own. The store remembers the last value.
    */
   connection?: 'shared' | 'own' | undefined;
 }
@@ -189,6 +191,8 @@ interface EngineSettings {
   readonly isLogOnly?: boolean | undefined;
   /** Whether the package opens it, and so evicts no files: it does not know the app's limit. */
   readonly isInPassing?: boolean | undefined;
+  /** For such an opening: the connection, unless the store has its own. It is not stored. */
+  readonly defaultConnection?: OpenOptions['connection'];
   readonly storageKey?: Uint8Array | undefined;
   readonly relays: readonly string[] | undefined;
   readonly ice: readonly CheckedIceServer[] | undefined;
@@ -335,8 +339,17 @@ function checkCache(cache: CacheOptions | undefined): CacheOptions {
   }
 }
 
-/** The options that all tabs of a browser share. */
+/** The settings of a store: the options that all its openings share, in all tabs. */
 export const SHARED_OPTIONS = ['relays', 'ice', 'cache', 'files', 'mailbox', 'connection'] as const;
 
 /** Options of one tab; `undefined`: the tab has not set this one. */
 export type SharedOptions = Partial<Pick<EngineSettings, (typeof SHARED_OPTIONS)[number]>>;
+
+/** Returns the name of an option that `wanted` sets to another value than `inUse` has. */
+export function changedOption(inUse: SharedOptions, wanted: SharedOptions): keyof SharedOptions | undefined {
+  return SHARED_OPTIONS.find((name) => {
+    if (wanted[name] === undefined) return false;
+    if (name === 'relays' && inUse.relays && wanted.relays) return !areSameRelays(inUse.relays, wanted.relays);
+    return JSON.stringify(inUse[name]) !== JSON.stringify(wanted[name]);
+  });
+}

@@ -18,10 +18,13 @@ const SHARED_DATABASE = 'gossipstore';
 const VERSION = 1;
 
 /**
- * The prefix of an empty object store whose name identifies the database. A database that is
- * deleted and created again under the same name gets another one.
+ * The prefix of an object store whose name identifies the database. A database that is deleted and
+ * created again under the same name gets another one.
  */
 const IDENTITY_PREFIX = 'identity/';
+
+/** The key of the store's settings in that object store, where the engine does not look. */
+const SETTINGS_KEY = 'settings';
 
 /**
  * The pauses before a retry, in milliseconds. A browser that was killed may hold its files until
@@ -49,6 +52,22 @@ export class OpenedDatabase {
   /** Makes a new connection. Returns `undefined` if the database was deleted. */
   reopen(): Promise<OpenedDatabase | undefined> {
     return reopenDatabase(this.database.name, this.identity);
+  }
+
+  /** See `SettingsRecord`. */
+  async readSettings(): Promise<string | undefined> {
+    const objects = this.database.transaction(this.identity).objectStore(this.identity);
+    return unlessSilent(resultOf(objects.get(SETTINGS_KEY)));
+  }
+
+  writeSettings(text: string): Promise<void> {
+    const written = new Promise<void>((resolve, reject) => {
+      const transaction = this.database.transaction(this.identity, 'readwrite', { durability: 'strict' });
+      transaction.objectStore(this.identity).put(text, SETTINGS_KEY);
+      transaction.oncomplete = () => resolve();
+      transaction.onabort = () => reject(transaction.error);
+    });
+    return unlessSilent(written);
   }
 
   /**

@@ -3,6 +3,7 @@
  * database holds the member's secret, so the account gets a new one and the old one is deleted.
  */
 import { GossipStoreError } from '../../basics/errors.js';
+import { relaysOf } from '../../data/relay-set.js';
 import type { GossipStore } from '../../replicated-store.js';
 import { call, core, withStore } from './calls.js';
 import type { Session } from './session.js';
@@ -29,8 +30,9 @@ export async function adopt(session: Session, tabs: Tabs, name: string, signal?:
       ...(relays && session.replicas.admission(relays)),
       name,
       relays,
+      isInPassing: true,
     });
-  const own = await withStore(open(), async ({ status }) => status.relays.map(({ address }) => address));
+  const own = await withStore(open(), async ({ status }) => relaysOf(status));
   const relays = own.length > 0 ? own : session.relays;
   const entry = await withStore(open(relays), async (old) => {
     const find = () => session.entries.find(({ id, me }) => id === old.id && me === old.me);

@@ -6,6 +6,7 @@
  */
 import type { Failure } from '../../basics/errors.js';
 import type { CheckedOptions } from '../../data/options.js';
+import { areAmong } from '../../data/relay-set.js';
 import type { GossipStore } from '../../replicated-store.js';
 import { core } from './calls.js';
 import type { Device } from './device.js';
@@ -69,7 +70,7 @@ export class Replicas {
    */
   admission(relays: readonly string[]): CheckedOptions {
     const { token, relays: trusted } = this.options;
-    const isTrusted = token && relays.every((relay) => trusted?.includes(relay));
+    const isTrusted = token && areAmong(relays, trusted ?? []);
     return { ...this.options, ...(isTrusted ? { relays } : { relays: undefined, token: undefined }) };
   }
 

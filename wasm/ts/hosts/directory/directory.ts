@@ -53,7 +53,7 @@ const openDatabases = new Map<string, Promise<unknown>>();
 const LOCKED = 'another process has the store open; end that first';
 
 /** Opens the records of a store, or creates them. `path` is that of `folderOf`. */
-export async function openDirectory(path: string, store: string): Promise<RecordStore> {
+export async function openDirectory(path: string, store: string): Promise<LevelRecords> {
   // The same store may be closing in this process.
   await openDatabases.get(path);
   const level = await openLevel(path, store);
@@ -135,7 +135,7 @@ export async function removeDirectory(path: string, store: string): Promise<void
   await removeFolder(path);
 }
 
-function toRecordStore(path: string, level: Level, writeCount: number): RecordStore {
+function toRecordStore(path: string, level: Level, writeCount: number): LevelRecords {
   let resolveClosed = () => {};
   openDatabases.set(path, new Promise<void>((resolve) => (resolveClosed = resolve)));
   return new LevelRecords(level, path, writeCount, () => {

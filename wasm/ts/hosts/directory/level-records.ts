@@ -27,6 +27,9 @@ type Entry = [key: Uint8Array, record: Uint8Array];
 /** The key of the number of writes. It sorts before all keys of the engine. */
 const WRITE_COUNT_KEY = new Uint8Array();
 
+/** The key of the store's settings. It sorts after all keys of the engine. */
+const SETTINGS_KEY = Uint8Array.of(255, 0);
+
 /** Returns the number of writes in a database. */
 export async function readWriteCount(level: Level): Promise<number> {
   // After a repair, only an iterator is sure to find the latest record of a key.
@@ -35,13 +38,15 @@ export async function readWriteCount(level: Level): Promise<number> {
   return key?.length === 0 ? Number(new TextDecoder().decode(digits)) : 0;
 }
 
-/** Implements `RecordStore`. */
+/** Implements `RecordStore` and `SettingsRecord`. */
 export class LevelRecords {
   readonly #level: Level;
   readonly #path: string;
   readonly #onClosed: () => void;
   #writeCount: number;
   #savingCount = Promise.resolve();
+  /** The last write. Two at once could store their counts in the wrong order. */
+  #writing: Promise<unknown> = Promise.resolve();
   #hasFailed = false;
   /**
    * The record that a failed write had for its guard's key. If only its `fsync` has failed, reads
@@ -68,7 +73,26 @@ export class LevelRecords {
     return (await this.#scan({ gt: WRITE_COUNT_KEY, lte: upto, reverse: true }, 1))[0];
   }
 
-  async write(
+  write(
+    guard: Uint8Array | undefined,
+    keys: readonly Uint8Array[],
+    values: readonly (Uint8Array | undefined)[],
+  ): Promise<boolean> {
+    const written = this.#writing.then(() => this.#write(guard, keys, values));
+    this.#writing = written.catch(() => {});
+    return written;
+  }
+
+  async readSettings(): Promise<string | undefined> {
+    const record = await this.#level.get(SETTINGS_KEY);
+    return record && new TextDecoder().decode(record);
+  }
+
+  async writeSettings(text: string): Promise<void> {
+    await this.write(undefined, [SETTINGS_KEY], [new TextEncoder().encode(text)]);
+  }
+
+  async #write(
     guard: Uint8Array | undefined,
     keys: readonly Uint8Array[],
     values: readonly (Uint8Array | undefined)[],
@@ -95,7 +119,8 @@ export class LevelRecords {
   }
 
   close(): void {
-    this.#reopening
+    this.#writing
+      .then(() => this.#reopening)
       .then(() => this.#level.close())
       .then(() => this.#savingCount)
       .then(this.#onClosed, this.#onClosed);

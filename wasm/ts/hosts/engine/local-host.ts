@@ -4,6 +4,8 @@ import type { Failure } from '../../basics/errors.js';
 import { andThen } from '../../basics/platform/and-then.js';
 import { Barrier } from '../../basics/platform/barrier.js';
 import { keepAlive } from '../../basics/platform/keep-alive.js';
+import type { SharedOptions } from '../../data/options.js';
+import { relaysOf } from '../../data/relay-set.js';
 import type { EngineEvent, WasmStore, WriteProgress } from '../../gossipstore.js';
 import { preconnect } from '../relays/preconnect.js';
 import { RelayAccess } from '../relays/relay-access.js';
@@ -28,19 +30,22 @@ import { StoreState } from '../requests/store-state.js';
 import { DurabilityGate } from './durability-gate.js';
 import { type Bindings, loadWasm } from './load.js';
 import { LoadQueue } from './load-queue.js';
-import { connect, hasRecoveryCopy, openEngine, untilReleased } from './open-engine.js';
+import { connect, freeSuperseded, hasRecoveryCopy, openEngine, untilReleased } from './open-engine.js';
 import { PendingReplies } from './pending-replies.js';
 import { Preview } from './preview.js';
 import { mustBeDurable, type ReadRequest, read } from './read.js';
 import { saveRecoveryCopy } from './recovery-copy.js';
 import { SlowReads } from './slow-reads.js';
 import { StatusReporter } from './status-reporter.js';
+import type { StoredSettings } from './stored-settings.js';
 import { UnfinishedFiles } from './unfinished-files.js';
 
 /** An open store of the engine, and the parts that last as long as it does. */
 interface Running {
   readonly store: WasmStore;
+  /** The request, completed by the stored settings. */
   readonly request: RequestOf<'open'>;
+  readonly settings: StoredSettings;
   readonly status: StatusReporter;
   readonly relays: RelayAccess;
   readonly files: UnfinishedFiles;
@@ -97,6 +102,11 @@ export class LocalHost implements StoreHost {
   /** The engine's store, until it is closed. */
   get engine(): WasmStore | undefined {
     return this.#running?.store;
+  }
+
+  /** The settings that the store runs with, until it is closed. */
+  get settings(): SharedOptions | undefined {
+    return this.#running && this.state && { ...this.#running.request, relays: relaysOf(this.state.status) };
   }
 
   get endedBy(): Failure | undefined {
@@ -283,14 +293,15 @@ export class LocalHost implements StoreHost {
     }
   }
 
-  async #open(request: RequestOf<'open'>): Promise<Calls['open']['reply']> {
-    preconnect(request);
+  async #open(given: RequestOf<'open'>): Promise<Calls['open']['reply']> {
+    preconnect(given);
     const bindings = await this.#load();
     const { signal } = this.#openAbort;
     // A tab that has ended while the engine was loading must not create the database.
     if (signal.aborted) throw SUPERSEDED;
-    const database = request.storage === 'indexeddb' ? await connect(request) : undefined;
-    const store = await openEngine(bindings, request, database, signal, (event) => this.#onEvent(event));
+    const database = given.storage === 'indexeddb' ? await connect(given) : undefined;
+    const onEvent = (event: EngineEvent) => this.#onEvent(event);
+    const { store, request, settings } = await openEngine(bindings, given, database, signal, onEvent);
     if (request.storage !== 'memory') this.#preview = await unlessDefect(Preview.open(store, this.#reportUnlessEnded));
     if (signal.aborted) {
       freeSuperseded(store);
@@ -303,7 +314,7 @@ export class LocalHost implements StoreHost {
     this.state = new StoreState({ ...opened, database: database?.identity, revision: 0, presences: [] });
     const relays = new RelayAccess(store, request, this.state);
     const files = new UnfinishedFiles();
-    this.#start({ store, request, status, relays, files, keepAlives: new Set(), presenceVersion: 0 });
+    this.#start({ store, request, settings, status, relays, files, keepAlives: new Set(), presenceVersion: 0 });
     this.#unsubscribeDefects = onDefect((failure) => this.#fail(failure));
     this.#afterLoad(() => this.#preview?.start());
     this.#afterLoad(updateRecoveryCopy);
@@ -530,11 +541,6 @@ export class LocalHost implements StoreHost {
   }
 }
 
-function updateRecoveryCopy({ store, request }: Running): void {
-  if (hasRecoveryCopy(request)) saveRecoveryCopy(request.name, store.recoveryCopy());
-}
-
-function freeSuperseded(store: WasmStore): void {
-  store.supersede();
-  store.free();
+function updateRecoveryCopy({ store, request, settings }: Running): void {
+  if (hasRecoveryCopy(request)) saveRecoveryCopy(request.name, store.recoveryCopy(), JSON.stringify(settings));
 }

@@ -14,8 +14,9 @@ import { openDirectory, untilClosed } from '../directory/directory.js';
 import { unlessDefect } from '../requests/defects.js';
 import { STORAGE_LOST, toStorageFailure } from '../requests/failure.js';
 import type { Calls, RequestOf } from '../requests/host.js';
-import type { Bindings } from './load.js';
-import { loadRecoveryCopy } from './recovery-copy.js';
+import { type Bindings, loadWasm } from './load.js';
+import { loadRecoveryCopy, loadRecoverySettings } from './recovery-copy.js';
+import { applyOptions, DEFAULT_SETTINGS, type SettingsRecord, type StoredSettings } from './stored-settings.js';
 
 /**
  * Opens the database of a store in IndexedDB. A tab that has had the store open never creates it
@@ -34,23 +35,64 @@ export function findDatabase(name: string): Promise<OpenedDatabase | undefined> 
   return openDatabase(databaseName(name)).catch((error) => Promise.reject(toStorageFailure(error)));
 }
 
-/** @param superseded aborts when another tab has taken the store over */
+/**
+ * Opens a store with its stored settings, and stores those that the request changes.
+ * @param superseded aborts when another tab has taken the store over
+ * @returns the store, and the request with the settings that it runs with
+ */
 export async function openEngine(
   { WasmStore }: Bindings,
-  request: RequestOf<'open'>,
+  given: RequestOf<'open'>,
   database: OpenedDatabase | undefined,
   superseded: AbortSignal,
   onEvent: (event: EngineEvent) => void,
-): Promise<WasmStore> {
-  const { name, storage, simulation, takesOver = false } = request;
-  const recoveryCopy = hasRecoveryCopy(request) ? loadRecoveryCopy(name) : undefined;
+): Promise<{ store: WasmStore; request: RequestOf<'open'>; settings: StoredSettings }> {
+  const { name, storage, simulation, takesOver = false } = given;
+  const records = typeof storage === 'object' ? await openDirectory(storage.folder, name) : undefined;
+  // An account gives the options to each opening of its stores.
+  const record: SettingsRecord | undefined = name.startsWith(ACCOUNT_PREFIX) ? undefined : (database ?? records);
+  let stored: string | undefined;
+  let settings: StoredSettings;
+  const recovered = hasRecoveryCopy(given) ? loadRecoveryCopy(name) : undefined;
+  try {
+    stored = await record?.readSettings().catch((error) => Promise.reject(toStorageFailure(error)));
+    settings = applyOptions(stored ?? (recovered && loadRecoverySettings(name)) ?? DEFAULT_SETTINGS, given);
+  } catch (error) {
+    (database?.database ?? records)?.close();
+    throw error;
+  }
+  const connection = settings.connection ?? given.connection ?? given.defaultConnection ?? 'shared';
+  const request = { ...given, mailbox: settings.mailbox ?? true, connection };
   const needsToken = request.isInspection || request.token !== undefined;
   const files = request.files ?? (request.isInPassing ? Number.MAX_SAFE_INTEGER : undefined);
-  const options = { ...request, files, recoveryCopy, needsToken, stallFactor: stallFactor() };
-  if (simulation) return WasmStore.openSimulated(options, simulation.seed, simulation.environment.now(), onEvent);
-  if (database) return unlessDefect(WasmStore.openStored(options, database, takesOver, superseded, onEvent));
-  if (typeof storage === 'string') return WasmStore.open(options, onEvent);
-  return unlessDefect(WasmStore.openRecords(options, await openDirectory(storage.folder, name), onEvent));
+  const options = { ...request, files, recoveryCopy: recovered, needsToken, stallFactor: stallFactor() };
+  const open = () => {
+    if (simulation) return WasmStore.openSimulated(options, simulation.seed, simulation.environment.now(), onEvent);
+    if (database) return unlessDefect(WasmStore.openStored(options, database, takesOver, superseded, onEvent));
+    return records ? unlessDefect(WasmStore.openRecords(options, records, onEvent)) : WasmStore.open(options, onEvent);
+  };
+  const store = await open();
+  // Only now, because an opening that the engine refuses must change nothing.
+  const text = JSON.stringify(settings);
+  if (text !== (stored ?? DEFAULT_SETTINGS) && !superseded.aborted) {
+    await record?.writeSettings(text).catch((error) => {
+      freeSuperseded(store);
+      throw toStorageFailure(error);
+    });
+  }
+  return { store, request, settings };
+}
+
+/** Rejects if the engine would refuse these relays. Only it can parse their addresses. */
+export async function checkRelays(relays: readonly string[]): Promise<void> {
+  const { WasmStore } = await loadWasm();
+  freeSuperseded(WasmStore.open({ name: 'relays', relays, disconnected: true }, () => {}));
+}
+
+/** Frees a store at once. It writes and sends nothing more. */
+export function freeSuperseded(store: WasmStore): void {
+  store.supersede();
+  store.free();
 }
 
 /**

@@ -7,8 +7,10 @@
  * rest when the user clears the site's data.
  */
 import { isServer } from '../../basics/platform/server.js';
+import { DEFAULT_SETTINGS } from './stored-settings.js';
 
 const PREFIX = 'gossipstore/';
+const SETTINGS_PREFIX = 'gossipstore:settings/';
 
 /** Node and Deno have one, too. It would put the secrets of a store in memory on disk. */
 function pageStorage(): Storage | undefined {
@@ -20,13 +22,12 @@ function pageStorage(): Storage | undefined {
  * open.
  */
 export function loadRecoveryCopy(name: string): string | undefined {
-  try {
-    return pageStorage()?.getItem(PREFIX + name) ?? undefined;
-  } catch {
-    // A browser that stores nothing for the page throws on access. The store opens without the
-    // copy.
-    return undefined;
-  }
+  return load(PREFIX + name);
+}
+
+/** Returns the stored settings that belong to the recovery copy, unless they are the defaults. */
+export function loadRecoverySettings(name: string): string | undefined {
+  return load(SETTINGS_PREFIX + name);
 }
 
 /** Returns the names of the stores that have a recovery copy. */
@@ -49,11 +50,13 @@ export function isRecoveryCopyGone(name: string): boolean {
   }
 }
 
-/** Saves the recovery copy of a store. */
-export function saveRecoveryCopy(name: string, copy: string): void {
-  if (loadRecoveryCopy(name) === copy) return;
+/** Saves the recovery copy of a store, and the record of its settings. */
+export function saveRecoveryCopy(name: string, copy: string, settings: string): void {
   try {
-    pageStorage()?.setItem(PREFIX + name, copy);
+    // The settings first, so that no copy restores a store without them.
+    if (settings === DEFAULT_SETTINGS) pageStorage()?.removeItem(SETTINGS_PREFIX + name);
+    else pageStorage()?.setItem(SETTINGS_PREFIX + name, settings);
+    if (loadRecoveryCopy(name) !== copy) pageStorage()?.setItem(PREFIX + name, copy);
   } catch {
     // The quota is exhausted. The store works without the copy.
   }
@@ -63,7 +66,18 @@ export function saveRecoveryCopy(name: string, copy: string): void {
 export function deleteRecoveryCopy(name: string): void {
   try {
     pageStorage()?.removeItem(PREFIX + name);
+    pageStorage()?.removeItem(SETTINGS_PREFIX + name);
   } catch {
     // If `localStorage` cannot be accessed, `loadRecoveryCopy` finds nothing there either.
+  }
+}
+
+function load(key: string): string | undefined {
+  try {
+    return pageStorage()?.getItem(key) ?? undefined;
+  } catch {
+    // A browser that stores nothing for the page throws on access. The store opens without the
+    // copy.
+    return undefined;
   }
 }

@@ -1,6 +1,7 @@
 /** The page's part in reaching relays: tokens, HTTP for mailboxes, and changes of the network. */
 
 import { onNetworkChange } from '../../basics/platform/network-changes.js';
+import { areSameRelays, relaysOf } from '../../data/relay-set.js';
 import type { WasmStore } from '../../gossipstore.js';
 import type { Admission, RequestOf } from '../requests/host.js';
 import type { StoreState } from '../requests/store-state.js';
@@ -34,7 +35,7 @@ export class RelayAccess {
 
   /** Takes tokens from this source from now on, if they are meant for the store's relays. */
   setAdmission({ token, relays }: Admission): void {
-    if (!token || JSON.stringify(relays) !== JSON.stringify(this.#request.relays)) return;
+    if (!token || !relays || !areSameRelays(relays, relaysOf(this.#state.status))) return;
     if (token === this.tokens?.provider) this.tokens.refresh();
     else {
       this.tokens?.end();

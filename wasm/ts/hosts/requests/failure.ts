@@ -27,14 +27,14 @@ export const SUPERSEDED: Failure = { code: 'Superseded', message: 'another tab h
 
 const DEBUG_HINT = "For details, add the line `import '@gossipstore/core/debug';` to your app and look at the console.";
 
-/** Converts an error of IndexedDB or of Web Locks. */
+/** Converts an error of IndexedDB, of Web Locks or of LevelDB. */
 export function toStorageFailure(error: unknown): Failure {
   const detail = `${nameOf(error)}: ${(error as Error | undefined)?.message}`;
   if (isForbidden(error)) {
     const message = `the browser refuses to store anything for this page; allow cookies and site data for it (${detail})`;
     return { code: 'StorageRefused', message, cause: error };
   }
-  if (nameOf(error) === 'QuotaExceededError') {
+  if (nameOf(error) === 'QuotaExceededError' || (error as { code?: string } | undefined)?.code === 'ENOSPC') {
     return { code: 'QuotaExceeded', message: 'the storage is full; free disk space', cause: error };
   }
   return { ...storageUnavailable(detail), cause: error };

@@ -43,7 +43,7 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
  * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
  * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 35;
+export const TABS_VERSION = 36;
 
 import type { Place } from '../directory/place.js';
 
@@ -100,13 +100,14 @@ export interface Calls {
       /** The name that the application sees, if that is another. */
       label?: string | undefined;
       storage: Place;
-      /** Whether relays may keep encrypted copies. Default: `true`. */
+      /** Whether relays may keep encrypted copies. Default: as stored. */
       mailbox?: boolean | undefined;
       token?: TokenProvider | undefined;
       /** Whether the store is opened only to look at its state, and so stays offline. */
       isInspection?: boolean | undefined;
       /** See `EngineSettings`. */
       isInPassing?: boolean | undefined;
+      defaultConnection?: StoreOptions['connection'];
       /**
        * Whether to take the store over from a tab that may still have it open. That tab can no
        * longer write afterwards.
@@ -135,8 +136,8 @@ export interface Calls {
     };
   };
   /**
-   * Changes options that all tabs share. The store is reopened with them, unless it is in memory
-   * only.
+   * Takes the checked options of a later opening. Tabs reopen the store if those change its settings,
+   * and reply after that. Any other host takes only the token.
    */
   configure: { request: SharedOptions & Admission; reply: undefined };
   /**

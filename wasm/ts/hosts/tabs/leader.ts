@@ -1,10 +1,11 @@
 import { type Failure, isStorageFailure } from '../../basics/errors.js';
+import { changedOption } from '../../data/options.js';
 import { LocalHost } from '../engine/local-host.js';
 import { type HostEvent, TABS_VERSION } from '../requests/host.js';
 import type { Announcement, ToFollower, ToLeader } from './messages.js';
 import type { TabId } from './names.js';
 import type { OutgoingCall } from './outbox.js';
-import { areEqual, mergeSettings, type Settings } from './settings.js';
+import { mergeSettings, NO_SETTINGS, type Settings } from './settings.js';
 import { isVisible, randomNumber, type Tab } from './tab.js';
 import { isEndOfTerm, TabServer } from './tab-server.js';
 
@@ -31,7 +32,7 @@ export class Leader {
 
   constructor(tab: Tab) {
     this.#tab = tab;
-    this.#settings = tab.settings;
+    this.#settings = mergeSettings(tab.settings, tab.state ? NO_SETTINGS : tab.requested);
     globalThis.document?.addEventListener('visibilitychange', this.#handOverIfHidden);
     globalThis.document?.addEventListener('freeze', this.#onFreeze);
   }
@@ -67,6 +68,7 @@ export class Leader {
       return;
     }
     if (this.#hasEnded) return;
+    tab.settings = mergeSettings(this.#settings, tab.settings);
     tab.hasEngine = true;
     tab.hasFailedToLead = false;
     if (tab.state) this.host.restorePresences(tab.state);
@@ -114,7 +116,7 @@ export class Leader {
 
   /** Reopens the store if the tab has newer options than those with which it is open. */
   applySettings(): void {
-    if (this.#server && !areEqual(this.#settings, this.#tab.settings)) void this.#reopen(this.#server);
+    if (this.#server && changedOption(this.#settings, this.#tab.settings)) void this.#reopen(this.#server);
     else if (this.#server) this.host.setAdmission(this.#tab.admission ?? {});
   }
 

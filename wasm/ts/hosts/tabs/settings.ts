@@ -1,6 +1,7 @@
 /**
  * The options that all tabs of a browser share, because only the leader opens the store. The latest
- * setting of each option wins.
+ * setting of each option wins. Tabs share only values that an engine has accepted, so that a
+ * mistake in one tab cannot end the store in the others.
  */
 import { SHARED_OPTIONS, type SharedOptions } from '../../data/options.js';
 
@@ -8,6 +9,9 @@ export interface Settings extends SharedOptions {
   /** When a tab last set one of them, in milliseconds since 1970. */
   readonly updatedAt: number;
 }
+
+/** The settings of a tab that has neither opened the store nor heard of a leader. */
+export const NO_SETTINGS: Settings = { updatedAt: 0 };
 
 export function toSettings(options: SharedOptions): Settings {
   return { updatedAt: Date.now(), ...Object.fromEntries(SHARED_OPTIONS.map((name) => [name, options[name]])) };
@@ -20,9 +24,4 @@ export function mergeSettings(a: Settings, b: Settings): Settings {
     updatedAt: newer.updatedAt,
     ...Object.fromEntries(SHARED_OPTIONS.map((name) => [name, newer[name] ?? older[name]])),
   };
-}
-
-/** Returns whether two settings are equal. If not, the store has to be reopened. */
-export function areEqual(a: Settings, b: Settings): boolean {
-  return SHARED_OPTIONS.every((name) => JSON.stringify(a[name]) === JSON.stringify(b[name]));
 }

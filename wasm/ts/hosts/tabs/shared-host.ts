@@ -13,6 +13,7 @@
 import type { Failure } from '../../basics/errors.js';
 import { engineChoice } from '../../basics/platform/engine-choice.js';
 import { onPageRestored } from '../../basics/platform/page-cache.js';
+import { changedOption } from '../../data/options.js';
 import type { Status } from '../../gossipstore.js';
 import type { LocalHost } from '../engine/local-host.js';
 import { hasRecoveryCopy } from '../engine/open-engine.js';
@@ -24,6 +25,7 @@ import {
   isNotice,
   type Reply,
   type Request,
+  type RequestOf,
   type StoreHost,
   TABS_VERSION,
 } from '../requests/host.js';
@@ -32,7 +34,7 @@ import { StoreState } from '../requests/store-state.js';
 import { Follower, PING_INTERVAL_MS } from './follower.js';
 import { Leader } from './leader.js';
 import type { Announcement } from './messages.js';
-import { areEqual, mergeSettings, toSettings } from './settings.js';
+import { mergeSettings, toSettings } from './settings.js';
 import { missingFeature } from './support.js';
 import { Tab } from './tab.js';
 
@@ -111,14 +113,8 @@ export class SharedHost implements StoreHost {
     if (!tab || !role || this.#failure === OUTDATED)
       return isNotice(request) ? Promise.resolve() : Promise.reject(this.#failure);
     switch (request.call) {
-      case 'configure': {
-        const before = tab.settings;
-        tab.settings = mergeSettings(before, toSettings(request));
-        tab.setAdmission(request);
-        if (role instanceof Leader || !areEqual(before, tab.settings)) role.applySettings();
-        this.#alert(tab);
-        return Promise.resolve();
-      }
+      case 'configure':
+        return this.#configure(tab, role, request);
       case 'watch':
         tab.watched = request.prefixes;
         role.syncWatched();
@@ -131,6 +127,18 @@ export class SharedHost implements StoreHost {
         if (role instanceof Follower) this.#alert(tab);
         return tab.outbox.call(request);
     }
+  }
+
+  async #configure(tab: Tab, role: Leader | Follower, request: RequestOf<'configure'>): Promise<void> {
+    const isChanged = changedOption(tab.settings, request) !== undefined;
+    // Later than all known settings, also if the clock has been set back.
+    const updatedAt = Math.max(Date.now(), tab.settings.updatedAt + 1);
+    tab.settings = mergeSettings(tab.settings, { ...toSettings(request), updatedAt });
+    tab.setAdmission(request);
+    if (role instanceof Leader || isChanged) role.applySettings();
+    this.#alert(tab);
+    // Only the reopened store answers.
+    if (isChanged) await tab.outbox.call({ call: 'status' });
   }
 
   #open(request: OpenRequest): Promise<OpenReply> {

@@ -4,7 +4,7 @@ import type { StoreState } from '../requests/store-state.js';
 import { Leadership, type LeadershipEvents } from './leadership.js';
 import { type Announcement, TabChannel, type ToFollower, type ToLeader } from './messages.js';
 import { Outbox } from './outbox.js';
-import { type Settings, toSettings } from './settings.js';
+import { NO_SETTINGS, type Settings, toSettings } from './settings.js';
 
 type OpenRequest = Calls['open']['request'];
 
@@ -38,8 +38,10 @@ export class Tab {
   readonly leadership: Leadership;
   /** The calls of this tab that are not answered yet. */
   readonly outbox = new Outbox(this.id);
-  /** The newest options that this tab knows. */
-  settings: Settings;
+  /** The options of `request`. They are unchecked, and count only if this tab leads at first. */
+  readonly requested: Settings;
+  /** The newest checked options that this tab knows. */
+  settings = NO_SETTINGS;
   /**
    * This tab's token, with the relays that may see it. When this tab leads, these relays override
    * those in `settings`, so that the options of another tab cannot send the token to other relays.
@@ -66,7 +68,7 @@ export class Tab {
   constructor(request: OpenRequest, events: TabEvents) {
     this.request = request;
     this.events = events;
-    this.settings = toSettings(request);
+    this.requested = toSettings(request);
     this.setAdmission(request);
     this.tabChannel = new TabChannel(request.name, this.id, events.onAnnouncement, events.onMessage);
     this.leadership = new Leadership(request.name, this.id, events);

@@ -2,6 +2,7 @@
 import { checkOptions } from '../../basics/check.js';
 import type { GossipStoreError } from '../../basics/errors.js';
 import { checkOpen, type EngineOptions, type OpenOptions, type StorageOption } from '../../data/options.js';
+import { relaysOf } from '../../data/relay-set.js';
 import { type Place, placeOf } from '../../hosts/directory/place.js';
 import { loadWasm } from '../../hosts/engine/load.js';
 import { findDatabase } from '../../hosts/engine/open-engine.js';
@@ -74,8 +75,8 @@ async function summarize(name: string, place: Place): Promise<Omit<ListedStore, 
   }
   return inspect(name, place, async ({ host }) => {
     const adding = await host.call({ call: 'addingFiles' });
-    const { pending, relays } = await host.call({ call: 'status' });
-    return { pending: pending + adding, relays: relays.map(({ address }) => address) };
+    const status = await host.call({ call: 'status' });
+    return { pending: status.pending + adding, relays: relaysOf(status) };
   });
 }
 

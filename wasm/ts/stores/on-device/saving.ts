@@ -11,7 +11,7 @@ const STALL_TIMEOUT_MS = 5_000;
 
 /** The status does not tell an erased mailbox from a relay that keeps none. */
 const NO_MAILBOX =
-  'the store has no mailbox: use a relay that keeps them, or after `eraseMailbox`, write to the store again';
+  'the store has no mailbox: open it with `mailbox: true` and a relay that keeps them, or after `eraseMailbox`, write to the store again';
 
 type Host = Pick<StoreHost, 'call' | 'subscribe'>;
 

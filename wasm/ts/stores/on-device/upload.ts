@@ -2,6 +2,7 @@
 import { checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../../basics/check.js';
 import { hasCopy } from '../../calls/synced.js';
 import { type CheckedOptions, checkOpen, type OpenOptions, type TokenProvider } from '../../data/options.js';
+import { areAmong } from '../../data/relay-set.js';
 import { placeOf } from '../../hosts/directory/place.js';
 import { toError, toFailure } from '../../hosts/requests/failure.js';
 import type { Status } from '../../hosts/requests/status.js';
@@ -15,7 +16,7 @@ const CONCURRENCY = 4;
 
 const OPEN_OPTIONS = ['storage', 'connection', 'ice', 'wasm'] as const;
 
-/** `storage`, `ice` and `connection` are as in `open`. */
+/** `storage`, `ice` and `connection` are as in `open`. A store with its own connection keeps it. */
 export interface UploadOptions extends Pick<OpenOptions, (typeof OPEN_OPTIONS)[number]> {
   /** As in `open`. It is used for the stores whose relays are all among `relays`. */
   token?: TokenProvider | undefined;
@@ -28,10 +29,7 @@ export interface UploadOptions extends Pick<OpenOptions, (typeof OPEN_OPTIONS)[n
    * mailboxes that a relay has lost. Default: `false`.
    */
   verify?: boolean | undefined;
-  /**
-   * The stores to upload. Default: all. Name them if you open some with `mailbox: false` or with
-   * `connection: 'own'`, because stores do not remember those options.
-   */
+  /** The stores to upload. Default: all. */
   names?: readonly string[] | undefined;
   /** Called at the start and after each store, with the numbers of stores. */
   onProgress?: ((done: number, total: number) => void) | undefined;
@@ -100,10 +98,11 @@ async function uploadOne(
     const place = await placeOf(name, storage);
     // Opening would create it again.
     if ((await holdingOf(name, place)) !== 'data') return 'the store was deleted';
-    const isTrusted = relays.every((relay) => options.relays?.includes(relay));
+    const isTrusted = areAmong(relays, options.relays ?? []);
     const own = isTrusted ? { ...options, name, relays } : { ...options, name, relays: undefined, token: undefined };
     // A store that this page has open keeps its options.
-    const { host } = await acquire(isOpen(name, place) ? checkOpen(name, { storage }) : { ...own, isInPassing: true });
+    const passing = { isInPassing: true, connection: undefined, defaultConnection: options.connection };
+    const { host } = await acquire({ ...(isOpen(name, place) ? checkOpen(name, { storage }) : own), ...passing });
     try {
       return await whyUnsaved(host, (status) => isSaved(status, verifies), signal);
     } finally {

@@ -7,11 +7,13 @@ import type { Failure } from '../../basics/errors.js';
 import { isServer } from '../../basics/platform/server.js';
 import { flush } from '../../calls/scheduler.js';
 import type { WriteGroup } from '../../calls/write-group.js';
-import type { CheckedOptions } from '../../data/options.js';
+import { type CheckedOptions, changedOption } from '../../data/options.js';
+import { areAmong, relaysOf } from '../../data/relay-set.js';
 import { ACCOUNT_PREFIX } from '../../data/values/account-names.js';
 import { type Place, placeOf } from '../../hosts/directory/place.js';
 import { loadWasm } from '../../hosts/engine/load.js';
 import { LocalHost } from '../../hosts/engine/local-host.js';
+import { checkRelays } from '../../hosts/engine/open-engine.js';
 import { FORGOTTEN } from '../../hosts/requests/failure.js';
 import type { Request, Simulation } from '../../hosts/requests/host.js';
 import { shortestPrefixes } from '../../hosts/requests/prefixes.js';
@@ -124,6 +126,18 @@ function keyOf(place: Place, name: string): string {
   return typeof place === 'string' ? `${place}/${name}` : place.folder;
 }
 
+/** Rejects if the open store is not that of a request's invitation or secret. */
+async function checkIdentity(request: OpenRequest, { opened }: StoreState, isShared: boolean): Promise<void> {
+  const { name, invitation, secret } = request;
+  const { store, me } = opened;
+  const isOtherMember =
+    isShared && secret !== undefined && !(await loadWasm()).isSecretOf(secret, me, store, name, invitation);
+  if (!isOtherMember && (request.store ?? store) === store) return;
+  const remedy = 'give this one another name';
+  const message = `a store named \`${name}\` is open, and it is not the store of the invitation or secret; ${remedy}`;
+  throw { code: 'NameTaken', message } satisfies Failure;
+}
+
 class OpenStore {
   host: EngineHost;
   /** See `Destination`. */
@@ -141,6 +155,8 @@ class OpenStore {
   #unregister = () => {};
   /** The openings, each with the prefixes that it watches. */
   readonly #openings = new Map<Opening, readonly string[]>();
+  /** The package's own openings, each with the callbacks that wait for its end. */
+  readonly #passing = new Map<Opening, (() => void)[]>();
 
   /** @param onClosed removes the store from the list */
   constructor(request: OpenRequest, onClosed: () => void) {
@@ -161,27 +177,24 @@ class OpenStore {
     // Added before the first `await`. Otherwise another opening could close the store before this
     // one has it.
     this.#openings.set(opening, []);
+    if (request.isInPassing) this.#passing.set(opening, []);
     const { state, presence } = await this.#opened;
-    const { invitation, memberName, secret } = request;
-    const { store, me } = state.opened;
+    const { invitation, memberName } = request;
     const isShared = request !== this.#request || state.status.tab === 'follower';
-    const isOtherMember =
-      isShared && secret !== undefined && !(await loadWasm()).isSecretOf(secret, me, store, request.name, invitation);
-    if (isOtherMember || (request.store ?? store) !== store) {
-      await this.release(opening);
-      const remedy = 'give this one another name';
-      const message = `a store named \`${request.name}\` is open, and it is not the store of the invitation or secret; ${remedy}`;
-      throw { code: 'NameTaken', message } satisfies Failure;
+    const [passing] = this.#passing.values();
+    if (isShared && passing && !request.isInPassing && this.#refusedOption(request)) {
+      // The package has the store open for a moment, which is no fault of this call.
+      await Promise.all([new Promise<void>((resolve) => passing.push(resolve)), this.release(opening)]);
+      while (deletions.has(request.name)) await deletions.get(request.name);
+      return share(request);
     }
-    // The tabs of a browser restart the engine with new relays. A process has nobody to do that.
-    const hasRelay = (relay: string) => state.status.relays.some(({ address }) => address === relay.trim());
-    const isOwnRequest = !request.name.startsWith(ACCOUNT_PREFIX) && request !== this.#request;
-    if (this.host instanceof LocalHost && isOwnRequest && request.relays?.every(hasRelay) === false) {
+    try {
+      await checkIdentity(request, state, isShared);
+      if (isShared && !request.isInspection) await this.#configure(opening, request, state);
+    } catch (error) {
       await this.release(opening);
-      const message = `the store \`${request.name}\` is open without these relays; close it first`;
-      throw { code: 'InvalidOptions', message } satisfies Failure;
+      throw error;
     }
-    if (request !== this.#request && !request.isInspection) await opening.call({ ...request, call: 'configure' });
     if (isShared && (invitation ?? memberName) !== undefined) {
       // It fails only if the store has ended, which the next call reports.
       const introduced = opening.call({ call: 'introduce', invitation, memberName }).catch(() => {});
@@ -202,6 +215,8 @@ class OpenStore {
    */
   release(opening: Opening): Promise<string | undefined> | undefined {
     this.#openings.delete(opening);
+    for (const onEnded of this.#passing.get(opening) ?? []) onEnded();
+    this.#passing.delete(opening);
     if (this.#openings.size > 0) {
       this.#watchAll();
       return undefined;
@@ -218,6 +233,29 @@ class OpenStore {
     if (this.host instanceof SharedHost) await end();
     const [opened] = await Promise.allSettled([this.#opened]);
     if (opened.status === 'fulfilled') await end();
+  }
+
+  /** Applies the settings of a later opening. If it rejects, it has changed nothing. */
+  async #configure(opening: Opening, request: OpenRequest, { status }: StoreState): Promise<void> {
+    const option = this.#refusedOption(request);
+    if (option) {
+      const message = `the store \`${request.name}\` is open with another value of \`${option}\`; leave that out, or close it first`;
+      throw { code: 'InvalidOptions', message } satisfies Failure;
+    }
+    const { relays = [] } = request;
+    if (this.host instanceof SharedHost && !areAmong(relays, relaysOf(status))) await checkRelays(relays);
+    await opening.call({ ...request, call: 'configure' });
+  }
+
+  /**
+   * Returns the name of an option that cannot be applied. The tabs of a browser restart the engine
+   * with new settings, and nothing else does.
+   */
+  #refusedOption(request: OpenRequest): string | undefined {
+    // An account opens its stores at any time, so their first opening is not the application's.
+    if (!(this.host instanceof LocalHost) || request.name.startsWith(ACCOUNT_PREFIX)) return undefined;
+    const { settings } = this.host;
+    return settings && changedOption(settings, request.isInPassing ? { relays: request.relays } : request);
   }
 
   #watchAll(): void {

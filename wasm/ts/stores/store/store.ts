@@ -139,7 +139,9 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * and `join`. The first call in a page fetches and starts the engine.
    *
    * It may be called again while the store is open, opening or closing: all openings of a name in a
-   * page share one store. Close each of them; the store itself closes with the last.
+   * page share one store. Close each of them; the store itself closes with the last. In
+   * IndexedDB, the settings of a later call apply to all tabs. In memory or in a directory, a call
+   * with other settings rejects with `InvalidOptions`.
    */
   static async open<S extends Schema = Schema>(
     name: string,

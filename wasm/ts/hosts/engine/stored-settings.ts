@@ -1,0 +1,46 @@
+/**
+ * The settings that a store remembers, so that they also hold when the package opens it. The engine
+ * stores the relays itself.
+ *
+ * They are a JSON object in the store's own database, which has only the values that differ from the
+ * defaults. A store without that record has the defaults. Unknown fields are kept.
+ */
+import type { Failure } from '../../basics/errors.js';
+import type { RequestOf } from '../requests/host.js';
+
+export interface StoredSettings {
+  readonly mailbox?: false | undefined;
+  readonly connection?: 'own' | undefined;
+}
+
+/** The place of the record. */
+export interface SettingsRecord {
+  readSettings(): Promise<string | undefined>;
+  /** Resolves when the record is durable. */
+  writeSettings(text: string): Promise<void>;
+}
+
+/** The record of a store with the defaults. */
+export const DEFAULT_SETTINGS = '{}';
+
+const DAMAGED: Failure = {
+  code: 'StorageUnreadable',
+  message: "the record of the store's settings is damaged; save the data with `rescue`",
+};
+
+/** Returns the stored settings, changed by the options that a request sets. */
+export function applyOptions(text: string, { mailbox, connection }: RequestOf<'open'>): StoredSettings {
+  return {
+    ...parse(text),
+    ...(mailbox !== undefined && { mailbox: mailbox ? undefined : false }),
+    ...(connection !== undefined && { connection: connection === 'own' ? 'own' : undefined }),
+  };
+}
+
+function parse(text: string): StoredSettings {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw DAMAGED;
+  }
+}
