@@ -108,6 +108,31 @@ it.each(['synced', 'forget', 'close'] as const)('rejects `%s` while an edit cann
   await failure('TooLarge', () => store.close());
 });
 
+it.each(['forget', 'leave', 'adopt'] as const)(
+  'rejects `%s` while another opening cannot store an edit',
+  async (method) => {
+    const relay = await new Relay().start();
+    onTestFinished(() => relay.destroy());
+    const device = relay.device();
+    const store = await GossipStore.join(await (await open(relay.device())).link(), { ...device, schema });
+    onTestFinished(() => store.close());
+    errorsOf(store);
+    await store.synced();
+    const { text } = await editor(store);
+    text.insert(0, 'x'.repeat(17 * 2 ** 20));
+    await failure('TooLarge', () => store.synced());
+    const other = await open(device, store.name);
+    const account = method === 'adopt' ? (await Account.create(device)).account : undefined;
+    onTestFinished(() => account?.close());
+    const remove = () => (method === 'adopt' ? account?.adopt(store.name) : other[method]());
+    expect((await failure('UnsavedWrites', remove)).message).toContain('an edit that cannot be stored');
+    text.delete(1, text.length - 1);
+    await store.synced();
+    await remove();
+    expect(store.signal.reason).toMatchObject({ code: 'Forgotten' });
+  },
+);
+
 it.each([
   ['close', 'TooLarge'],
   ['upload', 'UnsavedWrites'],

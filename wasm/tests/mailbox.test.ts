@@ -113,6 +113,10 @@ it('`forget` first gives a lost mailbox its file again', async () => {
   const ben = await GossipStore.join(link, relay.device());
   onTestFinished(() => ben.close());
   await ben.synced();
+  await ada.synced();
+  await ada.members.setRole(ben.me, 'admin');
+  await ada.synced();
+  await ben.synced();
   loseMailboxes(relay);
   await ben.synced();
   await ada.forget();
@@ -128,6 +132,74 @@ it('`forget` keeps a store that the relay has lost, and does not take again', as
   loseMailboxes(relay);
   await relay.start(['--max-mailbox-mib', '1']);
   await failure('UnsavedWrites', () => ada.forget());
+});
+
+it('`forget` of a closed store first gives a lost mailbox its data again', async () => {
+  const { relay, ada, link } = await start();
+  const device = relay.device();
+  const ben = await GossipStore.join(link, device);
+  await ben.set('key', 1);
+  await ben.synced();
+  await Promise.all([ada.close(), ben.close()]);
+  loseMailboxes(relay);
+  await GossipStore.forget(ben.name, { storage: device.storage });
+  expect(await GossipStore.list({ storage: device.storage })).toEqual([]);
+  const newcomer = await GossipStore.join(link, relay.device());
+  onTestFinished(() => newcomer.close());
+  await newcomer.synced();
+  expect(await newcomer.get('key')).toBe(1);
+});
+
+it.each(['open', 'closed'])('`forget` keeps a store that is %s while its mailbox cannot be asked', async (state) => {
+  const { relay, device, ada } = await start();
+  await ada.set('key', 1);
+  await ada.synced();
+  await (state === 'open' ? ada.disconnect() : ada.close().then(() => relay.stop()));
+  await failure('UnsavedWrites', () => GossipStore.forget('list', { storage: device.storage }));
+  expect(await (await open(device, 'list')).get('key')).toBe(1);
+});
+
+it('`forget` keeps the key of the only admin, also of a closed store that has not seen the members', async () => {
+  const { relay, device, ada, link } = await start();
+  await ada.close();
+  const ben = await GossipStore.join(link, relay.device());
+  onTestFinished(() => ben.close());
+  await ben.synced();
+  const { message } = await failure('UnsavedWrites', () => GossipStore.forget('list', { storage: device.storage }));
+  expect(message).toContain('only admin');
+  const again = await open(device, 'list');
+  await failure('UnsavedWrites', () => again.forget());
+  await again.members.setRole(ben.me, 'admin');
+  await again.forget();
+  await ben.synced();
+  await expect.poll(() => ben.status.access, { timeout: 5_000 }).toBe('admin');
+});
+
+it("`forget` lets the only admin go if the application has that member's secret", async () => {
+  const { relay } = await start();
+  const device = relay.device();
+  const ada = await open({ ...device, secret: new Uint8Array(randomBytes(32)) }, 'list');
+  const link = await ada.link();
+  await ada.synced();
+  const ben = await GossipStore.join(link, relay.device());
+  await ben.synced();
+  await Promise.all([ada.close(), ben.close()]);
+  await GossipStore.forget('list', { storage: device.storage });
+  expect(await GossipStore.list({ storage: device.storage })).toEqual([]);
+});
+
+it('`forget` gives its token only to the relays beside it', async () => {
+  const { relay, device, ada } = await start();
+  await ada.set('key', 1);
+  await ada.close();
+  const { storage } = device;
+  const token = vi.fn(() => Promise.reject(new Error('signed out')));
+  await failure('InvalidOptions', () => GossipStore.forget('list', { storage, token }));
+  await failure('UnsavedWrites', () => GossipStore.forget('list', { storage, token, relays: [relay.url] }));
+  expect(token).toHaveBeenCalled();
+  const other = vi.fn(() => 'token');
+  await GossipStore.forget('list', { storage, token: other, relays: ['ws://127.0.0.1:1'] });
+  expect(other).not.toHaveBeenCalled();
 });
 
 it('sends requests that pass a login and work in a Cloudflare Worker, and aborts them at `disconnect`', async () => {

@@ -131,13 +131,14 @@ describe('`forget`', () => {
     expect(await ben.get('k')).toBe(1);
   });
 
-  it('deletes a closed store whose writes another member has confirmed', async () => {
+  it('keeps a store whose writes were confirmed by a member that is gone', async () => {
     const storage = { directory: temporaryFolder() };
     const ada = await member({ storage }, 's');
     await ada.set('k', 1);
     await meet(ada, await member());
+    await failure('UnsavedWrites', () => ada.forget());
     await ada.close();
-    await GossipStore.forget('s', { storage });
-    expect((await member({ storage }, 's')).size).toBe(0);
+    await failure('UnsavedWrites', () => GossipStore.forget('s', { storage }));
+    expect((await member({ storage }, 's')).size).toBe(1);
   });
 });

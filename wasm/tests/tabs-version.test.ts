@@ -31,6 +31,7 @@ const HASHES: Record<number, string> = {
   34: '22434cb05e33fbf9',
   35: '22434cb05e33fbf9',
   36: 'c636a01d2a4dd11d',
+  37: 'bc997572b6abf349',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -2,6 +2,7 @@
 import type { Transaction } from '@gossipstore/core';
 import type { Page } from 'playwright-core';
 import { expect, it } from 'vitest';
+import type { Internals } from '../ts/stores/store/internals.js';
 import { emptyTab, freeze, get, loseLocks, open, role, set, tab } from './tabs.js';
 
 it('sums up concurrent increments by transactions in several tabs', async () => {
@@ -201,6 +202,22 @@ it('lists a store whose database is lost, so that it can be opened or forgotten'
     lost: expect.stringContaining('it was deleted'),
     areSame: [false, true],
   });
+});
+
+it('rejects `forget` while another tab, even a frozen one, has an edit that cannot be stored', async () => {
+  const [leader, typing] = [await tab(), await tab()];
+  const forget = () => leader.evaluate(() => stores.list?.forget().catch(({ message }) => message));
+  await typing.evaluate(async () => {
+    // These pages have no Yjs, which calls this after a failed write.
+    const { documents } = (stores.list as unknown as { internals: Internals }).internals;
+    documents.sourceOf({ collection: 'notes', id: 'r', field: 'body' }).addUnsaved(async () => {});
+    await stores.list?.get('k');
+  });
+  const resume = await freeze(typing);
+  expect(await forget()).toContain('an edit that cannot be stored');
+  await resume();
+  await typing.evaluate(() => stores.list?.close());
+  await expect.poll(forget).toBeUndefined();
 });
 
 it('rejects `forget` while a tab that does not respond has the database open', async () => {

@@ -37,9 +37,9 @@ export class StoragePane implements Pane {
     };
     const question =
       pending > 0
-        ? 'Delete from this device, and lose the writes that have no copy?'
-        : 'Delete from this device? A peer that was added here keeps no copy.';
-    const forget = () => store.forget({ discard: pending > 0 }).then(() => 'The store is deleted. Reload the page.');
+        ? 'Delete from this device, with the key of its member, and lose the writes that have no copy?'
+        : 'Delete from this device, with the key of its member? A peer that was added here keeps no copy.';
+    const forget = () => store.forget({ discard: true }).then(() => 'The store is deleted. Reload the page.');
     return html`<table><tbody>${Object.entries(facts).map(([name, fact]) => html`<tr><th scope="row">${name}</th><td>${fact}</td></tr>`)}</tbody></table>
       <p class="bar"><button @click=${() => run(save)}>Export</button> ${kind === 'app' ? confirm('Forget', question, forget) : nothing}</p>
       <label class="bar">Open an export, read-only <input type="file" @change=${openExport} /></label>`;

@@ -11,7 +11,7 @@ interface Store {
 
 interface Steps {
   open(options: { storage: unknown }): Promise<Store>;
-  forget(name: string, storage: unknown, discard: boolean): Promise<void>;
+  forget(name: string, storage: unknown, ...options: unknown[]): Promise<void>;
 }
 
 interface Fuse {
@@ -53,9 +53,9 @@ function step(storage: unknown): void {
 const steps = (GossipStore as unknown as { accounts: Steps }).accounts;
 const { open, forget } = steps;
 
-steps.forget = async (name, storage, discard) => {
+steps.forget = async (name, storage, ...options) => {
   step(storage);
-  return forget(name, storage, discard);
+  return forget(name, storage, ...options);
 };
 
 steps.open = async (options) => {

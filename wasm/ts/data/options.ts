@@ -130,8 +130,19 @@ export interface StoreOpener {
 /** Returns an encoded JSON Web Token with the claims `sub`, `aud` and `exp`. */
 export type TokenProvider = () => Promise<string> | string;
 
-export interface ForgetOptions extends EngineOptions, Pick<OpenOptions, 'storage'> {
-  /** Whether to delete the store even if some of its writes exist only on this device. */
+/** The options with which a call reaches the relays of stores that are not open. */
+export interface TokenOptions {
+  /** As in `open`. It is used for the stores whose relays are all among `relays`. */
+  token?: TokenProvider | undefined;
+  /** The relays that may see the token. Each store goes to its own relays, and keeps them. */
+  relays?: readonly string[] | undefined;
+}
+
+export interface ForgetOptions extends EngineOptions, TokenOptions, Pick<OpenOptions, 'storage'> {
+  /**
+   * Whether to delete the store even if some of its writes, or the key of its only admin, exist only
+   * on this device.
+   */
   discard?: boolean | undefined;
 }
 
@@ -193,6 +204,8 @@ interface EngineSettings {
   readonly isInPassing?: boolean | undefined;
   /** For such an opening: the connection, unless the store has its own. It is not stored. */
   readonly defaultConnection?: OpenOptions['connection'];
+  /** Whether the stored data is wanted, so that no empty store in memory may stand in for it. */
+  readonly isExisting?: boolean | undefined;
   readonly storageKey?: Uint8Array | undefined;
   readonly relays: readonly string[] | undefined;
   readonly ice: readonly CheckedIceServer[] | undefined;

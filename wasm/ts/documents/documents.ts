@@ -32,6 +32,8 @@ interface DocumentsStore extends Pick<DocumentSource, 'nameOf' | 'reportError'> 
   readonly watched: WatchedPrefixes;
   readonly files: FileSource;
   readonly presences: Presences;
+  /** Counts an edit for all openings of the store, until the returned function is called. */
+  readonly unstoredEdits: { add(): () => void };
 }
 
 let openingCount = 0;
@@ -40,7 +42,8 @@ export class Documents {
   readonly #store: DocumentsStore;
   readonly #number = ++openingCount;
   readonly #subscribers = new Map<DocumentSubscriber, DocumentPlace>();
-  readonly #unsaved = new Set<() => Promise<void>>();
+  /** The functions that repeat failed writes, each with its release from `unstoredEdits`. */
+  readonly #unsaved = new Map<() => Promise<void>, () => void>();
   /** The computed texts, each with the ids of its updates. The oldest comes first. */
   readonly #texts = new Map<string, { readonly ids: string[]; readonly text: string; readonly length: number }>();
   #cachedLength = 0;
@@ -89,7 +92,7 @@ export class Documents {
 
   sourceOf(place: DocumentPlace): DocumentSource {
     const { collection, id, field } = place;
-    const { writer, pending, status, watched, presences } = this.#store;
+    const { writer, pending, status, watched, presences, unstoredEdits } = this.#store;
     return {
       name: nameOf(place),
       get status() {
@@ -100,9 +103,11 @@ export class Documents {
       append: (update, compaction) => writer.writeDocument({ append: [collection, id, field, update, compaction] }),
       defer: (write) => pending.defer(write),
       addUnsaved: (save) => {
-        this.#unsaved.add(save);
+        const release = unstoredEdits.add();
+        this.#unsaved.set(save, release);
         status.setBlocked(true);
         return () => {
+          release();
           this.#unsaved.delete(save);
           status.setBlocked(this.#unsaved.size > 0);
         };
@@ -125,7 +130,7 @@ export class Documents {
   /** Repeats the writes that have failed, if there are any. Rejects if one still does. */
   save(): Promise<unknown> | undefined {
     if (this.#unsaved.size === 0) return undefined;
-    const saves = Array.from(this.#unsaved, (save) => save());
+    const saves = Array.from(this.#unsaved.keys(), (save) => save());
     return Promise.allSettled(saves).then(() => Promise.all(saves));
   }
 
@@ -146,6 +151,7 @@ export class Documents {
 
   end(error: GossipStoreError): void {
     for (const subscriber of this.#subscribers.keys()) subscriber.end(error);
+    for (const release of this.#unsaved.values()) release();
   }
 
   async #request(

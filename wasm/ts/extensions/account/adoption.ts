@@ -5,6 +5,7 @@
 import { GossipStoreError } from '../../basics/errors.js';
 import { relaysOf } from '../../data/relay-set.js';
 import type { GossipStore } from '../../replicated-store.js';
+import { whyUnstored } from '../../stores/on-device/saving.js';
 import { call, core, withStore } from './calls.js';
 import type { Session } from './session.js';
 import { whyNotInMailbox } from './sign-out.js';
@@ -20,10 +21,6 @@ export async function adopt(session: Session, tabs: Tabs, name: string, signal?:
       `this device has no store \`${name}\` outside the account; check the name`,
     );
   }
-  const upload = async (store: GossipStore) => {
-    const reason = await whyNotInMailbox(store, signal);
-    if (reason !== undefined) throw notAdopted(reason);
-  };
   const open = (relays?: string[]) =>
     core.open({
       ...core.checkOpen(name, { storage }),
@@ -47,7 +44,8 @@ export async function adopt(session: Session, tabs: Tabs, name: string, signal?:
       const listedName = session.isTaken(name) ? withSuffix(name, old.id) : name;
       return find() ?? session.add(listedName, relays, undefined, member);
     });
-    await upload(session.store);
+    const ofList = await whyNotInMailbox(session.store, signal);
+    if (ofList !== undefined) throw notAdopted(ofList);
     const needed = await vectorOf(old);
     await withStore(session.openEntry(entry), async (copy) => {
       await untilRead(copy, signal);
@@ -58,10 +56,12 @@ export async function adopt(session: Session, tabs: Tabs, name: string, signal?:
         throw notAdopted('its mailboxes do not give this member all of its data');
       }
     });
-    if (!isStranded) await upload(old);
-    return { ...entry, isStranded };
+    const unsaved = await (isStranded ? whyUnstored(old.internals) : whyNotInMailbox(old, signal));
+    if (unsaved !== undefined) throw notAdopted(unsaved);
+    // While it is open, so that the last check needs no new connection.
+    await core.forget(name, storage, isStranded, { isAdopted: true });
+    return entry;
   });
-  await core.forget(name, storage, entry.isStranded);
   await session.refresh();
   return session.entries.find(({ slot }) => slot === entry.slot) ?? entry;
 }

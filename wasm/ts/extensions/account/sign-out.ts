@@ -23,7 +23,7 @@ export async function whyNotInMailbox(
   accepts: (status: Status) => boolean = () => true,
 ): Promise<string | undefined> {
   await flush(store, signal);
-  return whyUnsaved(store.internals.statusSource, (status) => isInMailbox(status) && accepts(status), signal);
+  return whyUnsaved(store.internals, (status) => isInMailbox(status) && accepts(status), signal);
 }
 
 /** Waits for the calls of one opening, and stores the edits of its documents. */

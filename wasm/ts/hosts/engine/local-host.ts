@@ -311,7 +311,8 @@ export class LocalHost implements StoreHost {
     const status = new StatusReporter(store, request, (event) => this.#emit(event), this.#reportUnlessEnded);
     const { id, me, size } = store;
     const opened = { store: id, me, size, limits: bindings.limits(), status: status.read(), members: store.members() };
-    this.state = new StoreState({ ...opened, database: database?.identity, revision: 0, presences: [] });
+    const { hasAppSecret = false } = settings;
+    this.state = new StoreState({ ...opened, hasAppSecret, database: database?.identity, revision: 0, presences: [] });
     const relays = new RelayAccess(store, request, this.state);
     const files = new UnfinishedFiles();
     this.#start({ store, request, settings, status, relays, files, keepAlives: new Set(), presenceVersion: 0 });

@@ -11,6 +11,8 @@ import type { RequestOf } from '../requests/host.js';
 export interface StoredSettings {
   readonly mailbox?: false | undefined;
   readonly connection?: 'own' | undefined;
+  /** Whether the application has passed the member's `secret`, and so has a copy of its key. */
+  readonly hasAppSecret?: true | undefined;
 }
 
 /** The place of the record. */
@@ -29,11 +31,12 @@ const DAMAGED: Failure = {
 };
 
 /** Returns the stored settings, changed by the options that a request sets. */
-export function applyOptions(text: string, { mailbox, connection }: RequestOf<'open'>): StoredSettings {
+export function applyOptions(text: string, { mailbox, connection, secret }: RequestOf<'open'>): StoredSettings {
   return {
     ...parse(text),
     ...(mailbox !== undefined && { mailbox: mailbox ? undefined : false }),
     ...(connection !== undefined && { connection: connection === 'own' ? 'own' : undefined }),
+    ...(secret !== undefined && { hasAppSecret: true }),
   };
 }
 

@@ -43,7 +43,7 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
  * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
  * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 36;
+export const TABS_VERSION = 37;
 
 import type { Place } from '../directory/place.js';
 
@@ -107,6 +107,7 @@ export interface Calls {
       isInspection?: boolean | undefined;
       /** See `EngineSettings`. */
       isInPassing?: boolean | undefined;
+      isExisting?: boolean | undefined;
       defaultConnection?: StoreOptions['connection'];
       /**
        * Whether to take the store over from a tab that may still have it open. That tab can no
@@ -126,6 +127,8 @@ export interface Calls {
       me: string;
       /** The identity of the database, for a store in IndexedDB. */
       database?: string | undefined;
+      /** See `StoredSettings`. */
+      hasAppSecret: boolean;
       limits: Limits;
       status: Status;
       size: number;

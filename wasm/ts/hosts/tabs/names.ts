@@ -20,3 +20,8 @@ export function failoverLockName(store: string): string {
 export function tabName(store: string, tab: TabId): string {
   return `gossipstore:tab:${tab}/${store}`;
 }
+
+/** The lock that tabs share while they have an edit that could not be stored. */
+export function unstoredLockName(store: string): string {
+  return `gossipstore:unstored/${store}`;
+}

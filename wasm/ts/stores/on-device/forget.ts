@@ -1,39 +1,51 @@
 /** Deletes a store from this device, and from no other. */
 
-import { unlessAborted } from '../../basics/abort.js';
 import { invalidOptions } from '../../basics/check.js';
 import { GossipStoreError } from '../../basics/errors.js';
 import { databaseName, deleteDatabase, isForbidden, nameOf } from '../../basics/platform/databases.js';
-import { hasCopy, untilStatus } from '../../calls/synced.js';
-import type { StorageOption } from '../../data/options.js';
+import { hasCopy } from '../../calls/synced.js';
+import type { StorageOption, TokenOptions } from '../../data/options.js';
+import { relaysOf } from '../../data/relay-set.js';
+import { ACCOUNT_PREFIX } from '../../data/values/account-names.js';
+import type { MemberList } from '../../gossipstore.js';
 import { removeDirectory } from '../../hosts/directory/directory.js';
 import { type Place, placeOf } from '../../hosts/directory/place.js';
 import { deleteRecoveryCopy } from '../../hosts/engine/recovery-copy.js';
 import { toError, toFailure } from '../../hosts/requests/failure.js';
-import type { StoreHost } from '../../hosts/requests/host.js';
 import type { Status } from '../../hosts/requests/status.js';
 import type { Announcement } from '../../hosts/tabs/messages.js';
 import { storeName } from '../../hosts/tabs/names.js';
-import { endOpenings, inspect, isOpen, whileDeleting } from '../openings/open-stores.js';
+import { type AcquiredStore, endOpenings, inspect, isOpen, visit, whileDeleting } from '../openings/open-stores.js';
+import { admissionOf } from './admission.js';
 import { holdingOf } from './inventory.js';
-import { isBusy } from './saving.js';
+import { hasCurrentCopy, isInMailbox, whyUnsaved, whyUnstored } from './saving.js';
 
-/** How long to wait for writes that are on their way to a member or a mailbox, in milliseconds. */
-const SAVING_TIMEOUT_MS = 5_000;
+/** How long to wait for a mailbox or a member, in milliseconds. Openings of the store wait, too. */
+const CHECK_TIMEOUT_MS = 10_000;
+
+interface CheckOptions extends TokenOptions {
+  /** Whether an account has taken the store over, with the key of its member. */
+  readonly isAdopted?: boolean;
+}
 
 /**
- * Deletes a store, unless some of its writes exist only here. If the store is opened meanwhile,
- * that waits for the deletion.
+ * Deletes a store, unless something of it exists only here. If the store is opened meanwhile, that
+ * waits for the deletion.
  * @param storage the option, or the place of an open store
  */
-export function forget(store: string, storage: StorageOption | Place, discard: unknown): Promise<void> {
+export function forget(
+  store: string,
+  storage: StorageOption | Place,
+  discard: unknown,
+  options: CheckOptions = {},
+): Promise<void> {
   if (discard !== undefined && typeof discard !== 'boolean') {
     throw invalidOptions('forget', '`discard` must be true or false');
   }
   return whileDeleting(store, async () => {
     try {
       const place = await placeOf(store, storage);
-      if (!discard && (await holdingOf(store, place)) === 'data') await refuseUnsaved(store, place);
+      if (!discard && (await holdingOf(store, place)) === 'data') await refuseUnsaved(store, place, options);
       await remove(store, place);
     } catch (error) {
       throw toError(toFailure(error));
@@ -41,51 +53,50 @@ export function forget(store: string, storage: StorageOption | Place, discard: u
   });
 }
 
-async function refuseUnsaved(store: string, place: Place): Promise<void> {
+async function refuseUnsaved(name: string, place: Place, options: CheckOptions): Promise<void> {
   const remedy = 'or pass `{ discard: true }` to delete it nevertheless';
-  const wasOpen = isOpen(store, place);
-  const isSaved = await inspect(store, place, ({ host }) => untilSettled(host, wasOpen)).catch((error) => {
+  const check = async () => {
+    const needsToken = options.token && !isOpen(name, place);
+    const relays = needsToken && (await inspect(name, place, async ({ state }) => relaysOf(state.status)));
+    return visit(name, place, relays ? admissionOf(relays, options) : {}, (store) => whyNeeded(name, store, options));
+  };
+  const reason = await check().catch((error) => {
     const { code, message } = toFailure(error);
     throw { code, message: `the store was not deleted, because it may have unsaved writes: ${message}; ${remedy}` };
   });
-  if (isSaved) return;
-  const reason = 'no member or mailbox has confirmed all of its writes';
-  throw new GossipStoreError(
-    'UnsavedWrites',
-    `the store was not deleted, because ${reason}; await \`synced()\`, ${remedy}`,
-  );
+  if (reason) throw new GossipStoreError('UnsavedWrites', `the store was not deleted, because ${reason}, ${remedy}`);
 }
 
-/**
- * Returns whether all writes have a copy on another device or in a mailbox. If they are being sent,
- * or a mailbox is being read that may have lost them, waits a little for that.
- * @param wasOpen whether this page had the store open before `forget` was called
- */
-async function untilSettled(host: StoreHost, wasOpen: boolean): Promise<boolean> {
-  // A file that is still being added has no copy, and the status does not count it yet.
-  if (await host.call({ call: 'addingFiles' })) return false;
-  const signal = AbortSignal.timeout(SAVING_TIMEOUT_MS);
-  // A mailbox may have lost data that it has confirmed. The status of a flush ignores the writes
-  // that others make meanwhile.
-  const flush = host.call({ call: 'refreshMailboxes' }).then(() => host.call({ call: 'flushMailboxes' }));
-  const flushed = await unlessAborted(flush, signal).catch((error) => {
-    if (!signal.aborted) throw error;
+/** Returns the reason and its remedy, if this device has the only copy of something. */
+async function whyNeeded(name: string, store: AcquiredStore, { isAdopted }: CheckOptions): Promise<string | undefined> {
+  const checked = { statusSource: store.host, unstoredEdits: store.unstoredEdits };
+  const unstored = await whyUnstored(checked);
+  if (unstored) return unstored;
+  if (await isBlank(store)) return undefined;
+  const timeout = AbortSignal.timeout(CHECK_TIMEOUT_MS);
+  const unsaved = await whyUnsaved(checked, isAdopted ? isInMailbox : hasCurrentCopy, timeout).catch((error) => {
+    if (error !== timeout.reason) throw error;
+    return 'that takes too long';
   });
-  if (flushed && isKept(flushed)) return true;
-  // If the store was not open here and this tab is its leader, no other tab runs it. It is then
-  // open only for this check, which stays offline.
-  const isSettled = (status: Status) => signal.aborted || !isBusy(status) || (!wasOpen && status.tab === 'leader');
-  return isKept(await untilStatus(host, isSettled, signal));
+  if (unsaved) return `no member or mailbox confirms all of its writes (${unsaved}); await \`synced()\``;
+  const { opened } = store.state;
+  const isKeyElsewhere = isAdopted || opened.hasAppSecret || name.startsWith(ACCOUNT_PREFIX);
+  if (isKeyElsewhere || !isOnlyAdmin(opened.status, opened.members)) return undefined;
+  return 'this device has the key of its only admin, and nobody could invite or remove members again; make another member an admin';
 }
 
-/** While relays answer, a writer needs a present confirmation. Otherwise the last one counts. */
-function isKept(status: Status): boolean {
-  const { access, network, mailboxes, peers } = status;
-  const isOnline = network !== 'offline' && network !== 'connecting';
-  const canAsk = isOnline && mailboxes.length > 0 && (access === 'writer' || access === 'admin');
-  const isConfirmed =
-    mailboxes.some(({ state }) => state === 'saved') || peers.some(({ role, inSync }) => inSync && role !== 'reader');
-  return hasCopy(status) && (isConfirmed || !canAsk);
+/** Returns whether a store has no write, and cannot have members who depend on this device. */
+async function isBlank({ host, state }: AcquiredStore): Promise<boolean> {
+  const [vector, status] = await Promise.all([host.call({ call: 'vector' }), host.call({ call: 'status' })]);
+  const { members, invitations } = state.members;
+  const isShared = status.access === 'admin' && (members.length > 1 || invitations.length > 0);
+  return vector.length === 0 && hasCopy(status) && !isShared;
+}
+
+/** Returns whether this member is the only admin, and there are other members. */
+function isOnlyAdmin({ access }: Pick<Status, 'access'>, { members }: MemberList): boolean {
+  const present = members.filter(({ role }) => role !== 'left');
+  return access === 'admin' && present.length > 1 && present.filter(({ role }) => role === 'admin').length === 1;
 }
 
 /** Ends a store and deletes its data. One with the same name in another place stays. */

@@ -1,10 +1,13 @@
-/** Waiting for the uploads of a store. */
+/**
+ * Tells whether something exists only on this device. `forget`, `leave`, `signOut` and `adopt` all
+ * ask `whyUnsaved` before they delete anything.
+ */
 
 import { unlessAborted } from '../../basics/abort.js';
 import { accessErrors, isShutOut } from '../../calls/access.js';
-import { hasCopy, untilStatus } from '../../calls/synced.js';
-import type { StoreHost } from '../../hosts/requests/host.js';
+import { hasCopy, type StatusSource, untilStatus } from '../../calls/synced.js';
 import type { Status } from '../../hosts/requests/status.js';
+import type { UnstoredEdits } from '../openings/unstored-edits.js';
 
 /** How long a store may be offline or blocked before it is given up, in milliseconds. */
 const STALL_TIMEOUT_MS = 5_000;
@@ -13,15 +16,38 @@ const STALL_TIMEOUT_MS = 5_000;
 const NO_MAILBOX =
   'the store has no mailbox: open it with `mailbox: true` and a relay that keeps them, or after `eraseMailbox`, write to the store again';
 
-type Host = Pick<StoreHost, 'call' | 'subscribe'>;
+/** The parts of an opening that the check needs. */
+export interface CheckedStore {
+  readonly statusSource: StatusSource;
+  readonly unstoredEdits: UnstoredEdits;
+}
+
+/**
+ * Reads the mailboxes, and uploads. Returns the reason if the status does not become `isSaved`, or
+ * if any opening of any tab has something that the status does not count.
+ */
+export async function whyUnsaved(
+  store: CheckedStore,
+  isSaved: (status: Status) => boolean,
+  signal: AbortSignal | undefined,
+): Promise<string | undefined> {
+  return (await whyStalled(store.statusSource, isSaved, signal)) ?? whyUnstored(store);
+}
+
+/** Returns the reason if a write has not even reached the engine. */
+export async function whyUnstored({ statusSource, unstoredEdits }: CheckedStore): Promise<string | undefined> {
+  if (await statusSource.call({ call: 'addingFiles' })) return 'a file is still being added; try again later';
+  if (await unstoredEdits.exist()) return 'an open document, perhaps in another tab, has an edit that cannot be stored';
+  return undefined;
+}
 
 /**
  * Waits until all is saved, or until nothing has been on its way for `STALL_TIMEOUT_MS`. Returns
  * the reason if something is not saved then. It does not wait for writes that other members make
  * meanwhile.
  */
-export async function whyUnsaved(
-  host: Host,
+export async function whyStalled(
+  host: StatusSource,
   isSaved: (status: Status) => boolean,
   signal: AbortSignal | undefined,
 ): Promise<string | undefined> {
@@ -38,15 +64,25 @@ export async function whyUnsaved(
       status = (await unlessAborted(host.call({ call: 'flushMailboxes' }), signal)) ?? status;
     }
     if (isStalled(status)) {
-      if (status.relays.length === 0) return reasonOf(status);
+      if (status.relays.length + status.peers.length === 0) return reasonOf(status);
       const timeout = AbortSignal.timeout(STALL_TIMEOUT_MS);
       const moved = untilStatus(host, (status) => timeout.aborted || !isStalled(status), timeout);
       status = await unlessAborted(moved, signal);
       if (isStalled(status)) return reasonOf(status);
     }
-    if (!isSaved(status)) continue;
-    return (await host.call({ call: 'addingFiles' })) ? 'a file is still being added; try again later' : undefined;
+    if (isSaved(status)) return undefined;
   }
+}
+
+/**
+ * Returns whether somebody has all of a store now: a mailbox, or without mailboxes a linked writer.
+ * An earlier confirmation does not count, because its holder may have lost or deleted the data.
+ */
+export function hasCurrentCopy(status: Status): boolean {
+  const { access, mailboxes, peers } = status;
+  if (mailboxes.length > 0) return isInMailbox(status);
+  const isHeld = peers.some(({ role, inSync, unresponsive }) => role !== 'reader' && inSync && !unresponsive);
+  return hasCopy(status) && !isBusy(status) && (isHeld || access === 'reader' || isShutOut(access));
 }
 
 /**
@@ -64,7 +100,7 @@ export function isInMailbox({ pending, access, mailboxes, relays, storage }: Sta
 }
 
 /** Returns whether writes are on their way, or a mailbox is about to tell what it has. */
-export function isBusy(status: Status): boolean {
+function isBusy(status: Status): boolean {
   const { sync, network, mailboxes } = status;
   const isAsking = status.files.checking && mailboxes.some(({ state }) => state !== 'waiting');
   if (!hasCopy(status)) return sync === 'saving' || sync === 'checking' || isAsking;

@@ -1,12 +1,12 @@
 /** Sends the unsent writes of stores that the application has not opened. */
 import { checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../../basics/check.js';
 import { hasCopy } from '../../calls/synced.js';
-import { type CheckedOptions, checkOpen, type OpenOptions, type TokenProvider } from '../../data/options.js';
-import { areAmong } from '../../data/relay-set.js';
+import { type CheckedOptions, checkOpen, type OpenOptions, type TokenOptions } from '../../data/options.js';
 import { placeOf } from '../../hosts/directory/place.js';
 import { toError, toFailure } from '../../hosts/requests/failure.js';
 import type { Status } from '../../hosts/requests/status.js';
 import { acquire, isOpen } from '../openings/open-stores.js';
+import { admissionOf, checkTokenOptions } from './admission.js';
 import { findStores, holdingOf } from './inventory.js';
 import { describe, type ListedStore } from './list.js';
 import { whyUnsaved } from './saving.js';
@@ -17,13 +17,7 @@ const CONCURRENCY = 4;
 const OPEN_OPTIONS = ['storage', 'connection', 'ice', 'wasm'] as const;
 
 /** `storage`, `ice` and `connection` are as in `open`. A store with its own connection keeps it. */
-export interface UploadOptions extends Pick<OpenOptions, (typeof OPEN_OPTIONS)[number]> {
-  /** As in `open`. It is used for the stores whose relays are all among `relays`. */
-  token?: TokenProvider | undefined;
-  /**
-   * The relays that may see the token. Each store is uploaded to its own relays, and keeps them.
-   */
-  relays?: readonly string[] | undefined;
+export interface UploadOptions extends TokenOptions, Pick<OpenOptions, (typeof OPEN_OPTIONS)[number]> {
   /**
    * Whether to compare every store with its mailboxes, also if nothing is pending. That refills the
    * mailboxes that a relay has lost. Default: `false`.
@@ -47,9 +41,7 @@ export interface UploadResult {
 export async function upload(options: UploadOptions | undefined): Promise<UploadResult> {
   const all = [...OPEN_OPTIONS, 'token', 'relays', 'verify', 'names', 'onProgress', 'signal'] as const;
   const { names, verify, onProgress, signal, ...rest } = checkOptions('upload', options, all);
-  if ((rest.token === undefined) !== (rest.relays === undefined)) {
-    throw invalidOptions('upload', '`relays` names the relays that may see `token`; pass both, or neither');
-  }
+  checkTokenOptions('upload', rest);
   const checked = checkOpen('any', rest);
   const verifies = checkFlag('upload', 'verify', verify);
   if (names !== undefined && !Array.isArray(names)) throw invalidOptions('upload', '`names` must be an array');
@@ -98,13 +90,20 @@ async function uploadOne(
     const place = await placeOf(name, storage);
     // Opening would create it again.
     if ((await holdingOf(name, place)) !== 'data') return 'the store was deleted';
-    const isTrusted = areAmong(relays, options.relays ?? []);
-    const own = isTrusted ? { ...options, name, relays } : { ...options, name, relays: undefined, token: undefined };
+    const own = { ...options, name, ...admissionOf(relays, options) };
     // A store that this page has open keeps its options.
-    const passing = { isInPassing: true, connection: undefined, defaultConnection: options.connection };
-    const { host } = await acquire({ ...(isOpen(name, place) ? checkOpen(name, { storage }) : own), ...passing });
+    const passing = {
+      isInPassing: true,
+      isExisting: true,
+      connection: undefined,
+      defaultConnection: options.connection,
+    };
+    const { host, unstoredEdits } = await acquire({
+      ...(isOpen(name, place) ? checkOpen(name, { storage }) : own),
+      ...passing,
+    });
     try {
-      return await whyUnsaved(host, (status) => isSaved(status, verifies), signal);
+      return await whyUnsaved({ statusSource: host, unstoredEdits }, (status) => isSaved(status, verifies), signal);
     } finally {
       await host.call({ call: 'close' });
     }

@@ -15,7 +15,7 @@ import { loadWasm } from '../../hosts/engine/load.js';
 import { LocalHost } from '../../hosts/engine/local-host.js';
 import { checkRelays } from '../../hosts/engine/open-engine.js';
 import { FORGOTTEN } from '../../hosts/requests/failure.js';
-import type { Request, Simulation } from '../../hosts/requests/host.js';
+import type { Admission, Request, Simulation } from '../../hosts/requests/host.js';
 import { shortestPrefixes } from '../../hosts/requests/prefixes.js';
 import type { StoreState } from '../../hosts/requests/store-state.js';
 import { presenceId, toPresenceId } from '../../hosts/tabs/presence-id.js';
@@ -24,6 +24,7 @@ import { Presences } from '../../presence/presences.js';
 import { Opening } from './opening.js';
 import { ProblemLog } from './problem-log.js';
 import { type EngineHost, openStores } from './registry.js';
+import { UnstoredEdits } from './unstored-edits.js';
 
 type OpenRequest = Extract<Request, { call: 'open' }>;
 
@@ -38,7 +39,11 @@ export interface AcquiredStore {
   readonly shared: EngineHost;
   /** One object for all openings, because a page is present once. */
   readonly presence: Presences;
+  readonly unstoredEdits: UnstoredEdits;
 }
+
+/** The parts that all openings share. */
+type SharedParts = Pick<AcquiredStore, 'state' | 'presence' | 'unstoredEdits'>;
 
 /** The calls of `forget` in progress, by the names of their stores. */
 const deletions = new Map<string, Promise<unknown>>();
@@ -66,11 +71,25 @@ export function acquireSimulated(
 }
 
 /**
- * Opens a store that exists without changing its options, calls `look` with it, and closes it
- * again.
+ * Opens a store that exists, offline and without changing its options, calls `look` with it, and
+ * closes it again.
  */
-export async function inspect<T>(name: string, storage: Place, look: (store: AcquiredStore) => Promise<T>): Promise<T> {
-  const store = await share({ call: 'open', name, storage, isInspection: true });
+export function inspect<T>(name: string, storage: Place, look: (store: AcquiredStore) => Promise<T>): Promise<T> {
+  return lend({ call: 'open', name, storage, isExisting: true, isInspection: true }, look);
+}
+
+/** As `inspect`, but the store goes online. */
+export function visit<T>(
+  name: string,
+  storage: Place,
+  admission: Admission,
+  look: (store: AcquiredStore) => Promise<T>,
+): Promise<T> {
+  return lend({ call: 'open', name, storage, isExisting: true, isInPassing: true, ...admission }, look);
+}
+
+async function lend<T>(request: OpenRequest, look: (store: AcquiredStore) => Promise<T>): Promise<T> {
+  const store = await share(request);
   try {
     return await look(store);
   } finally {
@@ -149,7 +168,7 @@ class OpenStore {
   closing: Promise<unknown> | undefined;
   /** Resolves when the store is closed, or has failed to open. */
   readonly ended: Promise<void>;
-  readonly #opened: Promise<{ state: StoreState; presence: Presences }>;
+  readonly #opened: Promise<SharedParts>;
   /** The request with which the store was opened. */
   readonly #request: OpenRequest;
   #unregister = () => {};
@@ -178,7 +197,7 @@ class OpenStore {
     // one has it.
     this.#openings.set(opening, []);
     if (request.isInPassing) this.#passing.set(opening, []);
-    const { state, presence } = await this.#opened;
+    const { state, presence, unstoredEdits } = await this.#opened;
     const { invitation, memberName } = request;
     const isShared = request !== this.#request || state.status.tab === 'follower';
     const [passing] = this.#passing.values();
@@ -201,7 +220,7 @@ class OpenStore {
       // A name does not have to wait until the store is loaded.
       if (invitation !== undefined) await introduced;
     }
-    return { host: opening, state, place: request.storage, shared: this.host, presence };
+    return { host: opening, state, place: request.storage, shared: this.host, presence, unstoredEdits };
   }
 
   watch(opening: Opening, prefixes: readonly string[]): void {
@@ -262,9 +281,9 @@ class OpenStore {
     void flush(this).call({ call: 'watch', prefixes: shortestPrefixes([...this.#openings.values()].flat()) });
   }
 
-  async #open(request: OpenRequest): Promise<{ state: StoreState; presence: Presences }> {
+  async #open(request: OpenRequest): Promise<SharedParts> {
     await this.host.call(request).catch((failure: Failure) => {
-      if (failure.code !== 'StorageRefused' || request.isInspection) throw failure;
+      if (failure.code !== 'StorageRefused' || request.isExisting) throw failure;
       // The browser forbids this page to store anything. The store works in memory and says why.
       this.host = new LocalHost();
       return this.host.call({ ...request, storage: 'memory', problem: failure.message });
@@ -279,8 +298,9 @@ class OpenStore {
     });
     const { simulation } = request;
     const id = simulation ? toPresenceId(simulation.seed) : presenceId(state.opened.store);
+    const unstoredEdits = new UnstoredEdits(request.name, this.host instanceof SharedHost);
     // The presence outlives each opening of the application, and does not keep the store open.
-    return { state, presence: new Presences(new Opening(this), state.opened, id) };
+    return { state, unstoredEdits, presence: new Presences(new Opening(this), state.opened, id) };
   }
 
   async #close(): Promise<string | undefined> {

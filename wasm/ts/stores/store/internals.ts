@@ -44,7 +44,7 @@ export function assemble(
   simulation: Simulation | undefined,
   target: EventTarget & { readonly members: Members },
 ) {
-  const { host, shared, state, place } = acquired;
+  const { host, shared, state, place, unstoredEdits } = acquired;
   const { scheduler } = host;
   const definition = (schema ?? {}) as SchemaDefinition;
   const presence = presenceOf(acquired.presence, definition.presence);
@@ -103,6 +103,7 @@ export function assemble(
     ...base,
     writer,
     watched,
+    unstoredEdits,
     presences: acquired.presence,
     nameOf: (member) => target.members.get(member)?.name,
   });
@@ -143,6 +144,7 @@ export function assemble(
     streams,
     errors,
     statusSource,
+    unstoredEdits,
     ended,
     openedBy,
   };

@@ -2,11 +2,10 @@
 import { checkFlag, checkOptions, checkSignal } from '../../basics/check.js';
 import { GossipStoreError } from '../../basics/errors.js';
 import { isShutOut } from '../../calls/access.js';
-import { hasCopy } from '../../calls/synced.js';
 import type { StoreOpener } from '../../data/options.js';
 import type { Status } from '../../hosts/requests/status.js';
 import type { Members } from '../membership/members.js';
-import { isBusy, isInMailbox, whyUnsaved } from '../on-device/saving.js';
+import { hasCurrentCopy, whyStalled, whyUnsaved } from '../on-device/saving.js';
 import type { Internals } from './internals.js';
 
 /** The options of `store.leave`. */
@@ -35,32 +34,28 @@ export async function leave(store: Store, options: LeaveOptions | undefined): Pr
   const signal = checkSignal('leave', checked.signal);
   const { statusSource, pending, documents, openedBy } = store.internals;
   const account = (openedBy.account as { opener: StoreOpener } | undefined)?.opener;
-  const until = async (isReached: (status: Status) => boolean, problem: string) => {
-    const reason = await whyUnsaved(statusSource, isReached, signal);
+  const refuse = (problem: string, reason: string | undefined) => {
     if (reason === undefined || discard) return;
     const remedy = 'call `leave` again when it is online, or pass `{ discard: true }`';
     throw new GossipStoreError('UnsavedWrites', `${problem}: ${reason}; ${remedy}`);
   };
 
+  const whyNoCopy = () => whyUnsaved(store.internals, hasCurrentCopy, signal);
+
   await pending.allSettled(signal);
   if (!discard) await documents.save();
-  await until(knowsMembers, 'the members have not arrived, so they cannot be told');
+  refuse('the members have not arrived, so they cannot be told', await whyStalled(statusSource, knowsMembers, signal));
   const { access, arrived } = await statusSource.call({ call: 'status' });
   // An owner has to hand over first. Without anybody to hand over to, the store just stays in its
   // mailbox. That needs an account, because otherwise this device has its only key.
   const isAlone = account && arrived && store.members.current.length === 1 && access === 'admin';
   if (store.members.current.some(({ id }) => id === store.me) && !isAlone) {
-    await until(hasCurrentCopy, 'only this device has some writes');
+    refuse('only this device has some writes', await whyNoCopy());
     await store.members.leave({ discard });
   }
-  await until(hasCurrentCopy, 'only this device has some writes, or the news of the leaving');
+  refuse('only this device has some writes, or the news of the leaving', await whyNoCopy());
   await account?.markLeft(store.name);
   await store.forget({ discard });
-}
-
-/** A mailbox may have lost what it has once confirmed, so it counts only after it was read. */
-function hasCurrentCopy(status: Status): boolean {
-  return status.mailboxes.length > 0 ? isInMailbox(status) : hasCopy(status) && !isBusy(status);
 }
 
 /** Returns whether `members` tells if this device is a member. Before that, it may be empty. */

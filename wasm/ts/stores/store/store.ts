@@ -72,6 +72,7 @@ import {
 import { type LinkPreview, withPreview } from '../membership/link-preview.js';
 import { Members } from '../membership/members.js';
 import { textOf } from '../membership/metadata.js';
+import { checkTokenOptions } from '../on-device/admission.js';
 import { forget } from '../on-device/forget.js';
 import { allNamesIn, hasStore } from '../on-device/inventory.js';
 import { type ListedStore, type ListOptions, list } from '../on-device/list.js';
@@ -201,14 +202,16 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * in `localStorage`. Does nothing if there is no such store. A store in memory or in a directory
    * is closed first, and is found only with its option `storage`.
    *
-   * Rejects with `UnsavedWrites` while some writes exist only on this device, unless `discard` is
-   * set. It waits up to five seconds for writes that are on their way. A store that no tab has open
-   * stays offline, so the last confirmation counts, even if its mailbox was lost since.
+   * Unless `discard` is set, it goes online, also for a closed store, and uploads what the mailboxes
+   * lack. It rejects with `UnsavedWrites` if none confirms all writes within ten seconds. Without
+   * mailboxes, a writer that is online counts. It also rejects while an edit to a document cannot be
+   * stored in any tab, and if this device has the only key of the only admin of a shared store.
    */
   static async forget(name: string, options?: ForgetOptions): Promise<void> {
-    const { discard, ...rest } = checkOptions('forget', options, ['storage', 'discard', 'wasm']);
+    const { discard, ...rest } = checkOptions('forget', options, ['storage', 'discard', 'token', 'relays', 'wasm']);
+    checkTokenOptions('forget', rest);
     const checked = checkOpen(name, rest);
-    await forget(checked.name, checked.storage, discard);
+    await forget(checked.name, checked.storage, discard, checked);
   }
 
   /**
