@@ -5,7 +5,9 @@ import { subscribe } from 'node:diagnostics_channel';
 import { readdirSync, rmSync } from 'node:fs';
 import type { ClientRequest } from 'node:http';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { GossipStore, increment, type StoredFile } from '@gossipstore/core';
+import { connect } from '@gossipstore/core/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Relay } from './accounts.js';
 import { failure, imported, open } from './store.js';
@@ -54,6 +56,21 @@ it('`synced` fetches the news', async () => {
     await Promise.all([ada.synced(), ada.synced()]);
     expect(await ada.has(key)).toBe(true);
   }
+});
+
+it('`synced` waits for a slow mailbox, although a writer is linked', async () => {
+  const { ada, link, write } = await start();
+  const linked = await GossipStore.join(link, { storage: 'memory', relays: [] });
+  onTestFinished(() => linked.close());
+  await connect(ada, linked);
+  await ada.synced({ peers: 1 });
+  await ada.synced();
+  await write('news');
+  const { fetch } = globalThis;
+  const slowLine = setTimeout(3_000);
+  vi.stubGlobal('fetch', (url: string, init: RequestInit) => slowLine.then(() => fetch(url, init)));
+  await ada.synced();
+  expect(await ada.has('news')).toBe(true);
 });
 
 it('`synced` does not resolve by an earlier answer while the relay is down', async () => {

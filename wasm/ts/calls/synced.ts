@@ -6,12 +6,6 @@ import type { StoreHost } from '../hosts/requests/host.js';
 import type { Status } from '../hosts/requests/status.js';
 import { accessErrors, isShutOut } from './access.js';
 
-/**
- * How long a linked writer waits for the mailboxes before it counts, in milliseconds. After a
- * sleep, its link may be dead. A ping shows that within this time.
- */
-const MAILBOX_TIMEOUT_MS = 2_000;
-
 export interface SyncedOptions {
   /** How many other writers must hold the same data. Default: one writer, or else a mailbox. */
   peers?: number | undefined;
@@ -35,26 +29,9 @@ export type StatusSource = Pick<StoreHost, 'call' | 'subscribe'>;
 export async function untilSynced({ peers, signal }: SyncedOptions, host: StatusSource): Promise<void> {
   signal?.throwIfAborted();
   const { mailboxes } = await unlessAborted(host.call({ call: 'status' }), signal);
-  // A mailbox counts only by an answer that is newer than this call.
-  if (peers === undefined && mailboxes.length > 0) {
-    const refreshed = unlessAborted(host.call({ call: 'refreshMailboxes' }), signal);
-    const ended = new AbortController();
-    const isEnded = ended.signal;
-    const byWriter = sleep(MAILBOX_TIMEOUT_MS, isEnded).then(() =>
-      untilStatus(host, (status) => isEnded.aborted || isSynced(status, 1), isEnded),
-    );
-    const byMailbox = refreshed.then(() => undefined);
-    if (await Promise.race([byMailbox, byWriter]).finally(() => ended.abort())) return;
-  }
+  // Each mailbox has to answer or fail after this call: it may have news that a linked writer lacks.
+  if (peers === undefined && mailboxes.length > 0) await unlessAborted(host.call({ call: 'refreshMailboxes' }), signal);
   await untilStatus(host, (status) => signal?.throwIfAborted() ?? isSynced(status, peers), signal);
-}
-
-/** Never resolves if the signal aborts first. */
-function sleep(milliseconds: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, milliseconds);
-    signal.addEventListener('abort', () => clearTimeout(timer));
-  });
 }
 
 /**
