@@ -43,6 +43,7 @@ beforeEach(() => {
   const limits = { keyBytes: 1_024, transactionWrites: 65_536, presenceBytes: 4_096 };
   const opened = {
     store: '',
+    hasAppSecret: false,
     me: 'me',
     limits,
     size: 0,
@@ -159,6 +160,7 @@ it('shows a value of a newer version as unreadable', () => {
   const limits = { keyBytes: 1, transactionWrites: 1, presenceBytes: 1 };
   const opened = {
     store: '',
+    hasAppSecret: false,
     me: 'me',
     limits,
     size: 0,
