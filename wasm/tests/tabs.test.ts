@@ -121,8 +121,9 @@ it('remembers `mailbox: false` of any tab, also after the loss of the database',
   const leader = await tab('list', { relays });
   const mailboxes = () =>
     leader.evaluate(async () => {
-      await stores.list?.set('k', 1);
-      return stores.list?.status.mailboxes.length;
+      // `status` is throttled, and may be from before the store was loaded.
+      const { statusSource } = (stores.list as unknown as { internals: Internals }).internals;
+      return (await statusSource.call({ call: 'status' })).mailboxes.length;
     });
   const reopen = async (loss?: 'database' | 'localStorage', options = {}) => {
     await leader.evaluate(async (loss) => {
