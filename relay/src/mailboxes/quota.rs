@@ -163,10 +163,7 @@ impl Quota {
     /// Returns how many bytes have to be deleted, so that the relay has room for so many new ones.
     pub(super) fn lacking(&self, added: u64) -> Result<u64, Refusal> {
         let total = self.ledger.usage("")?.1.bytes.saturating_add(added);
-        let on_disk = self
-            .storage
-            .room()?
-            .map_or(0, |room| added.saturating_sub(room.free_bytes));
+        let on_disk = self.storage.room()?.map_or(0, |room| room.lacking(added));
         Ok(total.saturating_sub(self.options.total_bytes).max(on_disk))
     }
 

@@ -163,13 +163,8 @@ impl Objects for Folder {
     fn room(&self) -> io::Result<Option<Room>> {
         let disk = fs4::statvfs(&self.root)?;
         let reserve = (disk.total_space() / FREE_SPACE_DIVISOR).min(FREE_BYTES_MAX);
-        Ok(Some(Room {
-            free_bytes: match has_inodes(&self.root)? {
-                true => disk.available_space().saturating_sub(reserve),
-                false => 0,
-            },
-            disk_bytes: disk.total_space(),
-        }))
+        let available = has_inodes(&self.root)?.then(|| disk.available_space());
+        Ok(Some(Room::new(available, reserve, disk.total_space())))
     }
 
     fn inline_bytes_max(&self) -> usize {

@@ -43,7 +43,27 @@ pub(crate) struct Version(pub(crate) i64);
 pub(crate) struct Room {
     /// The bytes that the relay may still write. A part of the disk stays free for other programs.
     pub(crate) free_bytes: u64,
+    /// The bytes that have to go before the relay may write again. `u64::MAX` if that is unknown.
+    overdrawn_bytes: u64,
     pub(crate) disk_bytes: u64,
+}
+
+impl Room {
+    /// `available` is `None` if the disk takes no more files, whatever their size.
+    pub(crate) fn new(available: Option<u64>, reserve: u64, disk_bytes: u64) -> Self {
+        Self {
+            free_bytes: available.map_or(0, |available| available.saturating_sub(reserve)),
+            overdrawn_bytes: available.map_or(u64::MAX, |available| reserve.saturating_sub(available)),
+            disk_bytes,
+        }
+    }
+
+    /// Returns how many bytes have to be deleted, so that so many new ones fit.
+    pub(crate) fn lacking(self, added: u64) -> u64 {
+        added
+            .saturating_add(self.overdrawn_bytes)
+            .saturating_sub(self.free_bytes)
+    }
 }
 
 /// The cause of an [`io::Error`]: the index has changed since it was read, so the work on the

@@ -9,6 +9,7 @@ use crate::{
     MailboxOptions,
     mailboxes::{Payer, Refusal, mailbox::Mailbox, quota::Growth, simulated::complete},
     source::Source,
+    storage::Room,
 };
 
 /// The room of a mailbox with one short file.
@@ -72,6 +73,13 @@ fn age_alone_deletes_nothing_and_the_oldest_make_just_enough_room() {
 #[test]
 fn deletes_nothing_if_all_old_mailboxes_would_not_be_enough() {
     assert_eq!(full_relay(None).lack(3 * MAILBOX_BYTES + 1, |_| {}), [1, 2, 3, 4]);
+}
+
+#[test]
+fn a_disk_lacks_also_what_other_programs_have_taken_of_its_reserve() {
+    let lacking = |available| Room::new(available, 1_000, 50_000).lacking(10);
+    let cases = [Some(1_010), Some(1_004), Some(100), None];
+    assert_eq!(cases.map(lacking), [0, 6, 910, u64::MAX]);
 }
 
 #[test]
