@@ -176,6 +176,16 @@ it.each(['open', 'closed'])('`forget` keeps a store that is %s while its mailbox
   expect(await (await open(device, 'list')).get('key')).toBe(1);
 });
 
+it.each(['erased', 'unsent'])('`forget` of a closed store uploads no data that is %s', async (kind) => {
+  const { device, ada, requests } = await start();
+  await (kind === 'erased' ? ada.set('key', 1).then(() => ada.synced()) : ada.disconnect());
+  await (kind === 'erased' ? ada.eraseMailbox() : ada.set('key', 1));
+  await ada.close();
+  const before = requests.length;
+  await failure('UnsavedWrites', () => GossipStore.forget('list', { storage: device.storage }));
+  expect(requests).toHaveLength(before);
+});
+
 it('`forget` keeps the key of the only admin, also of a closed store that has not seen the members', async () => {
   const { relay, device, ada, link } = await start();
   await ada.close();
@@ -208,6 +218,7 @@ it("`forget` lets the only admin go if the application has that member's secret"
 it('`forget` gives its token only to the relays beside it', async () => {
   const { relay, device, ada } = await start();
   await ada.set('key', 1);
+  await ada.synced();
   await ada.close();
   const { storage } = device;
   const token = vi.fn(() => Promise.reject(new Error('signed out')));

@@ -44,6 +44,7 @@ beforeEach(() => {
   const opened = {
     store: '',
     hasAppSecret: false,
+    areSettingsKnown: true,
     me: 'me',
     limits,
     size: 0,
@@ -161,6 +162,7 @@ it('shows a value of a newer version as unreadable', () => {
   const opened = {
     store: '',
     hasAppSecret: false,
+    areSettingsKnown: true,
     me: 'me',
     limits,
     size: 0,

@@ -1,8 +1,9 @@
 /** The settings of a store: a later opening applies them or rejects, and the store remembers them. */
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { globSync, readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { GossipStore, type OpenOptions } from '@gossipstore/core';
 import { rescue } from '@gossipstore/core/inspect';
+import { ClassicLevel } from 'classic-level';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Relay } from './accounts.js';
 import { failure, open, temporaryFolder } from './store.js';
@@ -56,6 +57,28 @@ it('uploads no store that was last opened with `mailbox: false`', async () => {
   await (await open({ storage, mailbox: true }, 'diary')).close();
   expect(await GossipStore.upload({ storage, verify: true })).toEqual({ uploaded: ['diary'], failed: [] });
   expect(relayFiles()).not.toEqual(before);
+});
+
+it('does not take a store online to forget it, if an earlier version has stored no settings', async () => {
+  const relay = await new Relay().start();
+  onTestFinished(() => relay.destroy());
+  const storage = { directory: temporaryFolder() };
+  const store = await open({ storage, relays: [relay.url], mailbox: false }, 'diary');
+  await store.set('key', 1);
+  const peer = await GossipStore.join(await store.link(), { ...relay.device(), mailbox: false });
+  await store.synced({ peers: 1 });
+  await peer.close();
+  await store.close();
+  const folder = dirname(join(storage.directory, globSync('**/CURRENT', { cwd: storage.directory })[0] ?? ''));
+  const level = new ClassicLevel<Uint8Array>(folder, { keyEncoding: 'view' });
+  await level.del(Uint8Array.of(255, 0));
+  await level.close();
+  const relayFiles = () => readdirSync(join(relay.folder, 'data', 'mailboxes'), { recursive: true });
+  const before = relayFiles();
+
+  const { message } = await failure('UnsavedWrites', () => GossipStore.forget('diary', { storage }));
+  expect(message).toContain('only admin');
+  expect(relayFiles()).toEqual(before);
 });
 
 it('remembers the settings until they are passed again, apart from the data', async () => {

@@ -140,6 +140,23 @@ it('remembers `mailbox: false` of any tab, also after the loss of the database',
   expect([await reopen(undefined, { mailbox: true }), await reopen('database')]).toEqual([1, 1]);
 });
 
+it('runs with settings that a full disk refuses, and reports that', async () => {
+  const leader = await tab();
+  await set(leader, 'k', 1);
+  const follower = await emptyTab();
+  for (const page of [leader, follower])
+    await page.evaluate(() => {
+      const { put } = IDBObjectStore.prototype;
+      IDBObjectStore.prototype.put = function (value, key) {
+        if (key === 'settings') throw new DOMException('full', 'QuotaExceededError');
+        return put.call(this, value, key);
+      };
+    });
+  await open(follower, 'list', { mailbox: false });
+  await expect.poll(() => leader.evaluate(() => errors.join())).toContain('QuotaExceeded');
+  expect([await get(leader, 'k'), await get(follower, 'k')]).toEqual([1, 1]);
+});
+
 it('hands the lead over from a worker to a page', async () => {
   const page = await emptyTab();
   await page.evaluate(async () => {

@@ -301,7 +301,8 @@ export class LocalHost implements StoreHost {
     if (signal.aborted) throw SUPERSEDED;
     const database = given.storage === 'indexeddb' ? await connect(given) : undefined;
     const onEvent = (event: EngineEvent) => this.#onEvent(event);
-    const { store, request, settings } = await openEngine(bindings, given, database, signal, onEvent);
+    const engine = await openEngine(bindings, given, database, signal, onEvent);
+    const { store, request, settings, areSettingsKnown, unstored } = engine;
     if (request.storage !== 'memory') this.#preview = await unlessDefect(Preview.open(store, this.#reportUnlessEnded));
     if (signal.aborted) {
       freeSuperseded(store);
@@ -311,14 +312,15 @@ export class LocalHost implements StoreHost {
     const status = new StatusReporter(store, request, (event) => this.#emit(event), this.#reportUnlessEnded);
     const { id, me, size } = store;
     const opened = { store: id, me, size, limits: bindings.limits(), status: status.read(), members: store.members() };
-    const { hasAppSecret = false } = settings;
-    this.state = new StoreState({ ...opened, hasAppSecret, database: database?.identity, revision: 0, presences: [] });
+    const remembered = { hasAppSecret: settings.hasAppSecret ?? false, areSettingsKnown };
+    this.state = new StoreState({ ...opened, ...remembered, database: database?.identity, revision: 0, presences: [] });
     const relays = new RelayAccess(store, request, this.state);
     const files = new UnfinishedFiles();
     this.#start({ store, request, settings, status, relays, files, keepAlives: new Set(), presenceVersion: 0 });
     this.#unsubscribeDefects = onDefect((failure) => this.#fail(failure));
     this.#afterLoad(() => this.#preview?.start());
     this.#afterLoad(updateRecoveryCopy);
+    if (unstored) this.#afterLoad(() => this.#reportUnlessEnded(unstored));
     if (opened.status.relays.length > 0) {
       this.keepAlive();
       this.#afterLoad(() => relays.start());

@@ -1,5 +1,6 @@
 /** Opens the engine's store in the place that a request names. */
 
+import type { Failure } from '../../basics/errors.js';
 import {
   databaseName,
   type OpenedDatabase,
@@ -35,10 +36,20 @@ export function findDatabase(name: string): Promise<OpenedDatabase | undefined> 
   return openDatabase(databaseName(name)).catch((error) => Promise.reject(toStorageFailure(error)));
 }
 
+interface OpenedEngine {
+  readonly store: WasmStore;
+  /** The request, with the settings that the store runs with. */
+  readonly request: RequestOf<'open'>;
+  readonly settings: StoredSettings;
+  /** Whether they are the application's, and not only the defaults. */
+  readonly areSettingsKnown: boolean;
+  /** Why they could not be stored. The store runs with them, so that a full disk locks nobody out. */
+  readonly unstored: Failure | undefined;
+}
+
 /**
  * Opens a store with its stored settings, and stores those that the request changes.
  * @param superseded aborts when another tab has taken the store over
- * @returns the store, and the request with the settings that it runs with
  */
 export async function openEngine(
   { WasmStore }: Bindings,
@@ -46,7 +57,7 @@ export async function openEngine(
   database: OpenedDatabase | undefined,
   superseded: AbortSignal,
   onEvent: (event: EngineEvent) => void,
-): Promise<{ store: WasmStore; request: RequestOf<'open'>; settings: StoredSettings }> {
+): Promise<OpenedEngine> {
   const { name, storage, simulation, takesOver = false } = given;
   const records = typeof storage === 'object' ? await openDirectory(storage.folder, name) : undefined;
   // An account gives the options to each opening of its stores.
@@ -56,7 +67,7 @@ export async function openEngine(
   const recovered = hasRecoveryCopy(given) ? loadRecoveryCopy(name) : undefined;
   try {
     stored = await record?.readSettings().catch((error) => Promise.reject(toStorageFailure(error)));
-    settings = applyOptions(stored ?? (recovered && loadRecoverySettings(name)) ?? DEFAULT_SETTINGS, given);
+    settings = applyOptions([stored, recovered && loadRecoverySettings(name)], given);
   } catch (error) {
     (database?.database ?? records)?.close();
     throw error;
@@ -74,13 +85,12 @@ export async function openEngine(
   const store = await open();
   // Only now, because an opening that the engine refuses must change nothing.
   const text = JSON.stringify(settings);
-  if (text !== (stored ?? DEFAULT_SETTINGS) && !superseded.aborted) {
-    await record?.writeSettings(text).catch((error) => {
-      freeSuperseded(store);
-      throw toStorageFailure(error);
-    });
-  }
-  return { store, request, settings };
+  const areSettingsKnown = stored !== undefined || !(given.isInspection || given.isInPassing);
+  const isChanged = areSettingsKnown && text !== stored && !superseded.aborted;
+  const failure = isChanged ? await record?.writeSettings(text).then(() => undefined, toStorageFailure) : undefined;
+  // Without a record, the package is more careful than the defaults ask.
+  const unstored = text === (stored ?? DEFAULT_SETTINGS) ? undefined : failure;
+  return { store, request, settings, areSettingsKnown, unstored };
 }
 
 /** Rejects if the engine would refuse these relays. Only it can parse their addresses. */

@@ -3,7 +3,7 @@
  * stores the relays itself.
  *
  * They are a JSON object in the store's own database, which has only the values that differ from the
- * defaults. A store without that record has the defaults. Unknown fields are kept.
+ * defaults. Unknown fields are kept. Without that record, the application's settings are unknown.
  */
 import type { Failure } from '../../basics/errors.js';
 import type { RequestOf } from '../requests/host.js';
@@ -30,10 +30,16 @@ const DAMAGED: Failure = {
   message: "the record of the store's settings is damaged; save the data with `rescue`",
 };
 
-/** Returns the stored settings, changed by the options that a request sets. */
-export function applyOptions(text: string, { mailbox, connection, secret }: RequestOf<'open'>): StoredSettings {
+/**
+ * Returns the stored settings, changed by the options that a request sets.
+ * @param copies the record and its copy. Either may have missed a write, so a value of each counts
+ */
+export function applyOptions(
+  copies: readonly (string | undefined)[],
+  { mailbox, connection, secret }: RequestOf<'open'>,
+): StoredSettings {
   return {
-    ...parse(text),
+    ...Object.assign({}, ...copies.map((text) => parse(text ?? DEFAULT_SETTINGS))),
     ...(mailbox !== undefined && { mailbox: mailbox ? undefined : false }),
     ...(connection !== undefined && { connection: connection === 'own' ? 'own' : undefined }),
     ...(secret !== undefined && { hasAppSecret: true }),

@@ -43,7 +43,7 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
  * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
  * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 37;
+export const TABS_VERSION = 38;
 
 import type { Place } from '../directory/place.js';
 
@@ -129,6 +129,8 @@ export interface Calls {
       database?: string | undefined;
       /** See `StoredSettings`. */
       hasAppSecret: boolean;
+      /** False until the application has opened a store of an earlier version. */
+      areSettingsKnown: boolean;
       limits: Limits;
       status: Status;
       size: number;

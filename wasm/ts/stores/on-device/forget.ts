@@ -23,6 +23,10 @@ import { hasCurrentCopy, isInMailbox, whyUnsaved, whyUnstored } from './saving.j
 /** How long to wait for a mailbox or a member, in milliseconds. Openings of the store wait, too. */
 const CHECK_TIMEOUT_MS = 10_000;
 
+const UNCONFIRMED = 'no member or mailbox has confirmed all of its writes; open it and await `synced()`';
+
+type Opened = AcquiredStore['state']['opened'];
+
 interface CheckOptions extends TokenOptions {
   /** Whether an account has taken the store over, with the key of its member. */
   readonly isAdopted?: boolean;
@@ -56,15 +60,25 @@ export function forget(
 async function refuseUnsaved(name: string, place: Place, options: CheckOptions): Promise<void> {
   const remedy = 'or pass `{ discard: true }` to delete it nevertheless';
   const check = async () => {
-    const needsToken = options.token && !isOpen(name, place);
-    const relays = needsToken && (await inspect(name, place, async ({ state }) => relaysOf(state.status)));
-    return visit(name, place, relays ? admissionOf(relays, options) : {}, (store) => whyNeeded(name, store, options));
+    const closed = isOpen(name, place) ? undefined : await inspect(name, place, describe);
+    const admission = closed && options.token ? admissionOf(relaysOf(closed.status), options) : {};
+    // Going online uploads. That must only renew a confirmation: the application may have erased
+    // the mailbox, or have wanted none.
+    if (closed && closed.status.tab !== 'follower' && !options.isAdopted) {
+      if (!hasCopy(closed.status)) return UNCONFIRMED;
+      if (!closed.opened.areSettingsKnown) return whyKeyNeeded(name, closed.opened);
+    }
+    return visit(name, place, admission, (store) => whyNeeded(name, store, options));
   };
   const reason = await check().catch((error) => {
     const { code, message } = toFailure(error);
     throw { code, message: `the store was not deleted, because it may have unsaved writes: ${message}; ${remedy}` };
   });
   if (reason) throw new GossipStoreError('UnsavedWrites', `the store was not deleted, because ${reason}, ${remedy}`);
+}
+
+async function describe({ host, state }: AcquiredStore): Promise<{ status: Status; opened: Opened }> {
+  return { status: await host.call({ call: 'status' }), opened: state.opened };
 }
 
 /** Returns the reason and its remedy, if this device has the only copy of something. */
@@ -79,8 +93,11 @@ async function whyNeeded(name: string, store: AcquiredStore, { isAdopted }: Chec
     return 'that takes too long';
   });
   if (unsaved) return `no member or mailbox confirms all of its writes (${unsaved}); await \`synced()\``;
-  const { opened } = store.state;
-  const isKeyElsewhere = isAdopted || opened.hasAppSecret || name.startsWith(ACCOUNT_PREFIX);
+  return isAdopted ? undefined : whyKeyNeeded(name, store.state.opened);
+}
+
+function whyKeyNeeded(name: string, opened: Opened): string | undefined {
+  const isKeyElsewhere = opened.hasAppSecret || name.startsWith(ACCOUNT_PREFIX);
   if (isKeyElsewhere || !isOnlyAdmin(opened.status, opened.members)) return undefined;
   return 'this device has the key of its only admin, and nobody could invite or remove members again; make another member an admin';
 }
