@@ -17,7 +17,7 @@ import { NOTHING_REFUSED } from './store.js';
 // The fake engine needs no database, and Node has none.
 vi.mock('../ts/basics/platform/databases.js', async (original) => ({
   ...(await original()),
-  openDatabase: async () => ({ identity: 'database', readSettings: async () => undefined }),
+  openDatabase: async () => ({ identity: 'database', readSettings: async () => '{}' }),
 }));
 
 const STATUS: Status = {

@@ -1,4 +1,4 @@
-/** The settings of a store: a later opening applies them or rejects, and the store remembers them. */
+/** The settings of a store: a later opening applies them or rejects, and they are stored. */
 import { globSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { GossipStore, type OpenOptions } from '@gossipstore/core';

@@ -29,7 +29,7 @@ export type StatusSource = Pick<StoreHost, 'call' | 'subscribe'>;
 export async function untilSynced({ peers, signal }: SyncedOptions, host: StatusSource): Promise<void> {
   signal?.throwIfAborted();
   const { mailboxes } = await unlessAborted(host.call({ call: 'status' }), signal);
-  // Each mailbox has to answer or fail after this call: it may have news that a linked writer lacks.
+  // Each mailbox must answer or fail after this call: it may have news that a linked writer lacks.
   if (peers === undefined && mailboxes.length > 0) await unlessAborted(host.call({ call: 'refreshMailboxes' }), signal);
   await untilStatus(host, (status) => signal?.throwIfAborted() ?? isSynced(status, peers), signal);
 }

@@ -140,8 +140,8 @@ export interface TokenOptions {
 
 export interface ForgetOptions extends EngineOptions, TokenOptions, Pick<OpenOptions, 'storage'> {
   /**
-   * Whether to delete the store even if some of its writes, or the key of its only admin, exist only
-   * on this device.
+   * Whether to delete the store even if some of its writes, or the key of its only admin, exist
+   * only on this device.
    */
   discard?: boolean | undefined;
 }

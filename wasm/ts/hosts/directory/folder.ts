@@ -118,8 +118,8 @@ export async function withCopyOfData<T>(folder: string, use: (copy: string) => P
 }
 
 /**
- * Returns the stores in a directory. A folder that cannot be read may be one, so it is returned with
- * an error, unless no store would get its name.
+ * Returns the stores in a directory. A folder that cannot be read may be one, so it is returned
+ * with an error, unless no store would get its name.
  */
 export async function storesIn(directory: string): Promise<{ name: string; error?: unknown }[]> {
   const node = await importNode();

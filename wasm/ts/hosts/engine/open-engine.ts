@@ -43,7 +43,7 @@ interface OpenedEngine {
   readonly settings: StoredSettings;
   /** Whether they are the application's, and not only the defaults. */
   readonly areSettingsKnown: boolean;
-  /** Why they could not be stored. The store runs with them, so that a full disk locks nobody out. */
+  /** Why they could not be stored. The store runs with them, or a full disk would lock it. */
   readonly unstored: Failure | undefined;
 }
 

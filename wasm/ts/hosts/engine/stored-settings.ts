@@ -2,8 +2,8 @@
  * The settings that a store remembers, so that they also hold when the package opens it. The engine
  * stores the relays itself.
  *
- * They are a JSON object in the store's own database, which has only the values that differ from the
- * defaults. Unknown fields are kept. Without that record, the application's settings are unknown.
+ * They are a JSON object in the store's own database, which has only the values that differ from
+ * the defaults. Unknown fields are kept. Without that record, the settings are unknown.
  */
 import type { Failure } from '../../basics/errors.js';
 import type { RequestOf } from '../requests/host.js';

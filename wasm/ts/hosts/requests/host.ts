@@ -141,8 +141,8 @@ export interface Calls {
     };
   };
   /**
-   * Takes the checked options of a later opening. Tabs reopen the store if those change its settings,
-   * and reply after that. Any other host takes only the token.
+   * Takes the checked options of a later opening. Tabs reopen the store if those change its
+   * settings, and reply after that. Any other host takes only the token.
    */
   configure: { request: SharedOptions & Admission; reply: undefined };
   /**

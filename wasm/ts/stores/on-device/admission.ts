@@ -9,7 +9,7 @@ export function checkTokenOptions(method: string, { token, relays }: TokenOption
   }
 }
 
-/** Returns the options for a store with these relays. They have the token if all of them may see it. */
+/** Returns the options for a store with these relays, with the token if all of them may see it. */
 export function admissionOf(relays: readonly string[], { token, relays: trusted = [] }: TokenOptions) {
   return areAmong(relays, trusted) ? { token, relays } : { token: undefined, relays: undefined };
 }

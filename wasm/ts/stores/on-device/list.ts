@@ -23,8 +23,8 @@ export interface ListedStore {
   /** The relays that the store was last opened with. */
   readonly relays: readonly string[];
   /**
-   * Set if the browser has lost the store's data. `pending` is 0 and `relays` is empty then. Opening
-   * it restores its member, and fetches the data of the others.
+   * Set if the browser has lost the store's data. `pending` is 0 and `relays` is empty then.
+   * Opening it restores its member, and fetches the data of the others.
    */
   readonly isLost?: true;
   /** Why the store cannot be read. It may have unsent writes then, although `pending` is 0. */
