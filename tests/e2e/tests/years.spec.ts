@@ -74,11 +74,15 @@ function backUp(relay: Relay): () => void {
   };
 }
 
-/** Starts a stopped relay with a clock that is so many days ahead, like that of the devices. */
+/**
+ * Starts a stopped relay with a deadline of 90 days, and with a clock that is so many days ahead,
+ * like that of the devices.
+ */
 async function startLater(relay: Relay, days: number): Promise<void> {
   Date.now = () => realNow() + days * 86_400_000;
   const library = execFileSync('faketime', ['-m', '-f', '+0', 'printenv', 'LD_PRELOAD'], { encoding: 'utf8' });
-  await relay.start({ LD_PRELOAD: library.trim(), FAKETIME: `+${days}d`, FAKETIME_DONT_FAKE_MONOTONIC: '1' });
+  const clock = { LD_PRELOAD: library.trim(), FAKETIME: `+${days}d`, FAKETIME_DONT_FAKE_MONOTONIC: '1' };
+  await relay.start({ ...clock, GOSSIPSTORE_RELAY_MAILBOX_DAYS: '90' });
 }
 
 const filesOf = (relay: Relay) => readdirSync(mailboxesOf(relay), { recursive: true });

@@ -56,6 +56,8 @@ export class OpenedDatabase {
 
   /** See `SettingsRecord`. */
   async readSettings(): Promise<string | undefined> {
+    // The engine has to see a database of another layout, so that it can name its format.
+    if (!this.database.objectStoreNames.contains(this.identity)) return undefined;
     const objects = this.database.transaction(this.identity).objectStore(this.identity);
     return unlessSilent(resultOf(objects.get(SETTINGS_KEY)));
   }
