@@ -6,12 +6,14 @@
 
 mod commands;
 pub(crate) mod events;
+#[path = "../file_state/mod.rs"]
 pub(crate) mod files;
 pub(crate) mod hint_cache;
 pub(crate) mod import;
 mod links;
 pub(crate) mod loads;
 pub(crate) mod local_peers;
+#[path = "../relay_view/mod.rs"]
 pub(crate) mod mailboxes;
 pub(crate) mod network;
 mod outgoing;
@@ -23,6 +25,7 @@ pub(crate) mod replays;
 mod roster;
 pub(crate) mod simulated_node;
 pub(crate) mod status;
+#[path = "../file_state/stage.rs"]
 mod stored_stage;
 pub(crate) mod trace;
 mod waiters;
