@@ -10,6 +10,7 @@
 //! | `node` | the event loop of one store, which joins the replica, the storage and the clock |
 //! | `endpoint` | the swarm that the stores of a page or process share, and a driver for each |
 //! | `replica` | the replica behind its lock, its subscribers, and the import of files |
+//! | `file_state`, `relay_view`, `relay_clock` | parts of the state behind that lock, which know no other part |
 //! | `administration` | invitations and changes of roles, for callers |
 //! | `account` | the list of a person's stores, and the first step of a lock-out |
 //! | [`storage`] | the storage interface, loading a store from it, and writing to it |
@@ -43,6 +44,7 @@ mod administration;
 mod discovery;
 mod endpoint;
 mod error;
+mod file_state;
 mod files;
 mod gossip;
 mod handle;
@@ -56,6 +58,8 @@ mod memory_swarm;
 mod node;
 mod open;
 mod options;
+mod relay_clock;
+mod relay_view;
 mod replica;
 mod rescue;
 mod runtime;
@@ -84,8 +88,8 @@ pub use member_list::{InvitationInfo, MemberInfo, MemberList, MemberRole, Waitin
 pub use node::Node;
 pub use open::{Opening, Summary, open, open_simulated, open_stored, summarize};
 pub use options::{FileLimit, IceServer, Options, Token};
+pub use relay_view::SocketWait;
 pub use replica::hint_cache::Hints;
-pub use replica::network::SocketWait;
 pub use replica::{
     Executed,
     events::{Events, NodeEvent, WatchedPrefixes, is_watched},

@@ -14,6 +14,7 @@ use gossipstore_core::{
 
 use crate::{
     error::OpenError,
+    file_state::FileState,
     handle::Handle,
     member_list::MemberList,
     node::{Node, start},
@@ -78,9 +79,9 @@ pub fn open_simulated(
         validated.roster,
         clock,
         Default::default(),
+        FileState::new(Catalog::default(), validated.files, None),
         Vec::new(),
     ));
-    replica.with_files(|files, _, _| files.limit = validated.files);
     let node = SimulatedNode::new(Arc::clone(&replica), system);
     let handle = Handle::new(replica, validated.name);
     let tasks = select(Box::pin(node.clone().run()), Box::pin(handle.files().maintain()));

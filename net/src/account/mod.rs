@@ -33,7 +33,8 @@ use self::{
 use crate::{
     administration::{ListedMember, LockOutOptions, MembersError},
     handle::Handle,
-    replica::{SharedReplica, hint_cache::Hints, mailboxes::Question},
+    relay_view::Question,
+    replica::{SharedReplica, hint_cache::Hints},
     transport::address,
 };
 

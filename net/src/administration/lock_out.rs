@@ -29,7 +29,7 @@ use gossipstore_core::{
 };
 
 use super::{ChangeOptions, LockOutOptions, Members, MembersError};
-use crate::{error::StoreError, replica::mailboxes::Question, transport::address::mailbox_url};
+use crate::{error::StoreError, relay_view::Question, transport::address::mailbox_url};
 
 /// How long a first pass waits for the log of a relay that is not the account's, and then for its
 /// packs. A thief can add such a relay. But the rekey voids the decisions and packs that it has not

@@ -318,11 +318,11 @@ impl Members {
         &self,
         change: impl FnOnce(&mut Roster, Timestamp) -> Result<T, MembersError>,
     ) -> Result<T, MembersError> {
-        self.store.check_disk(CommandError::StorageFails)?;
+        self.store.with_disk(|disk, _| disk.check(CommandError::StorageFails))?;
         let result = self.store.update_roster(change)??;
         if let Some(durable) = self.store.durable() {
             durable.await?;
-            self.store.check_disk(CommandError::NotDurable)?;
+            self.store.with_disk(|disk, _| disk.check(CommandError::NotDurable))?;
         }
         Ok(result)
     }

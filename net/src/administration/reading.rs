@@ -14,10 +14,8 @@ use gossipstore_core::{
 
 use super::{LockOutOptions, Members, MembersError};
 use crate::{
-    replica::{
-        mailboxes::{Mailbox, Question},
-        status::Condition,
-    },
+    relay_view::{Mailbox, Question},
+    replica::status::Condition,
     status::Status,
     transport::address::mailbox_url,
 };
@@ -95,12 +93,15 @@ impl Members {
     /// With `grace`, the others count only if they answer within that time after the trusted ones.
     pub(crate) async fn ask(&self, question: Question, trusted: &[String], grace: Option<Duration>) -> Reading {
         self.store
-            .wait_until(&|_: &Status| !self.store.is_awaiting_token(), None)
+            .wait_until(
+                &|_: &Status| !self.store.with_relays(|relays| relays.is_awaiting_token()),
+                None,
+            )
             .await;
         let trusted = Vec::from_iter(trusted.iter().map(|relay| mailbox_url(relay)));
         let is_named = |mailbox: &Arc<dyn Mailbox>| trusted.iter().any(|url| url == mailbox.url());
         // The set is fixed here. A relay that has failed earlier is tried again.
-        let mailboxes = self.store.mailboxes();
+        let mailboxes = self.store.with_relays(|relays| relays.handles());
         let existing = || mailboxes.iter().filter(|mailbox| mailbox.exists());
         let trusts_all = !existing().any(is_named) && grace.is_none();
         let is_required = |mailbox: &&Arc<dyn Mailbox>| grace.is_none() || is_named(mailbox);
@@ -148,7 +149,9 @@ impl Members {
         Reading {
             // With a count of 0, `require_one` and `require_all` succeed. If the store has relays
             // but none keeps mailboxes, no relay has the log, so a question for it must fail.
-            count: count.max(usize::from(is_for_log && !self.store.relays().is_empty())),
+            count: count.max(usize::from(
+                is_for_log && !self.store.with_relays(|relays| relays.sockets().is_empty()),
+            )),
             lists,
             urls,
             has_trusted,

@@ -3,10 +3,13 @@
 use gossipstore_core::{
     files::{FileId, Reference},
     ordered::{OrderedMap, OrderedSet},
+    store::Store,
+    time::Timestamp,
 };
 
+use super::FileState;
 use crate::{
-    replica::{SharedReplica, State, events::NodeEvent},
+    relay_view::RelayView,
     status::{FilesStatus, MailboxState, MailboxStatus},
 };
 
@@ -52,78 +55,65 @@ impl Copies {
     }
 }
 
-impl SharedReplica {
+impl FileState {
     /// Notes whether a mailbox has a whole file. `is_own`: whether this device has written it.
-    pub(crate) fn set_file_copy(&self, url: &str, file: &Reference, is_whole: bool, is_own: bool) {
-        let State {
-            files,
-            clock,
-            subscribers,
-            ..
-        } = &mut *self.lock();
+    pub(crate) fn set_copy(&mut self, url: &str, file: &Reference, is_whole: bool, is_own: bool, now: Timestamp) {
         let id = file.id();
-        let inventory = files.copies.of(url);
+        let inventory = self.copies.of(url);
         if is_whole {
             inventory.missing.remove(&id);
             inventory.whole.insert(id);
-            files.catalog.on_confirmed(id, clock.now());
-            files.notify();
+            self.catalog.on_confirmed(id, now);
+            self.notify();
         } else {
             inventory.whole.remove(&id);
             inventory.missing.insert(id, *file);
-            if !files.copies.has(&id) {
-                files.catalog.on_missing(file, is_own);
+            if !self.copies.has(&id) {
+                self.catalog.on_missing(file, is_own);
             }
         }
-        subscribers.notify(&NodeEvent::StatusChanged);
+        self.effects.changes_status = true;
     }
 
     /// Notes that a mailbox has answered for all references of a `Store::files_version`.
-    pub(crate) fn set_files_checked(&self, url: &str, version: u64) {
-        let mut state = self.lock();
-        let inventory = state.files.copies.of(url);
-        if std::mem::take(&mut inventory.is_doubted) | (std::mem::replace(&mut inventory.version, version) != version) {
-            state.subscribers.notify(&NodeEvent::StatusChanged);
-        }
+    pub(crate) fn set_checked(&mut self, url: &str, version: u64) {
+        let inventory = self.copies.of(url);
+        self.effects.changes_status |= inventory.is_doubted || inventory.version != version;
+        inventory.is_doubted = false;
+        inventory.version = version;
     }
 
     /// Notes that the answers of a mailbox may be outdated.
-    pub(crate) fn doubt_file_copies(&self, url: &str) {
-        let mut state = self.lock();
-        let inventory = state.files.copies.of(url);
+    pub(crate) fn doubt_copies(&mut self, url: &str) {
+        let inventory = self.copies.of(url);
         inventory.version = 0;
         inventory.is_doubted = true;
-        state.subscribers.notify(&NodeEvent::StatusChanged);
-        state.files.notify();
+        self.effects.changes_status = true;
+        self.notify();
     }
 
     /// Sets why a mailbox does not take files.
-    pub(crate) fn set_file_problem(&self, url: &str, problem: Option<String>) {
-        let mut state = self.lock();
-        if std::mem::replace(&mut state.files.copies.of(url).problem, problem.clone()) != problem {
-            state.subscribers.notify(&NodeEvent::StatusChanged);
-        }
+    pub(crate) fn set_problem(&mut self, url: &str, problem: Option<String>) {
+        let inventory = self.copies.of(url);
+        self.effects.changes_status |= inventory.problem != problem;
+        inventory.problem = problem;
     }
-}
 
-impl State {
-    /// Takes the files into the status of a mailbox that has all writes. It is saved when it has
-    /// each file that this device has, or can get from another mailbox.
-    pub(in crate::replica) fn add_files_to(&self, status: &mut MailboxStatus, url: &str) {
-        let store = self.replica.store();
-        if !self.roster.is_writer() || store.files().next().is_none() {
+    /// For a writer: takes the files into the status of a mailbox that has all writes. It is saved
+    /// when it has each file that this device has, or can get from another mailbox.
+    pub(crate) fn add_to_status(&self, status: &mut MailboxStatus, url: &str, store: &Store, relays: &RelayView) {
+        if store.files().next().is_none() {
             return;
         }
-        let copies = &self.files.copies;
+        let copies = &self.copies;
         let unknown = Inventory::default();
         let inventory = |url: &str| copies.0.get(url).unwrap_or(&unknown);
         let is_checked = |url: &str| inventory(url).version == store.files_version();
-        let are_all_known = self
-            .relays
+        let are_all_known = relays
             .working_urls()
             .all(|url| is_checked(url) || inventory(url).problem.is_some());
         let Inventory { missing, problem, .. } = inventory(url);
-        let may_come = |(id, file)| !are_all_known || copies.has(id) || self.files.catalog.has_all(file);
+        let may_come = |(id, file)| !are_all_known || copies.has(id) || self.catalog.has_all(file);
         status.missing_files = missing.len();
         if !is_checked(url) || missing.iter().any(may_come) {
             status.state = problem.as_ref().map_or(MailboxState::Saving, |_| MailboxState::Waiting);
@@ -131,13 +121,10 @@ impl State {
         }
     }
 
-    pub(in crate::replica) fn files_status(&self) -> FilesStatus {
-        let catalog = &self.files.catalog;
-        let pending: Vec<_> = catalog
-            .unsent()
-            .filter_map(|(id, _)| self.replica.store().file(&id))
-            .collect();
-        let inventories = || self.relays.working_urls().map(|url| self.files.copies.0.get(url));
+    pub(crate) fn status(&self, store: &Store, relays: &RelayView, is_writer: bool, has_peers: bool) -> FilesStatus {
+        let catalog = &self.catalog;
+        let pending: Vec<_> = catalog.unsent().filter_map(|(id, _)| store.file(&id)).collect();
+        let inventories = || relays.working_urls().map(|url| self.copies.0.get(url));
         let is_lost = |file: &Reference| {
             !catalog.has_all(file)
                 && inventories()
@@ -148,13 +135,12 @@ impl State {
             .reduce(Option::and);
         let problem = match refusal {
             _ if pending.is_empty() => None,
-            None => (!self.relays.has_mailboxes() && !self.links.peers().is_empty()).then_some(NO_MAILBOX),
+            None => (!relays.has_mailboxes() && has_peers).then_some(NO_MAILBOX),
             Some(refusal) => refusal.or(pending.iter().all(is_lost).then_some(NO_BYTES)),
         };
-        let known = || self.files.copies.0.values();
+        let known = || self.copies.0.values();
         let has_all = |inventory: &Inventory| inventory.version > 0 && inventory.missing.is_empty();
-        let may_be_needed =
-            catalog.bytes() > 0 && self.roster.is_writer() && self.replica.store().files().next().is_some();
+        let may_be_needed = catalog.bytes() > 0 && is_writer && store.files().next().is_some();
         FilesStatus {
             checking: may_be_needed && known().any(|inventory| inventory.is_doubted) && !known().any(has_all),
             bytes: catalog.bytes(),

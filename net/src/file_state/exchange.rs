@@ -19,7 +19,7 @@ const UNANSWERED_MAX: usize = 4_096;
 type PartId = (FileId, u32);
 
 #[derive(Default)]
-pub(super) struct Exchange(OrderedMap<Peer, Member>);
+pub(crate) struct Exchange(OrderedMap<Peer, Member>);
 
 #[derive(Default)]
 struct Member {
@@ -44,7 +44,7 @@ struct Request {
 
 impl Exchange {
     /// Notes a request. Returns whether to send it.
-    pub(super) fn request(&mut self, peer: Peer, file: &Reference, part: u32, reply: oneshot::Sender<Vec<u8>>) -> bool {
+    pub(crate) fn request(&mut self, peer: Peer, file: &Reference, part: u32, reply: oneshot::Sender<Vec<u8>>) -> bool {
         let requests = &mut self.0.entry(peer).or_default().requests;
         requests.retain(|request| !request.reply.is_canceled());
         let request = |length| Request {
@@ -106,7 +106,8 @@ impl Exchange {
         })
     }
 
-    pub(super) fn next_asked(&mut self) -> Option<(Peer, FileId, u32)> {
+    /// Takes the next part that a member has asked for, and whose link has room.
+    pub(crate) fn next_asked(&mut self) -> Option<(Peer, FileId, u32)> {
         self.0
             .iter_mut()
             .filter(|(_, member)| !member.is_busy)
@@ -117,7 +118,8 @@ impl Exchange {
             })
     }
 
-    pub(super) fn pieces_from(&self, peer: Peer) -> u64 {
+    /// Returns how many requested pieces a member has sent.
+    pub(crate) fn pieces_from(&self, peer: Peer) -> u64 {
         self.0.get(&peer).map_or(0, |member| member.pieces)
     }
 
@@ -128,7 +130,7 @@ impl Exchange {
             .for_each(|member| member.is_suspect = true);
     }
 
-    pub(super) fn is_suspect(&self, peer: Peer) -> bool {
+    pub(crate) fn is_suspect(&self, peer: Peer) -> bool {
         self.0.get(&peer).is_some_and(|member| member.is_suspect)
     }
 

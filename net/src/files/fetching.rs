@@ -10,7 +10,7 @@ use gossipstore_core::{
 };
 
 use super::Files;
-use crate::{error::StoreError, options::FileLimit, replica::files::Source};
+use crate::{error::StoreError, file_state::Source, options::FileLimit};
 
 /// The pauses between the rounds in which all sources are asked: 30 seconds together. The writer
 /// may still be uploading, or a member may be about to connect.
@@ -62,7 +62,7 @@ impl Files {
                         self.cache(file, part, &bytes, source).await;
                         return Ok(bytes);
                     }
-                    (Some(_), Source::Member(peer)) => self.store.suspect(*peer),
+                    (Some(_), Source::Member(peer)) => self.store.with_files(|files, _, _| files.suspect(*peer)),
                     _ => {}
                 }
             }
@@ -75,13 +75,14 @@ impl Files {
 
     async fn ask(&self, peer: Peer, file: &Reference, part: u32) -> Option<Vec<u8>> {
         let mut answer = self.store.request_part(peer, file, part);
+        let received = || self.store.with_files(|files, _, _| files.exchange.pieces_from(peer));
         loop {
-            let pieces = self.store.pieces_from(peer);
+            let pieces = received();
             match select(&mut answer, self.store.sleep(STALL_TIMEOUT)).await {
                 Either::Left((bytes, _)) => return bytes.ok(),
-                Either::Right(_) if self.store.pieces_from(peer) > pieces => {}
+                Either::Right(_) if received() > pieces => {}
                 Either::Right(_) => {
-                    self.store.suspect(peer);
+                    self.store.with_files(|files, _, _| files.suspect(peer));
                     return None;
                 }
             }

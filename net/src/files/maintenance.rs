@@ -69,10 +69,10 @@ impl Files {
 
     async fn serve(self) {
         loop {
-            let changed = self.store.files_changed();
-            while let Some((peer, id, part)) = self.store.next_asked_part() {
+            let changed = self.store.with_files(|files, _, _| files.changed());
+            while let Some((peer, id, part)) = self.store.with_files(|files, _, _| files.exchange.next_asked()) {
                 // The reader verifies the bytes.
-                match self.store.load_part(id, part).await {
+                match self.load_part(id, part).await {
                     Ok(Some(bytes)) => self
                         .store
                         .send_file_frames(Some(peer), FileFrame::pieces(id, part, &bytes)),
@@ -87,7 +87,7 @@ impl Files {
 
     async fn keep_tidy(self) {
         loop {
-            let changed = self.store.files_changed();
+            let changed = self.store.with_files(|files, _, _| files.changed());
             if self.store.with_files(|files, _, _| files.catalog.is_empty()) {
                 changed.await;
                 continue;
@@ -104,7 +104,7 @@ impl Files {
         let (mut unavailable, mut delay) = (OrderedSet::new(), FETCH_RETRY_DELAY);
         let mut retry = self.store.sleep(delay);
         loop {
-            let changed = self.store.files_changed();
+            let changed = self.store.with_files(|files, _, _| files.changed());
             let missing: Vec<_> = self.store.with_files(|files, store, _| {
                 let wanted = store.files().filter(|entry| !unavailable.contains(&entry.id));
                 wanted

@@ -12,13 +12,17 @@ mod writer;
 use std::{sync::Arc, time::Duration};
 
 use gossipstore_core::{
-    files::{Reference, Update},
+    files::{FileId, Reference, Update},
     id::ContentHash,
     replica::CommandError,
 };
 
 pub use self::writer::FileWriter;
-use crate::{error::StoreError, replica::SharedReplica, storage::PendingFor};
+use crate::{
+    error::StoreError,
+    replica::SharedReplica,
+    storage::{Pending, PendingFor, StorageError},
+};
 
 /// How many verified indexes stay in memory. The index of a 1 GB file takes 64 KB.
 const INDEXES_MAX: usize = 8;
@@ -158,13 +162,18 @@ impl Files {
         if !self.store.with_files(|files, _, _| files.catalog.has_part(file, part)) {
             return Ok(None);
         }
-        let bytes = self.store.load_part(file.id(), part).await?;
+        let bytes = self.load_part(file.id(), part).await?;
         let bytes = bytes.filter(|bytes| file.verifies(part, bytes, index));
         self.store.with_files(|files, _, now| match bytes {
             Some(_) => files.catalog.touch(&file.id(), now),
             None => files.catalog.on_damaged(&file.id(), part),
         });
         Ok(bytes)
+    }
+
+    /// Reads a part from the storage, without verifying it.
+    fn load_part(&self, id: FileId, part: u32) -> Pending<Result<Option<Vec<u8>>, StorageError>> {
+        self.store.with_files(|files, _, _| files.load_part(id, part))
     }
 
     /// Stores a part. One that is stored with other bytes stays, unless `replaces`.
@@ -179,7 +188,7 @@ impl Files {
         // Check the disk too. When it is full, parts are deleted first and the catalog is written
         // later. After a crash in between, the catalog lists parts that are gone.
         if is_stored
-            && let Some(stored) = self.store.load_part(file.id(), part).await?
+            && let Some(stored) = self.load_part(file.id(), part).await?
             && (!replaces || stored == bytes)
         {
             return Ok(());
@@ -193,7 +202,7 @@ impl Files {
             if !failure.is_full {
                 // The connection to the storage may be lost. A read reopens it, so read anything,
                 // and then try once more.
-                self.store.load_part(file.id(), part).await?;
+                self.load_part(file.id(), part).await?;
                 return write().await;
             }
             // A limit of 0 bytes deletes all files that may be deleted. Its error is ignored: room

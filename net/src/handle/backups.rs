@@ -6,7 +6,7 @@ use futures::TryFutureExt as _;
 use gossipstore_core::{
     causality::VersionVector,
     pack::Export,
-    replica::{Replica, Restore, Restored, Value, ValueState},
+    replica::{CommandError, Replica, Restore, Restored, Rights, Value, ValueState},
     rows::{is_metadata, unexpired_files},
     store::Scan,
 };
@@ -14,7 +14,7 @@ use gossipstore_core::{
 use super::Handle;
 use crate::{
     error::{ImportError, StoreError},
-    replica::import,
+    replica::{SharedReplica, import},
     runtime::yield_now::YieldNow,
     storage::reads::Read,
 };
@@ -113,7 +113,7 @@ impl Handle {
     pub fn import(&self, file: Vec<u8>) -> impl Future<Output = Result<(), ImportError>> + 'static {
         let replica = Arc::clone(&self.replica);
         async move {
-            replica.check_rights()?;
+            check_rights(&replica)?;
             let file = import::read(file).await?;
             if !replica.read(|replica| replica.store().is_fully_loaded()) {
                 import::repair(&import::load(file.clone(), &replica).await?, &replica).await?;
@@ -136,7 +136,7 @@ impl Handle {
     ) -> impl Future<Output = Result<Restored, ImportError>> + use<> {
         let handle = self.clone();
         async move {
-            handle.replica.check_rights()?;
+            check_rights(&handle.replica)?;
             let file = import::read(file).await?;
             let origin = file.store;
             let mut backup = import::load(file.clone(), &handle.replica).await?;
@@ -186,5 +186,14 @@ impl Handle {
             }
             Ok(result)
         }
+    }
+}
+
+/// Fails if this member may not write.
+fn check_rights(store: &SharedReplica) -> Result<(), StoreError> {
+    match store.read_roster(|roster, _| roster.rights()) {
+        Rights::Write => Ok(()),
+        Rights::Read => Err(CommandError::ReadOnly.into()),
+        Rights::Removed => Err(CommandError::Removed.into()),
     }
 }

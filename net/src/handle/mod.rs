@@ -220,13 +220,15 @@ impl Handle {
     /// changed: see [`PartialStore::preview`](crate::PartialStore::preview). Without a `base`, the
     /// last one stays. Each commit writes the `patch` again.
     pub fn save_preview(&self, prefixes: Vec<String>, base: Option<Vec<u8>>, patch: Vec<u8>) {
-        self.replica.save_preview(prefixes, base, patch);
+        self.replica
+            .with_disk(|disk, replica| disk.save_preview(prefixes, base, patch, replica.store()));
     }
 
     /// Returns the keys changed under the prefixes of [`Self::save_preview`] since. `None`
     /// if they are too many, if one of them has expired, or if this opening has saved no preview.
     pub fn preview_changes(&self) -> Option<Vec<Key>> {
-        self.replica.preview_changes()
+        self.replica
+            .with_disk(|disk, replica| disk.preview_changes(replica.store()))
     }
 
     /// Returns the access to the bytes of files.
@@ -392,31 +394,33 @@ impl Handle {
     /// Begins or ends a trace of all messages. Each then causes
     /// [`NodeEvent::StatusChanged`](crate::NodeEvent::StatusChanged).
     pub fn set_tracing(&self, is_on: bool) {
-        self.replica.set_tracing(is_on);
+        self.replica.with_trace(|trace| trace.set_on(is_on));
     }
 
     /// Returns the traced messages since the last call, at most the last 4,096.
     pub fn take_trace(&self) -> Vec<TracedMessage> {
-        self.replica.take_trace()
+        self.replica.with_trace(|trace| trace.take())
     }
 
     /// Reports that the network has changed or is back, or that the machine has resumed. The node
     /// then checks at once whether its connections still work, and retries immediately instead of
     /// waiting for the backoff. Without this call it notices some seconds later.
     pub fn network_changed(&self) {
-        self.replica.update_settings(|settings| settings.network_changes += 1);
+        self.replica
+            .with_relays(|relays| relays.update_settings(|settings| settings.network_changes += 1));
     }
 
     /// Switches the network off or on again. While it is off, the node has no connection to a relay
     /// or a member, and uses no mailbox. Later writes stay here. Links by [`Self::connect`] remain.
     pub fn set_disconnected(&self, is_disconnected: bool) {
-        self.replica.set_disconnected(is_disconnected);
+        self.replica
+            .with_relays(|relays| relays.set_disconnected(is_disconnected));
     }
 
     /// Sets the token for the relays, or the reason why there is none, which the status shows. A
     /// failure does not take the last token away. Call it again before the token expires.
     pub fn set_token(&self, token: Result<Token, String>) {
-        self.replica.set_token(token);
+        self.replica.with_relays(|relays| relays.set_token(token));
     }
 
     /// Returns the last event written here. Once this store is closed, one other opening of the

@@ -152,7 +152,8 @@ impl Client {
     /// Notes that the answers about files may be outdated. The mailbox is not saved until new ones.
     pub(super) fn doubt_files(&self) {
         self.visits().are_files_outdated = true;
-        self.store.doubt_file_copies(&self.route.line.url);
+        self.store
+            .with_files(|files, _, _| files.doubt_copies(&self.route.line.url));
     }
 
     /// Sends a FILES request. Returns the digest of all files, and how many bytes the mailbox has

@@ -20,7 +20,7 @@ use gossipstore_core::{
 };
 
 use super::{client::Client, parts::read_stored, pipeline::Pipeline, retry::Retry, sync_error::SyncError};
-use crate::replica::files::FileState;
+use crate::file_state::FileState;
 
 /// The shortest time between two looks at all files.
 const SCAN_PAUSE: Duration = Duration::from_millis(100);
@@ -95,7 +95,7 @@ impl FileSync {
         let store = self.client.store.clone();
         let mut last_list = None;
         loop {
-            let changed = store.files_changed();
+            let changed = store.with_files(|files, _, _| files.changed());
             let version = store.read(|replica| replica.store().files_version());
             self.is_outdated |= std::mem::take(&mut self.client.visits().are_files_outdated);
             let Some(packs) = self
@@ -128,7 +128,9 @@ impl FileSync {
 
     fn on_progress(&self) {
         self.client.visits().files_retry = Retry::default();
-        self.client.store.set_file_problem(&self.client.route.line.url, None);
+        self.client
+            .store
+            .with_files(|files, _, _| files.set_problem(&self.client.route.line.url, None));
     }
 
     /// Returns the pause.
@@ -140,7 +142,7 @@ impl FileSync {
         self.client.visits().files_retry = retry;
         let is_transient = matches!(error, SyncError::Unanswered { .. }) || error.is_conflict() || error.is_forbidden();
         if !is_transient || retry.failures >= PROBLEM_FAILURES {
-            store.set_file_problem(&route.line.url, Some(error.to_string()));
+            store.with_files(|files, _, _| files.set_problem(&route.line.url, Some(error.to_string())));
         }
         retry.left(store.now())
     }
@@ -160,7 +162,7 @@ impl FileSync {
             .await?;
         self.is_outdated = false;
         if !self.client.visits().are_files_outdated {
-            store.set_files_checked(&self.client.route.line.url, self.version);
+            store.with_files(|files, _, _| files.set_checked(&self.client.route.line.url, self.version));
         }
         match is_writer {
             true => self.upload_missing(is_alone).await,
@@ -297,19 +299,15 @@ impl FileSync {
             expected.toggle(&id.0, stored);
         }
         // The answer does not hold for a reference that was written during the request.
-        if store.read(|replica| {
-            replica
-                .store()
+        store.with_files(|files, store, now| {
+            if store
                 .references_to(id)
                 .all(|entry| self.references.contains(&entry.dot))
-        }) {
-            store.set_file_copy(
-                &route.line.url,
-                &listed.file,
-                listed.next_part().is_none(),
-                listed.is_own,
-            );
-        }
+            {
+                let is_whole = listed.next_part().is_none();
+                files.set_copy(&route.line.url, &listed.file, is_whole, listed.is_own, now);
+            }
+        });
     }
 
     /// Uploads the files that the mailbox lacks: first those that no mailbox has confirmed, and
@@ -458,7 +456,7 @@ async fn read_part(client: &Client, file: Reference, part: u32) -> Result<Option
     if stored.is_some() || !is_elsewhere {
         return Ok(stored);
     }
-    for mailbox in store.reachable_mailboxes() {
+    for mailbox in store.with_relays(|relays| Vec::from_iter(relays.reachable())) {
         if mailbox.url() != route.line.url
             && let Some(bytes) = mailbox.read(file, part).await
         {

@@ -36,7 +36,10 @@ pub(super) async fn run(route: Arc<Route>, socket: Option<String>) {
         let wait = Wait { age, watches }.encode();
         let ask = async {
             match &socket {
-                Some(relay) => store.wait_at_socket(relay, wait).await.ok(),
+                Some(relay) => store
+                    .with_relays(|relays| relays.wait_at_socket(relay, wait))
+                    .await
+                    .ok(),
                 None => route.send(Lane::Hints, 0, &mut || Some(wait.clone())).await.ok(),
             }
         };

@@ -17,11 +17,10 @@ use rand::{SeedableRng as _, rngs::SmallRng};
 use super::{RefreshScope, relay_copy::RelayCopy, remote::RemoteMailbox, route::Route, schedule::Step};
 use crate::{
     line::HttpClient,
+    relay_view::{Mailbox, Settings},
     replica::{
         SharedReplica,
         events::{Events, WatchedPrefixes},
-        mailboxes::Mailbox,
-        network::Settings,
     },
     runtime::{signal::Signal, timer::Timer},
     status::RelayStatus,
@@ -100,7 +99,8 @@ impl MailboxSync {
             let route = Route::new(Arc::clone(&store), Arc::clone(http), &relay.text);
             copies.push(RelayCopy::new(relay.text, RemoteMailbox::new(route, relay.peer), now));
         }
-        store.set_mailboxes(copies.iter().map(|copy| copy.mailbox.share()).collect());
+        let handles = copies.iter().map(|copy| copy.mailbox.share()).collect();
+        store.with_relays(|relays| relays.set_handles(handles));
         let mut sync = Self {
             events: store.subscribe(Some(WatchedPrefixes::default())),
             copies,
@@ -131,7 +131,7 @@ impl MailboxSync {
             // Events only wake this task, which then looks at the state itself.
             while let Poll::Ready(Ok(_)) = self.events.poll_next(cx) {}
             self.events.take_unwatched();
-            if self.store.is_closing() {
+            if self.store.phase().is_closing() {
                 self.copies.drain(..).for_each(|mut copy| copy.disconnect());
                 self.reported.notify();
                 return Poll::Ready(());
@@ -208,7 +208,7 @@ impl MailboxSync {
 
     pub(super) fn last_requests(&mut self) -> Vec<(String, Vec<u8>)> {
         // A copy would use a connection that it has just lost.
-        if self.store.is_disconnected() {
+        if self.store.settings().is_disconnected {
             return Vec::new();
         }
         let now = self.store.now();
@@ -257,7 +257,7 @@ impl MailboxSync {
     /// Tells each copy about changes of the settings and of libp2p's connections.
     fn follow_network(&mut self, now: Timestamp) {
         let settings = self.store.settings();
-        let sockets = self.store.relays();
+        let sockets = self.store.with_relays(|relays| relays.sockets().to_vec());
         if settings == self.settings && sockets == self.sockets {
             return;
         }

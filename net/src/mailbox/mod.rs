@@ -53,7 +53,8 @@ pub use self::native_http_client::NativeHttpClient;
 use self::{mailbox_sync::MailboxSync, sync_error::SyncError};
 pub use crate::line::{Download, HttpClient, HttpError};
 use crate::{
-    replica::{SharedReplica, events::WatchedPrefixes, mailboxes::Mailbox as _},
+    relay_view::Mailbox as _,
+    replica::{SharedReplica, events::WatchedPrefixes},
     status::{MailboxState, MailboxStatus, Status},
     storage::PendingFor,
 };
@@ -130,7 +131,7 @@ impl Mailboxes {
     /// call.
     pub fn refresh(&self, scope: RefreshScope) -> PendingFor<'_, Result<(), String>> {
         Box::pin(async move {
-            let has_token = |_: &Status| !self.store.is_awaiting_token();
+            let has_token = |_: &Status| !self.store.with_relays(|relays| relays.is_awaiting_token());
             self.store.wait_until(&has_token, None).await;
             let number = self.lock().request_refresh();
             loop {

@@ -21,7 +21,10 @@ use gossipstore_core::{
 use super::{client::Client, pipeline::Pipeline, sync_error::SyncError};
 use crate::{
     line::{Direction, LONG_REQUESTS_MAX},
-    replica::replays::{LEASE_TIME, Lease},
+    replica::{
+        replays::{LEASE_TIME, Lease},
+        stored_stage,
+    },
     runtime::yield_now::YieldNow,
 };
 
@@ -48,7 +51,7 @@ impl Client {
             return Err(SyncError::Outdated);
         }
         let reading = Reading::begin(self, &packs)?;
-        self.store.stored_stage_settled().await;
+        stored_stage::settled(&self.store).await;
         while let Some(pack) = self.store.read(|replica| packs.next_to_read(replica.vector()).cloned()) {
             match reading.read(&packs, &pack).await {
                 // The relay has signed its answers, so the bytes were not changed in transit, and
@@ -137,7 +140,7 @@ impl<'a> Reading<'a> {
         store.set_replaying(true);
         Ok(Self {
             client,
-            lease: is_long.then(|| store.lease()),
+            lease: is_long.then(|| Lease::new(store)),
             revocations: store.read_roster(|roster, _| roster.revocations()),
             short_bytes: 2 * bundle_bytes,
         })
@@ -208,7 +211,9 @@ impl<'a> Reading<'a> {
                     segment_length,
                 } => {
                     if segment_length > self.short_bytes {
-                        written = store.save_bundle(text, bundle.contents.clone());
+                        written = store.with_files_and_replica(|files, replica, now| {
+                            files.save_bundle(text, bundle.contents.clone(), replica, now)
+                        });
                     }
                     Replay::Bundle(bundle)
                 }
@@ -225,7 +230,7 @@ impl<'a> Reading<'a> {
             yield_now.wait().await;
         }
         OptionFuture::from(written).await;
-        store.stored_stage_settled().await;
+        stored_stage::settled(store).await;
         if self.lease.is_some() || store.read(|replica| replica.store().missing_count() > 0) {
             store.wait_for_disk().await;
         }

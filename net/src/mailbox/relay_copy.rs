@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     line::{Hint, Watcher},
-    replica::mailboxes::{Contents, Mailbox as _, MailboxReport},
+    relay_view::{Contents, Mailbox as _, MailboxReport},
     runtime::pace::Pace,
     status::{Reach, RelayState, RelayStatus},
     storage::Pending,

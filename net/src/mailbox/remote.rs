@@ -20,7 +20,7 @@ use libp2p::PeerId;
 use super::{client::Client, route::Route, sync_error::SyncError};
 use crate::{
     line::Lane,
-    replica::mailboxes::{Mailbox, Question},
+    relay_view::{Mailbox, Question},
     storage::Pending,
 };
 

@@ -39,7 +39,9 @@ impl Route {
     /// `address` is a valid URL or multiaddress of a relay.
     pub(super) fn new(store: Arc<SharedReplica>, http: Arc<dyn HttpClient>, address: &str) -> Self {
         Self {
-            line: store.lines().to(mailbox_url(address), store.environment()),
+            line: store
+                .with_relays(|relays| relays.lines.clone())
+                .to(mailbox_url(address), store.environment()),
             store,
             has_answered: false.into(),
             http,

@@ -25,7 +25,10 @@ impl Client {
     /// Returns the packs that the relay need not send again.
     pub(super) async fn known_list(&self) -> KnownList {
         if self.visits().list.is_none() {
-            let [long, short] = [0, 1].map(|record| self.store.load_list(self.list_name(record)));
+            let [long, short] = [0, 1].map(|record| {
+                self.store
+                    .with_files(|files, _, _| files.load_list(self.list_name(record)))
+            });
             let (long, short) = join(long, short).await;
             let key = &self.relay.key.0;
             let [long, short] = [&long, &short].map(|record| record.strip_prefix(key).unwrap_or_default());
@@ -56,12 +59,15 @@ impl Client {
         let [long, short] = split(&list.known);
         let names = [long.names(), short.names()];
         let key = &self.relay.key.0[..];
+        let save = |record, bytes| {
+            self.store
+                .with_files(|files, _, now| files.save_list(&self.list_name(record), bytes, now))
+        };
         if names[0] != list.saved[0] {
-            self.store.save_list(&self.list_name(0), [key, &long.encode()].concat());
+            save(0, [key, &long.encode()].concat());
         }
         if names[1] != list.saved[1] || log != list.saved_log {
-            self.store
-                .save_list(&self.list_name(1), [key, &log.0, &short.encode()].concat());
+            save(1, [key, &log.0, &short.encode()].concat());
         }
         list.saved = names;
         list.saved_log = log;

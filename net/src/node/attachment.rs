@@ -34,16 +34,13 @@ impl Attachment {
         while !self.relays.is_empty()
             && self.poll_detached(cx).is_ready()
             && replica.settings().is_online()
-            && !replica.is_closing()
+            && !replica.phase().is_closing()
         {
             match self.endpoints.attach(replica, &self.relays, &self.ice) {
                 Ok(driver) => self.driver = Some(driver),
                 Err(error) => {
-                    let mut relays = replica.relays();
-                    relays
-                        .iter_mut()
-                        .for_each(|relay| relay.fail(&format!("the network cannot be set up: {error}")));
-                    replica.set_relay_status(relays);
+                    let reason = format!("the network cannot be set up: {error}");
+                    replica.with_relays(|relays| relays.update_sockets(|socket| socket.fail(&reason)));
                     self.relays.clear();
                 }
             }

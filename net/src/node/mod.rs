@@ -12,10 +12,10 @@ use gossipstore_core::{files::Catalog, replica::Replica, store::Totals};
 use self::attachment::Attachment;
 use crate::{
     endpoint::Endpoints,
+    file_state::FileState,
     files::Files,
     handle::Handle,
-    replica::persistence::DiskState,
-    replica::{Phase, SharedReplica, simulated_node::SimulatedNode},
+    replica::{Phase, SharedReplica, disk::DiskState, simulated_node::SimulatedNode, stored_stage},
     runtime::{clock::Clock, simulated_system::SimulatedSystem, timer::Timer, yield_now::YieldNow},
     storage::{
         reads::Loads,
@@ -51,23 +51,23 @@ pub(crate) fn start(
     };
     tracing::info!(name = options.name, id = %replica.id(), keys = replica.len(), "opened a store");
     let storage = writer.as_mut().map(|writer| &*writer.storage());
+    let disk = DiskState::new(storage, totals);
+    let files = FileState::new(catalog, options.files, disk.reader());
     let replica = Arc::new(SharedReplica::new(
         replica,
         options.roster,
         clock,
-        DiskState::new(storage, totals),
+        disk,
+        files,
         initial_relay_status,
     ));
-    replica.with_files(|files, _, _| {
-        files.catalog = catalog;
-        files.limit = options.files;
+    replica.with_relays(|relays| {
+        relays.update_settings(|settings| {
+            settings.needs_token = options.needs_token;
+            settings.is_log_only = options.is_log_only;
+        });
+        relays.set_disconnected(options.is_disconnected);
     });
-    replica.find_stored_stage();
-    replica.update_settings(|settings| {
-        settings.needs_token = options.needs_token;
-        settings.is_log_only = options.is_log_only;
-    });
-    replica.set_disconnected(options.is_disconnected);
     let handle = Handle::new(Arc::clone(&replica), options.name);
     let node = Node {
         timer: Timer::new(replica.environment()),
@@ -121,7 +121,8 @@ impl Node {
     #[must_use]
     pub fn sharing(mut self, endpoints: &Endpoints) -> Self {
         self.attachment.endpoints = endpoints.clone();
-        self.replica.set_lines(endpoints.lines.clone());
+        self.replica
+            .with_relays(|relays| relays.lines = endpoints.lines.clone());
         self
     }
 
@@ -137,7 +138,7 @@ impl Node {
         let files = Files::new(Arc::clone(&self.replica));
         let replica = Arc::clone(&self.replica);
         let tasks = join3(
-            replica.maintain_stored_stage(),
+            stored_stage::maintain(&replica),
             files.maintain(),
             self.membership_task.clone().maintain(),
         );
@@ -148,7 +149,7 @@ impl Node {
         // Yield first: opening the store was already long work, and a page is busiest while it
         // loads.
         self.yield_now.request();
-        while !self.replica.is_closing() {
+        while !self.replica.phase().is_closing() {
             if let LoopEvent::Storage(event) = self.next_event(false).await {
                 self.replica.on_storage(event);
             }
@@ -188,7 +189,7 @@ impl Node {
             let takes_files = self.writer.as_ref().is_some_and(StorageWriter::takes_files);
             if has_work_left
                 || has_work
-                || takes_files && self.replica.has_file_updates()
+                || takes_files && self.replica.with_files(|files, _, _| files.has_work())
                 || self.timer.poll(cx).is_ready()
             {
                 return Poll::Ready(LoopEvent::Other);
@@ -201,18 +202,15 @@ impl Node {
     /// Does everything that is due, then sets the timer for the next deadline.
     fn tick(&mut self) {
         let now = self.replica.now();
-        if self.replica.poll_timeout().is_some_and(|at| at <= now) {
-            self.replica.tick();
-        }
-        self.replica.find_overdue_links(now);
+        self.replica.tick(Some(now));
+        self.replica.with_links(|links| links.find_overdue(now));
         self.drain_outputs();
         let has_work_left = self.replica.has_work_left();
         if has_work_left {
             self.yield_now.request();
         }
         let deadlines = [
-            self.replica.arm_timeout().filter(|_| !has_work_left),
-            self.replica.roster_timeout(),
+            self.replica.arm_timeout(has_work_left),
             self.writer.as_ref().and_then(StorageWriter::poll_timeout),
         ];
         self.timer.set(deadlines.into_iter().flatten().min(), now);
@@ -222,15 +220,14 @@ impl Node {
     fn drain_outputs(&mut self) {
         let now = self.replica.now();
         self.persist(now);
-        self.loads.start(self.replica.take_loads());
-        self.replica.sign_due(now);
-        self.replica.hand_over();
+        self.loads.start(self.replica.with_disk(|disk, _| disk.take_loads()));
+        self.replica.hand_over(now);
     }
 
     /// Executes the commands that were submitted before closing. A long one takes several turns.
     async fn finish_commands(&mut self) {
         while self.replica.phase() == Phase::Closing && self.replica.read(|replica| replica.is_executing()) {
-            self.replica.tick();
+            self.replica.tick(None);
             self.drain_outputs();
             self.yield_now.wait().await;
         }

@@ -8,21 +8,24 @@ use gossipstore_core::{
 };
 
 use super::Node;
-use crate::storage::writer::StorageWriter;
+use crate::{replica::disk::DiskState, storage::writer::StorageWriter};
 
 impl Node {
     /// Passes new batches to the storage writer, which plans the next transaction. A long one is
     /// prepared in several turns.
     pub(super) fn persist(&mut self, now: Timestamp) {
-        let preview = self.replica.take_preview();
+        let preview = self.replica.with_disk(DiskState::take_preview);
         let Some(writer) = &mut self.writer else { return };
         preview.into_iter().for_each(|preview| writer.set_preview(preview));
         if writer.takes_files()
-            && let Some(transaction) = self.replica.take_file_transaction()
+            && let Some(transaction) = self.replica.with_files(|files, _, now| files.take_transaction(now))
         {
             writer.write_files(transaction);
         }
-        if !self.replica.persist(|batches, store| writer.plan(batches, store, now)) {
+        if !self
+            .replica
+            .with_disk(|disk, replica| writer.plan(disk.take_batches(), replica.store(), now))
+        {
             self.yield_now.request();
         }
     }
@@ -30,14 +33,15 @@ impl Node {
     /// Waits until all writes are durable and no transaction is running, or until the storage
     /// fails.
     pub(super) async fn flush_storage(&mut self) {
-        self.replica.flush_catalog();
+        // Otherwise a closed store would count files as unsent that a mailbox has just confirmed.
+        self.replica.with_files(|files, _, _| files.flush_catalog());
         self.writer.iter_mut().for_each(StorageWriter::begin_closing);
         // A preview may wait although all writes are durable.
         self.persist(self.replica.now());
         loop {
             let has_work = |writer: &StorageWriter| writer.is_writing() || writer.has_preview();
             if !self.writer.as_ref().is_some_and(has_work)
-                && !self.replica.has_file_updates()
+                && !self.replica.with_files(|files, _, _| files.has_work())
                 && self.replica.read(Replica::is_durable)
             {
                 return;

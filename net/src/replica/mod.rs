@@ -3,35 +3,38 @@
 //!
 //! Architecture invariant: all outputs of an input are processed before the next input.
 //! `State::feed_replica` is the only place that gives inputs to the replica.
+//!
+//! `State` composes parts that own their fields: the disk, the files, the links and the relays. A
+//! caller that concerns one part gets it from a `with_` method. The part notes whom its change has
+//! to wake, and the release of the lock does that.
 
 mod commands;
+pub(crate) mod disk;
 pub(crate) mod events;
-#[path = "../file_state/mod.rs"]
-pub(crate) mod files;
+mod files;
 pub(crate) mod hint_cache;
 pub(crate) mod import;
-mod links;
+pub(crate) mod links;
 pub(crate) mod loads;
 pub(crate) mod local_peers;
-#[path = "../relay_view/mod.rs"]
-pub(crate) mod mailboxes;
-pub(crate) mod network;
+mod mailboxes;
+mod network;
 mod outgoing;
 mod outputs;
 mod peer_numbers;
-pub(crate) mod persistence;
+mod persistence;
 mod preview;
 pub(crate) mod replays;
 mod roster;
 pub(crate) mod simulated_node;
 pub(crate) mod status;
-#[path = "../file_state/stage.rs"]
-mod stored_stage;
+pub(crate) mod stored_stage;
 pub(crate) mod trace;
 mod waiters;
 
 use std::{
-    sync::{Mutex, MutexGuard, atomic::AtomicBool},
+    ops::{Deref, DerefMut},
+    sync::{Mutex, MutexGuard},
     task::Context,
     time::Duration,
 };
@@ -40,23 +43,27 @@ use futures::{FutureExt as _, future::OptionFuture, task::AtomicWaker};
 use gossipstore_core::{
     replica::{Input, Replica},
     roster::Roster,
+    store::Store,
     time::Timestamp,
 };
+use web_time::Instant;
 
 pub use self::commands::Executed;
 use self::{
-    files::FileState, hint_cache::HintCache, links::Links, mailboxes::RelayView, network::NetworkState,
-    outgoing::OutgoingQueue, persistence::DiskState, trace::Trace, waiters::Waiters,
+    disk::DiskState, hint_cache::HintCache, links::Links, outgoing::OutgoingQueue, trace::Trace, waiters::Waiters,
 };
 pub(crate) use self::{
+    links::{LinkedPeer, PathReport},
     outgoing::Outgoing,
-    status::{LinkedPeer, PathReport},
 };
 use crate::{
     error::{Ended, StoreError},
+    file_state::FileState,
+    relay_clock::RelayClock,
+    relay_view::{RelayView, Settings},
     replica::events::{Events, NodeEvent, Subscribers, WatchedPrefixes},
-    runtime::{clock::Clock, environment::Environment},
-    status::{RelayStatus, Status},
+    runtime::{clock::Clock, environment::Environment, wake_flag::WakeFlag},
+    status::RelayStatus,
     storage::Pending,
 };
 
@@ -82,6 +89,11 @@ impl Phase {
         }
     }
 
+    /// Returns whether the store is closing or closed.
+    pub(crate) fn is_closing(self) -> bool {
+        self != Self::Open
+    }
+
     /// Returns whether the node may still send and store.
     pub(crate) fn is_running(self) -> bool {
         matches!(self, Self::Open | Self::Closing)
@@ -94,10 +106,9 @@ pub(crate) struct SharedReplica {
     state: Mutex<State>,
     environment: Environment,
     /// Wakes the node when it has work to do.
-    node: AtomicWaker,
-    /// The same for the driver. The flag tells the endpoint which of its drivers was meant.
-    driver: AtomicWaker,
-    is_driver_woken: AtomicBool,
+    pub(crate) node: AtomicWaker,
+    /// The same for the driver.
+    pub(crate) driver: WakeFlag,
     /// Held by the query that is doing a step.
     pub(crate) query_turn: futures::lock::Mutex<()>,
 }
@@ -113,7 +124,7 @@ struct State {
     links: Links,
     outgoing: OutgoingQueue,
     relays: RelayView,
-    network: NetworkState,
+    relay_clock: RelayClock,
     hint_cache: HintCache,
     waiters: Waiters,
     subscribers: Subscribers,
@@ -123,8 +134,13 @@ struct State {
     has_rejected_writes: bool,
     /// The tick of the replica for which the node's timer is set.
     armed_timeout: Option<Timestamp>,
-    /// `None` while nobody listens.
-    trace: Option<Trace>,
+    trace: Trace,
+}
+
+/// The lock on the state. Its release carries out the effects that the parts have noted.
+struct Locked<'a> {
+    state: MutexGuard<'a, State>,
+    shared: &'a SharedReplica,
 }
 
 impl SharedReplica {
@@ -134,6 +150,7 @@ impl SharedReplica {
         roster: Roster,
         clock: Clock,
         disk: DiskState,
+        files: FileState,
         relays: Vec<RelayStatus>,
     ) -> Self {
         let has_relays = !relays.is_empty();
@@ -145,28 +162,29 @@ impl SharedReplica {
                 clock,
                 phase: Phase::Open,
                 disk,
-                files: FileState::default(),
+                files,
                 links: Links::default(),
                 outgoing: OutgoingQueue::default(),
                 relays: RelayView::new(relays),
-                network: NetworkState::default(),
+                relay_clock: RelayClock::default(),
                 hint_cache: HintCache::default(),
                 waiters: Waiters::default(),
                 subscribers: Subscribers::default(),
                 revision: 0,
                 has_rejected_writes: false,
                 armed_timeout: None,
-                trace: None,
+                trace: Trace::default(),
             }),
             node: AtomicWaker::new(),
-            driver: AtomicWaker::new(),
-            is_driver_woken: AtomicBool::new(false),
+            driver: WakeFlag::default(),
             query_turn: futures::lock::Mutex::new(()),
         };
         shared.lock().drain_roster();
         if !has_relays {
             shared.feed(Input::RelayClock { ahead_ms: 0 });
         }
+        let writer_removals = shared.lock().roster.writer_removals();
+        shared.with_files(|files, _, now| files.find_bundles(writer_removals, now));
         shared
     }
 
@@ -177,6 +195,40 @@ impl SharedReplica {
     /// See [`Environment::sleep`].
     pub(crate) fn sleep(&self, duration: Duration) -> Pending<()> {
         self.environment.sleep(duration)
+    }
+
+    // The parts.
+
+    /// Calls `change` with the state of files, the store and the time.
+    pub(crate) fn with_files<T>(&self, change: impl FnOnce(&mut FileState, &Store, Timestamp) -> T) -> T {
+        self.with_files_and_replica(|files, replica, now| change(files, replica.store(), now))
+    }
+
+    /// As [`Self::with_files`], with the whole replica.
+    pub(crate) fn with_files_and_replica<T>(&self, change: impl FnOnce(&mut FileState, &Replica, Timestamp) -> T) -> T {
+        let state = &mut *self.lock();
+        change(&mut state.files, &state.replica, state.clock.now())
+    }
+
+    pub(crate) fn with_disk<T>(&self, change: impl FnOnce(&mut DiskState, &Replica) -> T) -> T {
+        let state = &mut *self.lock();
+        change(&mut state.disk, &state.replica)
+    }
+
+    pub(crate) fn with_links<T>(&self, change: impl FnOnce(&mut Links) -> T) -> T {
+        change(&mut self.lock().links)
+    }
+
+    pub(crate) fn with_relays<T>(&self, change: impl FnOnce(&mut RelayView) -> T) -> T {
+        change(&mut self.lock().relays)
+    }
+
+    pub(crate) fn with_hint_cache<T>(&self, work: impl FnOnce(&mut HintCache) -> T) -> T {
+        work(&mut self.lock().hint_cache)
+    }
+
+    pub(crate) fn settings(&self) -> Settings {
+        self.lock().relays.settings().clone()
     }
 
     // Called by the handle.
@@ -196,20 +248,6 @@ impl SharedReplica {
         Ok(())
     }
 
-    async fn until_decided(&self, check: impl Fn(&State) -> Option<Result<(), StoreError>>) -> Result<(), StoreError> {
-        loop {
-            let input = {
-                let mut state = self.lock();
-                if let Some(result) = check(&state) {
-                    return result;
-                }
-                state.phase.check_open()?;
-                state.waiters.input.wait()
-            };
-            input.await;
-        }
-    }
-
     pub(crate) fn revision(&self) -> u64 {
         self.lock().revision
     }
@@ -223,19 +261,17 @@ impl SharedReplica {
         events
     }
 
-    pub(crate) fn status(&self) -> Status {
-        self.lock().status()
-    }
-
     pub(crate) fn close(&self) -> impl Future<Output = ()> + 'static {
         let mut state = self.lock();
         if state.phase == Phase::Open {
             state.phase = Phase::Closing;
+            state.files.close();
             state.links.wake_locals();
         }
         let closed = (!matches!(state.phase, Phase::Closed(_))).then(|| state.waiters.closed.wait());
         drop(state);
-        self.wake_all();
+        self.node.wake();
+        self.driver.wake();
         OptionFuture::from(closed).map(drop)
     }
 
@@ -250,7 +286,8 @@ impl SharedReplica {
             state.links.wake_locals();
             state.end_calls(reason);
         }
-        self.wake_all();
+        self.node.wake();
+        self.driver.wake();
     }
 
     // Called by the node.
@@ -265,17 +302,27 @@ impl SharedReplica {
         self.lock().feed(input);
     }
 
-    /// Returns when the replica needs its next [`Input::Tick`].
-    pub(crate) fn poll_timeout(&self) -> Option<Timestamp> {
-        self.lock().replica.poll_timeout()
+    /// Gives the replica an [`Input::Tick`] if it needs one by `now`, or in any case.
+    pub(crate) fn tick(&self, now: Option<Timestamp>) {
+        let state = &mut *self.lock();
+        if now.is_none_or(|now| state.replica.poll_timeout().is_some_and(|at| at <= now)) {
+            state.follow_wall_clock();
+            let start = Instant::now();
+            state.feed(Input::Tick);
+            state.links.charge_tick(start.elapsed(), state.replica.has_work());
+        }
     }
 
-    /// As [`Self::poll_timeout`], for the timer of the node. The node is woken if the replica needs
-    /// an earlier tick later on.
-    pub(crate) fn arm_timeout(&self) -> Option<Timestamp> {
+    /// Returns the deadline for the timer of the node, which does unfinished work without a timer.
+    /// The node is woken if the replica needs an earlier tick later on.
+    pub(crate) fn arm_timeout(&self, has_work_left: bool) -> Option<Timestamp> {
         let state = &mut *self.lock();
         state.armed_timeout = state.replica.poll_timeout();
-        state.armed_timeout
+        let tick = state.armed_timeout.filter(|_| !has_work_left);
+        [tick, state.links.poll_timeout(), state.outgoing.sign_at()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Returns whether the replica has unfinished work, which it continues at the next
@@ -283,11 +330,6 @@ impl SharedReplica {
     /// passed is less urgent, because the replica may still have to wait for something else.
     pub(crate) fn has_work_left(&self) -> bool {
         self.lock().replica.has_work()
-    }
-
-    /// Returns whether the store is closing or closed.
-    pub(crate) fn is_closing(&self) -> bool {
-        self.lock().phase != Phase::Open
     }
 
     pub(crate) fn phase(&self) -> Phase {
@@ -298,18 +340,13 @@ impl SharedReplica {
     /// only the node, so this also wakes the driver if that has work.
     pub(crate) fn poll_work(&self, cx: &mut Context<'_>, is_leaving: bool) -> bool {
         self.node.register(cx.waker());
-        self.hand_over();
         let state = self.lock();
+        if state.has_work_for_driver() {
+            self.driver.wake();
+        }
         // While the node is leaving the network, the replica gets no ticks.
         let needs_tick = || state.needs_earlier_tick() || state.phase != Phase::Open;
         state.has_work() || !is_leaving && needs_tick()
-    }
-
-    /// Wakes the driver if it has work.
-    pub(crate) fn hand_over(&self) {
-        if self.lock().has_work_for_driver() {
-            self.wake_driver();
-        }
     }
 
     /// Handles the end of the node: all pending futures resolve and all event streams end.
@@ -318,20 +355,16 @@ impl SharedReplica {
         let reason = state.phase.check_open().err().unwrap_or(Ended::Closed);
         state.phase = Phase::Closed(reason);
         state.links.clear();
-        state.relays = RelayView::default();
+        state.relays.end();
         state.end_calls(reason);
         state.waiters = Waiters::default();
         state.subscribers.notify(&NodeEvent::StatusChanged);
         state.subscribers.end(reason);
         drop(state);
-        self.wake_driver();
+        self.driver.wake();
     }
 
-    pub(crate) fn with_hint_cache<T>(&self, work: impl FnOnce(&mut HintCache) -> T) -> T {
-        work(&mut self.lock().hint_cache)
-    }
-
-    fn lock_for_reading(&self) -> MutexGuard<'_, State> {
+    fn lock_for_reading(&self) -> Locked<'_> {
         let mut state = self.lock();
         if state.replica.store().first_expiry().is_some() && state.follow_wall_clock() {
             self.node.wake();
@@ -340,10 +373,45 @@ impl SharedReplica {
         state
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state
+    fn lock(&self) -> Locked<'_> {
+        let state = self
+            .state
             .lock()
-            .expect("a panic inside the replica has left it in an unknown state; it cannot be used")
+            .expect("a panic inside the replica has left it in an unknown state; it cannot be used");
+        Locked { state, shared: self }
+    }
+}
+
+impl Deref for Locked<'_> {
+    type Target = State;
+
+    fn deref(&self) -> &State {
+        &self.state
+    }
+}
+
+impl DerefMut for Locked<'_> {
+    fn deref_mut(&mut self) -> &mut State {
+        &mut self.state
+    }
+}
+
+impl Drop for Locked<'_> {
+    fn drop(&mut self) {
+        let state = &mut *self.state;
+        let effects = state.disk.take_effects()
+            | state.files.take_effects()
+            | state.links.take_effects()
+            | state.relays.take_effects();
+        if effects.changes_status {
+            state.subscribers.notify(&NodeEvent::StatusChanged);
+        }
+        if effects.wakes_node {
+            self.shared.node.wake();
+        }
+        if effects.wakes_driver {
+            self.shared.driver.wake();
+        }
     }
 }
 
@@ -359,6 +427,10 @@ impl State {
     fn has_work(&self) -> bool {
         // A long command may leave work even if no peer is linked.
         self.outgoing.has_new() || self.disk.has_work() || self.replica.has_work()
+    }
+
+    fn has_work_for_driver(&self) -> bool {
+        !self.outgoing.is_empty() || self.links.has_work_for_driver()
     }
 
     fn needs_earlier_tick(&self) -> bool {

@@ -20,7 +20,7 @@ impl State {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let traced = self.begin_trace(&input);
-            self.on_file_input(&input);
+            self.files.on_input(&input);
             self.replica.handle(input, now);
             if let Some(traced) = traced {
                 self.end_trace(traced);
@@ -35,12 +35,13 @@ impl State {
                         self.links.wake_locals();
                     }
                     Output::Persist { id, batch } => {
-                        self.notice_own_references(&batch);
-                        self.update_preview(&batch);
+                        if self.relays.has_mailboxes() {
+                            self.files.notice_own_references(&batch, self.replica.store());
+                        }
                         if !batch.vector.is_empty() || !batch.restored.is_empty() {
                             self.files.stage.on_applied();
                         }
-                        inputs.extend(self.disk.persist(id, batch));
+                        inputs.extend(self.disk.persist(id, batch, self.replica.store()));
                     }
                     Output::Load { peer, evicted } => self.disk.load(peer, evicted),
                     Output::Emit(event) => self.emit(event),
@@ -55,7 +56,7 @@ impl State {
             self.subscribers.notify(&NodeEvent::StatusChanged);
         }
         self.waiters.after_input(&self.replica, self.disk.problem().is_some());
-        self.notice_references();
+        self.files.notice_references(self.replica.store());
     }
 
     pub(super) fn send(&mut self, peer: Peer, frame: Vec<u8>) {
@@ -90,12 +91,13 @@ impl State {
                 has_new_events.then_some(NodeEvent::StatusChanged)
             }
             Event::SaveBundle(bytes, contents) => {
-                let written = self.save_bundle(bytes, contents);
+                let written = self.files.save_bundle(bytes, contents, &self.replica, self.clock.now());
                 self.files.stage.track_bundle(written);
                 None
             }
             Event::StageDiscarded => {
-                self.on_stage_discarded();
+                self.files
+                    .on_stage_discarded(&self.replica, self.roster.writer_removals(), self.clock.now());
                 None
             }
             Event::Received { peer } | Event::SyncChanged { peer } => {
@@ -136,7 +138,7 @@ impl State {
                     .map(|peer| NodeEvent::SessionFailed { peer, error })
             }
             Event::GossipRefused { peer, error } => {
-                self.network.refused.messages += 1;
+                self.links.count_refusals(|refused| refused.messages += 1);
                 self.peer_name(peer)
                     .map(|peer| NodeEvent::SessionFailed { peer, error })
             }

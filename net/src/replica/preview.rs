@@ -9,7 +9,7 @@ use gossipstore_core::{
     time::Timestamp,
 };
 
-use super::{SharedReplica, State, events::is_watched};
+use super::events::is_watched;
 
 /// After changes of more keys, reading everything again is faster than a patch.
 const CHANGED_KEYS_MAX: usize = 256;
@@ -30,8 +30,48 @@ pub(super) struct TrackedPreview {
 }
 
 impl TrackedPreview {
+    /// Returns the preview that replaces `before`. Without a `base`, that of `before` stays.
+    pub(super) fn new(
+        before: Option<Self>,
+        prefixes: Vec<String>,
+        base: Option<Vec<u8>>,
+        patch: Vec<u8>,
+        store: &Store,
+    ) -> Self {
+        // A patch has the prefixes of its base.
+        let valid = before
+            .as_ref()
+            .filter(|_| base.is_none())
+            .map(|before| before.valid.clone());
+        let mut preview = Self {
+            prefixes,
+            valid: valid.clone().unwrap_or(Timestamp(0)..Timestamp(u64::MAX)),
+            base: base.or(before.and_then(|before| before.base)),
+            patch,
+            changed: Vec::new(),
+            is_current: false,
+        };
+        if valid.is_none() {
+            for entry in store.expiring_until(preview.valid.end) {
+                preview.note_expiry(entry.key, entry.expires, store);
+            }
+        }
+        preview
+    }
+
+    /// Returns the keys whose changes the patch lacks, unless one of its keys has expired.
+    pub(super) fn changes(&self, store: &Store) -> Option<Vec<Key>> {
+        self.valid.contains(&store.hidden_until()).then(|| self.changed.clone())
+    }
+
+    /// Returns the records for the storage writer.
+    pub(super) fn take(&mut self, version: &PreviewVersion) -> Preview {
+        self.is_current = true;
+        Preview::new(version, &self.valid, self.base.take(), &self.patch)
+    }
+
     /// Notes the changes of a batch. Returns `false` if the preview has to be given up.
-    fn follow(&mut self, batch: &Batch, store: &Store) -> bool {
+    pub(super) fn follow(&mut self, batch: &Batch, store: &Store) -> bool {
         for entry in &batch.entries {
             self.note_expiry(&entry.key, entry.expires, store);
         }
@@ -54,66 +94,5 @@ impl TrackedPreview {
 
     pub(super) fn is_due(&self) -> bool {
         !self.is_current && self.changed.is_empty()
-    }
-}
-
-impl SharedReplica {
-    /// See [`Handle::save_preview`](crate::Handle::save_preview).
-    pub(crate) fn save_preview(&self, prefixes: Vec<String>, base: Option<Vec<u8>>, patch: Vec<u8>) {
-        let state = &mut *self.lock();
-        let before = state.disk.preview.take();
-        // A patch has the prefixes of its base.
-        let valid = before
-            .as_ref()
-            .filter(|_| base.is_none())
-            .map(|before| before.valid.clone());
-        let mut preview = TrackedPreview {
-            prefixes,
-            valid: valid.clone().unwrap_or(Timestamp(0)..Timestamp(u64::MAX)),
-            base: base.or(before.and_then(|before| before.base)),
-            patch,
-            changed: Vec::new(),
-            is_current: false,
-        };
-        let store = state.replica.store();
-        if valid.is_none() {
-            for entry in store.expiring_until(preview.valid.end) {
-                preview.note_expiry(entry.key, entry.expires, store);
-            }
-        }
-        state.disk.preview = Some(preview);
-        self.node.wake();
-    }
-
-    /// See [`Handle::preview_changes`](crate::Handle::preview_changes).
-    pub(crate) fn preview_changes(&self) -> Option<Vec<Key>> {
-        let state = self.lock();
-        let preview = state.disk.preview.as_ref()?;
-        let is_valid = preview.valid.contains(&state.replica.store().hidden_until());
-        is_valid.then(|| preview.changed.clone())
-    }
-
-    /// Takes the records that wait for the storage writer.
-    pub(crate) fn take_preview(&self) -> Option<Preview> {
-        let state = &mut *self.lock();
-        let preview = state.disk.preview.as_mut().filter(|preview| preview.is_due())?;
-        preview.is_current = true;
-        let version = PreviewVersion::new(state.replica.digest(), state.disk.totals);
-        Some(Preview::new(
-            &version,
-            &preview.valid,
-            preview.base.take(),
-            &preview.patch,
-        ))
-    }
-}
-
-impl State {
-    pub(super) fn update_preview(&mut self, batch: &Batch) {
-        if batch.roster.is_none() && batch.backlog.is_none() {
-            self.disk.totals = batch.totals;
-        }
-        let store = self.replica.store();
-        self.disk.preview.take_if(|preview| !preview.follow(batch, store));
     }
 }

@@ -81,15 +81,15 @@ impl SharedReplica {
         let state = &mut *self.lock();
         state.waiters.set_replaying(is_replaying, &state.replica);
     }
-
-    /// Returns a lease that is not held yet.
-    pub(crate) fn lease(&self) -> Lease<'_> {
-        let holder = self.lock().links.next_local_number();
-        Lease { store: self, holder }
-    }
 }
 
-impl Lease<'_> {
+impl<'a> Lease<'a> {
+    /// Returns a lease that is not held yet.
+    pub(crate) fn new(store: &'a SharedReplica) -> Self {
+        let holder = store.lock().links.next_local_number();
+        Self { store, holder }
+    }
+
     /// Takes or extends the lease. Returns `false` if another source is at work.
     pub(crate) fn renew(&self) -> bool {
         let mut state = self.store.lock();

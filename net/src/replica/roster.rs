@@ -4,14 +4,13 @@
 use gossipstore_core::{
     id::Peer,
     membership::{Credential, Role, Signature},
-    replica::{CommandError, Event, Input, Replica, Rights},
+    replica::{Event, Input, Replica},
     roster::{Envelope, EnvelopeError, Roster, RosterOutput},
     time::Timestamp,
     wire::{Gossip, Message, WireError},
 };
-use libp2p::PeerId;
 
-use super::{LinkedPeer, Outgoing, Phase, SharedReplica, State, events::NodeEvent, trace::MessageDirection};
+use super::{Outgoing, Phase, SharedReplica, State, events::NodeEvent, trace::MessageDirection};
 use crate::error::StoreError;
 
 impl SharedReplica {
@@ -45,22 +44,6 @@ impl SharedReplica {
         self.lock().subscribers.notify(&NodeEvent::MembersChanged);
     }
 
-    /// Fails if this member may not write.
-    pub(crate) fn check_rights(&self) -> Result<(), StoreError> {
-        match self.lock().roster.rights() {
-            Rights::Write => Ok(()),
-            Rights::Read => Err(CommandError::ReadOnly.into()),
-            Rights::Removed => Err(CommandError::Removed.into()),
-        }
-    }
-
-    /// Adds a link. It becomes a peer of the replica after [`Self::identify`], if both ends are
-    /// members.
-    pub(crate) fn add_link(&self, peer: Peer, linked: LinkedPeer) {
-        let state = &mut *self.lock();
-        state.links.add(peer, linked, state.clock.now());
-    }
-
     /// Takes the key that a peer has proved to have. Returns `false` if it was another member.
     pub(crate) fn identify(&self, peer: Peer, credential: Credential) -> bool {
         let state = &mut *self.lock();
@@ -77,29 +60,9 @@ impl SharedReplica {
         state.links.remove(peer);
     }
 
-    /// Tells the driver about network links that have waited too long for their authorization.
-    pub(crate) fn find_overdue_links(&self, now: Timestamp) {
-        self.lock().links.find_overdue(now);
-    }
-
-    /// Returns when [`Self::find_overdue_links`] or [`Self::sign_due`] has work.
-    pub(crate) fn roster_timeout(&self) -> Option<Timestamp> {
-        let state = self.lock();
-        state
-            .links
-            .poll_timeout()
-            .into_iter()
-            .chain(state.outgoing.sign_at())
-            .min()
-    }
-
-    /// Returns the authorized peers that are linked over the network.
-    pub(crate) fn network_peers(&self) -> Vec<(Peer, PeerId)> {
-        self.lock().links.network_peers().collect()
-    }
-
-    /// Signs the waiting gossip messages, unless others were signed a moment ago.
-    pub(crate) fn sign_due(&self, now: Timestamp) {
+    /// Signs the waiting gossip messages, unless others were signed a moment ago. Then wakes the
+    /// driver if it has work.
+    pub(crate) fn hand_over(&self, now: Timestamp) {
         let mut state = self.lock();
         state.outgoing.mark_noticed();
         if state
@@ -110,12 +73,9 @@ impl SharedReplica {
             state.outgoing.on_signed(now);
             state.sign_gossip();
         }
-    }
-
-    /// Returns whether an envelope may be looked at: its link is authorized, and it has overtaken
-    /// no change of the log.
-    pub(crate) fn is_in_turn(&self, peer: Peer, envelope: &Envelope<'_>) -> bool {
-        self.lock().roster.is_in_turn(peer, envelope)
+        if state.has_work_for_driver() {
+            self.driver.wake();
+        }
     }
 
     /// Verifies an envelope from the network, and passes it to the replicas of this process.
@@ -187,7 +147,7 @@ impl State {
                         Message::Identity(self.roster.keys().credential(), Signature([0; 64])).encode(),
                     );
                 }
-                RosterOutput::Identify(_) => self.network.has_news_for_driver = true,
+                RosterOutput::Identify(_) => self.links.on_new_keys(),
                 RosterOutput::Changed => {
                     self.has_rejected_writes &= !self.roster.is_writer();
                     self.waiters.members.notify();

@@ -13,11 +13,12 @@ use gossipstore_core::{
 
 use super::{
     Phase, SharedReplica,
-    network::SocketWait,
+    local_peers::LocalEnd,
     trace::{MessageDirection, TracedMessage},
 };
 use crate::{
     error::StoreError,
+    relay_view::{RelayView, SocketWait},
     runtime::simulated_system::SimulatedSystem,
     status::{RelayState, RelayStatus},
     transport::address::mailbox_url,
@@ -89,12 +90,12 @@ impl SimulatedNode {
 
     /// Takes the requests for hints that the store sends on its WebSockets.
     pub fn take_socket_waits(&self) -> Vec<SocketWait> {
-        self.store.take_socket_waits()
+        self.store.with_relays(RelayView::take_socket_waits)
     }
 
     /// Returns the data that another node needs for a link to this one.
     pub fn credential(&self) -> Credential {
-        self.store.credential()
+        self.read_roster(|roster| roster.keys().credential())
     }
 
     /// Opens a link to a member. A member should have the same number each time.
@@ -102,12 +103,12 @@ impl SimulatedNode {
     /// # Errors
     /// Fails if the store is closed.
     pub fn link(&self, peer: Peer, credential: Credential) -> Result<(), StoreError> {
-        self.store.add_member(Some(peer), credential).map(drop)
+        LocalEnd::open(&self.store, Some(peer), credential).map(drop)
     }
 
     /// Ends a link, as when a network fails.
     pub fn unlink(&self, peer: Peer) {
-        self.store.remove_member(peer, false);
+        self.end(peer).close(false);
     }
 
     /// Returns whether a linked member is known to hold the same data.
@@ -143,7 +144,7 @@ impl SimulatedNode {
         let message = state.describe(peer, MessageDirection::Sent, &bytes);
         if is_drained {
             state.feed(Input::Drained { peer });
-            self.store.wake_node();
+            self.store.node.wake();
         }
         Some((message, bytes))
     }
@@ -151,17 +152,24 @@ impl SimulatedNode {
     /// Delivers a message that [`Self::send`] of a linked member has returned.
     pub fn receive(&self, peer: Peer, bytes: Vec<u8>) {
         match Envelope::is_envelope(&bytes) {
-            true => self.store.receive_gossip(peer, &bytes),
-            false => self.store.receive_frame(peer, &bytes),
+            true => self.end(peer).receive_gossip(&bytes),
+            false => self.end(peer).receive_frame(&bytes),
         }
     }
 
-    fn update_relay(&self, address: &str, update: impl FnMut(&mut RelayStatus)) {
-        let mut relays = self.store.relays();
-        relays
-            .iter_mut()
-            .filter(|relay| relay.address == address)
-            .for_each(update);
-        self.store.set_relay_status(relays);
+    fn end(&self, peer: Peer) -> LocalEnd<'_> {
+        LocalEnd {
+            store: &self.store,
+            peer,
+        }
+    }
+
+    fn update_relay(&self, address: &str, update: impl Fn(&mut RelayStatus)) {
+        let update = |relay: &mut RelayStatus| {
+            if relay.address == address {
+                update(relay);
+            }
+        };
+        self.store.with_relays(|relays| relays.update_sockets(update));
     }
 }

@@ -9,57 +9,15 @@ use gossipstore_core::{
     replica::{Event, Rights},
     wire::WireError,
 };
-use libp2p::PeerId;
 
 use super::{SharedReplica, State};
 use crate::{
     member_list::MemberRole,
-    replica::events::{NodeEvent, WatchedPrefixes},
+    replica::events::WatchedPrefixes,
     status,
-    status::{Access, PeerPath, PeerStatus, Refusals, Status, StorageStatus, SyncState, TabRole},
+    status::{Access, PeerStatus, Refusals, Status, StorageStatus, SyncState, TabRole},
     storage::MaybeSync,
 };
-
-/// The facts about the path to a peer.
-#[derive(PartialEq, Eq, Debug)]
-pub(crate) struct PathReport {
-    pub(crate) path: PeerPath,
-    pub(crate) relayed_because: Option<String>,
-    pub(crate) rtt: Option<Duration>,
-    pub(crate) is_unresponsive: bool,
-}
-
-impl PathReport {
-    /// The path to a peer on this device.
-    pub(crate) const LOCAL: Self = Self {
-        path: PeerPath::Direct,
-        relayed_because: None,
-        rtt: None,
-        is_unresponsive: false,
-    };
-}
-
-/// A linked peer, with the details that the status shows.
-#[derive(Debug)]
-pub(crate) struct LinkedPeer {
-    pub(super) id: PeerId,
-
-    pub(super) report: PathReport,
-    pub(crate) bytes_in: u64,
-    pub(crate) bytes_out: u64,
-}
-
-impl LinkedPeer {
-    pub(crate) fn new(id: PeerId, report: PathReport) -> Self {
-        Self {
-            id,
-
-            report,
-            bytes_in: 0,
-            bytes_out: 0,
-        }
-    }
-}
 
 /// A test of the status that a task waits for.
 pub(crate) trait Condition: Fn(&Status) -> bool + MaybeSync {}
@@ -67,6 +25,16 @@ pub(crate) trait Condition: Fn(&Status) -> bool + MaybeSync {}
 impl<F: Fn(&Status) -> bool + MaybeSync> Condition for F {}
 
 impl SharedReplica {
+    pub(crate) fn status(&self) -> Status {
+        self.status_up_to(None)
+    }
+
+    /// Returns the status for a caller that waits for the writes of this device, and for those of
+    /// others only up to a vector. Others may go on writing for ever.
+    pub(crate) fn status_up_to(&self, goal: Option<&VersionVector>) -> Status {
+        self.lock().status_up_to(goal)
+    }
+
     /// Waits until a condition holds, the time is over, or the store is closed. The condition is
     /// checked after each event.
     pub(crate) async fn wait_until(&self, condition: &dyn Condition, timeout: Option<Duration>) {
@@ -80,43 +48,17 @@ impl SharedReplica {
         {}
     }
 
-    /// Updates the status of a peer without an event.
-    pub(crate) fn update_peer(&self, peer: Peer, update: impl FnOnce(&mut LinkedPeer)) {
-        if let Some(linked) = self.lock().links.get_mut(peer) {
-            update(linked);
-        }
-    }
-
-    pub(crate) fn count_refusals(&self, update: impl FnOnce(&mut Refusals)) {
-        let mut state = self.lock();
-        let before = state.network.refused;
-        update(&mut state.network.refused);
-        if state.network.refused != before {
-            state.subscribers.notify(&NodeEvent::StatusChanged);
-        }
-    }
-
     /// Counts an invalid gossip message, and notifies subscribers.
     pub(crate) fn count_invalid_gossip(&self, peer: Peer, error: WireError) {
         let error = error.into();
         self.lock().emit(Event::GossipRefused { peer, error });
-    }
-
-    pub(crate) fn set_path(&self, peer: Peer, report: PathReport) {
-        let mut state = self.lock();
-        if let Some(linked) = state.links.get_mut(peer)
-            && linked.report != report
-        {
-            linked.report = report;
-            state.subscribers.notify(&NodeEvent::StatusChanged);
-        }
     }
 }
 
 impl State {
     /// Tells the roster when the first sync with a writer or with the mailboxes is complete.
     pub(super) fn notice_arrival(&mut self) {
-        if self.roster.has_arrived() || self.replica.backlog().is_some() || self.relays.status().is_empty() {
+        if self.roster.has_arrived() || self.replica.backlog().is_some() || self.relays.sockets().is_empty() {
             return;
         }
         let is_writer = |peer: &&Peer| {
@@ -125,42 +67,42 @@ impl State {
                 .is_some_and(|role| MemberRole::from(role) >= MemberRole::Writer)
         };
         let mut writers = self.links.peers().keys().filter(is_writer);
-        let is_synced = writers.any(|peer| self.replica.in_sync(*peer) == Some(true)) || self.has_read_mailboxes();
+        let is_synced =
+            writers.any(|peer| self.replica.in_sync(*peer) == Some(true)) || self.relays.has_read_mailboxes();
         // The first owner derives its place in the log from its secret, so a relay or a device that
         // has never seen the store looks like one with an empty store. A log proves nothing either,
         // because readers bring one. Unless events have come, the data may be in a mailbox that is
         // not read yet.
         let own = self.replica.store().own_authors();
         let has_received = self.replica.vector().iter().any(|(author, _)| !own.contains(&author));
-        let is_synced = is_synced && (has_received || !self.has_unread_mailbox());
+        let is_synced = is_synced && (has_received || !self.relays.has_unread_mailbox());
         if is_synced && Access::from(self.roster.access()).is_reader() {
             self.roster.on_arrived();
         }
     }
 
-    pub(super) fn status(&self) -> Status {
-        self.status_up_to(None)
-    }
-
     /// See [`Self::mailbox_status`] for `goal`.
-    pub(super) fn status_up_to(&self, goal: Option<&VersionVector>) -> Status {
+    fn status_up_to(&self, goal: Option<&VersionVector>) -> Status {
         let responsive = self
             .links
             .peers()
             .values()
             .filter(|linked| !linked.report.is_unresponsive);
-        let is_disconnected = self.network.settings.is_disconnected;
+        let is_disconnected = self.relays.settings().is_disconnected;
         let paths = responsive.map(|linked| linked.report.path);
-        let relays = self.relay_status();
+        let relays = self.relays.relay_status(self.roster.is_visitor());
         let mailboxes = self.mailbox_status(goal);
         let network = status::network(is_disconnected, paths, &relays, &mailboxes);
-        let files = self.files_status();
+        let has_peers = !self.links.peers().is_empty();
+        let files = self
+            .files
+            .status(self.replica.store(), &self.relays, self.roster.is_writer(), has_peers);
         // After a removal, all files on the device count as unsent, also those of others.
         let has_rejected_files = files.pending > 0 && self.roster.rights() == Rights::Read;
         let status = Status {
             sync: SyncState::Checking,
             partial: self.replica.backlog().map(Into::into),
-            arrived: self.roster.has_arrived() || self.relays.status().is_empty(),
+            arrived: self.roster.has_arrived() || self.relays.sockets().is_empty(),
             outdated: self.roster.log().needs_newer_version(),
             tab: TabRole::Leader,
             access: self.roster.access().into(),
@@ -210,7 +152,7 @@ impl State {
             refused: Refusals {
                 transactions: self.replica.dropped_txns(),
                 presences: self.replica.presences().rejected(),
-                ..self.network.refused
+                ..self.links.refused()
             },
         };
         status.with_sync(self.disk.problem().is_some())

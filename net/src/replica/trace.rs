@@ -111,21 +111,25 @@ pub struct TracedMessage {
     pub dots: Vec<DotRange>,
 }
 
-/// The messages that were not taken yet.
+/// The messages that were not taken yet. `None` while nobody listens.
 #[derive(Debug, Default)]
-pub(super) struct Trace(VecDeque<TracedMessage>);
+pub(crate) struct Trace(Option<VecDeque<TracedMessage>>);
 
-impl SharedReplica {
-    pub(crate) fn set_tracing(&self, is_on: bool) {
-        let trace = &mut self.lock().trace;
-        *trace = is_on.then(|| trace.take().unwrap_or_default());
+impl Trace {
+    pub(crate) fn set_on(&mut self, is_on: bool) {
+        self.0 = is_on.then(|| self.0.take().unwrap_or_default());
     }
 
-    pub(crate) fn take_trace(&self) -> Vec<TracedMessage> {
-        let trace = &mut self.lock().trace;
-        trace
+    pub(crate) fn take(&mut self) -> Vec<TracedMessage> {
+        self.0
             .as_mut()
-            .map_or_default(|trace| std::mem::take(&mut trace.0).into())
+            .map_or_default(|messages| std::mem::take(messages).into())
+    }
+}
+
+impl SharedReplica {
+    pub(crate) fn with_trace<T>(&self, change: impl FnOnce(&mut Trace) -> T) -> T {
+        change(&mut self.lock().trace)
     }
 
     /// Counts an envelope of a link in the status, and traces it. Returns whether the link is
@@ -155,7 +159,7 @@ impl State {
     }
 
     pub(super) fn trace(&mut self, peer: Peer, direction: MessageDirection, bytes: &[u8]) {
-        if self.trace.is_some() {
+        if self.trace.0.is_some() {
             let message = self.describe(peer, direction, bytes);
             self.record(message);
         }
@@ -163,7 +167,7 @@ impl State {
 
     /// Begins to trace an input that is a frame. [`Self::end_trace`] takes the result.
     pub(super) fn begin_trace(&mut self, input: &Input) -> Option<(TracedMessage, Option<VersionVector>)> {
-        let (Some(_), Input::Received { peer, frame }) = (&self.trace, input) else {
+        let (Some(_), Input::Received { peer, frame }) = (&self.trace.0, input) else {
             return None;
         };
         let message = self.describe(*peer, MessageDirection::Received, frame);
@@ -200,7 +204,7 @@ impl State {
     }
 
     fn record(&mut self, message: TracedMessage) {
-        let Some(Trace(messages)) = &mut self.trace else { return };
+        let Some(messages) = &mut self.trace.0 else { return };
         if messages.len() == MESSAGES_MAX {
             messages.pop_front();
         }

@@ -53,10 +53,12 @@ impl Driver {
         let Some((route, report)) = connections.links().route(&member).zip(connections.path_report(&member)) else {
             return;
         };
-        let peer = self.replica.peer_number(&member);
+        let peer = self.replica.with_links(|links| links.peer_number(&member));
         self.members.on_connected(member, route.relay, now);
         self.peers.add(peer, member, now);
-        self.replica.add_link(peer, LinkedPeer::new(member, report));
+        let since = self.replica.now();
+        self.replica
+            .with_links(|links| links.add(peer, LinkedPeer::new(member, report), since));
         connections.add_paths(&member, &self.relays);
         let local = *connections.swarm.local_peer_id();
         for frame in self
@@ -93,7 +95,7 @@ impl Driver {
         if let Some(peer) = self.peers.peer(&member) {
             self.peers.remove(peer);
             self.replica.remove_link(peer, has_left);
-            self.replica.wake_node();
+            self.replica.node.wake();
             self.introduce_members(connections);
         }
         self.members.on_disconnected(&member, now, &mut connections.rng);
@@ -115,8 +117,7 @@ impl Driver {
         now: Timestamp,
     ) {
         let Some(peer) = self.peers.peer(&member) else { return };
-        self.replica
-            .update_peer(peer, |linked| linked.bytes_in += frame.len() as u64);
+        self.replica.with_links(|links| links.count_bytes(peer, frame.len(), 0));
         let mut cost = Cost::default();
         match Message::parse(&frame) {
             Ok(Message::Members(ids)) => self.on_introduction(peer, &ids, connections, now),
@@ -126,12 +127,12 @@ impl Driver {
                 if !identity::is_valid(&credential, &signature, store, &member)
                     || !self.replica.identify(peer, credential)
                 {
-                    self.replica.count_refusals(|refused| refused.unauthenticated += 1);
+                    self.count_refusals(|refused| refused.unauthenticated += 1);
                     self.record_violation(peer, connections, now);
                 }
             }
             Ok(Message::Present(_)) if !self.peers.try_charge_presence(peer, frame.len(), now) => {
-                self.replica.count_refusals(|refused| refused.rate_limited += 1);
+                self.count_refusals(|refused| refused.rate_limited += 1);
             }
             message => cost = self.replica.receive_from(peer, message, &frame),
         }
@@ -147,7 +148,7 @@ impl Driver {
             .count_gossip(peer, MessageDirection::Received, payload, length);
         // An envelope that is dropped here is not remembered, so another member can deliver it.
         if !self.peers.try_charge_gossip(peer, length, now) {
-            return self.replica.count_refusals(|refused| refused.rate_limited += 1);
+            return self.count_refusals(|refused| refused.rate_limited += 1);
         }
         let start = Instant::now();
         let envelope = match Envelope::parse(payload) {
@@ -161,12 +162,13 @@ impl Driver {
                 .iter()
                 .all(|message| self.peers.try_charge_presence(peer, message.len(), now))
         {
-            return self.replica.count_refusals(|refused| refused.rate_limited += 1);
+            return self.count_refusals(|refused| refused.rate_limited += 1);
         }
-        if !self.replica.is_in_turn(peer, &envelope) || !self.gossip.mark_seen(peer, payload) {
+        let is_in_turn = self.replica.read_roster(|roster, _| roster.is_in_turn(peer, &envelope));
+        if !is_in_turn || !self.gossip.mark_seen(peer, payload) {
             return;
         }
-        let links = self.replica.network_peers();
+        let links = self.replica.with_links(|links| Vec::from_iter(links.network_peers()));
         self.gossip.set_links(&links);
         let others = links.iter().map(|(other, _)| *other).filter(|other| *other != peer);
         let targets = self.gossip.forward_targets(bytes, others, &mut connections.rng);
@@ -197,7 +199,7 @@ impl Driver {
                 }
             }
             // The peer may know another log.
-            Err(EnvelopeError::Unauthorized) => self.replica.count_refusals(|refused| refused.messages += 1),
+            Err(EnvelopeError::Unauthorized) => self.count_refusals(|refused| refused.messages += 1),
             Err(EnvelopeError::Invalid(error)) => self.on_invalid_gossip(peer, error, connections, now),
         }
         let cost = Cost {
@@ -237,7 +239,7 @@ impl Driver {
             self.discover_at = Some(now);
             self.members.on_introduced(&by, members, now);
         } else {
-            self.replica.count_refusals(|refused| refused.frames += 1);
+            self.count_refusals(|refused| refused.frames += 1);
             self.record_violation(from, connections, now);
         }
     }
@@ -254,7 +256,7 @@ impl Driver {
     }
 
     pub(super) fn count_link_error(&self, error: &LinkError) {
-        self.replica.count_refusals(|refused| match error {
+        self.count_refusals(|refused| match error {
             LinkError::NotAMember | LinkError::UnsupportedProtocol => refused.unauthenticated += 1,
             LinkError::SecondStream => refused.streams += 1,
             LinkError::Reading(ReadError::TooLong { .. })

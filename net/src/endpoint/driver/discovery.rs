@@ -173,15 +173,14 @@ impl Driver {
                 self.replica.set_relay_time(&mailbox_url(&relay.address), time);
             }
         }
-        self.replica.set_relay_status(relays);
-        self.replica
-            .count_refusals(|refused| refused.members = self.members.unreachable_count());
+        self.replica.with_relays(|view| view.set_sockets(relays));
+        self.count_refusals(|refused| refused.members = self.members.unreachable_count());
         for (peer, member) in self.peers.iter() {
             if let Some(report) = connections.path_report(&member) {
-                self.replica.set_path(peer, report);
+                self.replica.with_links(|links| links.set_path(peer, report));
             }
         }
-        self.replica.wake_node();
+        self.replica.node.wake();
     }
 }
 

@@ -20,12 +20,10 @@ use crate::{
     gossip::{Gossip, payload_of},
     link::{channels::StoreKey, peers::Peers},
     options::Token,
-    replica::{
-        Outgoing, Phase, SharedReplica,
-        network::{Settings, SocketWait},
-        trace::MessageDirection,
-    },
+    relay_view::{RelayView, Settings, SocketWait},
+    replica::{Outgoing, Phase, SharedReplica, links::Links, trace::MessageDirection},
     runtime::pace::Pace,
+    status::Refusals,
     transport::address::RelayAddress,
 };
 
@@ -101,7 +99,7 @@ impl Driver {
 
     /// Returns whether [`Self::tick`] has work. If not, the task is woken when it has.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> bool {
-        self.is_woken |= self.replica.poll_driver(cx);
+        self.is_woken |= self.replica.driver.poll(cx);
         self.is_woken
     }
 
@@ -180,7 +178,7 @@ impl Driver {
             .iter()
             .for_each(|(peer, _)| self.replica.remove_link(peer, false));
         while self.replica.next_outgoing().is_some() {}
-        self.replica.wake_node();
+        self.replica.node.wake();
         (self.replica.phase() == Phase::Closing).then_some(self.left)
     }
 
@@ -192,28 +190,29 @@ impl Driver {
         if !std::mem::take(&mut self.is_woken) {
             return;
         }
-        if self.replica.take_news() {
+        let work = self.replica.with_links(Links::take_driver_work);
+        if work.has_new_keys {
             self.identify_again(connections);
             self.is_woken = true;
         }
-        for SocketWait { relay, request, reply } in self.replica.take_socket_waits() {
+        for SocketWait { relay, request, reply } in self.replica.with_relays(RelayView::take_socket_waits) {
             let address = self.relays.iter().find(|address| address.text == relay);
             if let Some(relay) = address.and_then(|address| connections.relays.connected_at(address)) {
                 connections.requests().send(relay, Request::Wait(request, reply));
             }
         }
-        for peer in self.replica.take_violations() {
-            self.replica.count_refusals(|refused| refused.frames += 1);
+        for peer in work.violations {
+            self.count_refusals(|refused| refused.frames += 1);
             self.record_violation(peer, connections, now);
         }
-        for member in self.replica.take_overdue_links() {
+        for member in work.overdue {
             tracing::debug!(%member, "closing a channel whose ends do not know each other as members");
             self.close_channel(member, connections, now);
         }
-        if let Some((peer, work)) = self.replica.take_uncharged_work()
+        if let Some((peer, time)) = work.uncharged
             && let Some(member) = self.peers.member(peer)
         {
-            connections.charge_work(member, work, now);
+            connections.charge_work(member, time, now);
         }
         self.flush_outgoing(connections, now);
     }
@@ -223,7 +222,7 @@ impl Driver {
             StoreEvent::Registered(relay, result) => return self.on_registered(relay, result, connections, now),
             StoreEvent::Discovered(relay, result) => return self.on_discovered(relay, result, connections, now),
             // The application may have switched the network off since the last tick.
-            StoreEvent::Frame(..) | StoreEvent::Gossip(..) if self.replica.is_disconnected() => {}
+            StoreEvent::Frame(..) | StoreEvent::Gossip(..) if self.is_disconnected() => {}
             StoreEvent::Frame(member, frame, bytes) => self.on_frame(member, frame, bytes, connections, now),
             StoreEvent::Gossip(member, message) => self.on_gossip(member, &message, connections, now),
             StoreEvent::Channel(member, event) => self.on_channel(member, event, connections, now),
@@ -231,7 +230,7 @@ impl Driver {
         }
         self.is_woken = true;
         self.wants_yield |= self.replica.has_work_left();
-        self.replica.wake_node();
+        self.replica.node.wake();
     }
 
     /// `is_member` says whether the peer that has misbehaved has a channel with any store.
@@ -256,27 +255,35 @@ impl Driver {
             }
             SharedEvent::ReservationChanged(member) if self.has_member(member) => self.introduce_members(connections),
             SharedEvent::Throttled(member) if self.has_member(member) => {
-                return self.replica.count_refusals(|refused| refused.throttled += 1);
+                return self.count_refusals(|refused| refused.throttled += 1);
             }
             SharedEvent::Failed(member, error) if self.has_member(member) || !is_member => {
                 return self.count_link_error(error);
             }
-            SharedEvent::Full => return self.replica.count_refusals(|refused| refused.connections += 1),
+            SharedEvent::Full => return self.count_refusals(|refused| refused.connections += 1),
             _ => return,
         }
         self.discover_at = Some(now);
     }
 
+    fn is_disconnected(&self) -> bool {
+        self.replica.with_relays(|relays| relays.settings().is_disconnected)
+    }
+
+    fn count_refusals(&self, update: impl FnOnce(&mut Refusals)) {
+        self.replica.with_links(|links| links.count_refusals(update));
+    }
+
     /// Sends the replica's frames and gossip messages, up to [`BROADCASTS_PER_TURN`] messages.
     fn flush_outgoing(&mut self, connections: &mut Connections, now: Timestamp) {
         let mut broadcasts = 0;
-        while !self.replica.is_disconnected()
+        while !self.is_disconnected()
             && let Some(outgoing) = self.replica.next_outgoing()
         {
             match outgoing {
                 Outgoing::Send { peer, frame } => self.send_to(peer, &frame, connections),
                 Outgoing::Broadcast { envelope } => {
-                    let links = self.replica.network_peers();
+                    let links = self.replica.with_links(|links| Vec::from_iter(links.network_peers()));
                     self.gossip.set_links(&links);
                     let has_presences = Envelope::parse(&envelope).is_ok_and(|envelope| envelope.has_presences());
                     let bytes = self.gossip.publish(&envelope);
@@ -296,8 +303,7 @@ impl Driver {
     /// Sends a frame to a peer, if it is still linked.
     fn send_to(&self, peer: Peer, frame: &[u8], connections: &mut Connections) {
         if let Some(member) = self.peers.member(peer) {
-            self.replica
-                .update_peer(peer, |linked| linked.bytes_out += frame.len() as u64);
+            self.replica.with_links(|links| links.count_bytes(peer, 0, frame.len()));
             connections.links().send(self.key, member, frame);
         }
     }
