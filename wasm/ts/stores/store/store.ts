@@ -4,9 +4,8 @@
  * bytes, pages and messages. The rules of data and network are in the engine.
  */
 
-import { unlessAborted } from '../../basics/abort.js';
 import { asyncDispose } from '../../basics/built-in.js';
-import { checkFile, checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../../basics/check.js';
+import { checkFlag, checkFunction, checkOptions, checkSignal, invalidOptions } from '../../basics/check.js';
 import { GossipStoreError } from '../../basics/errors.js';
 import { whenIdle } from '../../basics/platform/tasks.js';
 import { checkSynced, type SyncedOptions, untilSynced } from '../../calls/synced.js';
@@ -28,19 +27,8 @@ import type {
   Schema,
   ValueUnder,
 } from '../../data/values/schema-types.js';
-import { checkRead, type ReadOptions } from '../../data/values/stored-file.js';
-import {
-  applyBackup,
-  checkComplete,
-  checkExport,
-  checkRestore,
-  type ExportOptions,
-  type Restored,
-  type RestoreOptions,
-  readBackup,
-  reportStale,
-  writeBackup,
-} from '../../files/backup.js';
+import type { ReadOptions } from '../../data/values/stored-file.js';
+import type { ExportOptions, Restored, RestoreOptions } from '../../files/backup.js';
 import type { MemberChange } from '../../gossipstore.js';
 import { loadWasm } from '../../hosts/engine/load.js';
 import { FORGOTTEN, toError, toFailure } from '../../hosts/requests/failure.js';
@@ -79,12 +67,12 @@ import { type ListedStore, type ListOptions, list } from '../on-device/list.js';
 import { rescue } from '../on-device/rescue.js';
 import { type UploadOptions, type UploadResult, upload } from '../on-device/upload.js';
 import { type AcquiredStore, acquire, acquireSimulated } from '../openings/open-stores.js';
+import { exportBackup, importBackup, restoreBackup } from './backups.js';
 import { fillMailboxes } from './fill.js';
 import { dispatchHostEvents } from './host-events.js';
 import { assemble } from './internals.js';
 import { KeyValueStore } from './key-value-store.js';
 import { type LeaveOptions, leave } from './leave.js';
-import { revertDocuments } from './revert.js';
 
 /**
  * A replicated key-value store. Every call works offline. Writes are exchanged with other replicas
@@ -406,23 +394,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * their bytes. Rejects with `StorePartial` until the store has arrived in full, as does
    * `restore`.
    */
-  async export(options?: ExportOptions): Promise<Blob> {
-    const { pending, scheduler, files } = this.internals;
-    const checked = checkExport(options);
-    checked.signal?.throwIfAborted();
-    pending.flush();
-    // Later calls wait, also for the mailboxes, so that the backup has none of their writes.
-    const exported = await scheduler.exclusive(async () => {
-      if (!checked.allowPartial) {
-        const refreshed = scheduler.callNow({ call: 'refreshMailboxes', needsAll: true });
-        const stale = await unlessAborted(refreshed, checked.signal);
-        checkComplete('export', await scheduler.callNow({ call: 'status' }));
-        if (stale) reportStale(stale, checked);
-      }
-      return scheduler.callNow({ call: 'export' });
-    });
-    this.internals.documents.onExported();
-    return writeBackup(exported, files, checked);
+  export(options?: ExportOptions): Promise<Blob> {
+    return exportBackup(this.internals, options);
   }
 
   /**
@@ -430,13 +403,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * deleted. In a new store, that makes a copy. Rejects with `InvalidFile` if it is damaged.
    * Progress counts the bytes of files, and `signal` ends it only until they are added.
    */
-  async import(backup: Blob | ArrayBuffer | Uint8Array, options?: ReadOptions): Promise<void> {
-    const { scheduler, files, pending, views } = this.internals;
-    const blob = checkFile('import', backup);
-    const checked = checkRead('import', options);
-    const apply = async (snapshot: Uint8Array) => views.expect(await scheduler.callNow({ call: 'import', snapshot }));
-    await pending.add(scheduler.exclusive(async () => applyBackup(await readBackup(blob), files, checked, apply)));
-    await this.#shown();
+  import(backup: Blob | ArrayBuffer | Uint8Array, options?: ReadOptions): Promise<void> {
+    return importBackup(this.internals, backup, options);
   }
 
   /**
@@ -448,30 +416,8 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * failure, calling it again completes it. It cannot be undone, so export first.
    * Progress counts the bytes of files, and `signal` ends it only until they are added.
    */
-  async restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
-    const { scheduler, files, pending, views, writer } = this.internals;
-    const blob = checkFile('restore', backup);
-    const { keepNewKeys: keepsNew = false, fromOtherStore = false, allowPartial, ...rest } = checkRestore(options);
-    const apply = async (snapshot: Uint8Array) => {
-      if (!allowPartial) checkComplete('restore', await scheduler.callNow({ call: 'status' }));
-      const began = await scheduler.callNow({ call: 'beginRestore' });
-      const request = { call: 'restore', snapshot, keepsNew, fromOtherStore, began } as const;
-      const { revision, ...restored } = await scheduler.callNow(request);
-      views.expect(revision);
-      this.internals.editors.supersedeAll();
-      // An earlier step would change or delete restored rows.
-      await writer.history.forget();
-      return revertDocuments(restored, this.internals);
-    };
-    const copied = untilCopied('the backup was not restored', files.replica);
-    const restore = async () => {
-      await copied;
-      return applyBackup(await readBackup(blob), files, rest, apply);
-    };
-    pending.flush();
-    const restored = await pending.add(scheduler.exclusive(restore));
-    await this.#shown();
-    return restored;
+  restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
+    return restoreBackup(this.internals, backup, options);
   }
 
   /**
@@ -612,11 +558,6 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
 
   [asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  /** Waits until views and open documents show all replies so far. */
-  async #shown(): Promise<void> {
-    await Promise.all([this.internals.views.settled(), this.internals.documents.refresh()]);
   }
 
   #changeMembers(change: MemberChange): Promise<string> {
