@@ -5,7 +5,7 @@ import { Account, type SignInOptions } from '@gossipstore/core/account';
 import { ClassicLevel } from 'classic-level';
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { Relay } from './accounts.js';
-import { failure, open } from './store.js';
+import { errorsOf, failure, imported, open } from './store.js';
 
 const DAY_MS = 86_400_000;
 
@@ -113,6 +113,36 @@ it('strands no write of a person who has left a store before a lock-out', async 
   const back = await open(device, 'plan');
   await back.synced();
   expect([await back.get('last'), back.members.current.length]).toEqual(['words', 1]);
+});
+
+it('keeps the unsent writes of a device whose person has left on another one, and says so', async () => {
+  const { account, phrase } = await create();
+  const owner = await open(relay.device(), 'plan');
+  const joined = await GossipStore.join(await owner.link(), { account });
+  await joined.synced({ peers: 1 });
+  await account.upload();
+  const phone = await signIn({ phrase });
+  const before = await open({ account: phone }, joined.name);
+  await before.synced();
+  await before.disconnect();
+  await before.collection('notes').insert({ id: 'late' });
+  await before.close();
+  await joined.leave();
+  await owner.synced();
+  await owner.close();
+
+  const store = await open({ account: phone }, joined.name);
+  const errors = errorsOf(store);
+  const unsent = expect.stringContaining('this device has unsent writes');
+  await expect.poll(() => errors).toMatchObject([{ code: 'Removed', message: unsent }]);
+  expect((await failure('Removed', () => store.synced())).message).toEqual(unsent);
+  expect(store.status).toMatchObject({ access: 'left', sync: 'blocked', pending: 1 });
+  expect(await store.collection('notes').unsent().ready).toEqual(new Set(['late']));
+  const deletions = [() => store.leave(), () => phone.signOut()];
+  for (const { message } of await Promise.all(deletions.map((call) => failure('UnsavedWrites', call))))
+    expect(message).toEqual(unsent);
+  const copy = await imported('copy', await store.export({ onStale() {} }));
+  expect(await copy.collection('notes').get('late')).toBeDefined();
 });
 
 it('names the narrow remedy when a removed member signs out', async () => {

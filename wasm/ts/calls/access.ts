@@ -31,7 +31,8 @@ export function accessErrors(status: Status): GossipStoreError[] {
   // The device that has left knows that. Another one may wait for the data, or have unsent writes.
   if (access === 'left' && (!arrived || sync === 'blocked')) {
     const remedy = 'this device keeps the data that it has; to come back, join by a new invitation';
-    errors.push(new GossipStoreError('Removed', `this member has left the store; ${remedy}`));
+    const unsent = sync === 'blocked' ? ', and this device has unsent writes, which `export` saves' : '';
+    errors.push(new GossipStoreError('Removed', `this member has left the store${unsent}; ${remedy}`));
   }
   if (access === 'signed-out') {
     const remedy = 'it keeps its data; call `account.unlock`, and it sends its writes';

@@ -46,9 +46,11 @@ export async function uploadAll(session: Session, options: ProgressOptions): Pro
     if (reason === undefined) return;
     hasStalled = true;
     // No relay takes its writes any more, and it cannot tell which of them the members have kept.
-    const isRemoved = store.status.access === 'removed';
+    const { access } = store.status;
+    const end =
+      access === 'removed' ? 'was removed' : access === 'left' && 'has left, and this device has unsent writes';
     const remedy = 'export what it needs, and call `forget({ discard: true })` for this store alone';
-    throw new GossipStoreError('UnsavedWrites', isRemoved ? `this member was removed; ${remedy}` : reason);
+    throw new GossipStoreError('UnsavedWrites', end ? `this member ${end}; ${remedy}` : reason);
   };
   // Each store would wait for the same relays in turn.
   const isOffline = () => {
