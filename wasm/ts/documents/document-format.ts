@@ -38,10 +38,10 @@ export interface DocumentSource {
   /** Calls `write` at the end of this turn, or before a call that needs it. It must not reject. */
   defer(write: () => Promise<unknown> | undefined): void;
   /**
-   * Tells the store of edits that could not be stored, until the returned function is called.
+   * Tells the store of edits that could not be stored, until they are released.
    * @param save tries again, and rejects if that fails
    */
-  addUnsaved(save: () => Promise<void>): () => void;
+  addUnsaved(save: () => Promise<void>): UnstoredEdit;
   /** Informs a subscriber, until the returned function is called. */
   subscribe(subscriber: DocumentSubscriber): () => void;
   nameOf(member: string): string | undefined;
@@ -56,4 +56,10 @@ export interface DocumentSubscriber {
   onExported(): void;
   /** The store has ended. */
   end(error: GossipStoreError): void;
+}
+
+export interface UnstoredEdit {
+  /** Resolves when other tabs know of the edit, or the browser has refused the lock. */
+  readonly published: Promise<void>;
+  release(): void;
 }

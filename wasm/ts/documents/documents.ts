@@ -10,7 +10,7 @@ import type { StatusTracker } from '../hosts/requests/status-tracker.js';
 import type { WatchedPrefixes } from '../keys/watched-prefixes.js';
 import type { Presences } from '../presence/presences.js';
 import type { Access, Writer } from '../writes/writer.js';
-import type { DocumentFormat, DocumentSource, DocumentSubscriber, Updates } from './document-format.js';
+import type { DocumentFormat, DocumentSource, DocumentSubscriber, UnstoredEdit, Updates } from './document-format.js';
 
 /** How many characters of computed texts and their keys are kept: 5,000 notes of 2 KB. */
 const CACHED_LENGTH_MAX = 12_000_000;
@@ -32,8 +32,8 @@ interface DocumentsStore extends Pick<DocumentSource, 'nameOf' | 'reportError'> 
   readonly watched: WatchedPrefixes;
   readonly files: FileSource;
   readonly presences: Presences;
-  /** Counts an edit for all openings of the store, until the returned function is called. */
-  readonly unstoredEdits: { add(): () => void };
+  /** Counts an edit for all openings of the store, until it is released. */
+  readonly unstoredEdits: { add(onRefused: (error: GossipStoreError) => void): UnstoredEdit };
 }
 
 let openingCount = 0;
@@ -103,14 +103,15 @@ export class Documents {
       append: (update, compaction) => writer.writeDocument({ append: [collection, id, field, update, compaction] }),
       defer: (write) => pending.defer(write),
       addUnsaved: (save) => {
-        const release = unstoredEdits.add();
-        this.#unsaved.set(save, release);
+        const edit = unstoredEdits.add(this.#store.reportError);
+        this.#unsaved.set(save, edit.release);
         status.setBlocked(true);
-        return () => {
-          release();
+        const release = () => {
+          edit.release();
           this.#unsaved.delete(save);
           status.setBlocked(this.#unsaved.size > 0);
         };
+        return { ...edit, release };
       },
       subscribe: (subscriber) => {
         const unwatch = watched.add(collectionPrefix(collection));

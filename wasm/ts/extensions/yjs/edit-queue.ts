@@ -1,7 +1,7 @@
 /** Stores the edits of an open document: those of one turn together, and failed ones again. */
 import { mergeUpdates } from 'yjs';
 import { type ErrorCode, type GossipStoreError, isStorageFailure } from '../../basics/errors.js';
-import type { DocumentSource } from '../../documents/document-format.js';
+import type { DocumentSource, UnstoredEdit } from '../../documents/document-format.js';
 import type { Access } from '../../gossipstore.js';
 import type { Status } from '../../hosts/requests/status.js';
 import type { UpdateLog } from './update-log.js';
@@ -38,7 +38,7 @@ export class EditQueue {
   /** The writes in progress. None of them rejects. */
   readonly #writes = new Set<Promise<void>>();
   /** Set from a failed write until its edits are stored. */
-  #failure: { error: GossipStoreError; readonly release: () => void } | undefined;
+  #failure: (UnstoredEdit & { error: GossipStoreError }) | undefined;
   #retryTimer: ReturnType<typeof setTimeout> | undefined;
   #isFlushDue = false;
   #access: Access;
@@ -103,20 +103,24 @@ export class EditQueue {
       this.#unsaved.unshift(update);
       // Without its deleted content, the document may fit.
       if ((error as GossipStoreError).code === 'TooLarge' && !isWhole) await this.#flush(true);
-      else this.#onFailed(error as GossipStoreError);
+      else await this.#onFailed(error as GossipStoreError);
     }
   }
 
-  #onFailed(error: GossipStoreError): void {
+  async #onFailed(error: GossipStoreError): Promise<void> {
     // A delete wins over typing, which is no fault.
-    if (error.code !== this.#failure?.error.code && error.code !== 'NoSuchRow') this.#source.reportError(error);
+    const isNews = error.code !== this.#failure?.error.code && error.code !== 'NoSuchRow';
     if (this.#failure) this.#failure.error = error;
-    else this.#failure = { error, release: this.#source.addUnsaved(() => this.#save()) };
+    else this.#failure = { error, ...this.#source.addUnsaved(() => this.#save()) };
     clearTimeout(this.#retryTimer);
     if (isTransient(error)) this.#retryTimer = setTimeout(() => this.#flush(), RETRY_DELAY_MS);
-    if (!FINAL.includes(error.code)) return;
+    const isFinal = FINAL.includes(error.code);
+    // Once the application knows of the failure, no other tab may delete the store.
+    if (!isFinal) await this.#failure.published;
+    if (isNews) this.#source.reportError(error);
+    if (!isFinal) return;
     this.#unsaved.length = 0;
-    this.#failure.release();
+    this.#failure?.release();
     this.#events.onLost(error);
   }
 }
