@@ -138,16 +138,16 @@ it('completes a removal, with the name, if the store is closed at once', async (
   await expect.poll(() => reopened.members.get(ben.me)).toMatchObject({ name: 'Ben', role: 'removed' });
 });
 
-it('`leave` ends a store that has fallen back to memory', async () => {
+it.each(['memory', undefined] as const)('`leave` ends a store with `storage: %s`', async (storage) => {
   const link = await (await open(relay.device())).link();
-  const store = await GossipStore.join(link, { connection: 'own' });
+  const store = await GossipStore.join(link, { connection: 'own', storage });
   await store.synced();
   await store.leave();
   await failure('Forgotten', () => store.get('key'));
 });
 
-it('`adopt` ends a store that has fallen back to memory', async () => {
-  const options = { relays: [relay.url] };
+it.each(['memory', undefined] as const)('`adopt` ends a store with `storage: %s`', async (storage) => {
+  const options = { relays: [relay.url], storage };
   const store = await open(options);
   await store.set('key', 1);
   const { account } = await Account.create(options);

@@ -159,6 +159,7 @@ it('`forget` of a closed store first gives a lost mailbox its data again', async
   await ben.synced();
   await Promise.all([ada.close(), ben.close()]);
   loseMailboxes(relay);
+  await GossipStore.upload({ storage: device.storage });
   await GossipStore.forget(ben.name, { storage: device.storage });
   expect(await GossipStore.list({ storage: device.storage })).toEqual([]);
   const newcomer = await GossipStore.join(link, relay.device());

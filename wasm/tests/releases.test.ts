@@ -136,6 +136,15 @@ describe.each(readdirSync(RELEASES))('the sample of %s', (release) => {
     await expectUploadedBy(member);
   });
 
+  it('uploads the unsent write of a database that this version has not opened', async () => {
+    const page = await sampleTab(JSON.parse(`${unzip('browser.json.gz')}`));
+    expect(await page.evaluate(() => core.GossipStore.upload())).toEqual({
+      uploaded: [expect.any(String)],
+      failed: [],
+    });
+    await expectUploadedBy('Cleo');
+  });
+
   it('opens the file and the key of the command line', async () => {
     const file = join(relay.folder, 'sample.redb');
     writeFileSync(file, unzip('sample.redb.gz'));

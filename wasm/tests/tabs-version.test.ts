@@ -33,6 +33,7 @@ const HASHES: Record<number, string> = {
   36: 'c636a01d2a4dd11d',
   37: 'bc997572b6abf349',
   38: 'c9efa09ec63518ba',
+  39: 'b5362ab7cfd33515',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

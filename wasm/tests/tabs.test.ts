@@ -157,6 +157,23 @@ it('runs with settings that a full disk refuses, and reports that', async () => 
   expect([await get(leader, 'k'), await get(follower, 'k')]).toEqual([1, 1]);
 });
 
+it('opens a new store without waiting for the record of default settings', async () => {
+  const page = await emptyTab();
+  await page.evaluate(() => {
+    const { put } = IDBObjectStore.prototype;
+    IDBObjectStore.prototype.put = function (value, key) {
+      // The end of this transaction is never reported.
+      if (key === 'settings') Object.defineProperty(this.transaction, 'oncomplete', { set() {} });
+      return put.call(this, value, key);
+    };
+    // Nor does the time limit for it pass.
+    globalThis.setInterval = (() => 0) as never;
+  });
+  await open(page, 'list');
+  await set(page, 'k', 1);
+  expect(await get(page, 'k')).toBe(1);
+});
+
 it('hands the lead over from a worker to a page', async () => {
   const page = await emptyTab();
   await page.evaluate(async () => {
@@ -194,48 +211,6 @@ it('deletes a store from the device, and a new one with its name starts empty', 
     await core.GossipStore.forget('list', { discard: true });
     await core.GossipStore.forget('never there');
   });
-});
-
-it('lists a store whose database is lost, so that it can be opened or forgotten', async () => {
-  const page = await emptyTab();
-  const found = await page.evaluate(async () => {
-    const { GossipStore } = core;
-    const ids = [];
-    for (const name of ['diary', 'trip']) {
-      const store = await GossipStore.open(name);
-      ids.push(store.id);
-      await store.close();
-      await new Promise((resolve) => (indexedDB.deleteDatabase(`gossipstore/${name}`).onsuccess = resolve));
-    }
-    const listed = await GossipStore.list();
-    const uploaded = await GossipStore.upload({ verify: true });
-    const trip = await GossipStore.open('trip');
-    for (const { name, isLost } of await GossipStore.list()) if (isLost) await GossipStore.forget(name);
-    const diary = await GossipStore.open('diary');
-    return { listed, uploaded, lost: trip.status.storage.lost, areSame: [diary.id === ids[0], trip.id === ids[1]] };
-  });
-  expect(found).toEqual({
-    listed: ['diary', 'trip'].map((name) => ({ name, pending: 0, relays: [], isLost: true })),
-    uploaded: { uploaded: [], failed: [] },
-    lost: expect.stringContaining('it was deleted'),
-    areSame: [false, true],
-  });
-});
-
-it('rejects `forget` while another tab, even a frozen one, has an edit that cannot be stored', async () => {
-  const [leader, typing] = [await tab(), await tab()];
-  const forget = () => leader.evaluate(() => stores.list?.forget().catch(({ message }) => message));
-  await typing.evaluate(async () => {
-    // These pages have no Yjs, which calls this after a failed write.
-    const { documents } = (stores.list as unknown as { internals: Internals }).internals;
-    documents.sourceOf({ collection: 'notes', id: 'r', field: 'body' }).addUnsaved(async () => {});
-    await stores.list?.get('k');
-  });
-  const resume = await freeze(typing);
-  expect(await forget()).toContain('an edit that cannot be stored');
-  await resume();
-  await typing.evaluate(() => stores.list?.close());
-  await expect.poll(forget).toBeUndefined();
 });
 
 it('rejects `forget` while a tab that does not respond has the database open', async () => {

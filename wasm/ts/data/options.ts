@@ -202,7 +202,9 @@ interface EngineSettings {
   readonly isLogOnly?: boolean | undefined;
   /** Whether the package opens it, and so evicts no files: it does not know the app's limit. */
   readonly isInPassing?: boolean | undefined;
-  /** For such an opening: the connection, unless the store has its own. It is not stored. */
+  /** For a store of an account: the settings that the application has passed to this opening. */
+  readonly ownSettings?: SharedOptions | undefined;
+  /** For an opening in passing: the connection, unless the store has its own. It is not stored. */
   readonly defaultConnection?: OpenOptions['connection'];
   /** Whether the stored data is wanted, so that no empty store in memory may stand in for it. */
   readonly isExisting?: boolean | undefined;

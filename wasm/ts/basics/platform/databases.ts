@@ -72,6 +72,11 @@ export class OpenedDatabase {
     return unlessSilent(written);
   }
 
+  async hasRecords(first: Uint8Array, end: Uint8Array): Promise<boolean> {
+    const records = this.database.transaction(RECORDS).objectStore(RECORDS);
+    return (await unlessSilent(resultOf(records.count(IDBKeyRange.bound(first, end, false, true))))) > 0;
+  }
+
   /**
    * Returns the bytes that this origin uses and its quota, or nothing if the browser does not tell.
    */

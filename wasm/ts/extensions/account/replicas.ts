@@ -99,8 +99,10 @@ export class Replicas {
   /** Closes all stores, and opens no further one. */
   async end(failure: Failure): Promise<void> {
     this.#failure = failure;
-    await Promise.allSettled(this.#opening);
-    await Promise.allSettled(this.stores.map(([store]) => close(store, failure)));
+    const closeAll = () => this.stores.map(([store]) => close(store, failure));
+    // An opening with other settings waits until the account has closed that store.
+    await Promise.allSettled([...this.#opening, ...closeAll()]);
+    await Promise.allSettled(closeAll());
   }
 
   async #openNow(part: string, options: CheckedOptions): Promise<GossipStore> {
@@ -116,7 +118,8 @@ export class Replicas {
     // Such an opening has no label and overrides the account's storage. It is not retained.
     const isTemporary = options.isLogOnly || (options.storage !== this.options.storage && options.label === undefined);
     if (store.status.storage.kind === 'memory' && !isTemporary && !this.#retained.has(part)) {
-      this.#retained.set(part, open({ account: undefined, label: undefined }));
+      // Not in passing: an opening with other settings would wait for its end.
+      this.#retained.set(part, open({ account: undefined, label: undefined, isInPassing: false }));
       await this.#onRetained((await this.#retained.get(part)) as GossipStore);
     }
     return store;

@@ -144,7 +144,13 @@ export class Session {
     const memberName = this.name ?? options.memberName;
     if (invitation !== undefined && entry.hasLeft) await this.setHidden(entry, false);
     if (title !== undefined && !entry.title) await this.#recordTitle(entry.slot, [title, 0]);
-    const store = await this.openEntry(entry, { ...rest, label: entry.name, memberName, isNewStore });
+    const store = await this.openEntry(entry, {
+      ...rest,
+      ownSettings: rest,
+      label: entry.name,
+      memberName,
+      isNewStore,
+    });
     store.members.subscribe(() => this.#giveName(store));
     store.title.subscribe(async () => {
       // The view also shows a title that the engine is about to refuse.

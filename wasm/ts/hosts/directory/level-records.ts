@@ -21,7 +21,7 @@ export interface Level {
   iterator(range: Range): { next(): Promise<Entry | undefined>; close(): Promise<void> };
 }
 
-type Range = { gt?: Uint8Array; lt?: Uint8Array; lte?: Uint8Array; reverse?: boolean };
+type Range = { gt?: Uint8Array; gte?: Uint8Array; lt?: Uint8Array; lte?: Uint8Array; reverse?: boolean };
 type Entry = [key: Uint8Array, record: Uint8Array];
 
 /** The key of the number of writes. It sorts before all keys of the engine. */
@@ -90,6 +90,10 @@ export class LevelRecords {
 
   async writeSettings(text: string): Promise<void> {
     await this.write(undefined, [SETTINGS_KEY], [new TextEncoder().encode(text)]);
+  }
+
+  async hasRecords(first: Uint8Array, end: Uint8Array): Promise<boolean> {
+    return (await this.#scan({ gte: first, lt: end }, 1)).length > 0;
   }
 
   async #write(

@@ -17,7 +17,13 @@ import { STORAGE_LOST, toStorageFailure } from '../requests/failure.js';
 import type { Calls, RequestOf } from '../requests/host.js';
 import { type Bindings, loadWasm } from './load.js';
 import { loadRecoveryCopy, loadRecoverySettings } from './recovery-copy.js';
-import { applyOptions, DEFAULT_SETTINGS, type SettingsRecord, type StoredSettings } from './stored-settings.js';
+import {
+  applyOptions,
+  areSettingsKnown,
+  DEFAULT_SETTINGS,
+  type SettingsRecord,
+  type StoredSettings,
+} from './stored-settings.js';
 
 /**
  * Opens the database of a store in IndexedDB. A tab that has had the store open never creates it
@@ -41,7 +47,6 @@ interface OpenedEngine {
   /** The request, with the settings that the store runs with. */
   readonly request: RequestOf<'open'>;
   readonly settings: StoredSettings;
-  /** Whether they are the application's, and not only the defaults. */
   readonly areSettingsKnown: boolean;
   /** Why they could not be stored. The store runs with them, or a full disk would lock it. */
   readonly unstored: Failure | undefined;
@@ -64,9 +69,13 @@ export async function openEngine(
   const record: SettingsRecord | undefined = name.startsWith(ACCOUNT_PREFIX) ? undefined : (database ?? records);
   let stored: string | undefined;
   let settings: StoredSettings;
+  const isOfApplication = !given.isInspection && !given.isInPassing;
+  let areKnown = true;
   const recovered = hasRecoveryCopy(given) ? loadRecoveryCopy(name) : undefined;
   try {
     stored = await record?.readSettings().catch((error) => Promise.reject(toStorageFailure(error)));
+    if (record && stored === undefined && !isOfApplication)
+      areKnown = await areSettingsKnown(record).catch((error) => Promise.reject(toStorageFailure(error)));
     settings = applyOptions([stored, recovered && loadRecoverySettings(name)], given);
   } catch (error) {
     (database?.database ?? records)?.close();
@@ -84,13 +93,18 @@ export async function openEngine(
   };
   const store = await open();
   // Only now, because an opening that the engine refuses must change nothing.
-  const text = JSON.stringify(settings);
-  const areSettingsKnown = stored !== undefined || !(given.isInspection || given.isInPassing);
-  const isChanged = areSettingsKnown && text !== stored && !superseded.aborted;
-  const failure = isChanged ? await record?.writeSettings(text).then(() => undefined, toStorageFailure) : undefined;
-  // Without a record, the package is more careful than the defaults ask.
-  const unstored = text === (stored ?? DEFAULT_SETTINGS) ? undefined : failure;
-  return { store, request, settings, areSettingsKnown, unstored };
+  const isStoring = record && (isOfApplication || stored !== undefined) && !superseded.aborted;
+  const unstored = isStoring ? await storeSettings(record, stored, JSON.stringify(settings)) : undefined;
+  return { store, request, settings, areSettingsKnown: areKnown, unstored };
+}
+
+/** Returns the failure if changed settings cannot be stored. */
+async function storeSettings(record: SettingsRecord, stored: string | undefined, text: string) {
+  if (text === stored) return undefined;
+  const failure = record.writeSettings(text).then(() => undefined, toStorageFailure);
+  // A first record of the defaults need not delay the start. If it is lost, the package is only
+  // more careful than they ask, and the next opening writes it.
+  return text === (stored ?? DEFAULT_SETTINGS) ? undefined : failure;
 }
 
 /** Rejects if the engine would refuse these relays. Only it can parse their addresses. */

@@ -3,7 +3,7 @@
  * stores the relays itself.
  *
  * They are a JSON object in the store's own database, which has only the values that differ from
- * the defaults. Unknown fields are kept. Without that record, the settings are unknown.
+ * the defaults. Unknown fields are kept. Earlier versions wrote no such record.
  */
 import type { Failure } from '../../basics/errors.js';
 import type { RequestOf } from '../requests/host.js';
@@ -20,10 +20,15 @@ export interface SettingsRecord {
   readSettings(): Promise<string | undefined>;
   /** Resolves when the record is durable. */
   writeSettings(text: string): Promise<void>;
+  /** Returns whether the engine has a record from the key `first` up to, but without, `end`. */
+  hasRecords(first: Uint8Array, end: Uint8Array): Promise<boolean>;
 }
 
 /** The record of a store with the defaults. */
 export const DEFAULT_SETTINGS = '{}';
+
+/** The keys under which the engine keeps the packs that a mailbox has listed (`core/src/disk`). */
+const MAILBOX_LISTS = [Uint8Array.of(6), Uint8Array.of(7)] as const;
 
 const DAMAGED: Failure = {
   code: 'StorageUnreadable',
@@ -36,7 +41,7 @@ const DAMAGED: Failure = {
  */
 export function applyOptions(
   copies: readonly (string | undefined)[],
-  { mailbox, connection, secret }: RequestOf<'open'>,
+  { mailbox, connection, secret }: Pick<RequestOf<'open'>, 'mailbox' | 'connection' | 'secret'>,
 ): StoredSettings {
   return {
     ...Object.assign({}, ...copies.map((text) => parse(text ?? DEFAULT_SETTINGS))),
@@ -44,6 +49,14 @@ export function applyOptions(
     ...(connection !== undefined && { connection: connection === 'own' ? 'own' : undefined }),
     ...(secret !== undefined && { hasAppSecret: true }),
   };
+}
+
+/**
+ * Returns whether the package may take a stored store online by itself. Without a record of the
+ * settings, only the list of a mailbox shows that the application has not passed `mailbox: false`.
+ */
+export async function areSettingsKnown(record: SettingsRecord): Promise<boolean> {
+  return (await record.readSettings()) !== undefined || record.hasRecords(...MAILBOX_LISTS);
 }
 
 function parse(text: string): StoredSettings {

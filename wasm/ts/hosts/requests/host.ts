@@ -43,7 +43,7 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
  * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
  * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 38;
+export const TABS_VERSION = 39;
 
 import type { Place } from '../directory/place.js';
 
@@ -129,7 +129,7 @@ export interface Calls {
       database?: string | undefined;
       /** See `StoredSettings`. */
       hasAppSecret: boolean;
-      /** False until the application has opened a store of an earlier version. */
+      /** See the function of this name. Always true for an opening by the application. */
       areSettingsKnown: boolean;
       limits: Limits;
       status: Status;

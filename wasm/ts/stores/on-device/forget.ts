@@ -3,29 +3,26 @@
 import { invalidOptions } from '../../basics/check.js';
 import { GossipStoreError } from '../../basics/errors.js';
 import { databaseName, deleteDatabase, isForbidden, nameOf } from '../../basics/platform/databases.js';
+import { isShutOut } from '../../calls/access.js';
 import { hasCopy } from '../../calls/synced.js';
 import type { StorageOption, TokenOptions } from '../../data/options.js';
 import { relaysOf } from '../../data/relay-set.js';
-import { ACCOUNT_PREFIX } from '../../data/values/account-names.js';
-import type { MemberList } from '../../gossipstore.js';
 import { removeDirectory } from '../../hosts/directory/directory.js';
 import { type Place, placeOf } from '../../hosts/directory/place.js';
 import { deleteRecoveryCopy } from '../../hosts/engine/recovery-copy.js';
 import { toError, toFailure } from '../../hosts/requests/failure.js';
-import type { Status } from '../../hosts/requests/status.js';
 import type { Announcement } from '../../hosts/tabs/messages.js';
 import { storeName } from '../../hosts/tabs/names.js';
 import { type AcquiredStore, endOpenings, inspect, isOpen, visit, whileDeleting } from '../openings/open-stores.js';
+import { hasKeyElsewhere, whyKeyNeeded, whyLostKeyNeeded } from './admin-key.js';
 import { admissionOf } from './admission.js';
 import { holdingOf } from './inventory.js';
-import { hasCurrentCopy, isInMailbox, whyUnsaved, whyUnstored } from './saving.js';
+import { hasCurrentCopy, isInMailbox, UNKNOWN_SETTINGS, whyUnsaved, whyUnstored } from './saving.js';
 
 /** How long to wait for a mailbox or a member, in milliseconds. Openings of the store wait, too. */
 const CHECK_TIMEOUT_MS = 10_000;
 
 const UNCONFIRMED = 'no member or mailbox has confirmed all of its writes; open it and await `synced()`';
-
-type Opened = AcquiredStore['state']['opened'];
 
 interface CheckOptions extends TokenOptions {
   /** Whether an account has taken the store over, with the key of its member. */
@@ -49,7 +46,10 @@ export function forget(
   return whileDeleting(store, async () => {
     try {
       const place = await placeOf(store, storage);
-      if (!discard && (await holdingOf(store, place)) === 'data') await refuseUnsaved(store, place, options);
+      const holding = discard ? 'nothing' : await holdingOf(store, place);
+      if (holding === 'data') await refuseFor(whyDataNeeded(store, place, options));
+      if (holding === 'recovery copy')
+        await refuseFor(whyLostKeyNeeded(store, options, AbortSignal.timeout(CHECK_TIMEOUT_MS)));
       await remove(store, place);
     } catch (error) {
       throw toError(toFailure(error));
@@ -57,28 +57,33 @@ export function forget(
   });
 }
 
-async function refuseUnsaved(name: string, place: Place, options: CheckOptions): Promise<void> {
+/** Rejects if a check returns a reason to keep the store, or fails. */
+async function refuseFor(check: Promise<string | undefined>): Promise<void> {
   const remedy = 'or pass `{ discard: true }` to delete it nevertheless';
-  const check = async () => {
-    const closed = isOpen(name, place) ? undefined : await inspect(name, place, describe);
-    const admission = closed && options.token ? admissionOf(relaysOf(closed.status), options) : {};
-    // Going online uploads. That must only renew a confirmation: the application may have erased
-    // the mailbox, or have wanted none.
-    if (closed && closed.status.tab !== 'follower' && !options.isAdopted) {
-      if (!hasCopy(closed.status)) return UNCONFIRMED;
-      if (!closed.opened.areSettingsKnown) return whyKeyNeeded(name, closed.opened);
-    }
-    return visit(name, place, admission, (store) => whyNeeded(name, store, options));
-  };
-  const reason = await check().catch((error) => {
+  const reason = await check.catch((error) => {
     const { code, message } = toFailure(error);
     throw { code, message: `the store was not deleted, because it may have unsaved writes: ${message}; ${remedy}` };
   });
   if (reason) throw new GossipStoreError('UnsavedWrites', `the store was not deleted, because ${reason}, ${remedy}`);
 }
 
-async function describe({ host, state }: AcquiredStore): Promise<{ status: Status; opened: Opened }> {
-  return { status: await host.call({ call: 'status' }), opened: state.opened };
+async function whyDataNeeded(name: string, place: Place, options: CheckOptions): Promise<string | undefined> {
+  const describe = async (store: AcquiredStore) => ({
+    status: await store.host.call({ call: 'status' }),
+    mayGoOnline: store.state.opened.areSettingsKnown,
+    isBlank: !store.state.opened.areSettingsKnown && (await isBlank(name, store)),
+  });
+  const closed = isOpen(name, place) ? undefined : await inspect(name, place, describe);
+  // Going online uploads. That must only renew a confirmation: the application may have erased
+  // the mailbox, or have wanted none.
+  if (closed && closed.status.tab !== 'follower' && !options.isAdopted) {
+    const { status, mayGoOnline, isBlank } = closed;
+    if (!hasCopy(status)) return UNCONFIRMED;
+    if (isBlank) return undefined;
+    if (!mayGoOnline) return status.access === 'reader' || isShutOut(status.access) ? undefined : UNKNOWN_SETTINGS;
+  }
+  const admission = closed && options.token ? admissionOf(relaysOf(closed.status), options) : {};
+  return visit(name, place, admission, (store) => whyNeeded(name, store, options));
 }
 
 /** Returns the reason and its remedy, if this device has the only copy of something. */
@@ -86,34 +91,25 @@ async function whyNeeded(name: string, store: AcquiredStore, { isAdopted }: Chec
   const checked = { statusSource: store.host, unstoredEdits: store.unstoredEdits };
   const unstored = await whyUnstored(checked);
   if (unstored) return unstored;
-  if (await isBlank(store)) return undefined;
+  if (await isBlank(name, store)) return undefined;
   const timeout = AbortSignal.timeout(CHECK_TIMEOUT_MS);
   const unsaved = await whyUnsaved(checked, isAdopted ? isInMailbox : hasCurrentCopy, timeout).catch((error) => {
     if (error !== timeout.reason) throw error;
     return 'that takes too long';
   });
   if (unsaved) return `no member or mailbox confirms all of its writes (${unsaved}); await \`synced()\``;
-  return isAdopted ? undefined : whyKeyNeeded(name, store.state.opened);
-}
-
-function whyKeyNeeded(name: string, opened: Opened): string | undefined {
-  const isKeyElsewhere = opened.hasAppSecret || name.startsWith(ACCOUNT_PREFIX);
-  if (isKeyElsewhere || !isOnlyAdmin(opened.status, opened.members)) return undefined;
-  return 'this device has the key of its only admin, and nobody could invite or remove members again; make another member an admin';
+  return isAdopted ? undefined : whyKeyNeeded(name, store.state);
 }
 
 /** Returns whether a store has no write, and cannot have members who depend on this device. */
-async function isBlank({ host, state }: AcquiredStore): Promise<boolean> {
+async function isBlank(name: string, { host, state }: AcquiredStore): Promise<boolean> {
   const [vector, status] = await Promise.all([host.call({ call: 'vector' }), host.call({ call: 'status' })]);
   const { members, invitations } = state.members;
   const isShared = status.access === 'admin' && (members.length > 1 || invitations.length > 0);
-  return vector.length === 0 && hasCopy(status) && !isShared;
-}
-
-/** Returns whether this member is the only admin, and there are other members. */
-function isOnlyAdmin({ access }: Pick<Status, 'access'>, { members }: MemberList): boolean {
-  const present = members.filter(({ role }) => role !== 'left');
-  return access === 'admin' && present.length > 1 && present.filter(({ role }) => role === 'admin').length === 1;
+  // A store that the recovery copy has restored does not know its members until it has arrived.
+  const isRestored = !status.arrived && (status.access === 'admin' || status.storage.lost !== undefined);
+  const mayBeShared = isShared || (isRestored && !hasKeyElsewhere(name, state.opened));
+  return vector.length === 0 && hasCopy(status) && !mayBeShared;
 }
 
 /** Ends a store and deletes its data. One with the same name in another place stays. */

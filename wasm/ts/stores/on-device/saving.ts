@@ -16,6 +16,10 @@ const STALL_TIMEOUT_MS = 5_000;
 const NO_MAILBOX =
   'the store has no mailbox: open it with `mailbox: true` and a relay that keeps them, or after `eraseMailbox`, write to the store again';
 
+/** Why the package does not take a closed store online; see `areSettingsKnown`. */
+export const UNKNOWN_SETTINGS =
+  'the store has never had a mailbox, and an earlier version has not stored whether it may have one; open it once';
+
 /** The parts of an opening that the check needs. */
 export interface CheckedStore {
   readonly statusSource: StatusSource;

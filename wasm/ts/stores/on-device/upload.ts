@@ -8,8 +8,8 @@ import type { Status } from '../../hosts/requests/status.js';
 import { acquire, isOpen } from '../openings/open-stores.js';
 import { admissionOf, checkTokenOptions } from './admission.js';
 import { findStores, holdingOf } from './inventory.js';
-import { describe, type ListedStore } from './list.js';
-import { whyUnsaved } from './saving.js';
+import { type DescribedStore, describe } from './list.js';
+import { UNKNOWN_SETTINGS, whyUnsaved } from './saving.js';
 
 /** How many stores are open at once. Each holds its keys in memory. */
 const CONCURRENCY = 4;
@@ -50,7 +50,7 @@ export async function upload(options: UploadOptions | undefined): Promise<Upload
 
   const stored = new Map((await findStores('upload', checked.storage)).map((found) => [found.name, found]));
   const reasons = new Map<string, string | undefined>();
-  const queue: ListedStore[] = [];
+  const queue: DescribedStore[] = [];
   for (const name of new Set(names ?? stored.keys())) {
     const found = stored.get(name);
     const store = found && (await describe(found, checked.storage));
@@ -80,7 +80,7 @@ export async function upload(options: UploadOptions | undefined): Promise<Upload
 
 /** Returns the reason if the store still has unsent writes. */
 async function uploadOne(
-  { name, relays }: ListedStore,
+  { name, relays, areSettingsKnown }: DescribedStore,
   options: CheckedOptions,
   verifies: boolean,
   signal: AbortSignal | undefined,
@@ -90,6 +90,7 @@ async function uploadOne(
     const place = await placeOf(name, storage);
     // Opening would create it again.
     if ((await holdingOf(name, place)) !== 'data') return 'the store was deleted';
+    if (areSettingsKnown === false && !isOpen(name, place)) return UNKNOWN_SETTINGS;
     const own = { ...options, name, ...admissionOf(relays, options) };
     // A store that this page has open keeps its options.
     const passing = {

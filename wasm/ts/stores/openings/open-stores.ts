@@ -26,7 +26,7 @@ import { ProblemLog } from './problem-log.js';
 import { type EngineHost, openStores } from './registry.js';
 import { UnstoredEdits } from './unstored-edits.js';
 
-type OpenRequest = Extract<Request, { call: 'open' }>;
+type OpenRequest = Extract<Request, { call: 'open' }> & Pick<CheckedOptions, 'ownSettings'>;
 
 /** One opening of a store. */
 export interface AcquiredStore {
@@ -86,6 +86,15 @@ export function visit<T>(
   look: (store: AcquiredStore) => Promise<T>,
 ): Promise<T> {
   return lend({ call: 'open', name, storage, isExisting: true, isInPassing: true, ...admission }, look);
+}
+
+/** As `visit`, for only the log of a member's store. It is in memory, and nothing shares it. */
+export function visitLog<T>(
+  options: Admission & Pick<OpenRequest, 'membership' | 'label' | 'isInspection'>,
+  look: (store: AcquiredStore) => Promise<T>,
+): Promise<T> {
+  const name = `log ${Math.random()}`;
+  return lend({ call: 'open', name, storage: 'memory', isLogOnly: true, isInPassing: true, ...options }, look);
 }
 
 async function lend<T>(request: OpenRequest, look: (store: AcquiredStore) => Promise<T>): Promise<T> {
@@ -258,7 +267,7 @@ class OpenStore {
   async #configure(opening: Opening, request: OpenRequest, { status }: StoreState): Promise<void> {
     const option = this.#refusedOption(request);
     if (option) {
-      const message = `the store \`${request.name}\` is open with another value of \`${option}\`; leave that out, or close it first`;
+      const message = `the store \`${request.label ?? request.name}\` is open with another value of \`${option}\`; leave that out, or close it first`;
       throw { code: 'InvalidOptions', message } satisfies Failure;
     }
     const { relays = [] } = request;
@@ -271,10 +280,11 @@ class OpenStore {
    * with new settings, and nothing else does.
    */
   #refusedOption(request: OpenRequest): string | undefined {
-    // An account opens its stores at any time, so their first opening is not the application's.
-    if (!(this.host instanceof LocalHost) || request.name.startsWith(ACCOUNT_PREFIX)) return undefined;
-    const { settings } = this.host;
-    return settings && changedOption(settings, request.isInPassing ? { relays: request.relays } : request);
+    const settings = this.host instanceof LocalHost ? this.host.settings : undefined;
+    if (!settings) return undefined;
+    // The options that an account adds are only defaults.
+    if (request.name.startsWith(ACCOUNT_PREFIX)) return changedOption(settings, request.ownSettings ?? {});
+    return changedOption(settings, request.isInPassing ? { relays: request.relays } : request);
   }
 
   #watchAll(): void {
