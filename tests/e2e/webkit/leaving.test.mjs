@@ -2,7 +2,7 @@
 // `wasm/src/indexed_db/departure.rs` has the reasons.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startBrowser } from './page.mjs';
+import { loadPackage, startBrowser } from './page.mjs';
 
 const TIMEOUT = { timeout: 60_000 };
 
@@ -77,6 +77,42 @@ for (const [name, write] of Object.entries(WRITES)) {
     await browser.run(writeAndRead);
     await browser.reload();
     assert.deepEqual(await browser.run(writeAndRead), { old: true, new: !code && name !== 'a checkpoint' });
+  });
+}
+
+/** Runs in the page. Opens a new store, and keeps a transaction of that step open. */
+function openUntil(step) {
+  const [prototype, method, isStep] = {
+    'creates its database': [IDBDatabase.prototype, 'createObjectStore', (name) => name === 'records'],
+    'reads its settings': [IDBObjectStore.prototype, 'get', (key) => key === 'settings'],
+    'writes its settings': [IDBObjectStore.prototype, 'put', (_, key) => key === 'settings'],
+  }[step];
+  const original = prototype[method];
+  return new Promise((resolve) => {
+    prototype[method] = function (...args) {
+      const result = original.apply(this, args);
+      if (!isStep(...args)) return result;
+      prototype[method] = original;
+      const objects = result instanceof IDBObjectStore ? result : this;
+      const keepOpen = () => window.hasReturned || objects.count().addEventListener('success', keepOpen);
+      addEventListener('pageshow', () => Object.assign(window, { hasReturned: true }));
+      keepOpen();
+      resolve();
+      return result;
+    };
+    window.opening = GossipStore.open('new', { relays: [], mailbox: false });
+  });
+}
+
+for (const step of ['creates its database', 'reads its settings', 'writes its settings']) {
+  test(`the next page opens a store that was left while it ${step}`, TIMEOUT, async (t) => {
+    const { browser, origin } = await startBrowser(t);
+    await loadPackage(browser, origin);
+    await browser.run(openUntil, step);
+    await loadPackage(browser, origin);
+    await browser.run(async () => (await GossipStore.open('new', { relays: [] })).set('key', 1));
+    await browser.back();
+    assert.equal(await browser.run(async () => (await window.opening).get('key')), 1);
   });
 }
 

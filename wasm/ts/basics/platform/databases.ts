@@ -4,6 +4,7 @@
  * Each of them retries, has a time limit, and rejects with the browser's error. An error never
  * means that there is no database.
  */
+import { cancelOnDeparture } from './departure.js';
 import { LogRotation } from './log-rotation.js';
 import { resultOf } from './request-result.js';
 import { Watchdog } from './watchdog.js';
@@ -58,23 +59,31 @@ export class OpenedDatabase {
   async readSettings(): Promise<string | undefined> {
     // The engine has to see a database of another layout, so that it can name its format.
     if (!this.database.objectStoreNames.contains(this.identity)) return undefined;
-    const objects = this.database.transaction(this.identity).objectStore(this.identity);
-    return unlessSilent(resultOf(objects.get(SETTINGS_KEY)));
+    return this.read(this.identity, (objects) => objects.get(SETTINGS_KEY));
   }
 
   writeSettings(text: string): Promise<void> {
-    const written = new Promise<void>((resolve, reject) => {
-      const transaction = this.database.transaction(this.identity, 'readwrite', { durability: 'strict' });
-      transaction.objectStore(this.identity).put(text, SETTINGS_KEY);
-      transaction.oncomplete = () => resolve();
-      transaction.onabort = () => reject(transaction.error);
-    });
-    return unlessSilent(written);
+    return this.write(this.identity, (objects) => objects.put(text, SETTINGS_KEY));
   }
 
   async hasRecords(first: Uint8Array, end: Uint8Array): Promise<boolean> {
-    const records = this.database.transaction(RECORDS).objectStore(RECORDS);
-    return (await unlessSilent(resultOf(records.count(IDBKeyRange.bound(first, end, false, true))))) > 0;
+    return (await this.read(RECORDS, (records) => records.count(IDBKeyRange.bound(first, end, false, true)))) > 0;
+  }
+
+  /** Returns the result of a request to an object store. */
+  async read<T>(name: string, request: (objects: IDBObjectStore) => IDBRequest<T>): Promise<T> {
+    const transaction = this.database.transaction(name);
+    const result = resultOf(request(transaction.objectStore(name)));
+    // The request reports a failure, too.
+    endOf(transaction).catch(() => {});
+    return unlessSilent(result);
+  }
+
+  /** Changes an object store. Resolves when that is durable. */
+  async write(name: string, change: (objects: IDBObjectStore) => void): Promise<void> {
+    const transaction = this.database.transaction(name, 'readwrite', { durability: 'strict' });
+    change(transaction.objectStore(name));
+    return unlessSilent(endOf(transaction));
   }
 
   /**
@@ -134,17 +143,13 @@ export async function reopenDatabase(name: string, identity: string): Promise<Op
 export async function canWrite(name: string): Promise<boolean> {
   const opened = await openDatabase(name).catch(() => undefined);
   if (!opened) return false;
-  const written = new Promise<boolean>((resolve) => {
-    const transaction = opened.database.transaction(opened.identity, 'readwrite');
-    const objects = transaction.objectStore(opened.identity);
+  const written = opened.write(opened.identity, (objects) => {
     objects.put(0, 0);
     objects.delete(0);
-    transaction.oncomplete = () => resolve(true);
-    transaction.onabort = () => resolve(false);
   });
-  return unlessSilent(written)
-    .catch(() => false)
-    .finally(() => opened.database.close());
+  const [{ status }] = await Promise.allSettled([written]);
+  opened.database.close();
+  return status === 'fulfilled';
 }
 
 /** Returns the names of all databases. */
@@ -172,6 +177,7 @@ async function open(factory: IDBFactory, name: string, creates?: string): Promis
   const request = factory.open(name, VERSION);
   let isMissing = false;
   let isAbandoned = false;
+  let isCancelled = false;
   let damage: string | undefined;
   request.onupgradeneeded = (event: IDBVersionChangeEvent & { dataLoss?: string; dataLossMessage?: string }) => {
     isMissing = creates === undefined || isAbandoned;
@@ -180,9 +186,17 @@ async function open(factory: IDBFactory, name: string, creates?: string): Promis
     request.result.createObjectStore(creates);
     request.result.createObjectStore(IDENTITY_PREFIX + Math.random().toString(36).slice(2));
   };
-  const opened = resultOf(request);
+  const opened = cancelOnDeparture(resultOf(request), () => {
+    if (!request.transaction) return;
+    isCancelled = true;
+    // Only this ends a creation that is committing. It would wait for the page to handle `success`.
+    request.result.close();
+    request.transaction.abort();
+  });
   try {
-    return new OpenedDatabase(await unlessSilent(opened), damage);
+    const database = await unlessSilent(opened);
+    if (isCancelled) throw departureError();
+    return new OpenedDatabase(database, damage);
   } catch (error) {
     if (isMissing) return undefined;
     // A request cannot be withdrawn. If it is answered late, it must not keep the database open.
@@ -193,6 +207,18 @@ async function open(factory: IDBFactory, name: string, creates?: string): Promis
     );
     throw error;
   }
+}
+
+function endOf(transaction: IDBTransaction): Promise<void> {
+  const ended = new Promise<void>((resolve, reject) => {
+    transaction.oncomplete = () => resolve();
+    transaction.onabort = () => reject(transaction.error ?? departureError());
+  });
+  return cancelOnDeparture(ended, () => transaction.abort());
+}
+
+function departureError(): DOMException {
+  return new DOMException('the page was left meanwhile', 'AbortError');
 }
 
 /** @param timeoutsMax how often the browser may be silent */
