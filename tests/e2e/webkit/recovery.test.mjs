@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Deployment } from '../notes/deployment.mjs';
 import { Device } from '../notes/device.mjs';
-import { loadPackage, newProfile, servePage, serveRelay, startStandalone } from './page.mjs';
+import { loadPackage, newProfile, servePage, serveRelay, startHangingServer, startStandalone } from './page.mjs';
 
 const TIMEOUT = { timeout: 120_000 };
 
@@ -147,4 +147,26 @@ test('`signOut` beside a suspended tab ends, and the next page finds nobody', TI
   resume();
   await loadPackage(browser, origin, relay);
   assert.equal(await browser.run(async () => (await Account.current({ relays }))?.name), undefined);
+});
+
+test('`Account.current` names a tab that is suspended during its sign-in', TIMEOUT, async (t) => {
+  const [origin, silent] = [await servePage(t), await startHangingServer(t)];
+  const browser = startStandalone(t);
+  await loadPackage(browser, origin, silent.replace('http', 'ws'));
+  await browser.run(async () => {
+    const signingIn = new AbortController();
+    const secret = crypto.getRandomValues(new Uint8Array(32));
+    outcomeOf(Account.signIn({ relays, secret, signal: signingIn.signal }));
+    new BroadcastChannel('cancel').onmessage = () => signingIn.abort();
+    const hasTurn = async () => (await navigator.locks.query()).held.some(({ name }) => name.endsWith('/turn'));
+    while (!(await hasTurn())) await new Promise((resolve) => setTimeout(resolve, 20));
+  });
+  browser.newTab();
+  await loadPackage(browser, origin);
+  const resume = browser.suspendFirstTab();
+  const message = await browser.run(() => Account.current().catch(({ code, message }) => `${code}: ${message}`));
+  assert.match(message, /^StorageUnavailable: another tab .* suspended .*does not answer/);
+  resume();
+  await browser.run(() => new BroadcastChannel('cancel').postMessage(0));
+  assert.equal(await browser.run(() => outcomeOf(Account.current())), 'done');
 });

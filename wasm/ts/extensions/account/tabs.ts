@@ -10,6 +10,7 @@ import { isServer } from '../../basics/platform/server.js';
 import { randomHex } from './calls.js';
 import { openChannel } from './changes.js';
 import type { AccountLocation } from './device.js';
+import { answerPings, watchHolder } from './turn-holder.js';
 
 /** The lock under which the account of a device, or its list, is changed. */
 const TURN_LOCK = 'gossipstore:account/turn';
@@ -54,11 +55,11 @@ export class Tabs {
 
   /**
    * Runs some work while no other call of any tab changes the account. Rejects with
-   * `StorageUnavailable` if another tab keeps the turn for `TURN_TIMEOUT_MS`.
+   * `StorageUnavailable` if the tab that has the turn is suspended, or keeps it for
+   * `TURN_TIMEOUT_MS`.
    */
   inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const request = () => this.#withLock(TURN_LOCK, { signal: AbortSignal.timeout(TURN_TIMEOUT_MS) }, work);
-    const result = this.#turn.then(request);
+    const result = this.#turn.then(() => (this.#locks ? this.#takeTurn(work) : work()));
     this.#turn = result.catch(() => {});
     return result;
   }
@@ -125,6 +126,23 @@ export class Tabs {
       this.#send({ type: 'ask' });
       setTimeout(resolve, KEY_TIMEOUT_MS, undefined);
     }).finally(() => (this.#onKey = () => {})) as Promise<Uint8Array | undefined>;
+  }
+
+  #takeTurn<T>(work: () => Promise<T>): Promise<T> {
+    const channel = this.#scoped(TURN_LOCK);
+    const waiting = new AbortController();
+    const giveUp = (reason: string) => waiting.abort(new DOMException(reason, 'TimeoutError'));
+    const timer = setTimeout(giveUp, TURN_TIMEOUT_MS, 'it takes too long');
+    const stopWatching = watchHolder(channel, () => giveUp('it does not answer'));
+    const stopWaiting = () => {
+      clearTimeout(timer);
+      stopWatching();
+    };
+    const hold = () => {
+      stopWaiting();
+      return answerPings(channel, work);
+    };
+    return this.#withLock(TURN_LOCK, { signal: waiting.signal }, hold).finally(stopWaiting);
   }
 
   #holdSession(): Promise<void> {
