@@ -88,12 +88,12 @@ impl Recorder {
     ) -> Self {
         let sync_point = cipher.as_ref().and_then(|_| store.next_sync_point(&since, 0));
         Self {
+            // The last segment ends at the present state.
+            sync_points_left: if cipher.is_some() { SESSIONS_MAX - 1 } else { 0 },
             cipher,
             segment: Segment::new(Arc::clone(&since), sync_point, store, bundle_bytes),
             since,
             bundle_bytes,
-            // The first and the last segment are not counted.
-            sync_points_left: SESSIONS_MAX - 2,
             index: Index::default(),
             buffer: Vec::new(),
             length: 0,
@@ -104,6 +104,9 @@ impl Recorder {
     /// Records up to one chunk. Until the pack is complete, read the values of [`Self::take_loads`]
     /// and continue.
     pub fn step(&mut self, store: &Store, budget: &mut Budget) -> Option<Recorded> {
+        if self.sync_points_left > 0 {
+            self.segment.adopt_sync_point(store);
+        }
         let (text, contents) = self.segment.next_chunk(store, self.bundle_bytes, budget)?;
         let start = self.length;
         let mut hash = self.append(&text);
@@ -120,8 +123,8 @@ impl Recorder {
             // The segment has ended at a sync point, so another one follows. By then a reader has
             // the events of the sync point, and also the events that this segment built on.
             Arc::make_mut(&mut since).merge(&self.segment.since);
+            self.sync_points_left -= 1;
             let sync_point = store.next_sync_point(&since, 0).filter(|_| self.sync_points_left > 0);
-            self.sync_points_left = self.sync_points_left.saturating_sub(1);
             self.segment = Segment::new(since, sync_point, store, self.bundle_bytes);
             return None;
         }
@@ -196,6 +199,16 @@ impl Segment {
             sync_point,
             bundled,
             session_bytes_max: bundle_bytes,
+        }
+    }
+
+    /// Lets a segment that leads to the present state end at a sync point that was made meanwhile.
+    /// Otherwise it would follow a running import to its end, and readers would see nothing before.
+    fn adopt_sync_point(&mut self, store: &Store) {
+        if self.sync_point.is_none() && matches!(self.phase, Phase::Bundles(_)) {
+            // The session has to make all events of the bundles visible.
+            let covers_bundles = |sync_point: &SyncPoint| sync_point.vector.dominates(&self.bundled_upto);
+            self.sync_point = store.next_sync_point(&self.bundled_upto, 0).filter(covers_bundles);
         }
     }
 

@@ -4,6 +4,7 @@
 
 mod bundles;
 mod key_packs;
+mod segments;
 mod slices;
 
 use std::{collections::BTreeSet, sync::LazyLock};

@@ -69,7 +69,7 @@ fn count_wrong_copies(copy: MakeCopy) -> usize {
     wrong
 }
 
-fn dots(replica: &Replica) -> Vec<Dot> {
+pub(super) fn dots(replica: &Replica) -> Vec<Dot> {
     replica
         .store()
         .entries(&Scan::default())
