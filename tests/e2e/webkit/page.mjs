@@ -124,6 +124,7 @@ export function stopPage(url) {
 /** Creates a folder that is removed at the exit. A hook would run before the browser is closed. */
 export function newFolder() {
   const folder = mkdtempSync(join(tmpdir(), 'gossipstore-webkit-'));
+  process.setMaxListeners(process.getMaxListeners() + 1);
   process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 }));
   return folder;
 }

@@ -6,7 +6,7 @@
 import { Packer } from '../data/codec/packed-values.js';
 import type { WriteOperation } from '../gossipstore.js';
 import type { RequestOf, StoreHost, WriteReply } from '../hosts/requests/host.js';
-import { type Put, puts, sizeOf, targetOf } from '../hosts/requests/operation.js';
+import { isDelete, type Put, puts, sizeOf, targetOf } from '../hosts/requests/operation.js';
 
 /**
  * The highest size of a group: keys in characters and values in bytes. Gossip carries it whole,
@@ -93,8 +93,4 @@ function isSimplePut(operation: WriteOperation): operation is Put {
   if (!('put' in operation)) return false;
   const [, value, context, ttl] = operation.put;
   return !context && ttl === undefined && (value?.length ?? 0) <= BYTES_MAX;
-}
-
-function isDelete(operation: WriteOperation): boolean {
-  return 'put' in operation ? !operation.put[1] : 'delete' in operation;
 }

@@ -25,6 +25,7 @@ import {
   type WriteReply,
 } from '../requests/host.js';
 import { offlineStatus } from '../requests/offline-status.js';
+import { isDelete, sizeOf } from '../requests/operation.js';
 import { TRACE } from '../requests/prefixes.js';
 import { StoreState } from '../requests/store-state.js';
 import { DurabilityGate } from './durability-gate.js';
@@ -217,9 +218,11 @@ export class LocalHost implements StoreHost {
       case 'configure':
         return this.setAdmission(request);
       case 'write':
-        return this.#write(store, request);
-      case 'clear':
-        return this.#toReply([undefined, store.clear(request.requestId?.caller, request.requestId?.n)]);
+        return this.#withReserve(request, () => this.#write(store, request));
+      case 'clear': {
+        const { caller, n } = request.requestId ?? {};
+        return this.#withReserve(request, () => this.#toReply([undefined, store.clear(caller, n)]));
+      }
       case 'status': {
         this.#emitSize();
         const status = running.status.read();
@@ -237,7 +240,7 @@ export class LocalHost implements StoreHost {
       }
       case 'addChunk':
         files.onChunk(request.reference);
-        return store.addChunk(request.reference, request.chunk, request.bytes);
+        return this.#withReserve(request, () => store.addChunk(request.reference, request.chunk, request.bytes));
       case 'addingFiles':
         return files.count;
       case 'finishFile':
@@ -352,6 +355,30 @@ export class LocalHost implements StoreHost {
     if (!(progress instanceof Promise)) return this.#toReply(progress, requestId);
     this.#barrier.closeUntil(progress);
     return progress.then((progress) => this.#toReply(progress, requestId));
+  }
+
+  /** Lets a write that fails at the quota succeed in the room of the `SpaceReserve`. */
+  #withReserve(request: RequestOf<'write' | 'clear' | 'addChunk'>, execute: () => unknown): unknown {
+    const reserve = this.#running?.status.reserve;
+    if (!reserve) return execute();
+    const write = request.call === 'write' ? request : undefined;
+    const operations = write?.operations ?? [];
+    const bytes = 'bytes' in request ? request.bytes.length : operations.reduce((sum, one) => sum + sizeOf(one), 0);
+    const onWritten = (result: unknown) => andThen(reserve.onWritten(bytes), () => result);
+    const onlyDeletes = request.call !== 'addChunk' && operations.every(isDelete);
+    const executeIfOpen = () => (this.engine ? execute() : Promise.reject(this.#failure));
+    const room = onlyDeletes ? reserve.beforeDelete() : undefined;
+    const reply = new Promise((resolve) => resolve(andThen(room, executeIfOpen)));
+    if (room) this.#barrier.closeUntil(room);
+    return reply.then(onWritten, async (error) => {
+      await reserve.recover(error, onlyDeletes);
+      if (request.call === 'addChunk') return executeIfOpen();
+      // The error has replaced the outcome, so a write that can fail in part cannot be answered.
+      const isWhole = onlyDeletes || write?.isAtomic || operations.length === 1;
+      if (!toFailure(error).isVisible || !isWhole) throw error;
+      const revision = await this.#awaitWrite(this.engine?.durable());
+      return { revision, failures: [], isIrreversible: write?.isUndoable ?? false } satisfies WriteReply;
+    });
   }
 
   /** @param requestId if set, an `executed` event carries the undo record instead of the reply */

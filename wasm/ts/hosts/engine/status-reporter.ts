@@ -1,8 +1,10 @@
 /** Reports the status of an open engine, and the trace of its messages. */
 
 import { setRealTimeout } from '../../basics/platform/timers.js';
+import { isWebKit } from '../../basics/platform/webkit.js';
 import type { Status, WasmStore } from '../../gossipstore.js';
 import type { HostEvent, RequestOf } from '../requests/host.js';
+import { SpaceReserve } from './space-reserve.js';
 import { StorageQuota } from './storage-quota.js';
 
 /**
@@ -17,6 +19,7 @@ export class StatusReporter {
   readonly #emit: (event: HostEvent) => void;
   readonly #reportError: (error: unknown) => void;
   readonly quota: StorageQuota | undefined;
+  readonly reserve: SpaceReserve | undefined;
   /** `throttled` for a short time after an event; `dirty` if the status has changed since. */
   #state: 'idle' | 'throttled' | 'dirty' | 'stopped' = 'idle';
   #isTracing = false;
@@ -32,6 +35,7 @@ export class StatusReporter {
     this.#emit = emit;
     this.#reportError = reportError;
     this.quota = request.storage === 'indexeddb' ? new StorageQuota(() => this.onChanged()) : undefined;
+    this.reserve = request.storage === 'indexeddb' && isWebKit() ? new SpaceReserve(() => this.read()) : undefined;
   }
 
   read(): Status {
@@ -41,7 +45,9 @@ export class StatusReporter {
   }
 
   reportNow(): void {
-    this.#emit({ event: 'status', status: this.read() });
+    const status = this.read();
+    this.reserve?.onStatus(status);
+    this.#emit({ event: 'status', status });
   }
 
   /** Reports the status, throttled. */
@@ -67,6 +73,7 @@ export class StatusReporter {
 
   stop(): void {
     this.#state = 'stopped';
+    this.reserve?.stop();
   }
 
   #throttle(): void {

@@ -1,5 +1,5 @@
 /** Facts about the operations of a `write` request. */
-import type { PackedValues } from '../../data/codec/packed-values.js';
+import { DELETED, type PackedValues } from '../../data/codec/packed-values.js';
 import type { WriteOperation } from '../../gossipstore.js';
 
 export type Put = Extract<WriteOperation, { put: unknown }>;
@@ -31,6 +31,12 @@ export function rowKey(collection: string, id: string): string {
   return `\0${collection}\0${id}`;
 }
 
+/** Returns whether an operation only deletes keys or a row. */
+export function isDelete(operation: WriteOperation): boolean {
+  if ('puts' in operation) return operation.puts.lengths.every((length) => length === DELETED);
+  return 'put' in operation ? !operation.put[1] : 'delete' in operation;
+}
+
 /** Returns the keys or the row that an operation writes. Those of an undo are not known. */
 export function targetsOf(operation: WriteOperation): string[] {
   if (!('puts' in operation)) return [targetOf(operation)];
@@ -48,8 +54,10 @@ export function targetOf(operation: WriteOperation): string {
   return 'add' in operation ? name : rowKey(name, id);
 }
 
-/** Returns about how many bytes the events of an operation on one key or row take at most. */
+/** Returns about how many bytes the events of an operation take. Those of an undo are not known. */
 export function sizeOf(operation: WriteOperation): number {
+  if ('undo' in operation) return 0;
+  if ('puts' in operation) return operation.puts.keys.length + operation.puts.bytes.length;
   const event = EVENT_BYTES + targetOf(operation).length;
   if ('put' in operation) return event + (operation.put[1]?.length ?? 0);
   if ('insert' in operation)
