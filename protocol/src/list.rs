@@ -7,7 +7,7 @@
 //!         [count, count x writer (16)], [length]
 //! flags   1 a digest of the files follows   2 the request is denied   4 an offer follows
 //!         8 writers under notice follow   16 the relay has no room for the offered operations
-//!         32 the length of withheld operations follows
+//!         32 the length of withheld operations follows   64 the relay awaits a restore
 //! ```
 
 use alloc::vec::Vec;
@@ -46,6 +46,9 @@ pub struct ListHead<'a> {
     /// The length of the operations that the offer lacks because the query refuses a long log, up
     /// to [`LOG_BYTES_MAX`]. Otherwise 0.
     pub withheld_bytes: usize,
+    /// Whether packs are damaged, and the operator may still restore them. Until then, a pack that
+    /// nobody can read is not known to be worthless.
+    pub awaits_restore: bool,
 }
 
 impl<'a> ListHead<'a> {
@@ -58,6 +61,7 @@ impl<'a> ListHead<'a> {
             !self.under_notice.is_empty(),
             self.lacks_room,
             self.withheld_bytes > 0,
+            self.awaits_restore,
         ];
         let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
         out.varint(self.time);
@@ -88,6 +92,7 @@ impl<'a> ListHead<'a> {
         let head = Self {
             is_denied: flags & 2 != 0,
             lacks_room: flags & 16 != 0,
+            awaits_restore: flags & 64 != 0,
             time: reader.varint()?,
             log: LogDigest(reader.array()?),
             tag: u64::from_le_bytes(reader.array()?),

@@ -13,7 +13,7 @@ use tracing_subscriber::EnvFilter;
 
 use crate::command::{
     arguments::{Arguments, LogFormat},
-    options::{import_options, options},
+    options::{import_options, options, verify_options},
     sources,
     usage::usage,
 };
@@ -31,14 +31,14 @@ fn main() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => return exit_with_error(&format!("cannot start the runtime: {error}")),
     };
-    let outcome = match arguments.import {
-        true => runtime.block_on(import(&arguments)),
-        false => runtime.block_on(serve(arguments)),
+    let outcome = if arguments.verify {
+        runtime.block_on(verify(&arguments))
+    } else if arguments.import {
+        runtime.block_on(import(&arguments)).map(|()| ExitCode::SUCCESS)
+    } else {
+        runtime.block_on(serve(arguments)).map(|()| ExitCode::SUCCESS)
     };
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => exit_with_error(&error),
-    }
+    outcome.unwrap_or_else(|error| exit_with_error(&error))
 }
 
 /// Starts the relay, prints its addresses and serves until SIGINT or SIGTERM. Returns an error as a
@@ -73,6 +73,27 @@ async fn import(arguments: &Arguments) -> Result<(), String> {
         "imported {count} mailboxes; start the processes of the cluster"
     )
     .map_err(|error| format!("cannot print the result: {error}"))
+}
+
+/// Prints a line for each mailbox that is not intact, and then the numbers.
+async fn verify(arguments: &Arguments) -> Result<ExitCode, String> {
+    let (storage, identity) = verify_options(arguments)?;
+    let found = Relay::verify(&storage, &identity).await;
+    let found = found.map_err(|error| error.to_string())?;
+    let groups = [
+        ("damaged", &found.damaged),
+        ("replaced", &found.replaced),
+        ("unreadable", &found.unreadable),
+    ];
+    let lines = groups.map(|(state, names)| String::from_iter(names.iter().map(|name| format!("{state} {name}\n"))));
+    let counts = groups.map(|(state, names)| format!("{} {state}", names.len()));
+    let (lines, counts) = (lines.concat(), counts.join(", "));
+    writeln!(io::stdout(), "{lines}mailboxes: {} intact, {counts}", found.intact)
+        .map_err(|error| format!("cannot print the result: {error}"))?;
+    Ok(match found.damaged.is_empty() && found.unreadable.is_empty() {
+        true => ExitCode::SUCCESS,
+        false => ExitCode::FAILURE,
+    })
 }
 
 #[cfg(unix)]

@@ -39,6 +39,7 @@ impl Keyring {
         let is_key_pack = |listed: &&Listed<'_>| {
             Header::parse(listed.summary).is_ok_and(|header| matches!(header.contents, Contents::Keys { .. }))
                 && listed.length <= KEY_PACK_BYTES_MAX
+                && (!listed.is_lost() || listed.pack.is_some())
         };
         let mut newest = list.iter().rev().filter(is_key_pack).take(OPENED_MAX);
         newest.find(|listed| self.opened(listed.id).is_none())
@@ -61,6 +62,11 @@ impl Keyring {
     /// Forgets a key pack whose log could not be merged, so that its keys are not used.
     pub fn reject(&mut self, id: PackId) {
         self.insert(id, Opened::Locked);
+    }
+
+    /// Lets the key packs that were damaged be read again.
+    pub fn forget_damaged(&mut self) {
+        self.packs.retain(|(_, opened)| !matches!(opened, Opened::Damaged));
     }
 
     pub(super) fn insert(&mut self, id: PackId, opened: Opened) {

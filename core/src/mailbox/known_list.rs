@@ -23,6 +23,8 @@ struct Item {
     header: Vec<u8>,
     /// Whether `header` lacks its end.
     is_abridged: bool,
+    /// Whether the relay has lost bytes of a pack that this device has seen intact.
+    is_lost: bool,
     bytes: Option<Vec<u8>>,
 }
 
@@ -35,11 +37,20 @@ impl KnownList {
     /// Returns the list in the answer to a request with [`Self::names`]. An empty list also decodes
     /// the result of [`Self::encode`].
     ///
+    /// A damaged pack keeps the header that is known here, and a key pack its bytes. With them, a
+    /// writer can tell that it has all of that pack, and so may replace it.
+    ///
     /// # Errors
     /// If the bytes are malformed.
     pub fn decode_next(&self, bytes: &[u8]) -> Result<Self, WireError> {
         let resolve = |item| match item {
-            ListItem::Known(at) => self.0.get(at).cloned().ok_or(WireError::OutOfRange("known pack")),
+            ListItem::Known(at) => {
+                let known = self.0.get(at).ok_or(WireError::OutOfRange("known pack"))?;
+                Ok(known.with_loss(false))
+            }
+            ListItem::Whole(listed) if let Some(known) = self.find(&listed).filter(|_| listed.is_lost()) => {
+                Ok(known.with_loss(true))
+            }
             ListItem::Whole(listed) => Ok(Item::new(&listed, false)),
             ListItem::Abridged(listed) => Ok(Item::new(&listed, true)),
         };
@@ -53,7 +64,7 @@ impl KnownList {
     /// Encodes the items.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        self.0.iter().for_each(|item| item.listed().write(&mut out));
+        self.0.iter().for_each(|item| item.intact().write(&mut out));
         out
     }
 
@@ -62,18 +73,18 @@ impl KnownList {
         self.0.iter().map(|item| item.listed()).collect()
     }
 
-    /// Returns the items that pass a test, without the bytes of any but key packs.
+    /// Returns the items that pass a test, without the bytes of any but key packs. It drops a
+    /// damaged pack that was never seen intact: a relay would not send its length again.
     #[must_use]
     pub fn filter(&self, keep: &dyn Fn(&Listed<'_>) -> bool) -> Self {
-        let kept = self.0.iter().filter(|item| keep(&item.listed()));
+        let is_kept = |item: &&Arc<Item>| item.length > 0 && keep(&item.intact());
+        let kept = self.0.iter().filter(is_kept);
         let strip = |item: &Arc<Item>| match item.bytes.is_some() && item.sealed_summary().is_some() {
-            true => Item::new(
-                &Listed {
-                    pack: None,
-                    ..item.listed()
-                },
-                item.is_abridged,
-            ),
+            true => Arc::new(Item {
+                bytes: None,
+                header: item.header.clone(),
+                ..**item
+            }),
             false => Arc::clone(item),
         };
         Self(kept.map(strip).collect())
@@ -123,6 +134,11 @@ impl KnownList {
         self.0.retain(|item| !item.is_abridged);
         self.0.len() == count
     }
+
+    fn find(&self, listed: &Listed<'_>) -> Option<&Arc<Item>> {
+        let is_same = |item: &&Arc<Item>| item.id == listed.id && item.parent == listed.parent;
+        self.0.iter().find(is_same)
+    }
 }
 
 impl Item {
@@ -133,11 +149,28 @@ impl Item {
             length: listed.length,
             header: listed.summary.into(),
             is_abridged,
+            is_lost: false,
             bytes: listed.pack.map(Into::into),
         })
     }
 
+    fn with_loss(self: &Arc<Self>, is_lost: bool) -> Arc<Self> {
+        let mut item = Arc::clone(self);
+        if item.is_lost != is_lost {
+            Arc::make_mut(&mut item).is_lost = is_lost;
+        }
+        item
+    }
+
+    /// Returns the item as the relay lists it at present.
     fn listed(&self) -> Listed<'_> {
+        Listed {
+            length: if self.is_lost { 0 } else { self.length },
+            ..self.intact()
+        }
+    }
+
+    fn intact(&self) -> Listed<'_> {
         Listed {
             id: self.id,
             parent: self.parent,

@@ -99,6 +99,7 @@ fn list() -> Vec<u8> {
         offer: Some(offer()),
         under_notice: vec![OperationId([4; 16])],
         withheld_bytes: 500,
+        awaits_restore: false,
     }
     .encode();
     let pack = Listed {

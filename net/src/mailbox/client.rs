@@ -1,6 +1,9 @@
 //! Requests to the mailbox at one relay.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::Relaxed};
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use gossipstore_core::{
     files::FileId,
@@ -67,6 +70,8 @@ pub(super) struct Visits {
     pub(super) has_failed_upload: [bool; 2],
     /// The packs that it was asked to verify.
     pub(super) suspects: Vec<PackId>,
+    /// The end of the pause after which damaged packs are read again, and its length.
+    pub(super) damage_pause: Option<(Timestamp, Duration)>,
     /// The packs that were searched for missing values, and the store's count of losses then.
     pub(super) searched: Vec<PackId>,
     pub(super) searched_at_loss: u64,

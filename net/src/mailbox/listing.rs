@@ -1,7 +1,9 @@
 //! The first step of each visit: merges the logs, reads the key packs, and evaluates the list.
 
+use std::{ops::Range, time::Duration};
+
 use gossipstore_core::{
-    mailbox::{Action, FileId, KnownList, ListDigest, ListHead, ListQuery, Listed, PART_BYTES_MAX, Packs},
+    mailbox::{Action, Defect, FileId, KnownList, ListHead, ListQuery, Listed, PART_BYTES_MAX, PackId, Packs},
     wire::WireError,
 };
 
@@ -20,9 +22,15 @@ const INCLUDED_BYTES_MAX: u64 = 1024;
 /// The most suspect packs that one visit reports. A former writer may have left hundreds.
 const REPORTS_MAX: usize = 4;
 
+/// The pause after which a pack is read again whose damage the relay has not confirmed. It doubles
+/// each time, because such a pack has mostly been uploaded so.
+const FIRST_DAMAGE_PAUSE: Duration = Duration::from_mins(1);
+const DAMAGE_PAUSE_MAX: Duration = Duration::from_hours(24);
+
 impl Client {
-    /// Returns the list. Packs that were damaged in the previous one stay marked.
+    /// Returns the list. Packs that were damaged in the previous one stay marked for a while.
     pub(super) async fn list(&self, previous: Option<Packs>) -> Result<Packs, SyncError> {
+        let previous = previous.filter(|packs| !self.retries_damaged(packs));
         let is_current = |packs: &&Packs| self.store.read_roster(|roster, _| packs.is_of(roster.log()));
         let mut known = self.known_list().await;
         let is_first = known.names().is_empty();
@@ -69,11 +77,12 @@ impl Client {
                 abridges = false;
                 continue;
             }
-            let digest: ListDigest = list.listed().iter().map(|listed| listed.id).collect();
+            let listed = list.listed();
             let mut packs = match previous.as_ref().filter(is_current) {
-                Some(previous) if previous.digest() == digest => previous.clone(),
-                _ => self.evaluate(&list.listed(), previous.as_ref())?,
+                Some(previous) if previous.is_list(&listed) => previous.clone(),
+                _ => self.evaluate(&listed, previous.as_ref())?,
             };
+            packs.await_restore(head.awaits_restore.then_some(&listed));
             self.update_known_list(|known| *known = list.filter(&|listed| !packs.is_suspect(listed.id)));
             self.report_suspects(&packs, &list).await?;
             if self.is_writer() {
@@ -106,6 +115,33 @@ impl Client {
         Ok(Packs::new(&list.listed(), &self.visits().keyring, &log))
     }
 
+    /// Asks the relay to compare the header and a range of a pack with its checksums.
+    pub(super) async fn verify(&self, id: PackId, range: Range<u64>) -> Result<(), SyncError> {
+        for offset in (range.start..range.end.max(range.start + 1)).step_by(PART_BYTES_MAX) {
+            let (id, length) = (FileId(id.0), PART_BYTES_MAX);
+            self.request(Action::Verify { id, offset, length }, 0).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the pause after a failed read has ended, and then begins the next one.
+    fn retries_damaged(&self, packs: &Packs) -> bool {
+        let is_damaged = self.store.read(|replica| packs.defect(replica.vector())) == Some(Defect::Damaged);
+        let now = self.store.now();
+        let visits = &mut *self.visits();
+        let pause = match visits.damage_pause.take().filter(|_| is_damaged) {
+            Some((end, pause)) if end <= now => (2 * pause).min(DAMAGE_PAUSE_MAX),
+            running => {
+                let first = is_damaged.then_some((now + FIRST_DAMAGE_PAUSE, FIRST_DAMAGE_PAUSE));
+                visits.damage_pause = running.or(first);
+                return false;
+            }
+        };
+        visits.damage_pause = Some((now + pause, pause));
+        visits.keyring.forget_damaged();
+        true
+    }
+
     /// Asks the relay to compare each invalid header or key pack with its checksums. If it finds
     /// damage, members with a stored copy learn of it, and replace the pack. An item is reported
     /// only once while it stays suspect.
@@ -119,14 +155,7 @@ impl Client {
             reported.push(listed.id);
             // Of a pack with events, only the header can be the cause.
             let checked_bytes = listed.pack.map_or(0, <[u8]>::len);
-            for offset in (0..=checked_bytes as u64).step_by(PART_BYTES_MAX) {
-                let action = Action::Verify {
-                    id: FileId(listed.id.0),
-                    offset,
-                    length: PART_BYTES_MAX,
-                };
-                self.request(action, 0).await?;
-            }
+            self.verify(listed.id, 0..checked_bytes as u64).await?;
         }
         self.visits().suspects = reported;
         Ok(())
@@ -139,7 +168,8 @@ impl Client {
             let Some(listed) = self.visits().keyring.next_to_read(&items) else {
                 return Ok(());
             };
-            let bytes = self.download(listed.id, listed.pack, 0..listed.length).await?;
+            let length = listed.pack.map_or(listed.length, |bytes| bytes.len() as u64);
+            let bytes = self.download(listed.id, listed.pack, 0..length).await?;
             let own = self.store.read_roster(|roster, _| roster.decryption_keys());
             // The lock keeps other visits from using the keys before the log is merged.
             let keyring = &mut self.visits().keyring;

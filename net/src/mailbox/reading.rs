@@ -148,7 +148,9 @@ impl<'a> Reading<'a> {
 
     async fn read(&self, packs: &Packs, pack: &Pack) -> Result<(), SyncError> {
         let mut reader = packs.reader(pack)?;
-        reader.read_index(&self.download(pack, reader.index_range()).await?)?;
+        let range = reader.index_range();
+        let index = reader.read_index(&self.download(pack, range.clone()).await?);
+        self.report_damage(pack, range, index.map_err(SyncError::from)).await?;
         for _ in 0..ATTEMPTS_MAX {
             match self.read_spans(pack, reader.clone()).await {
                 Err(SyncError::Refused(SessionError::NotStaged)) => {}
@@ -176,13 +178,31 @@ impl<'a> Reading<'a> {
                 spans.push_back(span);
             }
             if let Some((span, bytes)) = arrived.take() {
-                downloads.during(self.replay(&reader, &span, &bytes)).await?;
+                let replay = async {
+                    let replayed = self.replay(&reader, &span, &bytes).await;
+                    self.report_damage(pack, span.bytes.clone(), replayed).await
+                };
+                downloads.during(replay).await?;
             }
             match spans.pop_front().zip(downloads.next().await) {
                 Some((span, bytes)) => arrived = Some((span, bytes?)),
                 None => return Ok(()),
             }
         }
+    }
+
+    /// Passes the result of reading a range on. If its bytes are wrong, the relay is told first, so
+    /// that writers learn of the damage also from a reader.
+    async fn report_damage(
+        &self,
+        pack: &Pack,
+        range: Range<u64>,
+        read: Result<(), SyncError>,
+    ) -> Result<(), SyncError> {
+        if let Err(SyncError::Invalid(_)) = read {
+            self.client.verify(pack.id, range).await?;
+        }
+        read
     }
 
     /// Holds the lease for as long as the download makes progress, however slow it is.

@@ -578,15 +578,15 @@ impl Work {
 
     /// Returns the [`Watch::state`] of the last list.
     fn state(&self) -> u64 {
-        self.packs.as_ref().map_or(0, |packs| packs.digest().state())
+        self.packs.as_ref().map_or(0, Packs::state)
     }
 }
 
 fn explain(defect: Defect) -> String {
     match defect {
         Defect::Damaged => {
-            "a part of it cannot be read, so data may be missing here; members repair it once a writer has missed it, \
-             or `eraseMailbox` gives that part up"
+            "a part of it cannot be read, so data may be missing here; the relay's operator can restore it, a writer \
+             that has the data repairs it at its next visit, or `eraseMailbox` gives it up"
                 .into()
         }
         Defect::Locked => "its key was not given to this member yet; that happens when a writer is online".into(),

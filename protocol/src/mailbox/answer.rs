@@ -48,15 +48,21 @@ pub struct Listed<'a> {
     pub id: PackId,
     /// The pack that it builds on. `None` for a snapshot.
     pub parent: Option<PackId>,
-    /// The length of the pack in bytes, without the summary.
+    /// The length of the pack in bytes, without the summary. 0 if the pack is damaged.
     pub length: u64,
-    /// The summary from its [`Listing`](super::Listing).
+    /// The summary from its [`Listing`](super::Listing). That of a damaged pack is empty if it is
+    /// lost, or the request has named the pack.
     pub summary: &'a [u8],
     /// The pack itself, if it is short.
     pub pack: Option<&'a [u8]>,
 }
 
 impl Listed<'_> {
+    /// Returns whether the relay has lost some of its bytes, and so delivers none.
+    pub fn is_lost(&self) -> bool {
+        self.length == 0
+    }
+
     /// Appends the pack as a [`ListItem::Whole`].
     pub fn write(&self, out: &mut Vec<u8>) {
         self.write_before_summary(self.summary.len(), false, out);

@@ -141,9 +141,9 @@ impl FromIterator<PackId> for ListDigest {
 }
 
 impl ListDigest {
-    /// Returns the [`Watch::state`] of a mailbox with this list.
-    pub fn state(self) -> u64 {
-        u128::from_le_bytes(self.0) as u64
+    /// Returns the [`Watch::state`] of a mailbox with this list, of which some packs are damaged.
+    pub fn state(self, damaged: Self) -> u64 {
+        u128::from_le_bytes(self.0) as u64 ^ (u128::from_le_bytes(damaged.0) >> 64) as u64
     }
 }
 
@@ -238,7 +238,7 @@ pub enum Action<'a> {
     /// Announces that writers are about to lose their right. Each list names them until then.
     Notice(Vec<Identity>),
     /// Compares bytes of a file with the relay's checksums. Damaged bytes then count as missing.
-    /// For a pack, its summary is compared too. A damaged pack is then listed whole.
+    /// For a pack, its summary is compared too. A damaged pack is then listed with the length 0.
     Verify {
         /// The file or the pack.
         id: FileId,

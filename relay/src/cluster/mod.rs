@@ -19,7 +19,7 @@ use libp2p::{PeerId, swarm::ConnectionId};
 use tokio::{sync::mpsc, task::JoinSet};
 
 #[cfg(feature = "cluster")]
-pub(crate) use self::postgres::{import, join};
+pub(crate) use self::postgres::{import, join, storage};
 use crate::{
     admission::Admission,
     circuits::{Call, Pipe},
@@ -95,6 +95,14 @@ pub(crate) async fn import(
     _: &Identity,
     _: &std::path::Path,
 ) -> Result<usize, crate::mailboxes::ClaimError> {
+    Err(io::Error::other(NOT_BUILT).into())
+}
+
+#[cfg(not(feature = "cluster"))]
+pub(crate) async fn storage(
+    _: &crate::ClusterOptions,
+    _: &Identity,
+) -> Result<Arc<dyn Objects>, crate::mailboxes::ClaimError> {
     Err(io::Error::other(NOT_BUILT).into())
 }
 

@@ -346,6 +346,12 @@ pub(crate) struct Arguments {
     #[arg(long, requires = "database", help_heading = "Cluster")]
     pub(crate) import: bool,
 
+    /// Compare all stored objects with their checksums, print the damaged mailboxes, and exit. Run
+    /// this after a restore, so that writers upload what is missing. Stop a single relay first; a
+    /// cluster may run. The exit code is 1 if a mailbox is damaged or cannot be read.
+    #[arg(long, conflicts_with_all = ["import", "no_mailboxes", "ephemeral_identity"])]
+    pub(crate) verify: bool,
+
     /// Show the metrics at /metrics to everyone. By default, only this machine can read them.
     #[arg(long)]
     pub(crate) public_metrics: bool,

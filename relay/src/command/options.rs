@@ -93,11 +93,21 @@ pub(crate) fn import_options(arguments: &Arguments) -> Result<(PathBuf, ClusterO
     Ok((data, cluster, identity))
 }
 
+/// Returns the storage and the key for --verify.
+pub(crate) fn verify_options(arguments: &Arguments) -> Result<(Storage, Identity), String> {
+    let data = data_folder(arguments);
+    let storage = cluster(arguments)
+        .map(Storage::Cluster)
+        .or(data.clone().map(Storage::Folder));
+    let storage = storage.ok_or("--verify needs the folder of the relay; name it with --data")?;
+    Ok((storage, identity(arguments, data.as_deref())?))
+}
+
 fn cluster(arguments: &Arguments) -> Option<ClusterOptions> {
     Some(ClusterOptions {
         database: arguments.database.clone()?,
         bucket: arguments.bucket.clone()?,
-        // An import does not listen.
+        // An import and a verification do not listen.
         listen: arguments.listen_cluster.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()),
     })
 }
@@ -236,13 +246,15 @@ fn identity(arguments: &Arguments, data: Option<&Path>) -> Result<Identity, Stri
             )?;
             // If this fails, `Identity::load_or_create` fails as well, and its error names the
             // file.
-            let _ = fs::create_dir_all(data);
+            if !arguments.verify {
+                let _ = fs::create_dir_all(data);
+            }
             data.join(IDENTITY_FILE)
         }
     };
-    let identity = match arguments.database {
-        Some(_) => Identity::load(&path),
-        None => Identity::load_or_create(&path),
+    let identity = match arguments.database.is_some() || arguments.verify {
+        true => Identity::load(&path),
+        false => Identity::load_or_create(&path),
     };
     let identity = identity.map_err(|error| error.to_string())?;
     let (peer, path) = (identity.peer_id(), path.display());

@@ -58,12 +58,16 @@ impl Mailboxes {
         let slot = self.slots.of(access.name);
         for _ in 0..ATTEMPTS_MAX {
             let name = access.name;
+            if self.journal.has_suspect(name) {
+                return self.update(access, work).await;
+            }
             let fetch = self.run(Mode::Read, move |mailboxes| Ok(mailboxes.read_index(name)?));
             let stored = slot.share(fetch).await?;
             let (owned_access, owned_work) = (access.clone(), work.clone());
             let attempt = self.run(Mode::Read, move |mailboxes| {
                 let mut mailbox = mailboxes.mailbox(&owned_access, stored, Mode::Read);
-                let result = mailboxes.work_on(&mut mailbox, &owned_work);
+                mailbox.migrate()?;
+                let result = owned_work(mailboxes, &mut mailbox);
                 (!mailbox.is_changed()).then_some(result).transpose()
             });
             match attempt.await {
@@ -126,8 +130,17 @@ impl Mailboxes {
         let measure = |mailbox: &Mailbox| self.ledger.record(access.name, || mailbox.summary());
         let mut mailbox = self.mailbox(access, self.read_index(access.name)?, Mode::Change);
         measure(&mailbox);
-        let result = self.work_on(&mut mailbox, work);
-        if mailbox.is_changed() && !result.as_ref().is_err_and(Refusal::is_failure) {
+        mailbox.migrate()?;
+        if let Some(object) = self.journal.take_suspect(access.name) {
+            mailbox.verify_after_failed_read(object)?;
+        }
+        // New marks get a commit of their own, because the work may fail at further damage.
+        let has_new_marks = mailbox.is_changed();
+        let result = match has_new_marks {
+            true => Err(Refusal::Contended),
+            false => work(self, &mut mailbox),
+        };
+        if has_new_marks || mailbox.is_changed() && !result.as_ref().is_err_and(Refusal::is_failure) {
             let version = mailbox.commit()?;
             let before = mailbox.blobs.stored.intact();
             self.changes.on_commit(
@@ -140,18 +153,6 @@ impl Mailboxes {
             mailbox.delete_dropped(&version)?;
         }
         result
-    }
-
-    fn work_on<T>(&self, mailbox: &mut Mailbox, work: &impl Work<T>) -> Result<T, Refusal> {
-        mailbox.migrate()?;
-        if let Some(lost) = self.journal.loss(mailbox.blobs.name) {
-            mailbox.record_loss(lost)?;
-            // Until the mark is stored, the work may start over.
-            if !mailbox.is_changed() {
-                self.journal.forget_loss(mailbox.blobs.name);
-            }
-        }
-        work(self, mailbox)
     }
 
     pub(super) fn read_index(&self, name: Name) -> io::Result<StoredIndex> {

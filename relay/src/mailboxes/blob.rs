@@ -1,8 +1,6 @@
 //! Reads and writes the objects of a mailbox, and measures a [`Blob`](super::index::Blob).
 
 use std::{
-    collections::VecDeque,
-    fmt,
     io::{self, Read},
     ops::Range,
     sync::Arc,
@@ -12,7 +10,7 @@ use std::{
 use gossipstore_relay_protocol::mailbox::GAP_BYTES_MIN;
 
 use super::{
-    index::{self, Index, Piece, StoredIndex},
+    index::{self, Damaged, Index, Piece, StoredIndex},
     journal::Journal,
 };
 use crate::{
@@ -75,19 +73,33 @@ pub(super) fn check_gap(blob: &[Piece], offset: u64, bytes: &[u8]) -> Result<(),
     is_allowed.then_some(()).ok_or(Gap { stored })
 }
 
-/// Returns whether a range of a blob has bytes that were never written.
-pub(super) fn has_gap_in(blob: &[Piece], range: &Range<u64>) -> bool {
+/// Iterates over the pieces in a range of a blob, each with its own range that lies in there.
+pub(super) fn pieces_in(blob: &[Piece], range: Range<u64>) -> impl Iterator<Item = (&Piece, Range<u64>)> {
     let mut end = 0;
-    range.end > length(blob)
-        || blob.iter().any(|piece| {
-            end += piece.length();
-            piece.is_gap() && range.start < end && end - piece.length() < range.end
-        })
+    blob.iter().filter_map(move |piece| {
+        let start = end;
+        end += piece.length();
+        let within = range.start.saturating_sub(start)..range.end.min(end).saturating_sub(start);
+        (!within.is_empty()).then_some((piece, within))
+    })
+}
+
+/// Returns whether all bytes in a range of a blob were written, and none is marked as damaged.
+pub(super) fn has_all(blob: &[Piece], range: Range<u64>) -> bool {
+    range.end <= length(blob) && pieces_in(blob, range).all(|(piece, _)| !piece.is_damaged)
+}
+
+pub(super) fn has_damage(blob: &[Piece]) -> bool {
+    blob.iter().any(|piece| piece.is_damaged && piece.object().is_some())
 }
 
 pub(super) fn checksum(bytes: &[u8]) -> u64 {
+    checksum_of(blake3::Hasher::new().update(bytes))
+}
+
+pub(super) fn checksum_of(hasher: &blake3::Hasher) -> u64 {
     let mut first = [0; 8];
-    blake3::Hasher::new().update(bytes).finalize_xof().fill(&mut first);
+    hasher.finalize_xof().fill(&mut first);
     u64::from_le_bytes(first)
 }
 
@@ -105,8 +117,8 @@ impl Piece {
         })
     }
 
-    fn is_gap(&self) -> bool {
-        self.is_damaged && self.object().is_none()
+    pub(super) fn is_suspect(&self, is_suspect: Suspicion<'_>) -> bool {
+        self.object().is_some_and(|id| is_suspect(id, self.is_damaged))
     }
 
     pub(super) fn length(&self) -> u64 {
@@ -122,6 +134,22 @@ impl Piece {
     }
 }
 
+/// Selects the objects to verify, by their id and by whether they are marked as damaged.
+pub(super) type Suspicion<'a> = &'a dyn Fn(ObjectId, bool) -> bool;
+
+/// The changes of marks by [`Blobs::mark_damaged`].
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Findings {
+    pub(super) has_lost: bool,
+    pub(super) has_recovered: bool,
+}
+
+impl Findings {
+    pub(super) fn is_changed(self) -> bool {
+        self.has_lost || self.has_recovered
+    }
+}
+
 /// The objects of one mailbox.
 #[derive(Clone, Debug)]
 pub(super) struct Blobs {
@@ -134,75 +162,48 @@ pub(super) struct Blobs {
     pub(super) stored: StoredIndex,
 }
 
-/// Reads a part of a blob, one object after the other.
-///
-/// If an object is lost or too short, the reader returns zeros in place of the lost bytes. It
-/// compares no checksums. Members verify the bytes themselves, and replace a damaged pack. An error
-/// would end the whole reply, so one lost object would make the list of all packs unreadable.
-pub(super) struct BlobReader {
-    blobs: Blobs,
-    current: io::Take<Box<dyn Read + Send>>,
-    piece: Piece,
-    is_for_member: bool,
-    rest: VecDeque<(Piece, Range<u64>)>,
-}
-
 impl Blobs {
-    pub(super) fn reader(&self, blob: &[Piece], range: Range<u64>) -> BlobReader {
-        let mut end = 0;
-        let overlap = |piece: &Piece| {
-            let start = end;
-            end += piece.length();
-            let within = range.start.saturating_sub(start)..range.end.min(end).saturating_sub(start);
-            (!within.is_empty()).then(|| (piece.clone(), within))
-        };
-        BlobReader {
-            blobs: self.clone(),
-            current: zeros(0),
-            piece: Piece::default(),
-            is_for_member: false,
-            rest: blob.iter().filter_map(overlap).collect(),
-        }
-    }
-
-    /// Like [`Self::reader`], for a reply. It fails with [`Outdated`] at a lost piece of a listed
-    /// pack that has no mark yet: the packs have to be protected before a member can see the loss.
-    pub(super) fn reader_for_member(&self, blob: &[Piece], range: Range<u64>) -> BlobReader {
-        BlobReader {
-            is_for_member: true,
-            ..self.reader(blob, range)
-        }
-    }
-
-    pub(super) fn read(&self, blob: &[Piece]) -> io::Result<Vec<u8>> {
+    /// Reads all bytes of a blob, and compares no checksum.
+    pub(super) fn read(&self, blob: &[Piece]) -> io::Result<Result<Vec<u8>, Damaged>> {
         let mut bytes = Vec::new();
-        self.reader(blob, 0..u64::MAX).read_to_end(&mut bytes)?;
-        Ok(bytes)
+        for piece in blob {
+            let count = self.open(piece, 0..piece.length())?.read_to_end(&mut bytes)?;
+            if count as u64 != piece.length() {
+                piece.object().into_iter().try_for_each(|id| self.confirm_loss(id))?;
+                return Ok(Err(Damaged));
+            }
+        }
+        Ok(Ok(bytes))
     }
 
-    /// Compares the pieces in a range of a blob with their checksums, and sets or clears their
-    /// `is_damaged`. Returns whether one of these flags has changed. Pieces without an object are
-    /// skipped: the hash of the index protects the bytes that lie in it.
-    pub(super) fn mark_damaged(&self, blob: &mut [Piece], range: &Range<u64>) -> io::Result<bool> {
-        let mut is_changed = false;
-        let mut start = 0;
-        for piece in blob {
-            if piece.object().is_some() && start < range.end && range.start < start + piece.length() {
-                let is_damaged = self.read_verified(piece)?.is_none();
-                if is_damaged && !piece.is_damaged {
-                    self.journal.report_damage(self.name, "an object has a wrong checksum");
-                }
-                is_changed |= std::mem::replace(&mut piece.is_damaged, is_damaged) != is_damaged;
+    /// Returns whether the object of a piece has its bytes. A commit may have deleted it since.
+    pub(super) fn is_intact(&self, piece: &Piece) -> io::Result<bool> {
+        let mut bytes = Vec::new();
+        self.open(piece, 0..piece.length())?.read_to_end(&mut bytes)?;
+        Ok(checksum(&bytes) == piece.checksum)
+    }
+
+    /// Compares the suspect pieces of a blob with their checksums, and sets or clears their
+    /// `is_damaged`. Pieces without an object are skipped: the hash of the index protects the bytes
+    /// that lie in it.
+    pub(super) fn mark_damaged(&self, blob: &mut [Piece], is_suspect: Suspicion<'_>) -> io::Result<Findings> {
+        let mut findings = Findings::default();
+        for piece in blob.iter_mut().filter(|piece| piece.is_suspect(is_suspect)) {
+            let is_damaged = self.read_verified(piece)?.is_none();
+            if is_damaged {
+                self.journal.report_damage(self.name, "an object has a wrong checksum");
             }
-            start += piece.length();
+            findings.has_lost |= is_damaged && !piece.is_damaged;
+            findings.has_recovered |= !is_damaged && piece.is_damaged;
+            piece.is_damaged = is_damaged;
         }
-        Ok(is_changed)
+        Ok(findings)
     }
 
     /// Reads a piece. Returns `None` if it is damaged.
     pub(super) fn read_verified(&self, piece: &Piece) -> io::Result<Option<Vec<u8>>> {
         let bytes = self.read(std::slice::from_ref(piece))?;
-        Ok((checksum(&bytes) == piece.checksum).then_some(bytes))
+        Ok(bytes.ok().filter(|bytes| checksum(bytes) == piece.checksum))
     }
 
     /// Stores bytes as a new object.
@@ -247,9 +248,9 @@ impl Blobs {
     }
 
     /// Opens a range of a piece. The bytes may end before the range does.
-    fn open(&self, piece: Piece, range: Range<u64>) -> io::Result<Box<dyn Read + Send>> {
+    pub(super) fn open(&self, piece: &Piece, range: Range<u64>) -> io::Result<Box<dyn Read + Send>> {
         let Some(id) = piece.object() else {
-            let mut bytes = io::Cursor::new(piece.bytes);
+            let mut bytes = io::Cursor::new(piece.bytes.clone());
             bytes.set_position(range.start);
             return Ok(Box::new(bytes));
         };
@@ -260,15 +261,6 @@ impl Blobs {
             piece.object_offset + range.start..piece.object_offset + range.end,
         )?;
         Ok(bytes.unwrap_or_else(|| Box::new(io::empty())))
-    }
-
-    fn is_of_listed_pack(&self, id: ObjectId) -> bool {
-        let mut packs = self.stored.intact().into_iter().flat_map(|index| &index.packs);
-        packs.any(|pack| {
-            objects(&pack.summary)
-                .chain(objects(&pack.data))
-                .any(|other| other == id)
-        })
     }
 
     /// Decides why the bytes of an object are missing. Fails with [`Outdated`] unless it is lost.
@@ -292,41 +284,4 @@ impl Blobs {
         self.journal.report_damage(self.name, &damage);
         Ok(())
     }
-}
-
-impl Read for BlobReader {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let count = self.current.read(buffer)?;
-            if count > 0 || buffer.is_empty() {
-                return Ok(count);
-            }
-            if self.current.limit() > 0 {
-                if let Some(id) = self.piece.object() {
-                    self.blobs.confirm_loss(id)?;
-                    if self.is_for_member && !self.piece.is_damaged && self.blobs.is_of_listed_pack(id) {
-                        self.blobs.journal.note_loss(self.blobs.name, id);
-                        return Err(Outdated.into());
-                    }
-                }
-                self.current = zeros(self.current.limit());
-                continue;
-            }
-            let Some((piece, range)) = self.rest.pop_front() else {
-                return Ok(0);
-            };
-            self.piece = piece.clone();
-            self.current = self.blobs.open(piece, range.clone())?.take(range.end - range.start);
-        }
-    }
-}
-
-impl fmt::Debug for BlobReader {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BlobReader").finish_non_exhaustive()
-    }
-}
-
-fn zeros(count: u64) -> io::Take<Box<dyn Read + Send>> {
-    (Box::new(io::repeat(0)) as Box<dyn Read + Send>).take(count)
 }

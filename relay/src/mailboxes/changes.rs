@@ -89,7 +89,7 @@ impl Changes {
         self.tag_of(name, index, is_member)
     }
 
-    /// Announces a commit, if it has changed the log or the list of packs.
+    /// Announces a commit, if it has changed the log, the list of packs, or their damage.
     pub(super) fn on_commit(&self, name: Name, before: &Index, after: &Index, now: u64) {
         let mut changes = Vec::new();
         let is_new_log = before.log_hash != after.log_hash;
@@ -99,8 +99,8 @@ impl Changes {
             // The mailbox may have had this log before it was lost.
             changes.push((self.tag_of(name, after, false), 0));
         }
-        if is_new_log || before.digest() != after.digest() {
-            changes.push((self.tag_of(name, after, true), after.digest().state()));
+        if is_new_log || before.state() != after.state() {
+            changes.push((self.tag_of(name, after, true), after.state()));
         }
         let revision = after.revision;
         let changes = changes.into_iter().map(|(tag, state)| Change { tag, state, revision });

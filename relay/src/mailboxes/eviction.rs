@@ -14,10 +14,9 @@ use super::{
     journal::Cause,
     mailbox::{Mailbox, Mode},
     refusal::Refusal,
-    scan::Scan,
     seconds_now,
 };
-use crate::storage::{Catalog, Name, ObjectId};
+use crate::storage::{Name, ObjectId};
 
 /// Seconds without a visit after which a mailbox gives way to new data.
 const IDLE_AFTER: u64 = 90 * 24 * 60 * 60;
@@ -60,18 +59,12 @@ impl Mailboxes {
                 bytes: mailbox.size(),
             }))
         };
-        let mut scan = Scan::default();
-        match self.ledger.catalog.clone() {
-            _ if self.options.deadline.is_some() => {}
-            Catalog::Listing(listing) => scan = self.scan(&listing, None, now.latest, select).await?,
-            Catalog::Queries(queries) => {
-                let names = self.run(Mode::Read, move |_| Ok(queries.mailboxes()?)).await?;
-                self.visit_named(names, now.latest, select, &mut scan).await?;
-            }
+        if self.options.deadline.is_some() {
+            return Ok(Vec::new());
         }
-        scan.results
-            .sort_unstable_by_key(|idle| std::cmp::Reverse(idle.visited));
-        Ok(scan.results)
+        let mut idle = self.scan_all(now.latest, select).await?.results;
+        idle.sort_unstable_by_key(|idle| std::cmp::Reverse(idle.visited));
+        Ok(idle)
     }
 
     /// Deletes the oldest of these mailboxes until `needed` bytes fit. If even all would not be

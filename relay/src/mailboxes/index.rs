@@ -18,6 +18,9 @@ use crate::storage::{Name, Objects, Share, Version};
 /// The format of the indexes that this relay writes. An index without one has format 2.
 pub(super) const FORMAT: u32 = 4;
 
+/// The longest pack whose bytes may come with the list.
+pub(super) const INCLUDED_BYTES_MAX: u64 = 64 * 1024;
+
 /// Stays the same in all formats. With another key, a relay would take an index for damaged.
 const FORMAT_KEY: &[u8; 32] = b"GossipStore mailbox, version two";
 
@@ -145,9 +148,8 @@ pub(super) struct Piece {
     /// The first bytes of its BLAKE3 hash.
     #[prost(fixed64, tag = "3")]
     pub(super) checksum: u64,
-    /// Whether the object was missing or had another checksum when it was last verified. VERIFY
-    /// updates this flag, and so does a READ that ends after the start of a damaged piece. With
-    /// this flag and no object, the piece is a *gap*: its bytes have yet to be written.
+    /// Whether the object was missing or had another checksum when it was last verified. With this
+    /// flag and no object, the piece is a *gap*: its bytes have yet to be written.
     #[prost(bool, tag = "4")]
     pub(super) is_damaged: bool,
     /// Where the piece begins in its object. Only pieces of a file of format 2 share an object.
@@ -166,7 +168,8 @@ pub(super) struct Pack {
     pub(super) data: Blob,
     #[prost(message, repeated, tag = "4")]
     pub(super) summary: Blob,
-    /// The time of its last part, or at which it was replaced.
+    /// The time of its last part, or at which it was replaced. While it is listed and damaged, the
+    /// time from which on the relay awaits its restore, and 0 after that wait.
     #[prost(uint64, tag = "5")]
     pub(super) modified: u64,
     /// Its position among the packs that were listed when damage was found, from 1. Otherwise 0.
@@ -280,6 +283,12 @@ impl Index {
         self.packs.iter().map(Pack::pack_id).collect()
     }
 
+    /// Returns the state of the mailbox in hints.
+    pub(super) fn state(&self) -> u64 {
+        let damaged = self.packs.iter().filter(|pack| pack.is_damaged());
+        self.digest().state(damaged.map(Pack::pack_id).collect())
+    }
+
     pub(super) fn files_digest(&self) -> FilesDigest {
         FilesDigest(self.shards.iter().fold(0, |all, shard| all ^ shard.digest))
     }
@@ -298,15 +307,15 @@ impl Index {
         shares.map(share).collect()
     }
 
+    /// Iterates over the listed packs and those that were set aside.
+    pub(super) fn kept_packs(&self) -> impl Iterator<Item = &Pack> {
+        self.packs.iter().chain(&self.set_aside)
+    }
+
     /// Iterates over all pieces except those of files, which the tables have.
     pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
-        let packs = self
-            .packs
-            .iter()
-            .chain(&self.replaced)
-            .chain(&self.uploads)
-            .chain(&self.set_aside);
-        let packs = packs.flat_map(|pack| pack.data.iter().chain(&pack.summary));
+        let packs = self.kept_packs().chain(&self.replaced).chain(&self.uploads);
+        let packs = packs.flat_map(Pack::pieces);
         let tables = self.shards.iter().flat_map(Shard::tables).flatten();
         packs.chain(&self.log).chain(tables).chain(&self.unused)
     }
@@ -315,6 +324,14 @@ impl Index {
 impl Pack {
     pub(super) fn pack_id(&self) -> PackId {
         PackId(self.id[..].try_into().unwrap_or_default())
+    }
+
+    pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        self.summary.iter().chain(&self.data)
+    }
+
+    pub(super) fn is_damaged(&self) -> bool {
+        self.pieces().any(|piece| piece.is_damaged)
     }
 }
 

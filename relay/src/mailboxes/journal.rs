@@ -2,7 +2,7 @@
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use crate::{
@@ -18,8 +18,8 @@ pub(super) struct Journal {
     metrics: Arc<Metrics>,
     /// The mailboxes whose damage this process has reported.
     damaged: Mutex<HashSet<Name>>,
-    /// For some mailboxes, an object of a pack that a reply has missed and the index does not mark.
-    losses: Mutex<HashMap<Name, ObjectId>>,
+    /// For some mailboxes, an object that a reply could not read and the index does not mark.
+    suspects: Mutex<HashMap<Name, ObjectId>>,
 }
 
 /// Some things of one kind that a commit deletes.
@@ -53,7 +53,7 @@ impl Journal {
         Self {
             metrics,
             damaged: Mutex::default(),
-            losses: Mutex::default(),
+            suspects: Mutex::default(),
         }
     }
 
@@ -77,26 +77,26 @@ impl Journal {
         }
     }
 
-    /// Leaves a lost object to the next work on its mailbox, because a reply cannot change that.
-    pub(super) fn note_loss(&self, name: Name, object: ObjectId) {
-        let mut losses = self.losses.lock().unwrap_or_else(PoisonError::into_inner);
-        if losses.len() == DAMAGED_MAX {
-            losses.clear();
+    /// Leaves an object to the next work on its mailbox, because a reply cannot mark it.
+    pub(super) fn note_suspect(&self, name: Name, object: ObjectId) {
+        let mut suspects = self.suspects();
+        if suspects.len() == DAMAGED_MAX {
+            suspects.clear();
         }
-        losses.insert(name, object);
+        suspects.insert(name, object);
     }
 
-    /// Returns the object of [`Self::note_loss`].
-    pub(super) fn loss(&self, name: Name) -> Option<ObjectId> {
-        self.losses
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(&name)
-            .copied()
+    pub(super) fn has_suspect(&self, name: Name) -> bool {
+        self.suspects().contains_key(&name)
     }
 
-    pub(super) fn forget_loss(&self, name: Name) {
-        self.losses.lock().unwrap_or_else(PoisonError::into_inner).remove(&name);
+    /// Removes the object of [`Self::note_suspect`]. The next reply that needs it notes it again.
+    pub(super) fn take_suspect(&self, name: Name) -> Option<ObjectId> {
+        self.suspects().remove(&name)
+    }
+
+    fn suspects(&self) -> MutexGuard<'_, HashMap<Name, ObjectId>> {
+        self.suspects.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn report_deletion(&self, name: Name, Deletion { cause, count, bytes }: Deletion) {

@@ -86,7 +86,9 @@ impl Logs {
 }
 
 fn load(mailbox: &Mailbox, hash: Hash, store: Identity) -> io::Result<Option<Arc<Log>>> {
-    let bytes = mailbox.blobs.read(&mailbox.index().log)?;
+    let Ok(bytes) = mailbox.blobs.read(&mailbox.index().log)? else {
+        return Ok(None);
+    };
     let log = (hash_of(mailbox, &bytes) == hash).then(|| Log::decode(store, &bytes).ok());
     Ok(log.flatten().map(Arc::new))
 }

@@ -11,11 +11,12 @@
 //! limits new bytes, by the figures of the `ledger`, `usage` and `charges`.
 //!
 //! `sweep` deletes expired data by the `clock`, `eviction` when room is needed, and `removal` at
-//! the operator's request. In a folder, each needs a `scan`. `journal` reports deletions and
-//! damage. `changes` tells waiting devices of each commit.
+//! the operator's request. In a folder, each needs a `scan`. `verification` reads all objects.
+//! `journal` reports deletions and damage. `changes` tells waiting devices of each commit.
 
 mod access;
 mod blob;
+mod blob_reader;
 mod changes;
 mod charges;
 mod clock;
@@ -40,6 +41,7 @@ mod sweep;
 #[cfg(test)]
 mod tests;
 mod usage;
+mod verification;
 mod visit;
 
 use std::{collections::HashMap, io, sync::Arc, time::SystemTime};
@@ -71,7 +73,11 @@ pub(crate) use self::{
     removal::SubjectRemoval,
     reply::{Remainder, Reply},
 };
-pub use self::{options::MailboxOptions, simulated::SimulatedMailboxes};
+pub use self::{
+    options::MailboxOptions,
+    simulated::SimulatedMailboxes,
+    verification::Verification,
+};
 use crate::{
     identity::Identity,
     metrics::Metrics,
@@ -122,6 +128,32 @@ impl Mailboxes {
         tasks.spawn(Arc::clone(&mailboxes).watch_room());
         tasks.spawn(Arc::clone(&mailboxes).evict_on_demand());
         Ok(mailboxes)
+    }
+
+    /// Claims a storage, verifies all its mailboxes, and gives it up.
+    pub(crate) async fn verify_storage(
+        options: MailboxOptions,
+        storage: Arc<dyn Objects>,
+        identity: &Identity,
+    ) -> Result<Verification, ClaimError> {
+        let identity = identity.clone();
+        let open = move || {
+            Self::new(
+                options,
+                storage,
+                &identity,
+                Arc::default(),
+                Threads::new(),
+                seconds_now(),
+            )
+        };
+        let mailboxes = Arc::new(tokio::task::spawn_blocking(open).await.map_err(io::Error::other)??);
+        let verification = mailboxes.verify(seconds_now()).await;
+        mailboxes.close().await;
+        verification.map_err(|refusal| match refusal {
+            Refusal::Storage(error) => error.into(),
+            refusal => io::Error::other(refusal.to_string()).into(),
+        })
     }
 
     /// Returns the text of the refusal of a request, with the signature.

@@ -10,9 +10,8 @@ use super::{
     journal::Cause,
     mailbox::{Mailbox, Mode},
     refusal::Refusal,
-    scan::Scan,
+    scan::{Scan, has_contents},
     seconds_now,
-    sweep::has_contents,
 };
 use crate::storage::{Catalog, Name, ObjectId};
 

@@ -14,8 +14,9 @@ use gossipstore_relay_protocol::{
 };
 
 use super::{
-    blob::{self, BlobReader, Blobs},
-    index::{Pack, Piece},
+    blob::{self, Blobs},
+    blob_reader::BlobReader,
+    index::{INCLUDED_BYTES_MAX, Pack, Piece},
 };
 
 /// Size from which on a reply is sent in several chunks, in bytes. A client that does not read
@@ -131,7 +132,7 @@ impl Content {
     pub(super) fn range(blobs: &Blobs, blob: &[Piece], range: Range<u64>) -> Self {
         let count = range.end - range.start;
         Self {
-            stored: Some(blobs.reader_for_member(blob, range).take(count)),
+            stored: Some(BlobReader::new(blobs, blob, range).take(count)),
             ..Self::default()
         }
     }
@@ -158,26 +159,27 @@ impl Content {
         let Some(pack) = list.packs.next() else {
             return Ok(false);
         };
-        // Members keep the headers of their last list, and normally get only a reference to such a
-        // header. A damaged pack is listed in full. Otherwise a member with an intact copy would
-        // not see the damage, and would not replace the pack.
-        let is_intact = !pack.is_damaged();
         let name = PackName::of(pack.pack_id(), pack.parent_id());
-        if let Some(position) = list.query.known.iter().position(|known| is_intact && *known == name) {
+        let position = list.query.known.iter().position(|known| *known == name);
+        let is_intact = !pack.is_damaged();
+        if let Some(position) = position.filter(|_| is_intact) {
             ListItem::write_known(position, chunk);
             return Ok(true);
         }
-        let length = blob::length(&pack.data);
+        // A damaged pack is listed with the length 0, and without a summary that is known or lost.
+        let length = u64::from(is_intact) * blob::length(&pack.data);
         let is_abridged = is_intact && list.query.abridges && blob::length(&pack.summary) > ABRIDGED_BYTES as u64;
         let summary = if is_abridged {
             ABRIDGED_BYTES as u64
+        } else if position.is_some() || blob::has_damage(&pack.summary) {
+            0
         } else {
             blob::length(&pack.summary)
         };
-        let is_included = length <= list.query.included_bytes_max.min(list.budget).min(CHUNK_BYTES as u64);
+        let is_included = is_intact && length <= list.query.included_bytes_max.min(list.budget).min(INCLUDED_BYTES_MAX);
         let mut bytes = is_included.then(Vec::new);
         if let Some(bytes) = &mut bytes {
-            list.blobs.reader_for_member(&pack.data, 0..length).read_to_end(bytes)?;
+            BlobReader::new(&list.blobs, &pack.data, 0..length).read_to_end(bytes)?;
         }
         list.budget -= u64::from(is_included) * length;
         let listed = Listed {

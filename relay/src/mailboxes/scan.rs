@@ -5,10 +5,11 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::{
     Mailboxes,
     access::Access,
+    index::StoredIndex,
     mailbox::{Mailbox, Mode},
     refusal::Refusal,
 };
-use crate::storage::{Found, Listing, Name, ObjectId};
+use crate::storage::{Catalog, Found, Listing, Name, ObjectId};
 
 /// Work on each mailbox, which gets the objects that a listing has found there.
 pub(super) trait ScanWork<T>:
@@ -30,6 +31,22 @@ pub(super) struct Scan<T> {
 }
 
 impl Mailboxes {
+    /// Runs work on all mailboxes. Only in a folder, it gets their objects.
+    pub(super) async fn scan_all<T: Send + 'static>(
+        self: &Arc<Self>,
+        now: u64,
+        work: impl ScanWork<T>,
+    ) -> Result<Scan<T>, Refusal> {
+        match self.ledger.catalog.clone() {
+            Catalog::Listing(listing) => self.scan(&listing, None, now, work).await,
+            Catalog::Queries(queries) => {
+                let names = self.run(Mode::Read, move |_| Ok(queries.mailboxes()?)).await?;
+                let mut scan = Scan::default();
+                self.visit_named(names, now, work, &mut scan).await.map(|()| scan)
+            }
+        }
+    }
+
     /// Runs work on the mailboxes whose names begin with some bytes, or else on all.
     pub(super) async fn scan<T: Send + 'static>(
         self: &Arc<Self>,
@@ -102,6 +119,20 @@ impl Mailboxes {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns whether a listed mailbox has any contents.
+///
+/// # Errors
+/// [`Refusal::Damaged`] if nothing says what its objects are. They stay, because the operator may
+/// have a backup of the index, or may be restoring it right now.
+pub(super) fn has_contents(mailbox: &Mailbox) -> Result<bool, Refusal> {
+    match mailbox.blobs.stored {
+        // It may have been deleted since the listing.
+        StoredIndex::Missing if mailbox.blobs.list()?.is_empty() => Ok(false),
+        StoredIndex::Missing | StoredIndex::Damaged(_) => Err(Refusal::Damaged),
+        StoredIndex::Intact(..) => Ok(mailbox.size() > 0),
     }
 }
 

@@ -1,24 +1,23 @@
-//! Deletes expired data and the objects of requests that have failed, after the start and then
-//! regularly. In a folder it visits all mailboxes, and so measures them. In a database it visits
-//! those that are due.
+//! Deletes expired data and the objects of requests that have failed, and marks missing objects,
+//! after the start and then regularly. In a folder it visits all mailboxes, and so measures them.
+//! In a database it visits those that are due.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::{
     Mailboxes,
     clock::Now,
-    index::StoredIndex,
     journal::Cause,
     mailbox::{GARBAGE_RETENTION, Mailbox, Mode},
     refusal::Refusal,
-    scan::Scan,
+    scan::{Scan, has_contents},
     seconds_now,
 };
 use crate::{
     metrics,
-    storage::{Catalog, ObjectId, Queries},
+    storage::{Catalog, Name, ObjectId, Queries},
 };
 
 const SWEEP_INTERVAL: Duration = Duration::from_hours(1);
@@ -29,6 +28,10 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The longest time for which an unchanged mailbox in a database is left alone. The operator may
 /// set or shorten the deadline meanwhile.
 const POSTPONEMENT_MAX: Duration = Duration::from_hours(30 * 24);
+
+/// In a folder, each mailbox is read whole in one of so many hours. Databases and buckets have
+/// checksums of their own.
+const SCRUB_HOURS: u64 = 30 * 24;
 
 /// Interval at which the free space is measured while nobody uploads.
 const ROOM_INTERVAL: Duration = Duration::from_secs(15);
@@ -86,11 +89,20 @@ impl Mailboxes {
             Catalog::Queries(queries) => return self.sweep_due(queries, now).await.map(|()| Vec::new()),
         };
         let clean = move |mailboxes: &Self, mailbox: &mut Mailbox, listed: &[ObjectId]| {
-            mailboxes.clean(mailbox, listed, now).map(|()| None::<()>)
+            mailboxes.clean(mailbox, listed, now)?;
+            Ok(Some(mailbox.blobs.name).filter(|name| is_scrub_due(*name, now)))
         };
-        let Scan { unreadable, .. } = self.scan(listing, first_bytes, now.latest, clean).await?;
+        let Scan {
+            results,
+            mut unreadable,
+        } = self.scan(listing, first_bytes, now.latest, clean).await?;
         self.ledger.counted.set_measured(unreadable.len());
         tracing::debug!(bytes = self.ledger.counted.of("").1.bytes, "measured the mailboxes");
+        for name in results {
+            if self.verify_mailbox(name, now.latest).await.is_err() {
+                unreadable.push((name.as_bytes()[0], name.to_string()));
+            }
+        }
         self.report_skipped(&unreadable);
         let mut failed = Vec::from_iter(unreadable.into_iter().map(|(first_byte, _)| first_byte));
         failed.dedup();
@@ -149,25 +161,21 @@ impl Mailboxes {
         if now.is_trusted {
             mailbox.correct_future_visit();
         }
-        mailbox.review_packs(listed, now.earliest)?;
+        let mut present = HashSet::<_>::from_iter(listed.iter().copied());
+        for missing in self.storage.missing(mailbox.blobs.name)? {
+            present.remove(&missing);
+        }
+        mailbox.verify(&|id, is_marked| is_marked || !present.contains(&id))?;
+        mailbox.end_waits(now.earliest);
         mailbox.trim(self.options.mailbox_bytes, now.earliest);
         mailbox.collect_garbage(now.earliest.saturating_sub(GARBAGE_RETENTION))?;
         Ok(mailbox.collect_unused(listed, now.earliest)?)
     }
 }
 
-/// Returns whether a listed mailbox has any contents.
-///
-/// # Errors
-/// [`Refusal::Damaged`] if nothing says what its objects are. They stay, because the operator may
-/// have a backup of the index, or may be restoring it right now.
-pub(super) fn has_contents(mailbox: &Mailbox) -> Result<bool, Refusal> {
-    match mailbox.blobs.stored {
-        // It may have been deleted since the listing.
-        StoredIndex::Missing if mailbox.blobs.list()?.is_empty() => Ok(false),
-        StoredIndex::Missing | StoredIndex::Damaged(_) => Err(Refusal::Damaged),
-        StoredIndex::Intact(..) => Ok(mailbox.size() > 0),
-    }
+fn is_scrub_due(name: Name, now: Now) -> bool {
+    let turn = u16::from_le_bytes([name.as_bytes()[1], name.as_bytes()[2]]);
+    (now.latest / 3_600 + u64::from(turn)).is_multiple_of(SCRUB_HOURS)
 }
 
 /// Removes the remains of a deleted mailbox. Its objects may be from an interrupted deletion, or

@@ -55,6 +55,12 @@ impl Visit<'_> {
         let (action, quota) = (&self.request.action, &self.mailboxes.quota);
         let stored = self.read_log(mailbox)?;
         let is_damaged = stored.is_err();
+        // No member offers its log to a process that has it in the cache.
+        if let Ok(log) = &stored
+            && blob::has_damage(&mailbox.index().log)
+        {
+            self.mailboxes.logs.write(mailbox, log)?;
+        }
         // A damaged log admits nobody, and members offer theirs.
         let log = stored.unwrap_or_else(|_| Arc::new(Log::new(self.request.store)));
         // LIST may bring the signer's membership, so it checks the role after the merge.
@@ -92,19 +98,20 @@ impl Visit<'_> {
                 ))
             }
             Action::Read { id, offset, length } => {
-                let (file, end) = (mailbox.file(*id)?, offset.saturating_add(*length as u64));
-                let range = Some(*offset..end).filter(|range| !blob::has_gap_in(&file, range));
-                let range = range.unwrap_or(0..0);
-                // A piece before the end of the range is marked as damaged. The operator may have
-                // restored its object since, so the range is verified again to clear such marks.
-                if blob::intact_length(&file) < range.end {
-                    mailbox.verify_file(*id, range.clone())?;
+                let range = *offset..offset.saturating_add(*length as u64);
+                let mut file = mailbox.file(*id)?;
+                // The operator may have restored a damaged object in the range.
+                if blob::has_damage(&file) {
+                    file = mailbox.verify_file(*id, range.clone())?;
                 }
-                Ok(Content::range(&mailbox.blobs, &file, range))
+                Ok(match blob::has_all(&file, range.clone()) {
+                    true => Content::range(&mailbox.blobs, &file, range),
+                    false => Content::default(),
+                })
             }
             Action::Verify { id, offset, length } => {
                 let range = *offset..offset.saturating_add(*length as u64);
-                mailbox.verify_pack(PackId(id.0), &range)?;
+                mailbox.verify_pack(PackId(id.0), range.clone())?;
                 mailbox.verify_file(*id, range)?;
                 Ok(Content::default())
             }
@@ -124,7 +131,11 @@ impl Visit<'_> {
                 offset,
                 length: wanted,
             } => {
-                let data = &mailbox.pack(*id).ok_or(Refusal::NoSuchPack)?.data;
+                let pack = mailbox.pack(*id).ok_or(Refusal::NoSuchPack)?;
+                if pack.is_damaged() {
+                    return Err(Refusal::Conflict("the pack is damaged"));
+                }
+                let data = &pack.data;
                 let length = blob::length(data);
                 let count = length.checked_sub(*offset).ok_or(Refusal::BeyondEnd { length })?;
                 Ok(Content::range(
@@ -244,10 +255,7 @@ impl Visit<'_> {
         let is_member = self.authenticate(mailbox, &log).is_some();
         if is_member {
             mailbox.note_visit();
-            // A newcomer should not have to wait for the sweep.
-            if query.known.is_empty() {
-                mailbox.look_for_restored_packs()?;
-            }
+            mailbox.look_for_restored_packs(query.known.is_empty())?;
         }
         let (merge_time, source) = (&self.mailboxes.merge_time, self.payer.source);
         // Anybody can ask for a long log and have it withheld, so the copy is charged, too.
@@ -282,6 +290,7 @@ impl Visit<'_> {
             },
             lacks_room,
             withheld_bytes,
+            awaits_restore: is_member && mailbox.awaits_restore(),
             time: self.now,
             log: log.digest(Names::visible_to(is_member)),
             is_denied: !is_member,

@@ -25,7 +25,7 @@ use crate::{
     identity::Identity,
     limits::Limits,
     listener::Listener,
-    mailboxes::{Changes, ClaimError, MailboxOptions, Mailboxes},
+    mailboxes::{Changes, ClaimError, MailboxOptions, Mailboxes, Verification},
     metrics::Metrics,
     options::{Options, StartError},
     rendezvous::{self, Rendezvous},
@@ -67,6 +67,27 @@ impl Relay {
     pub async fn import(data: &Path, cluster: &ClusterOptions, identity: &Identity) -> Result<usize, StartError> {
         let imported = cluster::import(cluster, identity, data).await;
         imported.map_err(|error| start_error(Storage::Cluster(cluster.clone()), error))
+    }
+
+    /// Compares each stored object with its checksum. It marks the damaged ones, so that writers
+    /// repair them, and clears the marks of those that are back. A cluster may run meanwhile.
+    ///
+    /// # Errors
+    /// Returns an error if the storage cannot be used, belongs to another key, or is a folder that
+    /// has no mailboxes or that a relay uses.
+    pub async fn verify(storage: &Storage, identity: &Identity) -> Result<Verification, StartError> {
+        let verify = async {
+            let objects = match storage {
+                Storage::Folder(data) => Arc::new(Folder::open_existing(data)?),
+                Storage::Cluster(options) => cluster::storage(options, identity).await?,
+            };
+            let options = MailboxOptions {
+                storage: storage.clone(),
+                ..MailboxOptions::new("".into())
+            };
+            Mailboxes::verify_storage(options, objects, identity).await
+        };
+        verify.await.map_err(|error| start_error(storage.clone(), error))
     }
 
     async fn try_start(options: Options) -> Result<Self, StartError> {

@@ -66,6 +66,14 @@ impl Folder {
         })
     }
 
+    /// Like [`Self::open`], but creates nothing.
+    pub(crate) fn open_existing(data: &Path) -> io::Result<Self> {
+        match data.join("mailboxes").is_dir() {
+            true => Self::open(data),
+            false => Err(io::Error::other("there is no folder `mailboxes`; check --data")),
+        }
+    }
+
     fn unsynced(&self) -> MutexGuard<'_, HashSet<Name>> {
         self.unsynced.lock().unwrap_or_else(PoisonError::into_inner)
     }

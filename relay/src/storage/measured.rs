@@ -118,6 +118,11 @@ impl Objects for Measured<dyn Objects> {
         self.time(Operation::List, Some(name), || self.storage.objects(name))
     }
 
+    fn missing(&self, name: Name) -> io::Result<Vec<ObjectId>> {
+        let missing = self.storage.missing(name);
+        missing.inspect_err(|error| self.meter.report(Operation::List, Some(name), error))
+    }
+
     fn retire(&self, name: Name, empty: &Version) -> io::Result<()> {
         self.time(Operation::Delete, Some(name), || self.storage.retire(name, empty))
     }

@@ -104,6 +104,12 @@ pub(crate) trait Objects: fmt::Debug + Send + Sync {
     /// Returns the objects of one mailbox.
     fn objects(&self, name: Name) -> io::Result<Vec<ObjectId>>;
 
+    /// Returns those of [`Self::objects`] whose bytes are not stored. Only a storage that keeps
+    /// the names apart from the bytes has any.
+    fn missing(&self, _: Name) -> io::Result<Vec<ObjectId>> {
+        Ok(Vec::new())
+    }
+
     /// Removes the remains of a mailbox, if it still has this empty index.
     fn retire(&self, name: Name, empty: &Version) -> io::Result<()>;
 

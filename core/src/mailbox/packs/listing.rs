@@ -33,6 +33,7 @@ impl Packs {
             log: log.rights_digest(),
             keys: keyring.keys(),
             needs_newer_version: log.needs_newer_version(),
+            lost: lost_ids(list).collect(),
             ..Self::default()
         };
         let mut events = Vec::new();
@@ -42,7 +43,7 @@ impl Packs {
         for listed in list.iter().rev() {
             let Some(header) = Header::parse(listed.summary)
                 .ok()
-                .filter(|header| header.bytes.length == listed.length)
+                .filter(|header| header.bytes.length == listed.length || listed.is_lost())
             else {
                 packs.void.push(listed.id);
                 continue;
@@ -63,7 +64,7 @@ impl Packs {
                     keys: if is_damaged { Vec::new() } else { keys.into() },
                     log,
                     expires,
-                    is_valid: is_intact && is_signed(),
+                    is_valid: is_intact && !listed.is_lost() && is_signed(),
                     key: key.cloned(),
                 };
                 packs.key_packs.insert(0, listed);
@@ -120,6 +121,18 @@ impl Packs {
         let keys: Vec<_> = packs.stranded(&packs.vector).iter().map(|pack| pack.key).collect();
         keys.into_iter().for_each(|key| packs.mark_used(key));
         packs
+    }
+
+    /// Returns whether this is the evaluation of a list with the same packs and the same losses.
+    pub fn is_list(&self, list: &[Listed<'_>]) -> bool {
+        self.digest() == list.iter().map(|listed| listed.id).collect() && self.lost_digest() == lost_ids(list).collect()
+    }
+
+    /// Takes the list if its relay awaits a restore, and else `None`. A void pack may then only
+    /// lack a header or a key that is lost, so it and its ancestors are not replaced.
+    pub fn await_restore(&mut self, list: Option<&[Listed<'_>]>) {
+        let parents = |list: &[Listed<'_>]| list.iter().map(|listed| (listed.id, listed.parent)).collect();
+        self.awaited = list.map(parents);
     }
 
     /// Returns `None` if the key of a pack is missing.
@@ -192,7 +205,7 @@ impl Packs {
                     },
                     text_length: summary.text_length,
                     lost_values: summary.lost_values,
-                    health: Health::Sound,
+                    health: if listed.is_lost() { Health::Lost } else { Health::Sound },
                     signer: header.signer,
                     hash,
                     key,
@@ -204,6 +217,10 @@ impl Packs {
         }
         self.mark_used(header.key);
     }
+}
+
+fn lost_ids<'a>(list: &'a [Listed<'_>]) -> impl Iterator<Item = PackId> + 'a {
+    list.iter().filter(|listed| listed.is_lost()).map(|listed| listed.id)
 }
 
 #[cfg(test)]

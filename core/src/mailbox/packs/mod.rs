@@ -50,6 +50,10 @@ pub struct Packs {
     packs: Vec<Pack>,
     /// The packs that nobody can use: they or their parents are invalid, or hold nothing.
     void: Vec<PackId>,
+    /// The packs of any kind of which the relay has lost bytes.
+    lost: Vec<PackId>,
+    /// While the relay awaits a restore: each listed pack with its parent.
+    awaited: Option<Vec<(PackId, Option<PackId>)>>,
     /// The unusable packs of former writers. They do not count as damage. Oldest first.
     late: Vec<LatePack>,
     /// The valid packs that only others can read, each with its parent: those of a newer version,
@@ -113,6 +117,8 @@ enum Health {
     Damaged,
     /// It cannot be read here, and a summary says so.
     DamagedAndReported,
+    /// The relay has lost some of its bytes, and tells all members for as long as that lasts.
+    Lost,
 }
 
 /// The reason why a mailbox needs attention.
@@ -149,12 +155,12 @@ impl Packs {
 
     /// Returns the digest of the list.
     pub fn digest(&self) -> ListDigest {
-        let others = self
-            .void
-            .iter()
-            .chain(self.unread.iter().map(|(id, _)| id))
-            .chain(self.key_packs.iter().map(|pack| &pack.id));
-        self.ids().chain(others.copied()).collect()
+        self.all_ids().collect()
+    }
+
+    /// Returns the state of the mailbox in hints.
+    pub fn state(&self) -> u64 {
+        self.digest().state(self.lost_digest())
     }
 
     /// Returns all files that the mailbox has to keep, if the store can tell: if it holds exactly
@@ -224,12 +230,14 @@ impl Packs {
 
     /// Returns why a replica with this vector may lack events that were uploaded.
     ///
-    /// A void pack that is not late counts as damage only for an empty replica. Its vector is
-    /// unknown or false, and a writer that has data replaces it with its next upload.
+    /// A void pack that is not late counts as damage while the relay awaits a restore. Otherwise it
+    /// does only for an empty replica: a writer that has data replaces it with its next upload.
     pub fn defect(&self, vector: &VersionVector) -> Option<Defect> {
         let is_missing = |pack: &Pack| pack.is_lost(vector) && !self.of_ended_keys.contains(&pack.id);
         if self.unknown_format.is_some() {
             self.unknown_format
+        } else if self.awaited.is_some() && (self.void.len() > self.late.len() || !self.unread.is_empty()) {
+            Some(Defect::Damaged)
         } else if !self.unread.is_empty() && !self.has_abandoned_packs() {
             Some(Defect::Locked)
         } else if self.packs.iter().any(is_missing) || self.void.len() > self.late.len() && vector.is_empty() {
@@ -256,14 +264,17 @@ impl Packs {
             pack.health = match pack.health {
                 Health::Sound | Health::LacksValues | Health::Damaged => Health::Damaged,
                 Health::Reported | Health::DamagedAndReported => Health::DamagedAndReported,
+                Health::Lost => Health::Lost,
             };
         }
         self.update_vector();
     }
 
-    /// Iterates over the packs that [`Self::mark_damaged`] was called for.
+    /// Iterates over the packs that [`Self::mark_damaged`] was called for, unless the relay has
+    /// confirmed their damage. It then also tells when that ends.
     pub fn damaged(&self) -> impl Iterator<Item = PackId> + '_ {
-        self.packs.iter().filter(|pack| pack.is_damaged()).map(|pack| pack.id)
+        let is_unconfirmed = |pack: &&Pack| pack.is_damaged() && pack.health != Health::Lost;
+        self.packs.iter().filter(is_unconfirmed).map(|pack| pack.id)
     }
 
     /// Notes that a pack was read completely, and did not bring the events of its summary. No
@@ -297,10 +308,11 @@ impl Packs {
     }
 
     /// Returns whether the relay may have damaged the header of a pack, or a key pack. Its operator
-    /// can repair that, so such an item is asked for again.
+    /// can repair that, so such an item is asked for again. A loss that it knows is no suspicion.
     pub fn is_suspect(&self, id: PackId) -> bool {
-        self.void.contains(&id) && self.late.iter().all(|late| late.id != id)
-            || self.key_packs.iter().any(|pack| pack.id == id && !pack.is_valid)
+        let is_invalid = self.void.contains(&id) && self.late.iter().all(|late| late.id != id)
+            || self.key_packs.iter().any(|pack| pack.id == id && !pack.is_valid);
+        is_invalid && !self.lost.contains(&id)
     }
 
     /// Drops the bytes of packs that came with the list.
@@ -359,6 +371,19 @@ impl Packs {
         self.update_vector();
     }
 
+    fn all_ids(&self) -> impl Iterator<Item = PackId> + '_ {
+        let others = self
+            .void
+            .iter()
+            .chain(self.unread.iter().map(|(id, _)| id))
+            .chain(self.key_packs.iter().map(|pack| &pack.id));
+        self.ids().chain(others.copied())
+    }
+
+    fn lost_digest(&self) -> ListDigest {
+        self.all_ids().filter(|id| self.lost.contains(id)).collect()
+    }
+
     fn is_fully_known(&self) -> bool {
         self.unread.is_empty() && self.void.is_empty() && self.packs.iter().all(|pack| self.is_sound(pack))
     }
@@ -371,9 +396,10 @@ impl Packs {
 
     fn mark_reported(&mut self, id: PackId) {
         for pack in self.packs.iter_mut().filter(|pack| pack.id == id) {
-            pack.health = match pack.is_damaged() {
-                true => Health::DamagedAndReported,
-                false => Health::Reported,
+            pack.health = match pack.health {
+                Health::Sound | Health::LacksValues | Health::Reported => Health::Reported,
+                Health::Damaged | Health::DamagedAndReported => Health::DamagedAndReported,
+                Health::Lost => Health::Lost,
             };
         }
     }
@@ -428,6 +454,6 @@ impl Pack {
     }
 
     fn is_damaged(&self) -> bool {
-        matches!(self.health, Health::Damaged | Health::DamagedAndReported)
+        matches!(self.health, Health::Damaged | Health::DamagedAndReported | Health::Lost)
     }
 }

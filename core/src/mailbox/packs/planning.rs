@@ -53,6 +53,7 @@ impl Packs {
         // A member without data leaves the void packs, so that the loss stays visible.
         let is_void_replaceable = |id: &&PackId| {
             has_all_values
+                && self.awaited.is_none()
                 && self.self_under_notice.is_none()
                 && !vector.is_empty()
                 && !pinned.contains(*id)
@@ -195,6 +196,8 @@ impl Packs {
             .filter(|(at, pack)| !vector.dominates(&pack.vector) || is_at_risk(*at, pack));
         let kept = kept.map(|(_, pack)| Some(pack.id));
         let kept = kept.chain(self.unread.iter().map(|(_, parent)| *parent));
+        let awaited = self.awaited.iter().flatten().filter(|(id, _)| self.void.contains(id));
+        let kept = kept.chain(awaited.map(|(_, parent)| *parent));
         let stranded = self.stranded(vector);
         let kept = kept.chain(stranded.iter().map(|pack| pack.parent));
         let kept = kept.flat_map(|id| self.lineage(id)).map(|pack| pack.id);
@@ -213,8 +216,8 @@ impl Packs {
 
     /// Returns `None` if no key is current.
     pub(super) fn upload_after(&self, parent: Option<&Pack>, id: PackId, replaces: Vec<PackId>) -> Option<Upload> {
-        let stays =
-            |pack: &&Pack| !matches!(pack.health, Health::Sound | Health::LacksValues) && !replaces.contains(&pack.id);
+        let needs_report = |health| !matches!(health, Health::Sound | Health::LacksValues | Health::Lost);
+        let stays = |pack: &&Pack| needs_report(pack.health) && !replaces.contains(&pack.id);
         Some(Upload {
             id,
             key: self.current.as_ref()?.0.clone(),

@@ -98,7 +98,8 @@ impl Packs {
         // A key pack that this device has opened is replaced, because the new one takes over its
         // keys in use. A valid one that it has not opened stays: another writer may be uploading
         // with its key. An invalid one stays only if it lists a key in use that this device lacks,
-        // because it may be the only copy of that key.
+        // because it may be the only copy of that key, or if a void pack may need it.
+        let may_be_needed = |id: &PackId| self.awaited.is_some() && !self.void.is_empty() && self.lost.contains(id);
         let is_replaced = |listed: &&ListedKeys| {
             // If a valid key pack has the key, too, the invalid one has to go. Otherwise a removed
             // writer could leave so many of them that no device ever opens the valid one.
@@ -108,7 +109,7 @@ impl Packs {
                     .any(|other| other.is_valid && other.keys.contains(id))
             };
             let is_lost = |id: &KeyId| self.used_keys.contains(id) && self.key(id).is_none() && !is_shared(id);
-            listed.key.is_some() || !listed.is_valid && !listed.keys.iter().any(is_lost)
+            listed.key.is_some() || !listed.is_valid && !listed.keys.iter().any(is_lost) && !may_be_needed(&listed.id)
         };
         Rotation {
             listed: ListedKeys {

@@ -99,6 +99,7 @@ fn exchange(device: &mut Roster, known: &mut RelayLog, relay: &mut Log) -> usize
     let operations = &relay.encode(&ids, Names::Included);
     let head = ListHead {
         withheld_bytes: 0,
+        awaits_restore: false,
         under_notice: Vec::new(),
         files: Default::default(),
         tag: 0,
@@ -390,6 +391,7 @@ fn removed_admins_leave_no_hidden_enrollment_behind() {
 fn a_malformed_log_of_a_relay_is_not_called_a_wrong_signature() {
     let head = ListHead {
         withheld_bytes: 0,
+        awaits_restore: false,
         under_notice: Vec::new(),
         files: Default::default(),
         tag: 0,

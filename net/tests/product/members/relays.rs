@@ -231,6 +231,7 @@ impl World {
             let operations = Vec::from_iter(shown.iter().map(|operation| operation.bytes())).concat();
             answer = ListHead {
                 withheld_bytes: 0,
+                awaits_restore: false,
                 under_notice: Vec::new(),
                 files: Default::default(),
                 tag: 0,

@@ -1,8 +1,8 @@
 //! The large objects of mailboxes, in a bucket of an S3-compatible service. They have the same
-//! paths as in a folder. It needs only PUT, GET and DELETE: the database knows which objects there
-//! are.
+//! paths as in a folder. The database knows which objects there should be.
 
 use std::{
+    collections::HashSet,
     io::{self, Read},
     ops::Range,
     sync::{
@@ -142,9 +142,27 @@ impl Bucket {
         Ok(())
     }
 
-    fn path(&self, name: Name, id: ObjectId) -> Path {
+    /// Returns the objects of a mailbox.
+    pub(super) async fn list(&self, name: Name) -> io::Result<HashSet<ObjectId>> {
+        let _permit = self.gets.enter().await?;
+        let mut listing = self.store.list(Some(&self.folder(name)));
+        let mut ids = HashSet::new();
+        while let Some(object) = within(OPERATION_TIMEOUT, listing.try_next())
+            .await?
+            .map_err(io::Error::other)?
+        {
+            ids.extend(object.location.filename().and_then(ObjectId::parse));
+        }
+        Ok(ids)
+    }
+
+    fn folder(&self, name: Name) -> Path {
         let [outer, inner] = name.segments();
-        self.prefix.clone().join(outer).join(inner).join(id.to_string())
+        self.prefix.clone().join(outer).join(inner)
+    }
+
+    fn path(&self, name: Name, id: ObjectId) -> Path {
+        self.folder(name).join(id.to_string())
     }
 
     async fn write(&self, path: &Path, bytes: Vec<u8>) -> io::Result<()> {
@@ -210,7 +228,11 @@ impl Download {
                 None => stream::iter([Ok(Bytes::copy_from_slice(&object.bytes().await?))]).boxed(),
             })
         });
-        Ok(found(chunks?)?.map(|chunks| self.chunks = chunks).is_some())
+        match chunks? {
+            // The object is too short.
+            Err(error) if error.to_string().contains("<Code>InvalidRange</Code>") => Ok(false),
+            chunks => Ok(found(chunks)?.map(|chunks| self.chunks = chunks).is_some()),
+        }
     }
 }
 

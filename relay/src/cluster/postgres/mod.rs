@@ -34,7 +34,7 @@ use crate::{
     identity::Identity,
     mailboxes::{ClaimError, Original},
     rendezvous::{self, Found, Search},
-    storage::{ClusterOptions, Folder},
+    storage::{ClusterOptions, Folder, Objects},
 };
 
 /// The connections of one process. Each use has its own, so that a flood of one kind of request
@@ -89,10 +89,8 @@ pub(crate) async fn join(options: &ClusterOptions, process: &mut Process<'_>) ->
 
 /// Copies the mailboxes in the data folder of a single relay. Returns their number.
 pub(crate) async fn import(options: &ClusterOptions, identity: &Identity, data: &Path) -> Result<usize, ClaimError> {
-    if !data.join("mailboxes").is_dir() {
-        return Err(io::Error::other(format!("{} has no folder `mailboxes`; check --data", data.display())).into());
-    }
-    let folder = Folder::open(data).map_err(|error| io::Error::other(format!("{}: {error}", data.display())))?;
+    let folder =
+        Folder::open_existing(data).map_err(|error| io::Error::other(format!("{}: {error}", data.display())))?;
     let folder = Arc::new(folder);
     // The database must not be claimed for a key that the folder refuses.
     let original = Original::claim(folder, identity)?;
@@ -106,6 +104,12 @@ pub(crate) async fn import(options: &ClusterOptions, identity: &Identity, data: 
     let count = copy.await.map_err(io::Error::other)??;
     setup::finish_import(&database).await?;
     Ok(count)
+}
+
+/// Opens the mailboxes for a program that serves no devices.
+pub(crate) async fn storage(options: &ClusterOptions, identity: &Identity) -> Result<Arc<dyn Objects>, ClaimError> {
+    let (database, bucket) = open(options, identity, Purpose::Serve).await?;
+    Ok(Arc::new(PostgresStorage::new(database, bucket)))
 }
 
 async fn open(

@@ -2,7 +2,7 @@
 //!
 //! Each call is one statement, so no transaction stays open while this process or the bucket is
 //! slow. An object has its row before its bytes go to the bucket. So the sweep finds the objects of
-//! failed uploads without listing the bucket.
+//! failed uploads in the database.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -180,6 +180,20 @@ impl Objects for PostgresStorage {
     fn objects(&self, name: Name) -> io::Result<Vec<ObjectId>> {
         let rows = self.query("SELECT id FROM objects WHERE name = $1", &[&key(&name)])?;
         rows.iter().map(|row| array(row, 0).map(ObjectId)).collect()
+    }
+
+    fn missing(&self, name: Name) -> io::Result<Vec<ObjectId>> {
+        let rows = self.query(
+            "SELECT id FROM objects WHERE name = $1 AND bytes IS NULL",
+            &[&key(&name)],
+        )?;
+        let mut ids = (rows.iter().map(|row| array(row, 0).map(ObjectId))).collect::<io::Result<Vec<_>>>()?;
+        // A listing costs as much as a PUT.
+        if !ids.is_empty() {
+            let stored = self.runtime.block_on(self.bucket.list(name))?;
+            ids.retain(|id| !stored.contains(id));
+        }
+        Ok(ids)
     }
 
     fn retire(&self, name: Name, Version(empty): &Version) -> io::Result<()> {

@@ -1,62 +1,112 @@
-//! Keeps the packs of a damaged mailbox until the operator has restored its objects.
+//! Marks the damaged objects of a mailbox, and keeps its packs until they are restored.
 //!
-//! A member cannot tell a pack with a lost header or key pack from junk. So it replaces that pack
-//! and those that build on it, although it may lack their events. The relay cannot tell whether it
-//! does. So when it finds damage, it *protects* all listed packs. A protected pack that is replaced
-//! is only *set aside*, and is listed again when damaged objects are back.
+//! Lists show the marks, so that writers repair and readers wait. A device of ddb4f455 takes a
+//! damaged pack for junk, and replaces it and those that build on it, although it may lack their
+//! events. The relay cannot tell whether a device does. So when it finds damage, it *protects* all
+//! listed packs. A protected pack that is replaced is only *set aside*, and is listed again when
+//! damaged objects are back.
 
-use std::{collections::HashSet, io, ops::Range, slice};
+use std::{collections::HashSet, io, ops::Range};
 
 use gossipstore_relay_protocol::mailbox::{PACKS_MAX, PackId};
 
-use super::{Mailbox, files::DAMAGED_RETENTION};
+use super::{Mailbox, UNUSED_RETENTION, files::DAMAGED_RETENTION};
 use crate::{
     mailboxes::{
-        index::{Pack, Piece},
+        blob::{self, Suspicion},
+        index::{INCLUDED_BYTES_MAX, Index, Pack, Piece},
         journal::Cause,
     },
     storage::ObjectId,
 };
 
+/// The state of the objects of a mailbox, the worst last.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(in crate::mailboxes) enum Condition {
+    Intact,
+    /// Members have replaced all damaged packs. The relay still keeps those.
+    Replaced,
+    Damaged,
+}
+
 impl Mailbox {
+    /// Verifies the suspect objects of the log, and of all packs and files.
+    pub(in crate::mailboxes) fn verify(&mut self, is_suspect: Suspicion<'_>) -> io::Result<Condition> {
+        self.verify_packs(is_suspect)?;
+        self.is_changed |= self.blobs.mark_damaged(&mut self.index.log, is_suspect)?.is_changed();
+        let is_rest_intact = self.verify_files(is_suspect)? && !blob::has_damage(&self.index.log);
+        Ok(if !is_rest_intact || self.index.packs.iter().any(Pack::is_damaged) {
+            Condition::Damaged
+        } else if self.has_damaged_pack() {
+            Condition::Replaced
+        } else {
+            Condition::Intact
+        })
+    }
+
+    /// Reads all objects, and returns those that are missing or wrong. It needs no lock.
+    pub(in crate::mailboxes) fn find_suspects(&self) -> io::Result<HashSet<ObjectId>> {
+        let mut suspects = HashSet::new();
+        for piece in self.index.pieces().chain(&self.file_pieces()?) {
+            if piece.object().is_some() && !self.blobs.is_intact(piece)? {
+                suspects.extend(piece.object());
+            }
+        }
+        Ok(suspects)
+    }
+
     /// Verifies the summary of a listed pack, and a range of its bytes.
-    pub(in crate::mailboxes) fn verify_pack(&mut self, id: PackId, range: &Range<u64>) -> io::Result<()> {
+    pub(in crate::mailboxes) fn verify_pack(&mut self, id: PackId, range: Range<u64>) -> io::Result<()> {
         let Some(pack) = self.index.packs.iter().find(|pack| pack.pack_id() == id) else {
             return Ok(());
         };
-        let mut end = 0;
-        let in_range = pack.data.iter().filter(|piece| {
-            end += piece.length();
-            range.start < end && end - piece.length() < range.end
-        });
+        let in_range = blob::pieces_in(&pack.data, range).map(|(piece, _)| piece);
         let objects = HashSet::<_>::from_iter(in_range.chain(&pack.summary).filter_map(Piece::object));
-        self.verify_pieces(|piece| piece.object().is_some_and(|id| objects.contains(&id)))
+        self.verify_packs(&|id, _| objects.contains(&id))
     }
 
-    /// Marks the pieces of packs whose objects a listing lacks, and clears the marks of those that
-    /// are back. Gives up the packs that nobody has restored in time.
-    pub(in crate::mailboxes) fn review_packs(&mut self, listed: &[ObjectId], earliest: u64) -> io::Result<()> {
-        let listed = HashSet::<_>::from_iter(listed);
-        self.verify_pieces(|piece| piece.is_damaged || piece.object().is_some_and(|id| !listed.contains(&id)))?;
-        self.drop_packs(Cause::SetAside, |_, pack| {
-            earliest.saturating_sub(pack.modified) >= DAMAGED_RETENTION
-        });
-        Ok(())
+    /// Verifies an object that a reply could not read. If it belongs to a pack, all others that a
+    /// list can need are verified, too: each would cost that list an attempt.
+    pub(in crate::mailboxes) fn verify_after_failed_read(&mut self, object: ObjectId) -> io::Result<()> {
+        if self.index.pieces().all(|piece| piece.object() != Some(object)) {
+            return self.verify_files(&|id, _| id == object).map(drop);
+        }
+        let is_short = |pack: &&Pack| blob::length(&pack.data) <= INCLUDED_BYTES_MAX;
+        let included = self.index.packs.iter().filter(is_short).flat_map(|pack| &pack.data);
+        let summaries = self.index.packs.iter().flat_map(|pack| &pack.summary);
+        let objects = HashSet::<_>::from_iter(summaries.chain(included).filter_map(Piece::object));
+        self.verify_packs(&|id, _| id == object || objects.contains(&id))
     }
 
-    /// Lists the packs that were set aside again, if damaged objects are back.
-    pub(in crate::mailboxes) fn look_for_restored_packs(&mut self) -> io::Result<()> {
-        match self.index.set_aside.is_empty() {
-            true => Ok(()),
-            false => self.verify_pieces(|piece| piece.is_damaged),
+    /// Clears the marks of restored packs, so that no member has to wait for the sweep. While they
+    /// are lost, that costs one read. Only a newcomer asks for those that were set aside.
+    pub(in crate::mailboxes) fn look_for_restored_packs(&mut self, is_newcomer: bool) -> io::Result<()> {
+        let set_aside = self.index.set_aside.iter().filter(|_| is_newcomer);
+        let packs = self.index.packs.iter().chain(set_aside);
+        let first = packs.flat_map(Pack::pieces).find(|piece| piece.is_damaged);
+        match first {
+            Some(piece) if self.blobs.is_intact(piece)? => self.verify_packs(&|_, is_marked| is_marked),
+            _ => Ok(()),
         }
     }
 
-    /// Marks an object that a reply has missed, and the other damaged summaries.
-    pub(in crate::mailboxes) fn record_loss(&mut self, lost: ObjectId) -> io::Result<()> {
-        let summaries = self.index.packs.iter().flat_map(|pack| &pack.summary);
-        let suspects = HashSet::<_>::from_iter(summaries.filter_map(Piece::object).chain([lost]));
-        self.verify_pieces(|piece| piece.object().is_some_and(|id| suspects.contains(&id)))
+    /// Returns whether members should keep the packs that they cannot read.
+    pub(in crate::mailboxes) fn awaits_restore(&self) -> bool {
+        self.index.packs.iter().any(Pack::is_awaited)
+    }
+
+    /// Ends the wait for damaged packs after a week. Gives up the packs that were set aside, and
+    /// that nobody has restored in time.
+    pub(in crate::mailboxes) fn end_waits(&mut self, earliest: u64) {
+        for pack in &mut self.index.packs {
+            if pack.is_awaited() && earliest.saturating_sub(pack.modified) >= UNUSED_RETENTION {
+                pack.modified = 0;
+                self.is_changed = true;
+            }
+        }
+        self.drop_packs(Cause::SetAside, |_, pack| {
+            earliest.saturating_sub(pack.modified) >= DAMAGED_RETENTION
+        });
     }
 
     /// Takes packs that a new one has replaced.
@@ -74,17 +124,31 @@ impl Mailbox {
         }
     }
 
-    /// Compares some pieces of the listed packs and of those set aside with their checksums.
-    fn verify_pieces(&mut self, is_suspect: impl Fn(&Piece) -> bool) -> io::Result<()> {
+    /// Compares the suspect pieces of all packs with their checksums.
+    fn verify_packs(&mut self, is_suspect: Suspicion<'_>) -> io::Result<()> {
+        let Index {
+            packs,
+            set_aside,
+            replaced,
+            uploads,
+            ..
+        } = &mut self.index;
+        // An upload continues at its first damaged byte.
+        for pack in replaced.iter_mut().chain(uploads) {
+            self.is_changed |= self.blobs.mark_damaged(&mut pack.data, is_suspect)?.is_changed();
+        }
         let (mut has_lost, mut has_recovered) = (false, false);
-        let packs = self.index.packs.iter_mut().chain(&mut self.index.set_aside);
-        for piece in packs.flat_map(|pack| pack.summary.iter_mut().chain(&mut pack.data)) {
-            if is_suspect(piece) && self.blobs.mark_damaged(slice::from_mut(piece), &(0..u64::MAX))? {
-                self.is_changed = true;
-                has_lost |= piece.is_damaged;
-                has_recovered |= !piece.is_damaged;
+        for pack in packs.iter_mut().chain(set_aside) {
+            for blob in [&mut pack.summary, &mut pack.data] {
+                let findings = self.blobs.mark_damaged(blob, is_suspect)?;
+                if findings.has_lost {
+                    pack.modified = self.now;
+                }
+                has_lost |= findings.has_lost;
+                has_recovered |= findings.has_recovered;
             }
         }
+        self.is_changed |= has_lost || has_recovered;
         if has_lost {
             self.protect();
         }
@@ -97,12 +161,7 @@ impl Mailbox {
     /// Protects all listed packs, because the relay does not know which needs which key pack.
     fn protect(&mut self) {
         let index = self.change();
-        let last = index
-            .packs
-            .iter()
-            .chain(&index.set_aside)
-            .map(|pack| pack.protection)
-            .max();
+        let last = index.kept_packs().map(|pack| pack.protection).max();
         let unprotected = index.packs.iter_mut().filter(|pack| pack.protection == 0);
         for (pack, rank) in unprotected.zip(last.unwrap_or(0) + 1..) {
             pack.protection = rank;
@@ -135,16 +194,12 @@ impl Mailbox {
     }
 
     pub(super) fn has_damaged_pack(&self) -> bool {
-        self.index
-            .packs
-            .iter()
-            .chain(&self.index.set_aside)
-            .any(Pack::is_damaged)
+        self.index.kept_packs().any(Pack::is_damaged)
     }
 }
 
 impl Pack {
-    pub(in crate::mailboxes) fn is_damaged(&self) -> bool {
-        self.summary.iter().chain(&self.data).any(|piece| piece.is_damaged)
+    fn is_awaited(&self) -> bool {
+        self.modified > 0 && self.is_damaged()
     }
 }

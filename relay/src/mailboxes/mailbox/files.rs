@@ -13,8 +13,8 @@ use gossipstore_relay_protocol::mailbox::{FileId, FilesDigest, NAMED_FILES_MAX};
 
 use super::{Mailbox, released};
 use crate::mailboxes::{
-    blob::{self, in_blocks},
-    index::{self, Blob, Damaged, DamagedTable, File, FileTable, Shard},
+    blob::{self, Suspicion, in_blocks},
+    index::{self, Blob, Damaged, DamagedTable, File, FileTable, Piece, Shard},
     journal::Cause,
     refusal::Refusal,
 };
@@ -103,16 +103,50 @@ impl Mailbox {
         Ok(lengths)
     }
 
-    /// Compares the pieces in a range of a file with their checksums, and marks the damaged ones.
-    pub(in crate::mailboxes) fn verify_file(&mut self, id: FileId, range: Range<u64>) -> io::Result<()> {
+    /// Compares the pieces in a range of a file with their checksums, marks the damaged ones, and
+    /// returns the file.
+    pub(in crate::mailboxes) fn verify_file(&mut self, id: FileId, range: Range<u64>) -> io::Result<Blob> {
         let shard = self.shard_of(id);
         let mut table = self.table(shard)?;
-        let Ok(at) = find(&table.files, id) else { return Ok(()) };
-        if self.blobs.mark_damaged(&mut table.files[at].data, &range)? {
-            self.set_table(shard, table)
-        } else {
-            Ok(())
+        let Ok(at) = find(&table.files, id) else {
+            return Ok(Blob::new());
+        };
+        let file = &mut table.files[at].data;
+        let objects = HashSet::<_>::from_iter(blob::pieces_in(file, range).filter_map(|(piece, _)| piece.object()));
+        let findings = self.blobs.mark_damaged(file, &|id, _| objects.contains(&id))?;
+        let file = file.clone();
+        if findings.is_changed() {
+            self.set_table(shard, table)?;
         }
+        Ok(file)
+    }
+
+    /// Verifies the suspect pieces of all files. Returns whether no table and no needed file is
+    /// marked as damaged.
+    pub(super) fn verify_files(&mut self, is_suspect: Suspicion<'_>) -> io::Result<bool> {
+        let mut is_intact = true;
+        for shard in 0..self.index.shards.len() {
+            let mut table = self.table(shard)?;
+            let mut is_changed = table.damaged != self.index.shards[shard].damaged;
+            for file in &mut table.files {
+                is_changed |= self.blobs.mark_damaged(&mut file.data, is_suspect)?.is_changed();
+                is_intact &= file.garbage_since.is_some() || !blob::has_damage(&file.data);
+            }
+            is_intact &= table.damaged.is_empty();
+            if is_changed {
+                self.set_table(shard, table)?;
+            }
+        }
+        Ok(is_intact)
+    }
+
+    /// Returns the pieces of all files that can be listed.
+    pub(super) fn file_pieces(&self) -> io::Result<Vec<Piece>> {
+        let mut pieces = Vec::new();
+        for shard in 0..self.index.shards.len() {
+            pieces.extend(self.table(shard)?.files.into_iter().flat_map(|file| file.data));
+        }
+        Ok(pieces)
     }
 
     /// Writes `bytes` at `offset` of a file, and returns its length up to the first missing or
@@ -204,7 +238,12 @@ impl Mailbox {
             return Ok(table);
         };
         for blob in shard.tables() {
-            match index::decode::<FileTable>(&self.blobs.read(blob)?) {
+            match self
+                .blobs
+                .read(blob)?
+                .ok()
+                .and_then(|bytes| index::decode::<FileTable>(&bytes))
+            {
                 Some(read) if *blob == shard.table => table.files = read.files,
                 Some(restored) => restored.files.into_iter().for_each(|file| table.restore(file)),
                 None => {

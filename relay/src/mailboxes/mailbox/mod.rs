@@ -18,7 +18,7 @@ use std::{io, mem};
 use gossipstore_relay_protocol::members::Identity;
 
 use self::inline::INLINE_BYTES_MAX;
-pub(super) use self::{files::GARBAGE_RETENTION, unused::UNUSED_RETENTION};
+pub(super) use self::{damage::Condition, files::GARBAGE_RETENTION, unused::UNUSED_RETENTION};
 use super::{
     blob::{self, BLOCK_BYTES, Blobs, in_blocks},
     charges,

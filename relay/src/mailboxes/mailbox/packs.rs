@@ -72,7 +72,7 @@ impl Mailbox {
     ) -> Result<u64, Refusal> {
         if let Some(pack) = self.pack(part.id) {
             if let Some(listing) = &part.listing
-                && self.blobs.read(&pack.summary)? != listing.summary
+                && (pack.is_damaged() || self.blobs.read(&pack.summary)?.ok().as_deref() != Some(listing.summary))
             {
                 // Otherwise the client would use the hash of an unlisted header for its next pack.
                 return Err(Refusal::IdTaken);

@@ -31,7 +31,10 @@ impl Mailbox {
         if let Ok(id) = self.index.store[..].try_into() {
             return Ok(Some(OperationId(id)));
         }
-        let operations = read_operations(&self.blobs.read(&self.index.log)?).unwrap_or_default();
+        let Ok(log) = self.blobs.read(&self.index.log)? else {
+            return Ok(None);
+        };
+        let operations = read_operations(&log).unwrap_or_default();
         let mut signers = operations.iter().map(|operation| operation.draft.member);
         Ok(signers.find(|signer| operations[0].verify(*signer)))
     }

@@ -32,8 +32,8 @@ impl Mailbox {
         }
         // Requests may have deleted objects since the earlier listing.
         let unused = self.blobs.list()?.into_iter().filter(|id| !used.contains(id));
-        // Lost bytes read as zeros, so their objects are set aside again.
-        let batch = self.blobs.read(&self.index.unused)?;
+        // The objects of a lost batch are set aside again.
+        let batch = self.blobs.read(&self.index.unused)?.unwrap_or_default();
         let batch = HashSet::<_>::from_iter(batch.as_chunks().0.iter().copied().map(ObjectId));
         let (due, new): (Vec<_>, Vec<_>) = unused.partition(|id| batch.contains(id));
         if !has_batch && new.is_empty() {

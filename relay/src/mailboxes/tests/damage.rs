@@ -112,7 +112,10 @@ fn the_objects_of_a_lost_index_stay_for_a_week_after_a_member_has_made_a_new_one
     running.write_file(IDS[2], 0, b"late", |_, _| Ok(())).unwrap();
     fixture.run(1);
     assert!(!old.exists() && fixture.has_metric(r#"deletions_total{kind="unused_object"} 1"#));
-    assert_eq!(running.blobs.read(&running.file(IDS[2]).unwrap()).unwrap(), b"late");
+    assert_eq!(
+        running.blobs.read(&running.file(IDS[2]).unwrap()).unwrap().unwrap(),
+        b"late"
+    );
 
     fixture.run(UNUSED_RETENTION);
     assert_eq!((fixture.objects().len(), fixture.read(IDS[1])), (1, b"new".into()));

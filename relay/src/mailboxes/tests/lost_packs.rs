@@ -81,13 +81,15 @@ impl Store {
         let list = || self.request(Action::List(query.clone(), None));
         let answer = list().or_else(|_| list()).unwrap();
         let items = read_list(ListHead::split(&answer).unwrap().1).unwrap();
-        let packs = items.into_iter().filter_map(ListItem::whole);
-        let intact = packs.filter(|pack| {
-            [pack.summary, pack.pack.unwrap()]
-                .concat()
-                .iter()
-                .all(|byte| *byte == pack.id.0[0])
-        });
+        let packs = Vec::from_iter(items.into_iter().filter_map(ListItem::whole));
+        for pack in &packs {
+            let bytes = [pack.summary, pack.pack.unwrap_or_default()].concat();
+            assert!(
+                bytes.iter().all(|byte| *byte == pack.id.0[0]),
+                "nobody has uploaded this"
+            );
+        }
+        let intact = packs.iter().filter(|pack| !pack.is_lost());
         intact.map(|pack| pack.id.0[0]).collect()
     }
 
@@ -180,4 +182,77 @@ fn no_file_becomes_garbage_while_packs_are_set_aside() {
     store.request(Action::Files { ids, all_of }).unwrap();
     store.fixture.run_days(5);
     assert_eq!(store.fixture.read(IDS[0]), b"photo");
+}
+
+#[test]
+fn no_answer_has_bytes_in_place_of_a_missing_short_or_changed_object() {
+    for damage in [None, Some(vec![1; 4_000]), Some(vec![0; 5_000])] {
+        let store = Store::new();
+        store.fixture.write(IDS[0], 0, &[7; 5_000]).unwrap();
+        store.fixture.set_object(0, damage.as_deref());
+        let (path, _) = store.lose(1);
+        damage.inspect(|bytes| fs::write(path, bytes).unwrap());
+        let (offset, length) = (0, 5_000);
+        let id = PackId([1; 16]);
+        let pack = store.request(Action::Get { id, offset, length });
+        assert!(matches!(pack, Err(Refusal::Conflict(_))), "{pack:?}");
+        let id = IDS[0];
+        assert_eq!(store.request(Action::Read { id, offset, length }).unwrap(), b"");
+        assert_eq!(store.fixture.open().file_lengths(&[id]).unwrap(), [0]);
+        assert_eq!(store.readable(), [2, 3, 4]);
+    }
+}
+
+#[test]
+fn a_list_arrives_although_many_of_its_packs_are_lost() {
+    let store = Store::new();
+    for id in 5..45 {
+        store.put(id, 4, [5_000, 9], &[]);
+        store.lose(id);
+    }
+    assert_eq!(store.readable(), [1, 2, 3, 4]);
+}
+
+#[test]
+fn the_sweep_marks_a_missing_file_until_it_is_back() {
+    let fixture = Fixture::new();
+    fixture.write(IDS[0], 0, b"photo").unwrap();
+    let path = fixture.path(fixture.objects()[0]);
+    let stored = || fixture.open().file_lengths(&IDS).unwrap()[0];
+    fs::remove_file(&path).unwrap();
+    fixture.sweep();
+    assert_eq!(stored(), 0);
+    fs::write(path, b"photo").unwrap();
+    fixture.sweep();
+    assert_eq!(stored(), 5);
+}
+
+#[test]
+fn the_sweep_finds_a_changed_object_within_a_month() {
+    let mut fixture = Fixture::new();
+    fixture.write(IDS[0], 0, b"photo").unwrap();
+    fixture.set_object(0, Some(b"phoTo"));
+    for _ in 0..30 * 24 {
+        fixture.now += 3_600;
+        fixture.sweep();
+    }
+    assert_eq!(fixture.open().file_lengths(&IDS).unwrap()[0], 0);
+}
+
+#[test]
+fn a_verification_tells_damaged_replaced_and_restored_mailboxes_apart() {
+    let store = Store::new();
+    let counts = || {
+        let found = complete(store.fixture.mailboxes.verify(store.fixture.now)).unwrap();
+        [found.intact, found.damaged.len(), found.replaced.len()]
+    };
+    assert_eq!(counts(), [1, 0, 0]);
+    let (path, bytes) = store.lose(3);
+    fs::write(&path, vec![0; LONG]).unwrap();
+    assert_eq!(counts(), [0, 1, 0]);
+    store.put(5, 2, [9, 9], &[3, 4]);
+    assert_eq!(counts(), [0, 0, 1]);
+    fs::write(path, bytes).unwrap();
+    assert_eq!(counts(), [1, 0, 0]);
+    assert_eq!(store.fixture.open().index().packs.len(), 5);
 }

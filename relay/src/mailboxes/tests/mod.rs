@@ -135,7 +135,7 @@ impl Fixture {
 
     fn read(&self, id: FileId) -> Vec<u8> {
         let mailbox = self.open();
-        mailbox.blobs.read(&mailbox.file(id).unwrap()).unwrap()
+        mailbox.blobs.read(&mailbox.file(id).unwrap()).unwrap().unwrap()
     }
 
     /// Replaces the object of a piece of the first file, or deletes it.
@@ -216,7 +216,8 @@ fn parts_may_overtake_each_other_and_count_only_up_to_the_first_gap() {
         }
         let mailbox = fixture.open();
         assert!(
-            fixture.read(IDS[0]) == bytes && mailbox.blobs.read(&mailbox.index().uploads[0].data).unwrap() == bytes
+            fixture.read(IDS[0]) == bytes
+                && mailbox.blobs.read(&mailbox.index().uploads[0].data).unwrap().unwrap() == bytes
         );
     }
     for offset in [GAP_BYTES_MIN - 1, 9 << 20, u64::MAX] {
