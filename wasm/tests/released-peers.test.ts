@@ -1,4 +1,5 @@
 /** Devices that still run a released package, beside this build's devices and relay. */
+import { globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { GossipStore, increment, type OpenOptions } from '@gossipstore/core';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -68,5 +69,56 @@ describe.each([true, false])('with `mailbox: %s`', (mailbox) => {
     await expect.poll(() => owner.get('control')).toBe(3);
     expect([await owner.get('other'), await other.get('first')]).toEqual([undefined, undefined]);
     expect(other.status.peers).toEqual([]);
+  });
+});
+
+describe('a relay that lacks objects', () => {
+  const text = Buffer.from(crypto.getRandomValues(new Uint8Array(60_000))).toString('hex');
+
+  /** Ada, of ddb4f455, has saved a long value that Ben lacks. The relay has lost all objects. */
+  async function loseObjects() {
+    const Released: typeof GossipStore = (await import(join(await buildReleasedPackage('ddb4f455'), 'index.js')))
+      .GossipStore;
+    const relay = await new Relay().start();
+    onTestFinished(() => relay.destroy());
+    const [ada, ben] = [relay.device(), relay.device()];
+    const visit = async (device: OpenOptions, use: (store: GossipStore) => Promise<unknown>) => {
+      const store = await Released.open('notes', device);
+      await use(store).finally(() => store.close());
+    };
+    let link = '';
+    await visit(ada, async (store) => {
+      await store.set('first', 1);
+      link = await store.link();
+      await store.synced();
+    });
+    const joined = await Released.join(link, { ...ben, name: 'notes' });
+    await joined.synced().finally(() => joined.close());
+    await visit(ada, (store) => store.set('long', text).then(() => store.synced()));
+    await relay.stop();
+    const paths = globSync(join(relay.folder, 'data/mailboxes/*/*/*')).filter((path) => !path.endsWith('index'));
+    const backup = paths.map((path) => ({ path, bytes: readFileSync(path) }));
+    for (const path of paths) rmSync(path);
+    await relay.start();
+    const read = async () => {
+      const store = await GossipStore.join(link, relay.device());
+      onTestFinished(() => store.close());
+      await store.synced();
+      return [await store.get('first'), await store.get('long')];
+    };
+    return { ada, ben, visit, backup, read };
+  }
+
+  it('loses nothing by a member of ddb4f455 that is behind @soak', SLOW, async () => {
+    const { ben, visit, backup, read } = await loseObjects();
+    await visit(ben, (store) => store.set('ben', 2).then(() => store.synced()));
+    for (const { path, bytes } of backup) writeFileSync(path, bytes);
+    expect(await read()).toEqual([1, text]);
+  });
+
+  it('is repaired by a writer of ddb4f455 @soak', SLOW, async () => {
+    const { ada, visit, read } = await loseObjects();
+    await visit(ada, (store) => store.synced());
+    expect(await read()).toEqual([1, text]);
   });
 });

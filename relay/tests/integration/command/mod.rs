@@ -6,9 +6,11 @@
 mod admission;
 #[cfg(feature = "cluster")]
 mod cluster;
+mod devices;
 mod mailboxes;
 mod operations;
 mod removal;
+mod restore;
 
 use std::{
     fs,

@@ -6,9 +6,10 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
+use crate::command::devices::{put_file, read_file};
 use futures::future::join_all;
 use gossipstore_core::{replica::Write, testing::noise};
-use gossipstore_net::{FileWriter, Handle};
+use gossipstore_net::Handle;
 use tempfile::TempDir;
 use tokio::{sync::watch, task::block_in_place};
 
@@ -152,16 +153,7 @@ async fn a_long_file_is_saved_in_parts_by_all_processes_and_read_back() {
     let cluster = Cluster::start(Postgres::shared());
     let store = device(&cluster.balancer.url(), "file");
     let bytes = noise("file", 12_000_000);
-    let mut writer = FileWriter::new(store.files()).unwrap();
-    writer.write(&bytes).await.unwrap();
-    let file = writer.finish().await.unwrap();
-    writer.keep();
-    let reference = Write::Put {
-        key: "file".into(),
-        value: file.encode("", "", 0).into(),
-        context: None,
-    };
-    store.transact(vec![reference]).await.unwrap();
+    let file = put_file(&store, "file", &bytes).await;
     until_in_mailbox(&store).await;
     store.close().await;
     for number in 0..3 {
@@ -176,12 +168,7 @@ async fn a_long_file_is_saved_in_parts_by_all_processes_and_read_back() {
 
     let store = device(&cluster.balancer.url(), "file");
     until_in_mailbox(&store).await;
-    let (files, mut read) = (store.files(), Vec::new());
-    for chunk in 0..file.chunks() {
-        let chunk = tokio::time::timeout(crate::members::client::TIMEOUT, files.read(file, chunk, false));
-        read.extend(chunk.await.unwrap().unwrap());
-    }
-    assert!(read == bytes);
+    assert!(read_file(&store, file).await == bytes);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -11,7 +11,7 @@ use std::{
 use gossipstore_core::mailbox::{Action, PackId};
 use tempfile::TempDir;
 
-use super::{Postgres, device, parts::eventually, query, settings, start, until_in_mailbox};
+use super::{Postgres, bucket_objects, device, parts::eventually, query, settings, start, until_in_mailbox};
 use crate::command::{
     ANY_PORT, RelayProcess,
     admission::{self, put, subjects, token},
@@ -102,33 +102,8 @@ fn forward(mut from: TcpStream, mut to: TcpStream, plan: &Mutex<Plan>) {
     let _ = (from.shutdown(Shutdown::Both), to.shutdown(Shutdown::Both));
 }
 
-/// Returns the number of objects that the bucket has for the mailboxes of a cluster.
 fn count_in_bucket(data: &TempDir) -> usize {
-    fn count(path: &str) -> usize {
-        let mut socket = TcpStream::connect(std::env::var("GOSSIPSTORE_TEST_S3_FILER").unwrap()).unwrap();
-        write!(
-            socket,
-            "GET {path}/?limit=10000 HTTP/1.0\r\nAccept: application/json\r\n\r\n"
-        )
-        .unwrap();
-        let answer = std::io::read_to_string(socket).unwrap();
-        let listing: serde_json::Value =
-            serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap_or_default();
-        let entries = listing["Entries"].as_array().into_iter().flatten();
-        let is_folder = |entry: &serde_json::Value| entry["Mode"].as_u64().unwrap() >> 31 == 1;
-        entries
-            .map(|entry| {
-                if is_folder(entry) {
-                    count(entry["FullPath"].as_str().unwrap())
-                } else {
-                    1
-                }
-            })
-            .sum()
-    }
-    let [_, (_, bucket), _] = settings(&Postgres::shared(), data.path());
-    // One is the mark of the database.
-    count(&bucket.replace("s3:/", "/buckets")) - 1
+    bucket_objects(data).len()
 }
 
 /// Lets a process sweep whose clock is so many days ahead. Calls must be two days apart, or the
