@@ -48,7 +48,7 @@ pub use admission::{AdmissionOptions, AllowedOrigin, InvalidOrigin, TokenKeys, T
 pub use identity::{Identity, IdentityError};
 pub use limits::Limits;
 pub use listener::{AddressRange, InvalidRange};
-pub use mailboxes::{MailboxOptions, SimulatedMailboxes, Verification};
+pub use mailboxes::{LostObjects, MailboxOptions, SimulatedMailboxes, Verification};
 pub use options::{Options, StartError};
 pub use server::Relay;
 pub use storage::{ClusterOptions, Storage};

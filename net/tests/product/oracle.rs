@@ -35,6 +35,10 @@ pub enum Promise {
     MailboxHasWrites,
     /// The same for the files that the device or another mailbox had.
     MailboxHasFiles,
+    /// A device that has read a mailbox without an error has all writes that were saved there.
+    ReadHasWrites,
+    /// After a restore and a sweep, the next visit of a writer gives the mailbox all its writes.
+    WritersRepair,
     /// Taking the right of one member destroys no saved write of another.
     RemovalKeepsWrites,
     /// The same at a relay that the admin did not reach, or that has lost data since. There
@@ -57,7 +61,7 @@ pub enum Promise {
 /// The contents of a mailbox, by the word of devices.
 #[derive(Clone, Default)]
 pub struct Contents {
-    vector: VersionVector,
+    pub vector: VersionVector,
     /// The references whose bytes it has, and since when.
     pub files: BTreeMap<ValueId, u64>,
     pub reported_at: u64,
@@ -187,7 +191,11 @@ impl World {
     }
 
     pub fn check_collected(&self, garbage: &BTreeSet<i64>) {
-        for relay in &self.relays {
+        for relay in self
+            .relays
+            .iter()
+            .filter(|relay| !self.storage_faults.has_lacked[**relay])
+        {
             if let Some(file) = self.check_mailbox(*relay).1.intersection(garbage).next() {
                 self.report(
                     Promise::GarbageCollected,
@@ -247,7 +255,7 @@ impl World {
             return Default::default();
         }
         let now = self.network.now;
-        let mut copy = self.newcomer_at(relay, self.network.relays[relay].clone(), [0; 32]);
+        let mut copy = self.newcomer_at(relay, self.with_all_objects(relay), [0; 32]);
         if let Some(owner) = &self.network.devices[OWNER].app {
             // It knows the removals that are still on their way to the relay.
             owner
@@ -421,6 +429,9 @@ impl World {
 
     fn is_at_rest(&self, device: usize) -> bool {
         let status = self.store(device).status();
+        if self.storage_faults.explain(&status) {
+            return true;
+        }
         if status.access.is_writer() {
             let are_saved = status
                 .mailboxes

@@ -23,6 +23,7 @@ use crate::{
     history::History,
     network::{DAY, MINUTE, Network, Relay, SECOND},
     oracle::{Contents, Promise, accept_stranded_writes},
+    storage_faults::StorageFaults,
     writes::{Backup, UndoStep, readable},
 };
 
@@ -63,6 +64,8 @@ const KINDS: &[(&str, usize, Step)] = &[
     ("lose a mailbox", 1, World::lose_mailbox),
     ("damage a file", 2, World::damage_file),
     ("back up or roll back a relay", 1, World::roll_back),
+    ("lose or return objects", 2, World::switch_objects),
+    ("back up or restore a part of a storage", 2, World::restore_part),
     ("add or drop a relay", 1, World::move_relays),
     ("wait for minutes", 2, World::pause),
     ("stay away", 1, World::stay_away),
@@ -103,6 +106,7 @@ pub struct World {
     has_rekeys: bool,
     pub log: Vec<String>,
     pub violations: RefCell<BTreeMap<Promise, String>>,
+    pub storage_faults: StorageFaults,
     relay_backup: Option<(usize, Relay, Contents)>,
 }
 
@@ -151,6 +155,7 @@ impl World {
             has_stranded: Cell::default(),
             log: Vec::new(),
             violations: RefCell::default(),
+            storage_faults: StorageFaults::default(),
             relay_backup: None,
             random,
         }
@@ -265,12 +270,16 @@ impl World {
             self.people.push(Person::default());
             self.open(OWNER);
         }
+        if self.variant % 16 == 6 {
+            self.spend_authors();
+        }
         self.create_counts();
         self.wait(5 * SECOND)
     }
 
     fn heal(&mut self) {
         self.note("all faults end".into());
+        self.return_objects();
         self.network.relays.iter_mut().for_each(|relay| relay.is_up = true);
         for device in 0..self.people.len() {
             let Device {
@@ -439,6 +448,7 @@ impl World {
 
     /// A file rots at a relay, and a device that never comes back tries to read it.
     fn damage_file(&mut self, _: usize) {
+        self.return_objects();
         let relay = self.random.pick(&self.relays);
         let mut promised = self.promised[relay].clone();
         if std::mem::take(&mut promised.files).is_empty() {
@@ -457,6 +467,7 @@ impl World {
     }
 
     fn roll_back(&mut self, _: usize) {
+        self.return_objects();
         if let Some((relay, backup, promised)) = self.relay_backup.take() {
             return self.replace_relay(relay, backup, promised);
         }
@@ -465,16 +476,24 @@ impl World {
     }
 
     fn replace_relay(&mut self, relay: usize, next: Relay, promised: Contents) {
+        self.return_objects();
         self.check_mailbox(relay);
         self.note(format!("relay {relay} loses data"));
         let is_silent = self.variant % 4 >= 2;
         self.network.relays[relay].is_up &= is_silent;
         self.network.update_connections();
         self.network.relays[relay] = next;
+        // A simulated storage counts its ids, so the new one may give those of the backup again.
+        self.storage_faults.backup = None;
         if is_silent || self.network.devices.iter().any(|device| device.line.blocks_sockets) {
             // No WebSocket breaks, so devices report the former contents until their next poll.
             self.network.wait(70 * SECOND);
         }
+        self.on_loss(relay, promised);
+    }
+
+    /// Notes that a relay has lost data for good, and keeps only these promises.
+    pub fn on_loss(&mut self, relay: usize, promised: Contents) {
         self.promised[relay] = promised;
         self.has_missed_removal[relay] = self.has_rekeys || self.has_removal();
         self.calls_at_loss = self.history.calls.len();
@@ -510,6 +529,7 @@ impl World {
     }
 
     fn stay_away_for(&mut self, days: u64) {
+        self.return_objects();
         self.network
             .open_devices()
             .into_iter()

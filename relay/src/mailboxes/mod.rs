@@ -75,7 +75,7 @@ pub(crate) use self::{
 };
 pub use self::{
     options::MailboxOptions,
-    simulated::SimulatedMailboxes,
+    simulated::{LostObjects, SimulatedMailboxes},
     verification::Verification,
 };
 use crate::{

@@ -28,7 +28,7 @@ use crate::{
     metrics::Metrics,
     source::Source,
     storage::{
-        Name,
+        Name, ObjectId,
         memory::{Contents, Memory},
     },
 };
@@ -47,6 +47,10 @@ pub struct SimulatedMailboxes {
     identity: crate::Identity,
     has_injected_damage: AtomicBool,
 }
+
+/// Objects that a storage lacks for a while.
+#[derive(Clone, Debug)]
+pub struct LostObjects(Vec<(ObjectId, (Name, Vec<u8>))>);
 
 /// Lets one of the busy processes run at a time, in an order that follows from a seed.
 #[derive(Debug, Default)]
@@ -134,6 +138,42 @@ impl SimulatedMailboxes {
                     .and_modify(|(_, bytes)| bytes[0] ^= 1);
             }
         }
+    }
+
+    /// Flips a bit in the middle of the objects whose length passes a test.
+    pub fn damage_objects(&self, is_damaged: impl Fn(usize) -> bool) {
+        self.has_injected_damage.store(true, Ordering::Relaxed);
+        for (_, bytes) in self.contents().objects.values_mut() {
+            let length = bytes.len();
+            bytes[length / 2] ^= u8::from(is_damaged(length));
+        }
+    }
+
+    /// Takes some objects away. `is_lost` gets the length of each, the oldest first.
+    pub fn lose_objects(&self, mut is_lost: impl FnMut(usize) -> bool) -> LostObjects {
+        self.has_injected_damage.store(true, Ordering::Relaxed);
+        let objects = &mut self.contents().objects;
+        let mut ids = Vec::from_iter(objects.keys().copied());
+        ids.sort_unstable_by_key(|id| id.0);
+        ids.retain(|id| is_lost(objects[id].1.len()));
+        LostObjects(ids.iter().filter_map(|id| objects.remove_entry(id)).collect())
+    }
+
+    /// Brings objects back, as an operator does from a backup.
+    pub fn return_objects(&self, lost: &LostObjects) {
+        self.contents().objects.extend(lost.0.iter().cloned());
+    }
+
+    /// Replaces the objects by those of an earlier clone, as the restore of a bucket does.
+    pub fn restore_objects(&self, backup: &Self) {
+        self.has_injected_damage.store(true, Ordering::Relaxed);
+        self.contents().objects.clone_from(&backup.contents().objects);
+    }
+
+    /// Replaces the indexes by those of an earlier clone, as the restore of a database does.
+    pub fn restore_indexes(&self, backup: &Self) {
+        self.has_injected_damage.store(true, Ordering::Relaxed);
+        self.contents().indexes.clone_from(&backup.contents().indexes);
     }
 
     /// Returns the log of a mailbox, and the packs that it lists.
