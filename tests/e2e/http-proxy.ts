@@ -8,6 +8,8 @@ export interface HttpProxy extends AsyncDisposable {
   readonly url: string;
   /** The methods of the requests so far. */
   readonly methods: string[];
+  /** The requests that have no answer yet. */
+  open: number;
   /** After so many requests, further ones get no answer. */
   limit: number;
 }
@@ -15,6 +17,8 @@ export interface HttpProxy extends AsyncDisposable {
 export async function startHttpProxy(relayPort: number): Promise<HttpProxy> {
   const server = createServer((incoming, outgoing) => {
     const { method = '', url: path, headers } = incoming;
+    proxy.open += 1;
+    outgoing.on('close', () => (proxy.open -= 1));
     if (proxy.methods.push(method) > proxy.limit) return;
     const forwarded = request({ host: '127.0.0.1', port: relayPort, method, path, headers }, (answer) =>
       answer.pipe(outgoing.writeHead(answer.statusCode ?? 502, answer.headers)),
@@ -26,6 +30,7 @@ export async function startHttpProxy(relayPort: number): Promise<HttpProxy> {
   const proxy: HttpProxy = {
     url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}`,
     methods: [],
+    open: 0,
     limit: Number.POSITIVE_INFINITY,
     async [Symbol.asyncDispose]() {
       server.close().closeAllConnections();

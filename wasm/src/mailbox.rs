@@ -4,7 +4,7 @@ use std::future::poll_fn;
 
 use futures::FutureExt as _;
 use gossipstore_net::{
-    mailbox::{Download, FillError, HttpClient, HttpError, Mailboxes, RefreshScope},
+    mailbox::{Download, FillError, HttpClient, HttpError, Mailboxes, RefreshScope, Reservation},
     storage::Pending,
 };
 use js_sys::{Array, Function, Promise, Reflect, Uint8Array};
@@ -22,7 +22,8 @@ use crate::{
 impl WasmStore {
     /// Reads and updates the encrypted copies at the relays until the store is closed. `send` posts
     /// bytes to a URL, or makes a GET without any. Its `answer` rejects with an error that has the
-    /// HTTP `status`, if there was one. `received` counts the bytes of the answer.
+    /// HTTP `status`, if there was one. `received` counts the bytes of the answer. `reserve`
+    /// answers whether a request to a URL may wait for long, which holds until `abort`.
     #[wasm_bindgen(js_name = syncMailboxes)]
     pub fn sync_mailboxes(
         &self,
@@ -30,8 +31,10 @@ impl WasmStore {
             unchecked_param_type = "(url: string, body: Bytes | undefined, bytesMax: number) => { answer: Promise<Uint8Array>; received: number; abort(): void }"
         )]
         send: Function,
+        #[wasm_bindgen(unchecked_param_type = "(url: string) => { answer: Promise<boolean>; abort(): void }")]
+        reserve: Function,
     ) -> Result<(), Failure> {
-        let mailboxes = self.handle()?.mailboxes(JsHttpClient(send));
+        let mailboxes = self.handle()?.mailboxes(JsHttpClient { send, reserve });
         if self.mailboxes.set(mailboxes.clone()).is_ok() {
             spawn_local(mailboxes.run());
         }
@@ -102,7 +105,7 @@ impl WasmStore {
 
 #[wasm_bindgen]
 extern "C" {
-    /// A request that is under way.
+    /// A request that is under way, or a reservation.
     type Exchange;
 
     #[wasm_bindgen(method, getter)]
@@ -124,13 +127,16 @@ impl Drop for AbortOnDrop {
     }
 }
 
-struct JsHttpClient(Function);
+struct JsHttpClient {
+    send: Function,
+    reserve: Function,
+}
 
 impl HttpClient for JsHttpClient {
     fn send(&self, url: &str, body: Option<&[u8]>, download: Download) -> Pending<Result<Vec<u8>, HttpError>> {
         let body = body.map_or(JsValue::UNDEFINED, |body| Uint8Array::from(body).into());
         let sent = self
-            .0
+            .send
             .call3(&JsValue::UNDEFINED, &url.into(), &body, &download.bytes_max.into());
         let sent = sent.map(|exchange| AbortOnDrop(exchange.unchecked_into()));
         Box::pin(async move {
@@ -141,6 +147,17 @@ impl HttpClient for JsHttpClient {
                 answer.poll_unpin(cx)
             });
             Ok(Uint8Array::new(&answer.await.map_err(http_error)?).to_vec())
+        })
+    }
+
+    fn reserve(&self, url: &str) -> Pending<Option<Reservation>> {
+        let asked = self.reserve.call1(&JsValue::UNDEFINED, &url.into());
+        let asked = asked.map(|exchange| AbortOnDrop(exchange.unchecked_into()));
+        Box::pin(async move {
+            // Polling works without the facade's help.
+            let exchange = asked.ok()?;
+            let is_granted = JsFuture::from(exchange.0.answer()).await.ok()?.is_truthy();
+            is_granted.then(|| Box::new(exchange) as Reservation)
         })
     }
 }

@@ -16,7 +16,16 @@ pub trait HttpClient: MaybeSend + MaybeSync + 'static {
     /// own. Returns the body of the answer if its status is 200. Dropping the future aborts the
     /// request, so it needs no timeout.
     fn send(&self, url: &str, body: Option<&[u8]>, download: Download) -> Pending<Result<Vec<u8>, HttpError>>;
+
+    /// Reserves a connection to a URL for a request that waits for long. Returns `None` if others
+    /// need the connections, as the tabs of a browser may. By default there is no limit.
+    fn reserve(&self, _url: &str) -> Pending<Option<Reservation>> {
+        Box::pin(async { Some(Box::new(()) as Reservation) })
+    }
 }
+
+/// The result of [`HttpClient::reserve`]. Dropping it releases the connection.
+pub type Reservation = Box<dyn MaybeSend>;
 
 /// The limit and the progress of the body of an answer. Clones share the progress.
 #[derive(Clone, Debug)]

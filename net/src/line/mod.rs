@@ -21,8 +21,8 @@ use std::{
 
 use gossipstore_core::mailbox::Hints;
 
-pub use self::http_client::{Download, HttpClient, HttpError};
-use self::{capacity::Capacity, queue::Queue, watcher::Watchers};
+pub use self::http_client::{Download, HttpClient, HttpError, Reservation};
+use self::{capacity::Capacity, queue::Queue, retry_budget::RetryBudget, watcher::Watchers};
 pub(crate) use self::{
     capacity::Direction,
     queue::{LONG_REQUESTS_MAX, Lane},

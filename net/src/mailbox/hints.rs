@@ -18,6 +18,17 @@ const THROTTLE: Duration = Duration::from_millis(500);
 /// work.
 const WAIT_TIME_MIN: Duration = Duration::from_secs(5);
 
+/// The pause between two polls of a page that may not hold a connection. With the writer's
+/// debounce, a change still arrives within three seconds.
+const POLL_INTERVAL: Duration = Duration::from_millis(1_500);
+
+/// The age in a poll. No relay remembers so many seconds, so it answers at once.
+const POLL_AGE: u64 = u32::MAX as u64;
+
+/// The answer to a poll cannot tell whether the relay has forgotten changes. After a longer gap in
+/// seconds, the stores assume that.
+const POLL_GAP_MAX: u64 = 10;
+
 /// Sends one request after the other, until it is dropped. `socket` is the address of the relay, if
 /// its WebSocket is connected.
 pub(super) async fn run(route: Arc<Route>, socket: Option<String>) {
@@ -28,11 +39,18 @@ pub(super) async fn run(route: Arc<Route>, socket: Option<String>) {
     let mut pause = DEBOUNCE;
     loop {
         store.sleep(pause).await;
+        let reservation = match socket {
+            Some(_) => None,
+            None => route.reserve().await,
+        };
+        let is_poll = socket.is_none() && reservation.is_none();
         let (watches, outdated) = line.watches();
         let sent_at = store.now();
         // A relay that restarts ends the WebSocket, and then all stores read their mailboxes
         // anyway.
         let age = socket.as_ref().map_or((sent_at.0 - known_at.0) / 1_000, |_| 0);
+        let has_gap = has_failed || age > POLL_GAP_MAX;
+        let age = if is_poll { POLL_AGE } else { age };
         let wait = Wait { age, watches }.encode();
         let ask = async {
             match &socket {
@@ -56,13 +74,16 @@ pub(super) async fn run(route: Arc<Route>, socket: Option<String>) {
                 store,
             ),
         }
-        pause = retry.left(store.now()).max(THROTTLE);
+        pause = retry
+            .left(store.now())
+            .max(if is_poll { POLL_INTERVAL } else { THROTTLE });
         // Without a WebSocket, this is the first sign of an outage. A read shows it in each status.
         let is_first_failure = !std::mem::replace(&mut has_failed, hints.is_none()) && has_failed;
         if is_first_failure && socket.is_none() {
             line.on_hints(&Hints::UNKNOWN);
         }
-        if let Some(hints) = hints {
+        if let Some(mut hints) = hints {
+            hints.is_unknown &= !is_poll || has_gap;
             known_at = store.now();
             line.on_hints(&hints);
         }

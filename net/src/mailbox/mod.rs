@@ -51,7 +51,7 @@ pub use self::fill::FillError;
 #[cfg(not(target_arch = "wasm32"))]
 pub use self::native_http_client::NativeHttpClient;
 use self::{mailbox_sync::MailboxSync, sync_error::SyncError};
-pub use crate::line::{Download, HttpClient, HttpError};
+pub use crate::line::{Download, HttpClient, HttpError, Reservation};
 use crate::{
     relay_view::Mailbox as _,
     replica::{SharedReplica, events::WatchedPrefixes},

@@ -13,7 +13,7 @@ use gossipstore_relay_protocol::admission;
 
 use super::sync_error::SyncError;
 use crate::{
-    line::{HttpClient, HttpError, Lane, Line},
+    line::{HttpClient, HttpError, Lane, Line, Reservation},
     options::Token,
     replica::SharedReplica,
     runtime::signal::Signal,
@@ -67,6 +67,11 @@ impl Route {
             Either::Right(_) => Err(offline()),
         };
         answer.map_err(|(error, bytes)| SyncError::Unanswered { error, bytes })
+    }
+
+    /// See [`HttpClient::reserve`].
+    pub(super) async fn reserve(&self) -> Option<Reservation> {
+        self.http.reserve(&self.line.url).await
     }
 
     /// Ends the requests of all tasks.

@@ -17,7 +17,7 @@ use gossipstore_core::{
 };
 use gossipstore_net::{
     Endpoints, Handle, Options, SimulatedNode, SimulatedSystem,
-    mailbox::{Download, HttpClient, HttpError, Mailboxes},
+    mailbox::{Download, HttpClient, HttpError, Mailboxes, Reservation},
     open_stored,
     storage::Pending,
 };
@@ -59,6 +59,8 @@ pub struct Line {
     pub blocks_requests: bool,
     /// Whether only mailboxes can be reached, and no member.
     pub blocks_sockets: bool,
+    /// Whether other tabs hold all connections that may wait for hints, from the next opening on.
+    pub is_crowded: bool,
 }
 
 pub struct App {
@@ -117,7 +119,7 @@ impl Device {
         let app = App {
             tasks: LocalPool::new(),
             node: node.simulate(Arc::clone(&self.system)),
-            mailboxes: store.mailboxes(Http(sender)),
+            mailboxes: store.mailboxes(Http(sender, self.line.is_crowded)),
             store,
             requests,
             relays: relays.iter().map(|relay| (*relay, None)).collect(),
@@ -138,7 +140,8 @@ pub fn number_of(address: &str) -> usize {
     address.split(['/', '.']).find_map(|part| part.parse().ok()).unwrap()
 }
 
-struct Http(mpsc::Sender<Request>);
+/// With [`Line::is_crowded`].
+struct Http(mpsc::Sender<Request>, bool);
 
 impl HttpClient for Http {
     fn send(&self, url: &str, body: Option<&[u8]>, download: Download) -> Pending<Result<Vec<u8>, HttpError>> {
@@ -154,5 +157,9 @@ impl HttpClient for Http {
             })
             .unwrap();
         Box::pin(answer.map(|answer| answer.map_err(HttpError::no_response)?))
+    }
+
+    fn reserve(&self, _: &str) -> Pending<Option<Reservation>> {
+        Box::pin(std::future::ready((!self.1).then(|| Box::new(()) as Reservation)))
     }
 }

@@ -1,5 +1,7 @@
 //! The line to a relay when it is slow, far or failing, and when the relay loses data unnoticed.
 
+mod hints;
+
 use std::{cell::Cell, rc::Rc, time::Duration};
 
 use futures::{future::join_all, task::LocalSpawnExt as _};

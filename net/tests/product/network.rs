@@ -186,6 +186,11 @@ impl Network {
         self.messages.extract_if(.., is_own).map(request).collect()
     }
 
+    /// Returns whether a relay holds a request of a device for hints.
+    pub fn is_waiting(&self, device: usize) -> bool {
+        self.waits.iter().any(|waiting| waiting.device == device)
+    }
+
     pub fn open_devices(&self) -> Vec<usize> {
         (0..self.devices.len())
             .filter(|device| self.devices[*device].app.is_some())

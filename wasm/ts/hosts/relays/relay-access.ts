@@ -6,6 +6,7 @@ import type { WasmStore } from '../../gossipstore.js';
 import type { Admission, RequestOf } from '../requests/host.js';
 import type { StoreState } from '../requests/store-state.js';
 import { createSender, UnloadUploader } from './mailbox.js';
+import { reserveConnection } from './reservation.js';
 import { subscribeToTokens, type TokenSubscription } from './tokens.js';
 
 export class RelayAccess {
@@ -29,7 +30,7 @@ export class RelayAccess {
     const { mailbox, isInspection, isLogOnly } = this.#request;
     this.setAdmission(this.#request);
     if (mailbox === false || isInspection) return;
-    this.#store.syncMailboxes(createSender());
+    this.#store.syncMailboxes(createSender(), reserveConnection);
     if (!isLogOnly) this.uploader = new UnloadUploader(this.#store);
   }
 
