@@ -2,30 +2,19 @@
 
 use std::collections::VecDeque;
 
-use futures::channel::oneshot;
-use gossipstore_core::{
-    files::{FileId, Reference},
-    id::Peer,
-    ordered::OrderedMap,
-    wire::FileFrame,
-};
+use gossipstore_core::{files::FileId, id::Peer, ordered::OrderedMap};
 
-/// How many requests of a member wait at most. Further ones are answered with MISSING.
-const ASKED_MAX: usize = 64;
+use super::fetches::{FETCHES_MAX, Fetches, PartId};
 
 /// How many requests a member may send before its link has taken any answer.
 const UNANSWERED_MAX: usize = 4_096;
-
-type PartId = (FileId, u32);
 
 #[derive(Default)]
 pub(crate) struct Exchange(OrderedMap<Peer, Member>);
 
 #[derive(Default)]
 struct Member {
-    requests: Vec<Request>,
-    /// How many requested pieces it has sent.
-    pieces: u64,
+    fetches: Fetches,
     is_suspect: bool,
     /// The parts that it has asked for.
     asked: VecDeque<PartId>,
@@ -35,55 +24,15 @@ struct Member {
     unanswered: usize,
 }
 
-struct Request {
-    part: PartId,
-    length: usize,
-    bytes: Vec<u8>,
-    reply: oneshot::Sender<Vec<u8>>,
-}
-
 impl Exchange {
-    /// Notes a request. Returns whether to send it.
-    pub(crate) fn request(&mut self, peer: Peer, file: &Reference, part: u32, reply: oneshot::Sender<Vec<u8>>) -> bool {
-        let requests = &mut self.0.entry(peer).or_default().requests;
-        requests.retain(|request| !request.reply.is_canceled());
-        let request = |length| Request {
-            part: (file.id(), part),
-            length,
-            bytes: Vec::new(),
-            reply,
-        };
-        file.part_len(part)
-            .map(|length| requests.push(request(length)))
-            .is_some()
+    /// Returns the requests to a member, which has to be linked.
+    pub(crate) fn fetches(&mut self, peer: Peer) -> &mut Fetches {
+        &mut self.0.entry(peer).or_default().fetches
     }
 
-    /// Takes a piece. One that nobody waits for any more is dropped.
-    pub(super) fn on_piece(&mut self, peer: Peer, part: PartId, offset: usize, bytes: &[u8]) {
-        let Some(member) = self.0.get_mut(&peer) else { return };
-        let is_next = |request: &Request| request.part == part && request.bytes.len() == offset;
-        let Some(at) = member.requests.iter().position(is_next) else {
-            return;
-        };
-        let request = &mut member.requests[at];
-        // Short pieces would let a member delay a reader without end.
-        if bytes.len() != (request.length - offset).min(FileFrame::PIECE_BYTES) {
-            return drop(member.requests.remove(at));
-        }
-        member.pieces += 1;
-        request.bytes.reserve_exact(request.length - offset);
-        request.bytes.extend_from_slice(bytes);
-        if request.bytes.len() == request.length {
-            let request = member.requests.remove(at);
-            // An error means that the reader has given up.
-            let _ = request.reply.send(request.bytes);
-        }
-    }
-
-    pub(super) fn on_missing(&mut self, peer: Peer, part: PartId) {
-        if let Some(member) = self.0.get_mut(&peer) {
-            member.requests.retain(|request| request.part != part);
-        }
+    /// Returns the requests to a member, unless it is gone or was never asked.
+    pub(crate) fn existing_fetches(&mut self, peer: Peer) -> Option<&mut Fetches> {
+        self.0.get_mut(&peer).map(|member| &mut member.fetches)
     }
 
     /// Returns whether the part will be sent. `None` if the member asks without reading the
@@ -92,7 +41,7 @@ impl Exchange {
         let member = self.0.entry(peer).or_default();
         member.unanswered += 1;
         (member.unanswered <= UNANSWERED_MAX).then(|| {
-            let is_served = has_part && member.asked.len() < ASKED_MAX;
+            let is_served = has_part && member.asked.len() < FETCHES_MAX;
             member.asked.extend(is_served.then_some((id, part)));
             is_served
         })
@@ -116,11 +65,6 @@ impl Exchange {
                 member.is_busy = true;
                 Some((*peer, id, part))
             })
-    }
-
-    /// Returns how many requested pieces a member has sent.
-    pub(crate) fn pieces_from(&self, peer: Peer) -> u64 {
-        self.0.get(&peer).map_or(0, |member| member.pieces)
     }
 
     pub(super) fn suspect(&mut self, peer: Peer) {

@@ -3,6 +3,7 @@
 
 mod copies;
 mod exchange;
+mod fetches;
 mod stage;
 
 use std::{fmt, sync::Arc};
@@ -303,7 +304,13 @@ impl FileState {
     }
 
     /// Handles a member's frame. A member's copy counts only if the store has no mailboxes.
-    pub(crate) fn on_frame(&mut self, peer: Peer, frame: FileFrame<'_>, has_mailboxes: bool) -> Option<Response> {
+    pub(crate) fn on_frame(
+        &mut self,
+        peer: Peer,
+        frame: FileFrame<'_>,
+        has_mailboxes: bool,
+        now: Timestamp,
+    ) -> Option<Response> {
         match frame {
             FileFrame::Fetch(id, part) => {
                 let has_part = self.catalog.get(&id).is_some_and(|record| record.has_part(part));
@@ -313,8 +320,12 @@ impl FileState {
                     None => return Some(Response::Violation),
                 }
             }
-            FileFrame::Piece(id, part, offset, bytes) => self.exchange.on_piece(peer, (id, part), offset, bytes),
-            FileFrame::Missing(id, part) => self.exchange.on_missing(peer, (id, part)),
+            FileFrame::Piece(id, part, offset, bytes) => {
+                self.exchange
+                    .existing_fetches(peer)?
+                    .on_piece((id, part), offset, bytes, now)
+            }
+            FileFrame::Missing(id, part) => self.exchange.existing_fetches(peer)?.on_missing((id, part)),
             FileFrame::Held(id) if !has_mailboxes => {
                 self.catalog.on_held(id);
                 self.notify();
@@ -329,6 +340,14 @@ impl FileState {
     pub(crate) fn on_sources_changed(&mut self) {
         self.last_source = None;
         self.notify();
+    }
+
+    /// Handles a member that answers no request for a part. All its readers try other sources.
+    pub(crate) fn on_stalled(&mut self, peer: Peer) {
+        self.suspect(peer);
+        if let Some(fetches) = self.exchange.existing_fetches(peer) {
+            fetches.give_up();
+        }
     }
 
     /// Asks a member last from now on, because it has sent wrong bytes or none.

@@ -75,14 +75,17 @@ impl Files {
 
     async fn ask(&self, peer: Peer, file: &Reference, part: u32) -> Option<Vec<u8>> {
         let mut answer = self.store.request_part(peer, file, part);
-        let received = || self.store.with_files(|files, _, _| files.exchange.pieces_from(peer));
+        let answers = || {
+            self.store
+                .with_files(|files, _, _| Some(files.exchange.existing_fetches(peer)?.answers()))
+        };
         loop {
-            let pieces = received();
+            let before = answers();
             match select(&mut answer, self.store.sleep(STALL_TIMEOUT)).await {
                 Either::Left((bytes, _)) => return bytes.ok(),
-                Either::Right(_) if received() > pieces => {}
+                Either::Right(_) if answers() > before => {}
                 Either::Right(_) => {
-                    self.store.with_files(|files, _, _| files.suspect(peer));
+                    self.store.with_files(|files, _, _| files.on_stalled(peer));
                     return None;
                 }
             }

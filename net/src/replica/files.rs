@@ -62,8 +62,15 @@ impl SharedReplica {
     pub(crate) fn request_part(&self, peer: Peer, file: &Reference, part: u32) -> oneshot::Receiver<Vec<u8>> {
         let (reply, answer) = oneshot::channel();
         let mut state = self.lock();
-        if state.links.peers().contains_key(&peer) && state.files.exchange.request(peer, file, part, reply) {
-            state.send(peer, FileFrame::Fetch(file.id(), part).encode());
+        if state.links.peers().contains_key(&peer)
+            && let Some(length) = file.part_len(part)
+        {
+            state
+                .files
+                .exchange
+                .fetches(peer)
+                .push((file.id(), part), length, reply);
+            state.send_fetches(peer);
         }
         drop(state);
         self.node.wake();
@@ -90,10 +97,23 @@ impl SharedReplica {
 
 impl State {
     pub(super) fn on_file_frame(&mut self, peer: Peer, frame: FileFrame<'_>) {
-        match self.files.on_frame(peer, frame, self.relays.has_mailboxes()) {
+        match self
+            .files
+            .on_frame(peer, frame, self.relays.has_mailboxes(), self.clock.now())
+        {
             Some(Response::Missing(id, part)) => self.send(peer, FileFrame::Missing(id, part).encode()),
             Some(Response::Violation) => self.links.record_violation(peer),
             None => {}
+        }
+        self.send_fetches(peer);
+    }
+
+    fn send_fetches(&mut self, peer: Peer) {
+        let now = self.clock.now();
+        while let Some(fetches) = self.files.exchange.existing_fetches(peer)
+            && let Some((id, part)) = fetches.poll_transmit(now)
+        {
+            self.send(peer, FileFrame::Fetch(id, part).encode());
         }
     }
 }

@@ -51,6 +51,8 @@ pub struct Line {
     pub bytes_per_ms: Option<usize>,
     /// Until when earlier uploads and downloads occupy the line, in microseconds since 1970.
     pub busy_until: [u64; 2],
+    /// If set, members send nothing while earlier bytes occupy the line for more milliseconds.
+    pub link_buffer_ms: Option<u64>,
     /// The requests for hints by HTTP. They do not count as `requests`.
     pub waits: usize,
     /// Whether the requests for hints get no answer.

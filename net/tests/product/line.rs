@@ -1,5 +1,6 @@
 //! The line to a relay when it is slow, far or failing, and when the relay loses data unnoticed.
 
+mod file_reads;
 mod hints;
 
 use std::{cell::Cell, rc::Rc, time::Duration};

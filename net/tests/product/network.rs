@@ -265,6 +265,11 @@ impl Network {
     pub fn run_tasks(&mut self) {
         loop {
             let mut sent = Vec::new();
+            let is_congested = |line: Line| {
+                line.link_buffer_ms
+                    .is_some_and(|buffer| line.busy_until[1] / 1_000 > self.now + buffer)
+            };
+            let congested = Vec::from_iter(self.devices.iter().map(|device| is_congested(device.line)));
             for (from, device) in self.devices.iter_mut().enumerate() {
                 let Some(app) = device.app.as_mut().filter(|_| !device.is_asleep) else {
                     continue;
@@ -287,7 +292,9 @@ impl Network {
                     }
                 }
                 for (&(_, to), delay) in self.links.range((from, 0)..(from + 1, 0)) {
-                    while let Some((_, bytes)) = app.node.send(Peer(to as u64)) {
+                    while !congested[to]
+                        && let Some((_, bytes)) = app.node.send(Peer(to as u64))
+                    {
                         sent.push((*delay, Message::Frame { from, to, bytes }));
                     }
                 }
