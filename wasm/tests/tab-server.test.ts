@@ -44,7 +44,7 @@ beforeEach(() => {
       }
       const argument =
         'key' in request ? request.key : request.call === 'present' ? `${request.id} ${request.value}` : '';
-      calls.push(`${request.call} ${argument}`);
+      calls.push(`${request.call} ${'readId' in request ? request.readId : argument}`);
       return new Promise((resolve) => replies.push(() => resolve(request.call)));
     },
     opened: () => ({ size: 1 }),
@@ -123,6 +123,15 @@ it('answers only calls of tabs that have joined in this term', async () => {
   await reply();
   expect(calls).toEqual(['has k']);
   expect(sent.map(({ message }) => message)).toEqual([{ type: 'reply', term: TERM, id: 10, number: 1, reply: 'has' }]);
+});
+
+it('aborts the unanswered reads of chunks when their tab is gone', async () => {
+  join([]);
+  const read = { call: 'readChunk', reference: bytes(0), chunk: 0, waits: true } as const;
+  for (const readId of [1, 2]) send({ type: 'call', id: readId, request: { ...read, readId } });
+  await reply();
+  killTab();
+  expect(calls).toEqual(['readChunk 1', 'readChunk 2', 'abortRead 2']);
 });
 
 it('publishes the presence of a tab until the tab is gone', () => {

@@ -34,6 +34,7 @@ const HASHES: Record<number, string> = {
   37: 'bc997572b6abf349',
   38: 'c9efa09ec63518ba',
   39: 'b5362ab7cfd33515',
+  40: 'e8242188c71212d2',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */

@@ -1,9 +1,14 @@
 //! Methods that add and read the bytes of files. Each takes the 72 bytes of a reference: key, hash
 //! and size.
 
+use std::pin::pin;
+
+use futures::future::{Either, select};
 use gossipstore_core::files::Reference;
+use gossipstore_net::StoreError;
 use js_sys::{Promise, Uint8Array};
 use wasm_bindgen::prelude::*;
+use wasm_bindgen_futures::JsFuture;
 
 use super::WasmStore;
 use crate::{error::Failure, promise::promise};
@@ -47,13 +52,16 @@ impl WasmStore {
     }
 
     /// Reads a chunk, from another device if need be. Unless `waits`, it asks each source only
-    /// once.
+    /// once. When `aborted` settles, the download ends and the read fails.
     #[wasm_bindgen(js_name = readChunk, unchecked_return_type = "Promise<Bytes>")]
-    pub fn read_chunk(&self, file: &[u8], chunk: u32, waits: bool) -> Result<Promise, Failure> {
+    pub fn read_chunk(&self, file: &[u8], chunk: u32, waits: bool, aborted: Promise) -> Result<Promise, Failure> {
         let (files, file) = (self.handle()?.files(), reference(file)?);
-        Ok(promise(
-            async move { Ok(to_js(&files.read(file, chunk, waits).await?)) },
-        ))
+        Ok(promise(async move {
+            match select(pin!(files.read(file, chunk, waits)), JsFuture::from(aborted)).await {
+                Either::Left((bytes, _)) => Ok(to_js(&bytes?)),
+                Either::Right(_) => Err(StoreError::FileUnavailable.into()),
+            }
+        }))
     }
 }
 

@@ -168,6 +168,8 @@ export class Scheduler {
 
   #forward<R extends Request>(request: R): Promise<Reply<R>>;
   #forward(request: Request): Promise<unknown> {
+    // The engine may go on for other openings, so it has to hear of the reads that `close` ends.
+    if (request.call === 'abortRead') return this.#destination.host.call(request);
     if (this.isClosed) return isNotice(request) ? Promise.resolve() : Promise.reject(this.closedFailure);
     if (request.call === 'close') {
       this.#closed.abort(this.closedFailure);

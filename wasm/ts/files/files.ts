@@ -1,5 +1,6 @@
 /** Adds the bytes of files to the store of one opening, and reads them. */
 
+import { unlessAborted } from '../basics/abort.js';
 import { GossipStoreError } from '../basics/errors.js';
 import type { FileSource } from '../data/values/stored-file.js';
 import { CHUNK_BYTES, type FileContent, KEY_BYTES, type StoredFile } from '../data/values/stored-file.js';
@@ -34,13 +35,16 @@ export class Files implements FileSource {
 
   /** @param waits whether to wait for a source, if none has the file at present */
   contentOf(reference: Uint8Array, waits = true): FileContent {
-    const readChunk = (chunk: number) => {
-      const read = this.#host.call({ call: 'readChunk', reference, chunk, waits }).catch(rethrow);
-      return new Promise<Awaited<typeof read>>((resolve, reject) => {
-        if (this.#closed) reject(this.#closed);
-        this.#reads.add(reject);
-        (this.#simulation?.run(read) ?? read).then(resolve, reject).finally(() => this.#reads.delete(reject));
-      });
+    const readChunk: FileContent['readChunk'] = async (chunk, signal) => {
+      const readId = Math.random();
+      const read = this.#host.call({ call: 'readChunk', readId, reference, chunk, waits }).catch(rethrow);
+      try {
+        return await this.#unlessEnded(unlessAborted(this.#simulation?.run(read) ?? read, signal));
+      } catch (error) {
+        // This fails only if the store has ended, and with it the read.
+        this.#host.call({ call: 'abortRead', readId }).catch(() => {});
+        throw error;
+      }
     };
     return { replica: this.replica, offset: 0, readChunk };
   }
@@ -80,6 +84,14 @@ export class Files implements FileSource {
     const message = 'the store of this file is closed; open it and read the value again';
     this.#closed = reason.code === 'Closed' ? new GossipStoreError('Closed', message) : reason;
     for (const reject of this.#reads) reject(this.#closed);
+  }
+
+  #unlessEnded<T>(read: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      if (this.#closed) reject(this.#closed);
+      this.#reads.add(reject);
+      read.then(resolve, reject).finally(() => this.#reads.delete(reject));
+    });
   }
 
   async #addChunks(file: StoredFile, signal: AbortSignal | undefined): Promise<Uint8Array> {

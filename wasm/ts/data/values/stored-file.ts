@@ -27,11 +27,12 @@ export interface FileContent {
   readonly replica?: string | object;
   /** Where the file begins in the chunks. */
   readonly offset: number;
-  readChunk(chunk: number): Promise<Bytes>;
+  /** Aborting `signal` ends a download. */
+  readChunk(chunk: number, signal: AbortSignal): Promise<Bytes>;
 }
 
 export interface ReadOptions {
-  /** Aborting it ends the read, which rejects with the signal's reason. */
+  /** Aborting it ends the read and its download. The read rejects with the signal's reason. */
   signal?: AbortSignal | undefined;
   /** Called with the number of bytes that have arrived, and the size. */
   onProgress?: ((done: number, total: number) => void) | undefined;
@@ -119,13 +120,18 @@ export class StoredFile {
 
   /** Returns the bytes as a stream, which holds about 2 MB of them at a time. */
   stream(options?: ReadOptions): ReadableStream<Uint8Array<ArrayBuffer>> {
-    const pieces = this.#pieces(checkRead('stream', options));
+    const downloads = new AbortController();
+    const pieces = this.#pieces(checkRead('stream', options), downloads);
     const pull = async (controller: ReadableStreamDefaultController<Bytes>) => {
       const { done, value } = await pieces.next();
       if (done) controller.close();
       else controller.enqueue(value);
     };
-    return new ReadableStream({ pull }, { highWaterMark: 0 });
+    const cancel = () => {
+      downloads.abort();
+      void pieces.return();
+    };
+    return new ReadableStream({ pull, cancel }, { highWaterMark: 0 });
   }
 
   /**
@@ -172,23 +178,32 @@ export class StoredFile {
     return 'StoredFile';
   }
 
-  async *#pieces({ signal, onProgress }: ReadOptions): AsyncGenerator<Bytes, void> {
+  /** Aborts `downloads` if the reader leaves early, for whatever reason. */
+  async *#pieces({ signal, onProgress }: ReadOptions, downloads = new AbortController()): AsyncGenerator<Bytes, void> {
     const { offset, readChunk } = this.#content;
     const end = offset + this.size;
     const ahead: Promise<Bytes>[] = [];
+    const abort = () => downloads.abort(signal?.reason);
     signal?.throwIfAborted();
-    for (let at = offset, next = Math.floor(at / CHUNK_BYTES); at < end;) {
-      for (; ahead.length < READ_AHEAD && next * CHUNK_BYTES < end; next += 1) {
-        const chunk = readChunk(next);
-        // The reader may leave before it needs this one.
-        chunk.catch(() => {});
-        ahead.push(chunk);
+    signal?.addEventListener('abort', abort);
+    try {
+      for (let at = offset, next = Math.floor(at / CHUNK_BYTES); at < end;) {
+        downloads.signal.throwIfAborted();
+        for (; ahead.length < READ_AHEAD && next * CHUNK_BYTES < end; next += 1) {
+          const chunk = readChunk(next, downloads.signal);
+          // The reader may leave before it needs this one.
+          chunk.catch(() => {});
+          ahead.push(chunk);
+        }
+        const chunk = await unlessAborted(ahead.shift() as Promise<Bytes>, downloads.signal);
+        const piece = chunk.subarray(at % CHUNK_BYTES, (at % CHUNK_BYTES) + end - at);
+        at += piece.length;
+        onProgress?.(at - offset, this.size);
+        yield piece;
       }
-      const chunk = await unlessAborted(ahead.shift() as Promise<Bytes>, signal);
-      const piece = chunk.subarray(at % CHUNK_BYTES, (at % CHUNK_BYTES) + end - at);
-      at += piece.length;
-      onProgress?.(at - offset, this.size);
-      yield piece;
+    } finally {
+      signal?.removeEventListener('abort', abort);
+      if (ahead.length > 0) abort();
     }
   }
 }

@@ -28,6 +28,7 @@ import { offlineStatus } from '../requests/offline-status.js';
 import { isDelete, sizeOf } from '../requests/operation.js';
 import { TRACE } from '../requests/prefixes.js';
 import { StoreState } from '../requests/store-state.js';
+import { ChunkReads } from './chunk-reads.js';
 import { DurabilityGate } from './durability-gate.js';
 import { type Bindings, loadWasm } from './load.js';
 import { LoadQueue } from './load-queue.js';
@@ -73,6 +74,7 @@ export class LocalHost implements StoreHost {
   /** Holds calls back behind one that waits for values, or for earlier reads or writes. */
   readonly #barrier = new Barrier();
   readonly #slowReads = new SlowReads();
+  readonly #chunkReads = new ChunkReads();
   readonly #gate = new DurabilityGate();
   /** `undefined` in memory. */
   #preview: Preview | undefined;
@@ -252,7 +254,9 @@ export class LocalHost implements StoreHost {
       case 'hasFile':
         return store.hasFile(request.reference);
       case 'readChunk':
-        return store.readChunk(request.reference, request.chunk, request.waits);
+        return this.#chunkReads.read(store, request);
+      case 'abortRead':
+        return this.#chunkReads.abort(request.readId);
       case 'watch':
         this.#afterLoad(({ status }) => status.setTracing(request.prefixes.includes(TRACE)));
         return store.watch(request.prefixes);

@@ -43,7 +43,7 @@ import { everything, ofCollection, ofKey, ofKeys, ofPrefix, ofQuery, ofRow, ofWr
  * `wasm/tests/tabs-version.test.ts` fails if a message has changed without it. A new format of the
  * disk raises it, too, because an older tab could not lead that store.
  */
-export const TABS_VERSION = 39;
+export const TABS_VERSION = 40;
 
 import type { Place } from '../directory/place.js';
 
@@ -226,8 +226,16 @@ export interface Calls {
   addingFiles: { request: object; reply: number };
   /** Whether all bytes of a file are on this device. */
   hasFile: { request: { reference: Uint8Array }; reply: boolean };
-  /** Reads a chunk. It may wait long for a source, so `close` does not wait for it. */
-  readChunk: { request: { reference: Uint8Array; chunk: number; waits: boolean }; reply: Uint8Array<ArrayBuffer> };
+  /**
+   * Reads a chunk. It may wait long for a source, so `close` does not wait for it. `readId` is a
+   * random number.
+   */
+  readChunk: {
+    request: { readId: number; reference: Uint8Array; chunk: number; waits: boolean };
+    reply: Uint8Array<ArrayBuffer>;
+  };
+  /** Ends a `readChunk` and its download, unless it has ended. */
+  abortRead: { request: { readId: number }; reply: undefined };
   /** Publishes this tab's presence until the next call. `undefined` withdraws it. Never rejects. */
   present: { request: { id: string; value: Uint8Array | undefined }; reply: undefined };
   /**
@@ -294,6 +302,7 @@ const CALLS = {
   addingFiles: { kind: 'control' },
   hasFile: { kind: 'control' },
   readChunk: { kind: 'control' },
+  abortRead: { kind: 'control' },
   present: { kind: 'notice' },
   watch: { kind: 'notice' },
   close: { kind: 'control', scope: everything },
@@ -309,7 +318,7 @@ export function scopeOf(request: Request): Scope {
 
 /** Returns whether a request may wait long for the network. `close` does not wait for it. */
 export function isSlow({ call }: Request): boolean {
-  return call === 'readChunk' || call === 'account' || call.endsWith('Mailboxes');
+  return call === 'readChunk' || call === 'abortRead' || call === 'account' || call.endsWith('Mailboxes');
 }
 
 export function isNotice(request: Request): boolean {

@@ -28,6 +28,8 @@ interface JoinedTab {
   presenceId: string | undefined;
   /** Coalesced events, while it has too many unacknowledged messages. */
   backlog: Backlog | undefined;
+  /** The ids of its unanswered reads of chunks. They end when it leaves. */
+  readonly reads: Set<number>;
   readonly unwatch: () => void;
 }
 
@@ -161,6 +163,7 @@ export class TabServer {
         // that presence still has to be withdrawn.
         presenceId: before?.presenceId,
         backlog: undefined,
+        reads: new Set(),
         unwatch: this.#leadership.onTabGone(tab, () => this.#removeFollower(tab)),
       });
       this.#syncWatched();
@@ -186,6 +189,8 @@ export class TabServer {
     this.#followers.delete(tab);
     this.#tabChannel.disconnect(tab);
     this.#syncWatched();
+    // This fails only if the store has ended, and with it the read.
+    for (const readId of follower.reads) this.#host.call({ call: 'abortRead', readId }).catch(() => {});
     // A reloaded tab continues under the same presence id. Then the presence must not be withdrawn.
     const isIdInUse = [...this.#followers.values()].some(({ presenceId }) => presenceId === follower.presenceId);
     if (follower.presenceId !== undefined && !isIdInUse)
@@ -195,7 +200,9 @@ export class TabServer {
 
   #execute(tab: TabId, follower: JoinedTab, id: number, request: ForwardedRequest): void {
     if (this.#isClosing) return;
+    if (request.call === 'readChunk') follower.reads.add(request.readId);
     const respond = (message: LeaderMessage) => {
+      if (request.call === 'readChunk') follower.reads.delete(request.readId);
       if (this.#followers.get(tab) !== follower) return;
       // After the reply to a write, the tab must not show an older size or status.
       for (const event of follower.backlog?.takeSizeAndStatus() ?? []) this.#sendEvent(follower, event);
