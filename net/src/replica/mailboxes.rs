@@ -12,7 +12,7 @@ use gossipstore_core::{
 use super::{Phase, SharedReplica, State};
 use crate::{
     relay_view::{Expected, MailboxReport, ReportsChange},
-    status::{MailboxState, MailboxStatus},
+    status::{MailboxState, MailboxStatus, saving},
 };
 
 impl SharedReplica {
@@ -107,10 +107,8 @@ impl State {
         usize::try_from(self.copied().map(missing).fold(0, u64::saturating_add)).unwrap_or(usize::MAX)
     }
 
-    /// Iterates over the own authors, each with the number of its events that a mailbox holds.
-    ///
-    /// Until a mailbox has been read, it is the number that a mailbox or a member has ever
-    /// confirmed. So it is after a removal, when mailboxes show this device nothing.
+    /// Iterates over the own authors, each with the number of its events that have a copy. After a
+    /// removal, mailboxes show this device nothing, so their lists do not count.
     fn copied(&self) -> impl Iterator<Item = (AuthorId, u64)> {
         let is_shown = self.roster.rights() != Rights::Removed;
         let lists = self.relays.listed().filter(move |_| is_shown);
@@ -119,8 +117,8 @@ impl State {
             .own_authors()
             .iter()
             .map(move |(author, delivery)| {
-                let stored = lists.clone().map(|stored| stored.get(&author)).max();
-                (author, stored.unwrap_or(delivery.confirmed))
+                let listed = lists.clone().map(|stored| stored.get(&author));
+                (author, saving::copied(listed, delivery.confirmed))
             })
     }
 }

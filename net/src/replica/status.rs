@@ -15,7 +15,7 @@ use crate::{
     member_list::MemberRole,
     replica::events::WatchedPrefixes,
     status,
-    status::{Access, PeerStatus, Refusals, Status, StorageStatus, SyncState, TabRole},
+    status::{Access, PeerStatus, Refusals, Status, StorageStatus, SyncState, TabRole, saving::OwnWrites},
     storage::MaybeSync,
 };
 
@@ -144,17 +144,17 @@ impl State {
             relays,
             mailboxes,
             files,
-            pending: self
-                .replica
-                .pending()
-                .max(self.uncopied_count())
-                .saturating_add(self.roster.has_unsent_change().into()),
+            pending: 0,
             refused: Refusals {
                 transactions: self.replica.dropped_txns(),
                 presences: self.replica.presences().rejected(),
                 ..self.links.refused()
             },
         };
-        status.with_sync(self.disk.problem().is_some())
+        status.with_sync(OwnWrites {
+            uncopied: self.uncopied_count(),
+            has_unsent_change: self.roster.has_unsent_change(),
+            is_storage_failing: self.disk.problem().is_some(),
+        })
     }
 }

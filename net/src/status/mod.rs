@@ -6,6 +6,7 @@
 mod access;
 mod reach;
 mod refusals;
+pub(crate) mod saving;
 
 use gossipstore_core::{files::Catalog, sync::Progress};
 use libp2p::PeerId;
@@ -405,54 +406,6 @@ pub enum RelayState {
     Connected,
     /// The last attempt failed. The node retries automatically.
     Waiting,
-}
-
-impl Status {
-    /// Returns the status with the [`Self::sync`] that follows from its other fields, and with the
-    /// files added to [`Self::pending`]. `is_storage_failing`: whether the disk refuses writes.
-    pub(crate) fn with_sync(self, is_storage_failing: bool) -> Self {
-        let has_mailbox = |state| self.mailboxes.iter().any(|mailbox| mailbox.state == state);
-        let is_reachable = |mailbox: &&MailboxStatus| {
-            match self.relays.iter().find(|relay| relay.address == mailbox.relay) {
-                // A late ping shows a dead line sooner than the timeout of a request does.
-                Some(relay) if relay.unresponsive => false,
-                // If only HTTP fails, the mailbox is blocked, and the device is not offline.
-                Some(relay) if relay.state == RelayState::Connected => true,
-                _ => mailbox.reach.is_reachable(),
-            }
-        };
-        let mut reachable = self.mailboxes.iter().filter(is_reachable);
-        // Nobody takes the writes of a reader, and nobody gets writes from one.
-        let mut writers = self
-            .peers
-            .iter()
-            .filter(|peer| peer.role >= MemberRole::Writer && self.access.is_writer());
-        let is_copied = self.pending == 0 || self.storage.unsaved == 0 && writers.clone().any(|peer| peer.in_sync);
-        let is_saving = |mailbox: &MailboxStatus| match mailbox.state {
-            MailboxState::Saved => self.files.pending > 0 || self.storage.unsaved > 0 && !is_storage_failing,
-            state => state == MailboxState::Saving,
-        };
-        let sync = if is_copied && self.files.pending == 0 {
-            match self.network {
-                _ if self.arrived => SyncState::Saved,
-                Network::Offline => SyncState::Offline,
-                _ if self.access.is_reader() || self.access == Access::Joining => SyncState::Checking,
-                _ => SyncState::Offline,
-            }
-        } else if self.writes_rejected || is_copied && self.files.problem.is_some() {
-            SyncState::Blocked
-        } else if !is_copied && writers.any(|peer| !peer.unresponsive) || reachable.clone().any(is_saving) {
-            SyncState::Saving
-        } else if self.network == Network::Connecting || has_mailbox(MailboxState::Reading) {
-            SyncState::Checking
-        } else if is_storage_failing || reachable.next().is_some() {
-            SyncState::Blocked
-        } else {
-            SyncState::Offline
-        };
-        let pending = self.pending.saturating_add(self.files.pending);
-        Self { sync, pending, ..self }
-    }
 }
 
 /// Returns the best path among those to the linked peers, or else the state of the relays and

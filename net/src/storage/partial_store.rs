@@ -13,7 +13,10 @@ use crate::{
     error::{OpenError, damaged},
     member_list::MemberList,
     status,
-    status::{Access, FilesStatus, Refusals, RelayStatus, Status, StorageKind, StorageStatus, SyncState, TabRole},
+    status::{
+        Access, FilesStatus, Refusals, RelayStatus, Status, StorageKind, StorageStatus, SyncState, TabRole,
+        saving::OwnWrites,
+    },
     storage::{Record, StorageReader},
 };
 
@@ -124,9 +127,12 @@ impl PartialStore {
             relays: self.relays.clone(),
             mailboxes: Vec::new(),
             files: self.files.clone(),
-            pending: usize::try_from(self.unconfirmed).unwrap_or(usize::MAX),
+            pending: 0,
             refused: Refusals::default(),
         };
-        status.with_sync(false)
+        status.with_sync(OwnWrites {
+            uncopied: usize::try_from(self.unconfirmed).unwrap_or(usize::MAX),
+            ..OwnWrites::default()
+        })
     }
 }
