@@ -312,7 +312,7 @@ impl Member {
         let synced = async {
             tokio::select! {
                 saved = with_mailbox => saved,
-                synced = self.wait_until(|status| writers(status).any(|peer| peer.in_sync) || shut_out(status).is_some()) => synced,
+                synced = self.wait_until(|status| is_synced_with_writer(status) || shut_out(status).is_some()) => synced,
             }
         };
         tokio::time::timeout(timeout, synced).await.map_err(|_| {
@@ -395,6 +395,12 @@ fn open_private_file(path: &Path) -> io::Result<File> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     options.create(true).write(true).truncate(false).open(path)
+}
+
+/// Returns whether a writer holds the same data. One in memory cannot stand in for a mailbox.
+fn is_synced_with_writer(status: &Status) -> bool {
+    let needs_copy = !status.mailboxes.is_empty() && status.pending > status.files.pending;
+    writers(status).any(|peer| peer.in_sync && !(needs_copy && peer.in_memory))
 }
 
 /// Returns whether a mailbox has all writes. Files have a wait of their own.

@@ -159,7 +159,7 @@ fn name(input: &Input) -> &'static str {
         | Input::ValuesNotFound => "storage",
         Input::SetPresence { .. } | Input::RestorePresences { .. } => "presence",
         Input::Replay { .. } | Input::Backlog { .. } | Input::DeclineBacklogs { .. } => "replay",
-        Input::Mailbox { .. } | Input::Uploaded { .. } | Input::CopiesLost => "mailbox",
+        Input::Mailbox { .. } | Input::Uploaded { .. } | Input::CopiesLost | Input::IgnoreCopies { .. } => "mailbox",
         Input::AwaitValues { .. } => "await",
         Input::SetRights(_)
         | Input::WriterRemoved

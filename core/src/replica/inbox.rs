@@ -1,6 +1,6 @@
 //! The inputs that wait for their turn, and the facts that overtake them.
 
-use alloc::collections::VecDeque;
+use alloc::{collections::VecDeque, vec::Vec};
 
 use super::{Input, peers::link::PeerKind};
 use crate::{id::Peer, ordered::OrderedMap};
@@ -20,6 +20,8 @@ pub(super) struct Inbox {
     connected: OrderedMap<Peer, PeerKind>,
     /// See [`Input::Mailbox`].
     pub(super) has_mailbox: bool,
+    /// See [`Input::IgnoreCopies`].
+    pub(super) ignored_copies: Vec<Peer>,
 }
 
 impl Inbox {

@@ -151,6 +151,12 @@ pub enum Input {
         /// Whether at least one mailbox accepts uploads.
         is_reachable: bool,
     },
+    /// Names all peers that confirm no own event by being in sync, because their data ends with
+    /// their process.
+    IgnoreCopies {
+        /// The peers, which need not be connected yet.
+        peers: Vec<Peer>,
+    },
     /// Reports the events that a mailbox holds. The storage remembers which own events are among
     /// them, so that a later opening knows it without a network.
     Uploaded {

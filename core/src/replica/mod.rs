@@ -206,6 +206,7 @@ impl Replica {
             Input::StorageRecovered => self.durability.on_recovered(),
             Input::FinishStep => self.finish_step(now),
             Input::Mailbox { is_reachable } => self.inbox.has_mailbox = is_reachable,
+            Input::IgnoreCopies { peers } => self.inbox.ignored_copies = peers,
             Input::ValuesPersisted { dots } => self.on_values_persisted(&dots),
             Input::AwaitValues { dots } => self.await_values(&dots, now),
             Input::Loaded { peer, values } => self.on_loaded(peer, values, now),
@@ -309,6 +310,7 @@ impl Replica {
                 | Input::StorageRecovered
                 | Input::FinishStep
                 | Input::Mailbox { .. }
+                | Input::IgnoreCopies { .. }
                 | Input::ValuesPersisted { .. }
                 | Input::AwaitValues { .. }
                 | Input::Loaded { .. }

@@ -27,6 +27,10 @@ impl<'a> FileFrame<'a> {
     /// The length of each piece of a part but the last, in bytes.
     pub const PIECE_BYTES: usize = 60 * 1024;
 
+    /// Says that the sender keeps the store only in memory. It is a MISSING that answers no FETCH,
+    /// so a device that does not know it ignores it.
+    pub const IN_MEMORY: Self = Self::Missing(FileId([0; 16]), 0);
+
     /// Returns the frames that carry a part: at least one.
     pub fn pieces(id: FileId, part: u32, bytes: &'a [u8]) -> impl Iterator<Item = Self> {
         (0..bytes.len().max(1)).step_by(Self::PIECE_BYTES).map(move |offset| {

@@ -303,12 +303,12 @@ impl FileState {
         }
     }
 
-    /// Handles a member's frame. A member's copy counts only if the store has no mailboxes.
+    /// Handles a member's frame. `is_copy`: whether a file that it holds counts as saved.
     pub(crate) fn on_frame(
         &mut self,
         peer: Peer,
         frame: FileFrame<'_>,
-        has_mailboxes: bool,
+        is_copy: bool,
         now: Timestamp,
     ) -> Option<Response> {
         match frame {
@@ -326,7 +326,7 @@ impl FileState {
                     .on_piece((id, part), offset, bytes, now)
             }
             FileFrame::Missing(id, part) => self.exchange.existing_fetches(peer)?.on_missing((id, part)),
-            FileFrame::Held(id) if !has_mailboxes => {
+            FileFrame::Held(id) if is_copy => {
                 self.catalog.on_held(id);
                 self.notify();
                 self.effects.changes_status = true;

@@ -44,6 +44,11 @@ impl DiskState {
         self.storage.is_some()
     }
 
+    /// Returns whether the data ends with this process.
+    pub(crate) fn is_in_memory(&self) -> bool {
+        self.kind() == StorageKind::Memory
+    }
+
     pub(super) fn kind(&self) -> StorageKind {
         self.storage.as_ref().map_or(StorageKind::Memory, |(kind, _)| *kind)
     }

@@ -97,10 +97,8 @@ impl SharedReplica {
 
 impl State {
     pub(super) fn on_file_frame(&mut self, peer: Peer, frame: FileFrame<'_>) {
-        match self
-            .files
-            .on_frame(peer, frame, self.relays.has_mailboxes(), self.clock.now())
-        {
+        let is_copy = !self.relays.has_mailboxes() && !self.links.is_copy_ignored(peer);
+        match self.files.on_frame(peer, frame, is_copy, self.clock.now()) {
             Some(Response::Missing(id, part)) => self.send(peer, FileFrame::Missing(id, part).encode()),
             Some(Response::Violation) => self.links.record_violation(peer),
             None => {}

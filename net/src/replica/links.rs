@@ -29,6 +29,8 @@ pub(crate) struct Links {
     seen_by_locals: SeenCache,
     /// The peer whose frame or message left the replica with unfinished work.
     work_source: Option<Peer>,
+    /// The last result of [`Self::update_ignored_copies`].
+    ignored_copies: Vec<Peer>,
     for_driver: DriverWork,
     refused: Refusals,
     effects: Effects,
@@ -71,6 +73,8 @@ impl PathReport {
 pub(crate) struct LinkedPeer {
     pub(super) id: PeerId,
     pub(super) report: PathReport,
+    /// Whether it has said that it keeps the store only in memory.
+    pub(super) is_in_memory: bool,
     pub(crate) bytes_in: u64,
     pub(crate) bytes_out: u64,
 }
@@ -80,6 +84,7 @@ impl LinkedPeer {
         Self {
             id,
             report,
+            is_in_memory: false,
             bytes_in: 0,
             bytes_out: 0,
         }
@@ -147,6 +152,26 @@ impl Links {
             linked.bytes_in += received as u64;
             linked.bytes_out += sent as u64;
         }
+    }
+
+    pub(super) fn set_in_memory(&mut self, peer: Peer) {
+        if let Some(linked) = self.get_mut(peer) {
+            linked.is_in_memory = true;
+        }
+    }
+
+    /// Returns the linked members whose copies do not count, if they have changed.
+    pub(super) fn update_ignored_copies(&mut self, counts_memory: bool) -> Option<Vec<Peer>> {
+        let ignored = self
+            .peers
+            .iter()
+            .filter(|(_, linked)| linked.is_in_memory && !counts_memory);
+        let ignored = Vec::from_iter(ignored.map(|(peer, _)| *peer));
+        (mem::replace(&mut self.ignored_copies, ignored) != self.ignored_copies).then(|| self.ignored_copies.clone())
+    }
+
+    pub(super) fn is_copy_ignored(&self, peer: Peer) -> bool {
+        self.ignored_copies.contains(&peer)
     }
 
     pub(super) fn refused(&self) -> Refusals {

@@ -47,6 +47,11 @@ impl LocalConnection {
         let credential = |store: &SharedReplica| store.read_roster(|roster, _| roster.keys().credential());
         let to_other = LocalEnd::open(one, None, credential(other))?;
         let to_one = LocalEnd::open(other, None, credential(one)).inspect_err(|_| to_other.close(false))?;
+        for (end, peer_store) in [(to_other, other), (to_one, one)] {
+            if peer_store.with_disk(|disk, _| disk.is_in_memory()) {
+                end.store.lock().links.set_in_memory(end.peer);
+            }
+        }
         // Members are linked when this returns.
         let pass = |source: LocalEnd<'_>, target: LocalEnd<'_>| {
             let frames = std::iter::from_fn(|| source.take_log_frame());

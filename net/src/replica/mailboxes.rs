@@ -26,6 +26,7 @@ impl SharedReplica {
             ReportsChange::Details => {}
             ReportsChange::Reachable => state.files.on_sources_changed(),
         }
+        state.update_ignored_copies();
         state.drain_roster();
     }
 

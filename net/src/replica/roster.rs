@@ -7,11 +7,11 @@ use gossipstore_core::{
     replica::{Event, Input, Replica},
     roster::{Envelope, EnvelopeError, Roster, RosterOutput},
     time::Timestamp,
-    wire::{Gossip, Message, WireError},
+    wire::{FileFrame, Gossip, Message, WireError},
 };
 
 use super::{Outgoing, Phase, SharedReplica, State, events::NodeEvent, trace::MessageDirection};
-use crate::error::StoreError;
+use crate::{error::StoreError, status::saving};
 
 impl SharedReplica {
     /// Calls `read` with the roster and the time.
@@ -121,6 +121,11 @@ impl State {
         if !matches!(message, Ok(Message::Sync(_) | Message::Present(_))) {
             self.trace(peer, MessageDirection::Received, frame);
         }
+        // It arrives before the link is authorized, when the roster would drop it.
+        if matches!(message, Ok(Message::File(frame)) if frame == FileFrame::IN_MEMORY) {
+            self.links.set_in_memory(peer);
+            return self.update_ignored_copies();
+        }
         match message.map(|message| self.roster.receive(peer, message, self.clock.now())) {
             Ok(Some(frame)) => self.on_file_frame(peer, frame),
             Ok(None) => self.drain_roster(),
@@ -179,6 +184,14 @@ impl State {
         self.roster.peer_role(peer) >= Some(Role::Writer)
     }
 
+    /// Tells the replica which members confirm none of its writes.
+    pub(super) fn update_ignored_copies(&mut self) {
+        let counts_memory = saving::counts_memory(self.disk.kind(), self.relays.has_mailboxes());
+        if let Some(peers) = self.links.update_ignored_copies(counts_memory) {
+            self.feed_replica(Input::IgnoreCopies { peers });
+        }
+    }
+
     /// Follows the authorization of a link, and its end.
     fn update_peers(&mut self, input: &Input) {
         match input {
@@ -186,6 +199,7 @@ impl State {
             Input::PeerDown { peer } | Input::PeerLeft { peer } => self.links.revoke(*peer, self.clock.now()),
             _ => return,
         }
+        self.update_ignored_copies();
         self.waiters.members.notify();
         self.subscribers.notify(&NodeEvent::StatusChanged);
     }

@@ -127,6 +127,7 @@ impl State {
                         .map(|rtt| (rtt.as_secs_f64() * 10_000.0).round() / 10.0),
                     unresponsive: linked.report.is_unresponsive,
                     in_sync: self.replica.in_sync(*peer) == Some(true),
+                    in_memory: linked.is_in_memory,
                     bytes_in: linked.bytes_in,
                     bytes_out: linked.bytes_out,
                 })

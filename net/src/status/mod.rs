@@ -25,10 +25,11 @@ use crate::member_list::MemberRole;
 #[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// Whether the work on this device is saved. `saved`: a mailbox or another member has stored
+    /// Whether the work on this device is saved. `saved`: a mailbox or another writer's disk has
     /// all of it. `saving`: some is on the way. `checking`: the first contact will tell. `offline`:
-    /// some exists only here, and nobody can be reached. `blocked`: some exists only here, and the
-    /// disk or the mailboxes refuse it; see `storage.problem`, `mailboxes` and `files.problem`.
+    /// some is stored only here, and nobody who would store it can be reached. `blocked`: some is
+    /// stored only here, and the disk or the mailboxes refuse it; see `storage.problem`,
+    /// `mailboxes` and `files.problem`.
     pub sync: SyncState,
     /// Whether this device has created the store, or has ever completed a sync with a writer or a
     /// mailbox. Until then an empty result says nothing, and `sync` is never `saved`. Always true
@@ -190,6 +191,11 @@ pub struct PeerStatus {
     pub unresponsive: bool,
     /// Whether the member is known to hold the same data, and neither side has values to fetch.
     pub in_sync: bool,
+    /// Whether it keeps the store only in memory. It then counts as no copy of the data, unless
+    /// this device is in memory, too, and has no mailbox.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(target_arch = "wasm32", tsify(optional, type = "true"))]
+    pub in_memory: bool,
     /// Bytes of session frames and gossip messages received over this link, without protocol
     /// overhead.
     pub bytes_in: u64,

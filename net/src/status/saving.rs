@@ -1,7 +1,8 @@
 //! The rule for `saved`: [`Status::sync`] and [`Status::pending`] as a function of reports.
 
 use super::{
-    Access, FilesStatus, MailboxState, MailboxStatus, Network, PeerStatus, RelayState, RelayStatus, Status, SyncState,
+    Access, FilesStatus, MailboxState, MailboxStatus, Network, PeerStatus, RelayState, RelayStatus, Status,
+    StorageKind, SyncState,
 };
 use crate::member_list::MemberRole;
 
@@ -21,6 +22,7 @@ impl Status {
         let reports = Reports {
             own,
             undurable: self.storage.unsaved,
+            storage: self.storage.kind,
             access: self.access,
             has_arrived: self.arrived,
             are_writes_rejected: self.writes_rejected,
@@ -41,11 +43,18 @@ pub(crate) fn copied(listed: impl Iterator<Item = u64>, confirmed: u64) -> u64 {
     listed.max().unwrap_or(confirmed)
 }
 
+/// Returns whether a member in memory counts as a copy: only where nothing outlasts its process
+/// anyway, as in a test.
+pub(crate) fn counts_memory(own_storage: StorageKind, has_mailboxes: bool) -> bool {
+    own_storage == StorageKind::Memory && !has_mailboxes
+}
+
 /// All that the rule depends on.
 struct Reports<'a> {
     own: OwnWrites,
     /// The number of writes that are not on the own disk yet.
     undurable: usize,
+    storage: StorageKind,
     access: Access,
     has_arrived: bool,
     are_writes_rejected: bool,
@@ -98,9 +107,12 @@ impl Reports<'_> {
     /// Iterates over the linked members whose copy counts. Nobody takes the writes of a reader, and
     /// nobody gets writes from one.
     fn holders(&self) -> impl Iterator<Item = &PeerStatus> {
-        self.peers
+        let counts_memory = counts_memory(self.storage, !self.mailboxes.is_empty());
+        let writers = self
+            .peers
             .iter()
-            .filter(|peer| peer.role >= MemberRole::Writer && self.access.is_writer())
+            .filter(|peer| peer.role >= MemberRole::Writer && self.access.is_writer());
+        writers.filter(move |peer| counts_memory || !peer.in_memory)
     }
 
     fn is_reachable(&self, mailbox: &MailboxStatus) -> bool {

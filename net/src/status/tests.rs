@@ -96,6 +96,7 @@ fn serializes_with_the_names_of_the_typescript_api() {
             relayed_because: None,
             rtt_ms: None,
             in_sync: true,
+            in_memory: false,
             bytes_in: 1,
             bytes_out: 2,
         }],

@@ -7,7 +7,10 @@ import type { Status } from '../hosts/requests/status.js';
 import { accessErrors, isShutOut } from './access.js';
 
 export interface SyncedOptions {
-  /** How many other writers must hold the same data. Default: one writer, or else a mailbox. */
+  /**
+   * How many other writers must hold the same data. Default: one writer, or else a mailbox. If that
+   * writer is in memory, a mailbox must have the writes of this device, too.
+   */
   peers?: number | undefined;
   /** Aborting it ends the wait, which throws the signal's reason. */
   signal?: AbortSignal | undefined;
@@ -80,7 +83,10 @@ function isSynced(status: Status, minPeers: number | undefined): boolean {
   const peers = status.peers.filter(({ role }) => role !== 'reader');
   // Members fetch a file only when they read it, so its copy is the mailbox's.
   if ((files.pending > 0 || files.checking) && mailboxes.length > 0) return false;
-  if (peers.filter(({ inSync, unresponsive }) => inSync && !unresponsive).length >= (minPeers ?? 1)) return true;
+  const synced = peers.filter(({ inSync, unresponsive }) => inSync && !unresponsive);
+  // A member in memory is no copy, so it cannot stand in for a mailbox.
+  const needsMailbox = mailboxes.length > 0 && pending > 0 && synced.every(({ inMemory }) => inMemory);
+  if (minPeers === undefined ? synced.length > 0 && !needsMailbox : synced.length >= minPeers) return true;
   // A linked member may have newer data than a mailbox, and so may a mailbox that is not read yet.
   if (minPeers !== undefined || peers.length > 0 || (access === 'reader' && pending > 0)) return false;
   // A mailbox with `missingFiles` has all writes, and the files of others are no reason to wait.

@@ -59,13 +59,13 @@ impl Replica {
         });
     }
 
-    /// Records that all own events are stored elsewhere, if a writer is in sync.
+    /// Records that all own events are stored elsewhere, if a writer that keeps them is in sync.
     pub(super) fn confirm_by_members(&mut self) {
         let mut members = self
             .inbox
             .connected()
             .iter()
-            .filter(|(_, kind)| **kind == PeerKind::Writer);
+            .filter(|(peer, kind)| **kind == PeerKind::Writer && !self.inbox.ignored_copies.contains(peer));
         if self.unconfirmed() > 0 && members.any(|(peer, _)| self.in_sync(*peer) == Some(true)) {
             self.mark_confirmed(&self.snapshot());
         }

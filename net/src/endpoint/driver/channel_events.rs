@@ -5,7 +5,7 @@ use gossipstore_core::{
     replica::Input,
     roster::{Envelope, EnvelopeError},
     time::Timestamp,
-    wire::{Message, WireError},
+    wire::{FileFrame, Message, WireError},
 };
 use libp2p::PeerId;
 use web_time::Instant;
@@ -66,6 +66,9 @@ impl Driver {
             .read_roster(|roster, _| [identity::encode(roster, &local), roster.greeting()])
         {
             self.send_to(peer, &frame, connections);
+        }
+        if self.replica.with_disk(|disk, _| disk.is_in_memory()) {
+            self.send_to(peer, &FileFrame::IN_MEMORY.encode(), connections);
         }
         if connections.introductions.contains(&member) {
             self.introduce_members(connections);

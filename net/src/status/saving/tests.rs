@@ -16,6 +16,7 @@ enum Fact {
     Rejected,
     NotArrived,
     Own(Access),
+    NoDisk,
     Connecting,
     /// A connected relay with a mailbox in this state.
     Mailbox(MailboxState),
@@ -26,6 +27,7 @@ enum Fact {
     /// These describe the member before them.
     Behind,
     Unresponsive,
+    InMemory,
 }
 
 const FULL: Fact = Mailbox(MailboxState::Waiting);
@@ -61,6 +63,14 @@ const TABLE: &[(&[Fact], SyncState, usize)] = &[
     (&[Uncopied, Writer, Behind, Unresponsive], Offline, 1),
     (&[Uncopied, Reader], Offline, 1),
     (&[Uncopied, Own(Access::Reader), Writer], Offline, 1),
+    // Members in memory.
+    (&[Uncopied, Writer, InMemory], Offline, 1),
+    (&[Uncopied, FULL, Writer, InMemory], Blocked, 1),
+    (&[Uncopied, FULL, Writer, InMemory, Writer], Saved, 1),
+    (&[Uncopied, Mailbox(MailboxState::Saving), Writer, InMemory], Saving, 1),
+    (&[Uncopied, NoDisk, Writer, InMemory], Saved, 1),
+    (&[Uncopied, NoDisk, FULL, Writer, InMemory], Blocked, 1),
+    (&[Uncopied, NoDisk, UnreachableMailbox, Writer, InMemory], Offline, 1),
     // Files.
     (&[File, Mailbox(MailboxState::Saved)], Saving, 1),
     (&[File, Writer], Offline, 1),
@@ -86,6 +96,7 @@ fn evaluate(facts: &[Fact]) -> (SyncState, usize) {
     let mut reports = Reports {
         own: OwnWrites::default(),
         undurable: 0,
+        storage: StorageKind::File,
         access: Access::Writer,
         has_arrived: true,
         are_writes_rejected: false,
@@ -114,6 +125,7 @@ fn evaluate(facts: &[Fact]) -> (SyncState, usize) {
             Rejected => reports.are_writes_rejected = true,
             NotArrived => reports.has_arrived = false,
             Own(access) => reports.access = access,
+            NoDisk => reports.storage = StorageKind::Memory,
             Connecting => reports.network = Network::Connecting,
             Mailbox(state) => {
                 reports.network = Network::Relayed;
@@ -134,6 +146,7 @@ fn evaluate(facts: &[Fact]) -> (SyncState, usize) {
             Writer => peers.push(peer(MemberRole::Writer)),
             Reader => peers.push(peer(MemberRole::Reader)),
             Behind => peers.last_mut().unwrap().in_sync = false,
+            InMemory => peers.last_mut().unwrap().in_memory = true,
             Unresponsive => peers.last_mut().unwrap().unresponsive = true,
         }
     }
@@ -168,6 +181,7 @@ fn peer(role: MemberRole) -> PeerStatus {
         rtt_ms: None,
         unresponsive: false,
         in_sync: true,
+        in_memory: false,
         bytes_in: 0,
         bytes_out: 0,
     }

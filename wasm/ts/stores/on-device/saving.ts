@@ -79,13 +79,14 @@ export async function whyStalled(
 }
 
 /**
- * Returns whether somebody has all of a store now: a mailbox, or without mailboxes a linked writer.
- * An earlier confirmation does not count, because its holder may have lost or deleted the data.
+ * Returns whether somebody has all of a store now: a mailbox, or without mailboxes a linked writer
+ * with a disk. An earlier confirmation does not count, because its holder may have lost the data.
  */
 export function hasCurrentCopy(status: Status): boolean {
   const { access, mailboxes, peers } = status;
   if (mailboxes.length > 0) return isInMailbox(status);
-  const isHeld = peers.some(({ role, inSync, unresponsive }) => role !== 'reader' && inSync && !unresponsive);
+  const holders = peers.filter(({ role, inMemory }) => role !== 'reader' && (!inMemory || isForTests(status)));
+  const isHeld = holders.some(({ inSync, unresponsive }) => inSync && !unresponsive);
   return hasCopy(status) && !isBusy(status) && (isHeld || access === 'reader' || isShutOut(access));
 }
 
@@ -93,14 +94,19 @@ export function hasCurrentCopy(status: Status): boolean {
  * Returns whether a mailbox that was read since the opening has all that this device has. The word
  * of another device does not count: it may delete its copy at the same time.
  */
-export function isInMailbox({ pending, access, mailboxes, relays, storage }: Status): boolean {
-  // A store for tests keeps nothing anyway.
-  if (relays.length === 0 && storage.kind === 'memory') return true;
+export function isInMailbox(status: Status): boolean {
+  const { pending, access, mailboxes } = status;
+  if (isForTests(status)) return true;
   // Until a mailbox is read, `pending` also counts the word of a device.
   if (pending > 0 || access === 'signed-out') return false;
   if (!mailboxes.every(({ state }) => state === 'saved' || state === 'waiting')) return false;
   // Writes of others may be only here, too, after a relay has lost them.
   return access === 'reader' || isShutOut(access) || mailboxes.some(({ state }) => state === 'saved');
+}
+
+/** Returns whether a store keeps nothing anyway. */
+function isForTests({ relays, storage }: Status): boolean {
+  return relays.length === 0 && storage.kind === 'memory';
 }
 
 /** Returns whether writes are on their way, or a mailbox is about to tell what it has. */
