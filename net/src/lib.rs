@@ -10,7 +10,7 @@
 //! | `node` | the event loop of one store, which joins the replica, the storage and the clock |
 //! | `endpoint` | the swarm that the stores of a page or process share, and a driver for each |
 //! | `replica` | the replica behind its lock, its subscribers, and the import of files |
-//! | `file_state`, `relay_view`, `relay_clock` | parts of the state behind that lock, which know no other part |
+//! | `file_state`, `relay_view`, `relay_clock`, `sync_history` | parts of the state behind that lock, which know no other part |
 //! | `administration` | invitations and changes of roles, for callers |
 //! | `account` | the list of a person's stores, and the first step of a lock-out |
 //! | [`storage`] | the storage interface, loading a store from it, and writing to it |
@@ -66,6 +66,7 @@ mod runtime;
 mod secrets;
 mod status;
 pub mod storage;
+mod sync_history;
 mod transport;
 mod validated_options;
 
@@ -100,8 +101,8 @@ pub use replica::{
 pub use rescue::rescue;
 pub use runtime::{environment::Environment, simulated_system::SimulatedSystem, yield_now::YieldNow};
 pub use status::{
-    Access, FilesStatus, InvitationRefusal, MailboxState, MailboxStatus, Network, PeerPath, PeerStatus, Refusals,
-    RelayState, RelayStatus, Status, StorageKind, StorageStatus, SyncProgress, SyncState, TabRole,
+    Access, Confirmation, FilesStatus, InvitationRefusal, MailboxState, MailboxStatus, Network, PeerPath, PeerStatus,
+    Refusals, RelayState, RelayStatus, Status, StorageKind, StorageStatus, SyncProgress, SyncState, TabRole,
 };
 pub use storage::{
     partial_store::PartialStore,

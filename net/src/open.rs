@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use futures::{FutureExt as _, future::select};
+use futures::{
+    FutureExt as _,
+    future::{join, select},
+};
 use gossipstore_core::{
     disk::{DiskReader, PreviewVersion, Sizes, StoragePlanner, StoredMembership},
     files::Catalog,
     id::{Dot, StoreId},
     membership::Secret,
-    replica::{Input, Opened, Opener, Replica},
+    replica::{Opened, Opener, Replica},
     time::Timestamp,
 };
 
@@ -27,7 +30,7 @@ use crate::{
         SealedStorage, Storage, loading::Loading, partial_store::PartialStore, takeover::take_over,
         writer::StorageWriter,
     },
-    transport::address,
+    sync_history::{Imported, SyncRecord},
     validated_options::ValidatedOptions,
 };
 
@@ -107,7 +110,7 @@ pub struct Summary {
 }
 
 /// Reads the state of the store with this name, without writing. It loads the data only if
-/// there are unsent files.
+/// there are unsent files, or if the last opening has ended while it changed the relays.
 /// Returns `None` if the storage is empty.
 ///
 /// # Errors
@@ -122,19 +125,25 @@ pub async fn summarize(name: &str, mut storage: Box<dyn Storage>) -> Result<Opti
         mut catalog,
         validated,
         mut writer,
+        history,
         ..
     } = Opening::read_journal(Options::new(name), membership, storage).await?;
-    let events = usize::try_from(loading.opening().unconfirmed()).unwrap_or(usize::MAX);
+    let mut events = loading.opening().unconfirmed();
     let mut others = usize::from(validated.roster.has_unsent_change());
     // Only the entries tell which files are still in use.
-    if (catalog.is_damaged() || catalog.unsent().next().is_some())
+    if (history.has_left_relay || catalog.is_damaged() || catalog.unsent().next().is_some())
         && let Some(Opened { replica, .. }) = loading.finish(writer.storage()).await?
     {
         catalog.rebuild(replica.store().files().map(|entry| entry.file), Timestamp::default());
+        if history.has_left_relay {
+            let own = replica.store().own_authors().iter();
+            events = own.map(|(author, _)| replica.vector().get(&author)).sum();
+            catalog.on_mailboxes_erased();
+        }
         others += catalog.unsent().filter(|(id, _)| replica.store().refers_to(id)).count();
     }
     Ok(Some(Summary {
-        pending: events.saturating_add(others),
+        pending: usize::try_from(events).unwrap_or(usize::MAX).saturating_add(others),
         relays,
     }))
 }
@@ -151,8 +160,7 @@ pub struct Opening {
     loading: Loading,
     catalog: Catalog,
     is_new: bool,
-    /// Whether other relays replace one that the store was last opened with.
-    has_left_relay: bool,
+    history: SyncRecord,
 }
 
 impl std::fmt::Debug for Opening {
@@ -181,15 +189,14 @@ impl Opening {
         }
         let (membership, before) = secrets::load_or_create(&options, &mut *storage).await?;
         let relays = &membership.membership.relays;
-        // An opening without relays has forgotten the earlier ones, but not their confirmations.
-        let has_left =
-            |former: &[String]| former.is_empty() || former.iter().any(|relay| !address::is_listed(relays, relay));
-        let has_left_relay = !relays.is_empty() && before.as_ref().is_some_and(|before| has_left(&before.relays));
-        Ok(Self {
-            is_new: is_new || before.is_none(),
-            has_left_relay,
-            ..Self::read_journal(options, membership, storage).await?
-        })
+        let has_left_relay = before
+            .as_ref()
+            .is_some_and(|before| secrets::has_left_relay(&before.relays, relays));
+        let mut opening = Self::read_journal(options, membership, storage).await?;
+        opening.is_new = is_new || before.is_none();
+        // A full disk may have refused the record.
+        opening.history.has_left_relay |= has_left_relay;
+        Ok(opening)
     }
 
     async fn read_journal(
@@ -210,7 +217,9 @@ impl Opening {
             clock.now(),
             DiskReader::new(validated.disk_id, sizes),
         );
-        let mut loading = Loading::begin(writer.storage(), opener).await?;
+        let reader = writer.storage().reader();
+        let (loading, history) = join(Loading::begin(writer.storage(), opener), SyncRecord::load(&*reader)).await;
+        let mut loading = loading?;
         Ok(Self {
             validated,
             resume_from,
@@ -220,7 +229,7 @@ impl Opening {
             catalog: loading.take_catalog(),
             loading,
             is_new: false,
-            has_left_relay: false,
+            history: history.map_err(OpenError::Unreachable)?,
         })
     }
 
@@ -237,10 +246,11 @@ impl Opening {
     /// Returns a view that can read single keys before everything is loaded. Returns `None` if
     /// the storage has no commit yet, or if only the loaded store can tell what is unsent.
     pub fn partial_store(&mut self) -> Option<PartialStore> {
-        if self.has_left_relay || self.catalog.is_damaged() {
+        if self.history.has_left_relay || self.catalog.is_damaged() {
             return None;
         }
         let (point_reader, totals) = self.loading.opening().point_reader()?;
+        let digest = self.loading.opening().vector().digest();
         Some(PartialStore {
             store: self.store(),
             me: self.validated.roster.me(),
@@ -249,9 +259,13 @@ impl Opening {
             members: MemberList::of(&self.validated.roster, self.clock.now()),
             point_reader,
             totals,
-            version: PreviewVersion::new(self.loading.opening().vector().digest(), totals),
+            version: PreviewVersion::new(digest, totals),
             hidden_until: self.loading.opening().hidden_until(),
             unconfirmed: self.loading.opening().unconfirmed(),
+            synced_at: self.history.synced_at,
+            confirmation: self
+                .history
+                .confirmation(|| digest, &self.validated.roster.membership().relays),
             backlog: self.loading.opening().backlog(),
             reader: self.writer.storage().reader(),
             kind: self.kind,
@@ -266,7 +280,10 @@ impl Opening {
     /// # Errors
     /// Fails like [`open_stored`].
     pub async fn finish(mut self) -> Result<(Node, Handle), OpenError> {
-        let opened = self.loading.finish(self.writer.storage()).await?;
+        let reader = self.writer.storage().reader();
+        let (opened, imported) = join(self.loading.finish(self.writer.storage()), Imported::load(&*reader)).await;
+        let opened = opened?;
+        let imported = imported.map_err(OpenError::Unreachable)?;
         let totals = opened.as_ref().and_then(|opened| opened.totals).unwrap_or_default();
         let replica = match opened {
             Some(Opened {
@@ -284,11 +301,7 @@ impl Opening {
         self.catalog.rebuild(referenced, self.clock.now());
         let stored = Some((self.writer, self.catalog, totals));
         let (node, handle) = start(self.validated, replica, self.clock, stored);
-        if self.has_left_relay {
-            // That relay may have been the only one to confirm a write or a file. So all count as
-            // unsent until a present mailbox or a member shows them. The new store is not closed.
-            let _ = handle.shared().try_feed(Input::CopiesLost);
-        }
+        handle.shared().restore_history(self.history, imported);
         Ok((node, handle))
     }
 }

@@ -14,6 +14,7 @@ use crate::{
     error::{OpenError, system_error},
     options::Options,
     storage::{Storage, StorageError},
+    sync_history::SyncRecord,
     transport::address,
 };
 
@@ -38,7 +39,17 @@ pub(crate) async fn load_or_create(
         let resolved = resolve(options, found)?;
         let transaction = match &before {
             Some(stored) if *stored == resolved.membership => return Ok((resolved, before)),
-            Some(_) => StoredMembership::replace(&resolved.membership),
+            Some(stored) => {
+                let mut transaction = StoredMembership::replace(&resolved.membership);
+                // In the same transaction, because the process may end before the store has loaded.
+                if has_left_relay(&stored.relays, &resolved.membership.relays) {
+                    let record = SyncRecord::load(&*storage.reader())
+                        .await
+                        .map_err(OpenError::Unreachable)?;
+                    transaction.merge(record.leave_relay());
+                }
+                transaction
+            }
             None => StoredMembership::insert(&resolved.membership, &resolved.roster),
         };
         match storage.write(Arc::new(transaction)).await {
@@ -53,6 +64,12 @@ pub(crate) async fn load_or_create(
         }
     }
     Err(OpenError::StorageUnavailable(StorageError::Superseded))
+}
+
+/// Returns whether other relays replace one that may have confirmed writes. An opening without
+/// relays has forgotten the earlier ones, but not their confirmations.
+pub(crate) fn has_left_relay(former: &[String], relays: &[String]) -> bool {
+    !relays.is_empty() && (former.is_empty() || former.iter().any(|relay| !address::is_listed(relays, relay)))
 }
 
 /// Returns the membership of a stored store, or `None` if the storage is empty.

@@ -40,7 +40,7 @@
 //! 3, text                page        the live entries of the keys from this text to the next page
 //! 4, author, n (8 bytes) body        a value that is too large for a commit or page
 //! 5, id, n (4 bytes)     part        a part of a file
-//! 6, text                list        the packs that a mailbox has listed
+//! 6, text                list        the packs that a mailbox has listed, or the history of syncs
 //! ```
 //!
 //! # Journal and checkpoints

@@ -210,8 +210,9 @@ impl Handle {
         }
     }
 
-    /// Returns the rows of a collection with a value or a file of this device that has no copy yet,
-    /// in the order of their ids. The rule is that of [`Status::pending`](crate::Status::pending).
+    /// Returns the rows of a collection with a value or a file that this device has written or
+    /// imported, and that has no copy yet, in the order of their ids. The rule is that of
+    /// [`Status::pending`](crate::Status::pending).
     pub fn unsent_rows(&self, collection: &str) -> Vec<RowKey> {
         self.replica.unsent_rows(collection)
     }

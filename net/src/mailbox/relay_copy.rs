@@ -521,7 +521,14 @@ impl RelayCopy {
         self.schedule.on_succeeded(step);
         let is_readable = defect.is_none();
         self.refreshes.on_step_ended(is_readable);
-        self.contents = Some(Contents { vector, is_readable });
+        // An upload may end without a request, so it proves nothing about the present.
+        let earlier = self.contents.as_ref().filter(|_| step == Step::Upload);
+        let read_at = earlier.map_or(now, |contents| contents.read_at);
+        self.contents = Some(Contents {
+            vector,
+            is_readable,
+            read_at,
+        });
         let work = &mut self.work;
         if step == Step::Upload || defect.is_some() {
             let lack_of_room = client.visits().log.lacks_room().then_some(NO_ROOM_FOR_LOG);

@@ -8,6 +8,7 @@ use gossipstore_core::{
     mailbox::Packs,
     membership::{LogDigest, OperationId},
     roster::Change,
+    time::Timestamp,
 };
 
 use crate::{
@@ -66,6 +67,8 @@ pub(crate) struct Contents {
     pub(crate) vector: Arc<VersionVector>,
     /// False if this device may lack some of its events, because it cannot read their packs.
     pub(crate) is_readable: bool,
+    /// When the last read has ended.
+    pub(crate) read_at: Timestamp,
 }
 
 impl MailboxReport {

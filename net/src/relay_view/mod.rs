@@ -228,6 +228,13 @@ impl RelayView {
         self.mailboxes.iter().filter_map(MailboxReport::stored)
     }
 
+    /// Iterates over the address and the contents of each mailbox that has been listed.
+    pub(crate) fn contents(&self) -> impl Iterator<Item = (&str, &Contents)> {
+        self.mailboxes
+            .iter()
+            .filter_map(|mailbox| Some((mailbox.relay.as_str(), mailbox.contents.as_ref()?)))
+    }
+
     /// As [`Self::listed`], for the mailboxes that answer.
     pub(crate) fn listed_and_reachable(&self) -> impl Iterator<Item = &VersionVector> {
         self.reports_of_reachable().filter_map(MailboxReport::stored)

@@ -88,9 +88,13 @@ pub(crate) async fn repair(backup: &Replica, store: &SharedReplica) -> Result<Or
 
 /// Merges a backup into the store's replica. Resolves when the result is durable.
 pub(crate) async fn merge(backup: Backup, store: &SharedReplica) -> Result<(), ImportError> {
+    let before = store.read(|replica| replica.vector().clone());
     if store.replay(backup.replay, None).await?.map_err(to_import_error)? {
         // Only own events count as pending, and nobody else may have those of the file.
-        store.command(Command::Join, None).await?;
+        store.lock().on_imported(&before);
+        let joined = store.command(Command::Join, None).await;
+        store.lock().on_joined();
+        joined?;
     }
     Ok(store.until_stored(Replica::is_durable).await?)
 }

@@ -2,7 +2,7 @@
 
 use gossipstore_core::{
     causality::{Key, VersionVector},
-    id::AuthorId,
+    id::{AuthorId, Dot},
     membership::Names,
     ordered::OrderedSet,
     replica::Rights,
@@ -13,6 +13,7 @@ use super::{Phase, SharedReplica, State};
 use crate::{
     relay_view::{Expected, MailboxReport, ReportsChange},
     status::{MailboxState, MailboxStatus, saving},
+    sync_history::Imported,
 };
 
 impl SharedReplica {
@@ -27,6 +28,7 @@ impl SharedReplica {
             ReportsChange::Reachable => state.files.on_sources_changed(),
         }
         state.update_ignored_copies();
+        state.compare_with_mailboxes();
         state.drain_roster();
     }
 
@@ -41,10 +43,11 @@ impl SharedReplica {
         let store = state.replica.store();
         let mut rows = OrderedSet::new();
         let mut add = |key: &Key| rows.extend(RowKey::of(key).filter(|row| row.collection() == collection));
-        for (author, copied) in state.copied() {
-            let written = store.vector().get(&author);
+        let own = state.copied().map(|(author, copied)| (author, copied, u64::MAX));
+        for (author, copied, last) in own.chain(state.uncopied_imports()) {
+            let last = last.min(store.vector().get(&author));
             store
-                .live(author, copied.min(written), written)
+                .live(author, copied.min(last), last)
                 .filter(|entry| !store.is_expired(entry.expires))
                 .for_each(|entry| add(entry.key));
         }
@@ -100,6 +103,43 @@ impl State {
         let own = self.replica.store().own_authors();
         let mut missing = self.replica.vector().beyond(stored);
         !missing.any(|(author, _)| own.contains(&author))
+    }
+
+    /// Notes the events that an import has added to a vector.
+    pub(super) fn on_imported(&mut self, before: &VersionVector) {
+        if self.has_copied_imports() {
+            self.imported = Imported::default();
+        }
+        self.imported.add(before, self.replica.vector());
+    }
+
+    /// Stores which events were imported, after their join.
+    pub(super) fn on_joined(&mut self) {
+        if let Some(join) = self.replica.last_event() {
+            self.files
+                .save_list(Imported::NAME, self.imported.on_joined(join), self.clock.now());
+        }
+    }
+
+    /// Iterates over the authors of imported events, each with the number of its events that have a
+    /// copy, and its last imported one. They are pending for as long as their join is.
+    fn uncopied_imports(&self) -> impl Iterator<Item = (AuthorId, u64, u64)> {
+        let is_pending = !self.has_copied_imports();
+        self.imported
+            .ranges()
+            .filter(move |_| is_pending)
+            .map(|(author, before, after)| {
+                let listed = self.relays.listed().map(|stored| stored.get(&author));
+                (author, listed.fold(before, u64::max), after)
+            })
+    }
+
+    fn has_copied_imports(&self) -> bool {
+        let is_copied = |join: Dot| {
+            self.copied()
+                .any(|(author, copied)| author == join.author && copied >= join.n)
+        };
+        self.imported.join().is_some_and(is_copied)
     }
 
     /// Returns the number of this device's events that have no copy.

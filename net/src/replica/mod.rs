@@ -13,6 +13,7 @@ pub(crate) mod disk;
 pub(crate) mod events;
 mod files;
 pub(crate) mod hint_cache;
+mod history;
 pub(crate) mod import;
 pub(crate) mod links;
 pub(crate) mod loads;
@@ -65,6 +66,7 @@ use crate::{
     runtime::{clock::Clock, environment::Environment, wake_flag::WakeFlag},
     status::RelayStatus,
     storage::Pending,
+    sync_history::{Imported, SyncHistory, SyncRecord},
 };
 
 /// The life cycle of an open store.
@@ -125,6 +127,8 @@ struct State {
     outgoing: OutgoingQueue,
     relays: RelayView,
     relay_clock: RelayClock,
+    history: SyncHistory,
+    imported: Imported,
     hint_cache: HintCache,
     waiters: Waiters,
     subscribers: Subscribers,
@@ -167,6 +171,8 @@ impl SharedReplica {
                 outgoing: OutgoingQueue::default(),
                 relays: RelayView::new(relays),
                 relay_clock: RelayClock::default(),
+                history: SyncHistory::default(),
+                imported: Imported::default(),
                 hint_cache: HintCache::default(),
                 waiters: Waiters::default(),
                 subscribers: Subscribers::default(),
@@ -186,6 +192,19 @@ impl SharedReplica {
         let writer_removals = shared.lock().roster.writer_removals();
         shared.with_files(|files, _, now| files.find_bundles(writer_removals, now));
         shared
+    }
+
+    /// Takes the records of earlier openings, before the node starts.
+    pub(crate) fn restore_history(&self, record: SyncRecord, imported: Imported) {
+        let state = &mut *self.lock();
+        let has_left_relay = record.has_left_relay;
+        state.history = SyncHistory::new(record);
+        state.imported = imported;
+        if has_left_relay {
+            // That relay may have been the only one to confirm a write or a file. So all count as
+            // unsent until a present mailbox or a member shows them.
+            state.feed(Input::CopiesLost);
+        }
     }
 
     pub(crate) fn environment(&self) -> &Environment {
@@ -264,6 +283,7 @@ impl SharedReplica {
     pub(crate) fn close(&self) -> impl Future<Output = ()> + 'static {
         let mut state = self.lock();
         if state.phase == Phase::Open {
+            state.store_history(true);
             state.phase = Phase::Closing;
             state.files.close();
             state.links.wake_locals();

@@ -21,6 +21,9 @@ impl State {
         while let Some(input) = inputs.pop_front() {
             let traced = self.begin_trace(&input);
             self.files.on_input(&input);
+            if matches!(input, Input::CopiesLost) {
+                self.history.on_copies_lost();
+            }
             self.replica.handle(input, now);
             if let Some(traced) = traced {
                 self.end_trace(traced);
@@ -101,6 +104,7 @@ impl State {
                 None
             }
             Event::Received { peer } | Event::SyncChanged { peer } => {
+                self.compare_with_peer(peer);
                 if self.links.peers().contains_key(&peer) {
                     tracing::debug!(
                         member = self.peer_name(peer),

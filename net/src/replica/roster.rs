@@ -126,9 +126,17 @@ impl State {
             self.links.set_in_memory(peer);
             return self.update_ignored_copies();
         }
+        let is_sync = matches!(message, Ok(Message::Sync(_)));
         match message.map(|message| self.roster.receive(peer, message, self.clock.now())) {
             Ok(Some(frame)) => self.on_file_frame(peer, frame),
-            Ok(None) => self.drain_roster(),
+            Ok(None) => {
+                self.drain_roster();
+                // A session that finds no difference has no event.
+                if is_sync {
+                    self.compare_with_peer(peer);
+                    self.update_history();
+                }
+            }
             Err(error) => self.emit(Event::SessionFailed {
                 peer,
                 error: error.into(),
@@ -164,6 +172,7 @@ impl State {
                 RosterOutput::Violation(peer) => self.links.record_violation(peer),
             }
         }
+        self.update_history();
     }
 
     /// Signs all waiting gossip messages, and queues them for the peers.

@@ -81,6 +81,10 @@ impl State {
         }
     }
 
+    pub(super) fn has_arrived(&self) -> bool {
+        self.roster.has_arrived() || self.relays.sockets().is_empty()
+    }
+
     /// See [`Self::mailbox_status`] for `goal`.
     fn status_up_to(&self, goal: Option<&VersionVector>) -> Status {
         let responsive = self
@@ -99,10 +103,12 @@ impl State {
             .status(self.replica.store(), &self.relays, self.roster.is_writer(), has_peers);
         // After a removal, all files on the device count as unsent, also those of others.
         let has_rejected_files = files.pending > 0 && self.roster.rights() == Rights::Read;
+        let record = self.history.record();
         let status = Status {
             sync: SyncState::Checking,
             partial: self.replica.backlog().map(Into::into),
-            arrived: self.roster.has_arrived() || self.relays.sockets().is_empty(),
+            arrived: self.has_arrived(),
+            synced_at: record.synced_at.map(|at| at.0),
             outdated: self.roster.log().needs_newer_version(),
             tab: TabRole::Leader,
             access: self.roster.access().into(),
@@ -146,6 +152,7 @@ impl State {
             mailboxes,
             files,
             pending: 0,
+            confirmation: record.confirmation(|| self.replica.digest(), &self.roster.membership().relays),
             refused: Refusals {
                 transactions: self.replica.dropped_txns(),
                 presences: self.replica.presences().rejected(),

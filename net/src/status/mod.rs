@@ -35,6 +35,11 @@ pub struct Status {
     /// mailbox. Until then an empty result says nothing, and `sync` is never `saved`. Always true
     /// without relays.
     pub arrived: bool,
+    /// When this device last had all that its mailboxes or a linked writer had, in milliseconds
+    /// since 1970. Absent if it never has. It survives a reload. `sync` tells whether others have
+    /// the writes of this device.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub synced_at: Option<u64>,
     /// Whether a newer version was seen: a tab with a newer package has taken the store over, a
     /// row was written with an `upgrade` that this schema lacks, or an admin's device has stated
     /// that the store needs a newer version. In the last case nothing syncs, and writes stay on the
@@ -85,6 +90,20 @@ pub struct Status {
     pub pending: usize,
     /// How often each protective limit was reached since the leading tab opened the store.
     pub refused: Refusals,
+    /// The last proof that the mailbox of a present relay had all events that are here now, also
+    /// from an earlier opening.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirmation: Option<Confirmation>,
+}
+
+/// A mailbox has listed all events of this device.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[cfg_attr(target_arch = "wasm32", derive(tsify::Tsify))]
+pub struct Confirmation {
+    /// The relay's address as it was given.
+    pub relay: String,
+    /// When, in milliseconds since 1970.
+    pub at: u64,
 }
 
 /// Whether the writes of this device have a copy elsewhere.

@@ -81,6 +81,8 @@ fn serializes_with_the_names_of_the_typescript_api() {
         sync: SyncState::Saved,
         tab: TabRole::Leader,
         arrived: true,
+        synced_at: Some(5),
+        confirmation: None,
         outdated: false,
         access: Access::Admin,
         invitation_refused: None,
@@ -123,7 +125,7 @@ fn serializes_with_the_names_of_the_typescript_api() {
         serde_json::to_value(&status).unwrap(),
         serde_json::json!({
             "sync": "saved",
-            "tab": "leader", "arrived": true, "outdated": false, "access": "admin",
+            "tab": "leader", "arrived": true, "syncedAt": 5, "outdated": false, "access": "admin",
             "network": "direct",
             "peers": [{ "id": "p", "by": "m", "role": "reader", "path": "direct", "relayedBecause": null, "rttMs": null, "inSync": true, "bytesIn": 1, "bytesOut": 2 }],
             "storage": { "kind": "memory", "persisted": false, "usedBytes": 3, "problem": null, "quotaBytes": null },

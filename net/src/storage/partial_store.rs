@@ -14,8 +14,8 @@ use crate::{
     member_list::MemberList,
     status,
     status::{
-        Access, FilesStatus, Refusals, RelayStatus, Status, StorageKind, StorageStatus, SyncState, TabRole,
-        saving::OwnWrites,
+        Access, Confirmation, FilesStatus, Refusals, RelayStatus, Status, StorageKind, StorageStatus, SyncState,
+        TabRole, saving::OwnWrites,
     },
     storage::{Record, StorageReader},
 };
@@ -36,6 +36,8 @@ pub struct PartialStore {
     pub(crate) hidden_until: Timestamp,
     /// The number of own events without a confirmed copy.
     pub(crate) unconfirmed: u64,
+    pub(crate) synced_at: Option<Timestamp>,
+    pub(crate) confirmation: Option<Confirmation>,
     pub(crate) backlog: Option<Progress>,
     pub(crate) reader: Box<dyn StorageReader>,
     pub(crate) kind: StorageKind,
@@ -106,6 +108,7 @@ impl PartialStore {
             sync: SyncState::Checking,
             partial: self.backlog.map(Into::into),
             arrived: self.has_arrived || self.relays.is_empty(),
+            synced_at: self.synced_at.map(|at| at.0),
             outdated: false,
             tab: TabRole::Leader,
             access: self.access,
@@ -128,6 +131,7 @@ impl PartialStore {
             mailboxes: Vec::new(),
             files: self.files.clone(),
             pending: 0,
+            confirmation: self.confirmation.clone(),
             refused: Refusals::default(),
         };
         status.with_sync(OwnWrites {
