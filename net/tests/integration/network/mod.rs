@@ -20,5 +20,6 @@ mod members;
 mod partition;
 mod presence;
 mod relays;
+mod saved;
 mod several_stores;
 mod support;
