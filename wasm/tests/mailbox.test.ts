@@ -264,6 +264,57 @@ it('names the rows that are unsent, by a field or by a file, until a mailbox has
   await new Promise<void>((resolve) => unsent.subscribe((ids) => ids.size === 0 && resolve()));
 });
 
+it('names imported rows as unsent, also after a reopening, but not the rows that it has received', async () => {
+  const { relay, device, ada, link } = await start();
+  const ben = await GossipStore.join(link, relay.device());
+  onTestFinished(() => ben.close());
+  await ben.collection('parts').insert({ id: 'received' });
+  await ben.synced();
+  await ada.synced();
+  await relay.stop();
+  const other = await open({ storage: 'memory' });
+  await other.collection('parts').insert({ id: 'imported' });
+  await ada.import(await other.export());
+  expect(await ada.collection('parts').unsent().ready).toEqual(new Set(['imported']));
+  await Promise.all([ada.close(), ben.close()]);
+
+  const unsent = (await open(device, 'list')).collection('parts').unsent();
+  expect(await unsent.ready).toEqual(new Set(['imported']));
+  await relay.start();
+  await new Promise<void>((resolve) => unsent.subscribe((ids) => ids.size === 0 && resolve()));
+});
+
+it('`synced` takes a member in memory for no substitute of a mailbox', async () => {
+  const { relay, ada, link } = await start();
+  const bot = await GossipStore.join(link, { storage: 'memory', relays: [] });
+  onTestFinished(() => bot.close());
+  await connect(ada, bot);
+  await ada.synced({ peers: 1 });
+  await relay.stop();
+  await ada.set('key', 1);
+  const pendingAtEnd = ada.synced().then(() => ada.status.pending);
+  await ada.synced({ peers: 1 });
+  await expect.poll(() => ada.status.sync).toBe('offline');
+  await relay.start();
+  expect(await pendingAtEnd).toBe(0);
+});
+
+it('remembers when it was last up to date', async () => {
+  const { relay, device, ada, link } = await start();
+  const before = Date.now();
+  await ada.synced();
+  expect(ada.status.syncedAt).toBeGreaterThanOrEqual(before);
+  await relay.stop();
+  await expect(ada.export()).rejects.toThrow();
+  const { syncedAt } = ada.status;
+  await ada.close();
+  expect((await open(device, 'list')).status.syncedAt).toBe(syncedAt);
+
+  const newcomer = await GossipStore.join(link, relay.device());
+  onTestFinished(() => newcomer.close());
+  expect(newcomer.status.syncedAt).toBeUndefined();
+});
+
 it('`export` after an erasure does not pass for current', async () => {
   const { ada } = await start();
   await ada.eraseMailbox();

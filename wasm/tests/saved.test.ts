@@ -89,8 +89,27 @@ describe('the status', () => {
     await ada.close();
     const again = await member(options, 's');
     expect(again.status.pending).toBeGreaterThan(0);
-    await meet(again, await member());
+    await meet(again, await member({ storage: { directory: temporaryFolder() } }));
     expect(indicator(again)).toEqual(['saved', 0]);
+  });
+
+  it('takes a member in memory for no copy of a store on a disk, and neither does `forget`', async () => {
+    const ada = await member({ storage: { directory: temporaryFolder() } });
+    const bot = await member();
+    await ada.set('k', 1);
+    await connect(ada, bot);
+    await ada.synced();
+    expect(await bot.get('k')).toBe(1);
+    expect(indicator(ada)).toEqual(['offline', 1]);
+    await failure('UnsavedWrites', () => ada.forget());
+  });
+
+  it('tells when it was last in sync with a writer', async () => {
+    const [ada, ben] = [await member(), await member()];
+    expect(ada.status.syncedAt).toBeUndefined();
+    const before = Date.now();
+    await meet(ada, ben);
+    expect(ada.status.syncedAt).toBeGreaterThanOrEqual(before);
   });
 });
 
@@ -135,7 +154,7 @@ describe('`forget`', () => {
     const storage = { directory: temporaryFolder() };
     const ada = await member({ storage }, 's');
     await ada.set('k', 1);
-    await meet(ada, await member());
+    await meet(ada, await member({ storage: { directory: temporaryFolder() } }));
     await failure('UnsavedWrites', () => ada.forget());
     await ada.close();
     await failure('UnsavedWrites', () => GossipStore.forget('s', { storage }));

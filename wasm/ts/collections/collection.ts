@@ -301,8 +301,8 @@ export class Collection<T = Record<string, unknown>, New = T> {
   }
 
   /**
-   * Returns a live view of the ids of the rows with a value or a file that this device has written,
-   * and of which no other has a copy yet: those that `status.pending` and `status.files.pending`
+   * Returns a live view of the ids of the rows with a value or a file that this device has written
+   * or imported, and that has no copy yet: those that `status.pending` and `status.files.pending`
    * count. It follows a write a moment later; its `ready` includes all earlier calls.
    *
    * A removal leaves no value, so it counts only in `status.pending`.

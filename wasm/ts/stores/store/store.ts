@@ -443,9 +443,10 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * has. While no writer is linked, a mailbox counts, unless `peers` asks for a number of writers.
    * It reads the mailboxes first, so it also fetches their news, and uploads without the usual
    * delay. That includes the writes of all earlier calls, awaited or not. If there are mailboxes,
-   * one must also have the files of this device. Views then show the data that has arrived. Rejects
-   * if this member was removed, waits for an admin, or its invitation was refused; and with the
-   * error of an edit to a document that cannot be stored.
+   * one must also have the files of this device, and its writes if the linked writers are in
+   * memory. Views then show the data that has arrived. Rejects if this member was removed, waits
+   * for an admin, or its invitation was refused; and with the error of an edit to a document that
+   * cannot be stored.
    */
   async synced(options?: SyncedOptions): Promise<void> {
     const { pending, simulation, scheduler, statusSource, views, writer, documents } = this.internals;
