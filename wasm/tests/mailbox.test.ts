@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { GossipStore, increment, type StoredFile } from '@gossipstore/core';
 import { connect } from '@gossipstore/core/testing';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Relay } from './accounts.js';
 import { failure, imported, open } from './store.js';
 
@@ -168,13 +168,52 @@ it('`forget` of a closed store first gives a lost mailbox its data again', async
   expect(await newcomer.get('key')).toBe(1);
 });
 
-it.each(['open', 'closed'])('`forget` keeps a store that is %s while its mailbox cannot be asked', async (state) => {
-  const { relay, device, ada } = await start();
-  await ada.set('key', 1);
+/** Sets the clock ahead by more than a day, until the end of the test. */
+function letADayPass() {
+  const { now } = Date;
+  const later = vi.spyOn(Date, 'now').mockImplementation(() => now() + 25 * 3_600_000);
+  onTestFinished(() => later.mockRestore());
+  return later;
+}
+
+describe.each(['open', 'closed'])('`forget` of a store that is %s, while its mailbox cannot be asked,', (state) => {
+  async function startOffline() {
+    const { relay, device, ada } = await start();
+    await ada.set('key', 1);
+    await ada.synced();
+    await (state === 'open' ? ada.disconnect() : ada.close().then(() => relay.stop()));
+    return device;
+  }
+
+  it('trusts a recent confirmation', async () => {
+    const { storage } = await startOffline();
+    await GossipStore.forget('list', { storage });
+    expect(await GossipStore.list({ storage })).toEqual([]);
+  });
+
+  it('trusts no old confirmation', async () => {
+    const device = await startOffline();
+    letADayPass();
+    await failure('UnsavedWrites', () => GossipStore.forget('list', { storage: device.storage }));
+    expect(await (await open(device, 'list')).get('key')).toBe(1);
+  });
+});
+
+it('`forget` trusts no confirmation that is older than a write which only a member has', async () => {
+  const { relay, device, ada, link } = await start();
+  const ben = await GossipStore.join(link, relay.device());
+  onTestFinished(() => ben.close());
+  await ben.synced();
+  await ada.members.setRole(ben.me, 'admin');
   await ada.synced();
-  await (state === 'open' ? ada.disconnect() : ada.close().then(() => relay.stop()));
+  await Promise.all([ada.disconnect(), ben.disconnect()]);
+  await ada.set('key', 1);
+  const separate = await connect(ada, ben);
+  await ada.synced({ peers: 1 });
+  separate();
+  await ada.close();
+  await relay.stop();
   await failure('UnsavedWrites', () => GossipStore.forget('list', { storage: device.storage }));
-  expect(await (await open(device, 'list')).get('key')).toBe(1);
 });
 
 it.each(['erased', 'unsent'])('`forget` of a closed store uploads no data that is %s', async (kind) => {
@@ -224,7 +263,9 @@ it('`forget` gives its token only to the relays beside it', async () => {
   const { storage } = device;
   const token = vi.fn(() => Promise.reject(new Error('signed out')));
   await failure('InvalidOptions', () => GossipStore.forget('list', { storage, token }));
+  const later = letADayPass();
   await failure('UnsavedWrites', () => GossipStore.forget('list', { storage, token, relays: [relay.url] }));
+  later.mockRestore();
   expect(token).toHaveBeenCalled();
   const other = vi.fn(() => 'token');
   await GossipStore.forget('list', { storage, token: other, relays: ['ws://127.0.0.1:1'] });

@@ -79,7 +79,9 @@ describe('a closed store for which an earlier version has stored no settings', (
       await store.close();
       const folder = dirname(join(storage.directory, globSync('**/CURRENT', { cwd: storage.directory })[0] ?? ''));
       const level = new ClassicLevel<Uint8Array>(folder, { keyEncoding: 'view' });
+      // Earlier versions have stored neither the settings nor the history of syncs.
       await level.del(Uint8Array.of(255, 0));
+      await level.del(Uint8Array.of(6, ...new TextEncoder().encode('sync')));
       await level.close();
     };
     const relayFiles = () => readdirSync(join(relay.folder, 'data', 'mailboxes'), { recursive: true });

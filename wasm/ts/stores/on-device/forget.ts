@@ -11,13 +11,21 @@ import { removeDirectory } from '../../hosts/directory/directory.js';
 import { type Place, placeOf } from '../../hosts/directory/place.js';
 import { deleteRecoveryCopy } from '../../hosts/engine/recovery-copy.js';
 import { toError, toFailure } from '../../hosts/requests/failure.js';
+import type { Status } from '../../hosts/requests/status.js';
 import type { Announcement } from '../../hosts/tabs/messages.js';
 import { storeName } from '../../hosts/tabs/names.js';
 import { type AcquiredStore, endOpenings, inspect, isOpen, visit, whileDeleting } from '../openings/open-stores.js';
 import { hasKeyElsewhere, whyKeyNeeded, whyLostKeyNeeded } from './admin-key.js';
 import { admissionOf } from './admission.js';
 import { holdingOf } from './inventory.js';
-import { hasCurrentCopy, isInMailbox, UNKNOWN_SETTINGS, whyUnsaved, whyUnstored } from './saving.js';
+import {
+  hasCurrentCopy,
+  isConfirmedOffline,
+  isInMailbox,
+  UNKNOWN_SETTINGS,
+  whyUnsaved,
+  whyUnstored,
+} from './saving.js';
 
 /** How long to wait for a mailbox or a member, in milliseconds. Openings of the store wait, too. */
 const CHECK_TIMEOUT_MS = 10_000;
@@ -93,7 +101,8 @@ async function whyNeeded(name: string, store: AcquiredStore, { isAdopted }: Chec
   if (unstored) return unstored;
   if (await isBlank(name, store)) return undefined;
   const timeout = AbortSignal.timeout(CHECK_TIMEOUT_MS);
-  const unsaved = await whyUnsaved(checked, isAdopted ? isInMailbox : hasCurrentCopy, timeout).catch((error) => {
+  const isCopied = (status: Status) => hasCurrentCopy(status) || isConfirmedOffline(status);
+  const unsaved = await whyUnsaved(checked, isAdopted ? isInMailbox : isCopied, timeout).catch((error) => {
     if (error !== timeout.reason) throw error;
     return 'that takes too long';
   });

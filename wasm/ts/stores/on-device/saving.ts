@@ -6,11 +6,15 @@
 import { unlessAborted } from '../../basics/abort.js';
 import { accessErrors, isShutOut } from '../../calls/access.js';
 import { hasCopy, type StatusSource, untilStatus } from '../../calls/synced.js';
+import type { Status as EngineStatus } from '../../gossipstore.js';
 import type { Status } from '../../hosts/requests/status.js';
 import type { UnstoredEdits } from '../openings/unstored-edits.js';
 
 /** How long a store may be offline or blocked before it is given up, in milliseconds. */
 const STALL_TIMEOUT_MS = 5_000;
+
+/** How long the confirmation of a mailbox counts while none can be asked: a day. */
+const CONFIRMATION_LIFETIME_MS = 24 * 3_600_000;
 
 /** The status does not tell an erased mailbox from a relay that keeps none. */
 const NO_MAILBOX =
@@ -102,6 +106,15 @@ export function isInMailbox(status: Status): boolean {
   if (!mailboxes.every(({ state }) => state === 'saved' || state === 'waiting')) return false;
   // Writes of others may be only here, too, after a relay has lost them.
   return access === 'reader' || isShutOut(access) || mailboxes.some(({ state }) => state === 'saved');
+}
+
+/** Returns whether no relay answers, but a mailbox has recently had all that this device has. */
+export function isConfirmedOffline(status: Status & Pick<EngineStatus, 'confirmation'>): boolean {
+  const { confirmation, network, mailboxes, relays, pending, files } = status;
+  const isOffline = network === 'offline' && !relays.some(({ refused }) => refused);
+  if (!isOffline || pending > 0 || files.checking || !confirmation) return false;
+  const isPresent = mailboxes.some(({ relay }) => relay === confirmation.relay);
+  return isPresent && Math.abs(Date.now() - confirmation.at) < CONFIRMATION_LIFETIME_MS;
 }
 
 /** Returns whether a store keeps nothing anyway. */

@@ -191,10 +191,11 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * is closed first, and is found only with its option `storage`.
    *
    * Unless `discard` is set, it goes online, and uploads what the mailboxes lack. It rejects with
-   * `UnsavedWrites` if none confirms all writes within ten seconds. Without mailboxes, a writer
-   * that is online counts. A closed store with writes that were never confirmed stays offline, and
-   * is not deleted. It also rejects while an edit to a document cannot be stored in any tab, and if
-   * this device has the only key of the only admin of a shared store, even if the data is lost.
+   * `UnsavedWrites` if none confirms all writes within ten seconds. Offline, a confirmation from
+   * the last day counts. Without mailboxes, a writer with a disk that is online counts. A closed
+   * store with writes that were never confirmed stays offline, and is not deleted. It also rejects
+   * while an edit to a document cannot be stored in any tab, and if this device has the only key of
+   * the only admin of a shared store, even if the data is lost.
    */
   static async forget(name: string, options?: ForgetOptions): Promise<void> {
     const { discard, ...rest } = checkOptions('forget', options, ['storage', 'discard', 'token', 'relays', 'wasm']);
