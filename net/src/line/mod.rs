@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `queue` | which request is sent next |
 //! | `capacity` | how many bytes may be under way, and how long a part may be |
-//! | `turn` | when a request is given up, or sent again |
+//! | `turn` | when a silent request is given up, or sent again |
+//! | `retry_budget` | whether a failed request is sent again |
 //! | `watcher` | which mailboxes the one request for hints names, and which store sends it |
 
 mod capacity;
 mod http_client;
 mod queue;
+mod retry_budget;
 mod turn;
 mod watcher;
 
@@ -48,6 +50,7 @@ pub(crate) struct Line {
 struct State {
     queue: Queue,
     capacity: Capacity,
+    retry_budget: RetryBudget,
     watchers: Watchers,
     /// Notified when the open connections may be dead.
     doubted: Signal,
@@ -100,6 +103,7 @@ impl Line {
     pub(crate) fn doubt(&self) {
         let state = &mut *self.lock();
         state.doubted.notify();
+        state.retry_budget.suspend();
         state.watchers.outdated.notify();
     }
 

@@ -23,12 +23,25 @@ const _: () = assert!(2 * LOG_BYTES_MAX < ANSWER_BYTES_MAX);
 /// How long a doubted request may be silent, beside two round trips.
 const DOUBT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The waste that a retry counts as, beside its body. It covers the headers, and lengthens the
+/// caller's pause so much that futile retries add no traffic in the long run.
+const RETRY_BYTES: usize = 2 * 1024;
+
 const TIMED_OUT: &str = "the relay did not answer in time";
 
 /// The place of a request in the queue, and then its connection. Dropping it frees that.
 pub(crate) struct Turn<'a> {
     line: &'a Line,
     request: Request,
+}
+
+/// The end of one attempt.
+enum Outcome {
+    Answered(Vec<u8>),
+    Failed(HttpError),
+    TimedOut,
+    /// It has stayed silent after [`Line::doubt`], and has to be repeated.
+    Doubted,
 }
 
 /// The times for which a request may be silent.
@@ -60,29 +73,57 @@ impl Line {
 impl Turn<'_> {
     /// Sends a POST, or without `body` a GET. A failure has the number of bytes that it has wasted.
     pub(crate) async fn send(self, http: &dyn HttpClient, body: Option<&[u8]>) -> Result<Vec<u8>, (HttpError, usize)> {
-        // A request does no harm if it arrives twice. But a WebSocket that breaks again and again
-        // must not keep it from ending.
-        let mut may_repeat = self.request.lane != Lane::Hints;
-        loop {
+        // A request does no harm if it arrives twice. That for hints states its own age, so its
+        // sender makes a new one.
+        let is_repeatable = self.request.lane != Lane::Hints;
+        // A WebSocket that breaks again and again must not keep the request from ending.
+        let mut heeds_doubt = is_repeatable;
+        let mut retries = 0;
+        let mut wasted = 0;
+        let error = loop {
             let download = Download::new(ANSWER_BYTES_MAX);
-            if let Some(answer) = self.attempt(http, body, &download, may_repeat).await {
-                return answer.map_err(|error| {
-                    self.line.lock().next_probe.get_or_insert_default();
-                    (error, body.map_or(0, <[u8]>::len) + download.received())
-                });
+            let outcome = self.attempt(http, body, &download, heeds_doubt).await;
+            let bytes = body.map_or(0, <[u8]>::len) + download.received();
+            wasted += bytes;
+            match outcome {
+                Outcome::Answered(answer) => {
+                    self.line.lock().retry_budget.on_answered(bytes, retries);
+                    return Ok(answer);
+                }
+                Outcome::Failed(error) if is_repeatable => {
+                    let pause = self.line.lock().retry_budget.on_failed(&error, bytes, retries);
+                    let Some(pause) = pause else { break error };
+                    self.line.environment.sleep(pause).await;
+                    retries += 1;
+                    wasted += RETRY_BYTES;
+                }
+                Outcome::Failed(error) => break error,
+                // A long request may need more time, or shorter parts.
+                Outcome::TimedOut if is_repeatable && self.request.lane.direction().is_none() => {
+                    if !self
+                        .line
+                        .lock()
+                        .retry_budget
+                        .on_timed_out(self.line.environment.uptime())
+                    {
+                        break HttpError::no_response(TIMED_OUT);
+                    }
+                }
+                Outcome::TimedOut => break HttpError::no_response(TIMED_OUT),
+                Outcome::Doubted => heeds_doubt = false,
             }
-            may_repeat = false;
-        }
+        };
+        self.line.lock().next_probe.get_or_insert_default();
+        Err((error, wasted))
     }
 
-    /// Returns `None` if the request was doubted and is silent, so that it should be repeated.
     async fn attempt(
         &self,
         http: &dyn HttpClient,
         body: Option<&[u8]>,
         download: &Download,
-        may_repeat: bool,
-    ) -> Option<Result<Vec<u8>, HttpError>> {
+        heeds_doubt: bool,
+    ) -> Outcome {
         let Self { line, request } = *self;
         let (timeouts, sent_at) = (self.timeouts(), line.environment.uptime());
         let deadline = sent_at + timeouts.first + ANSWER_TIMEOUT_MAX + longest_time_for(request.bytes);
@@ -105,9 +146,9 @@ impl Turn<'_> {
                         state.next_probe = None;
                         state.answered_at = now;
                     }
-                    return Some(answer);
+                    return answer.map_or_else(Outcome::Failed, Outcome::Answered);
                 }
-                Either::Right((Either::Right(_), _)) if is_doubted || !may_repeat => continue,
+                Either::Right((Either::Right(_), _)) if is_doubted || !heeds_doubt => continue,
                 Either::Right((Either::Right(_), _)) => {
                     is_doubted = true;
                     match download.received() {
@@ -119,14 +160,14 @@ impl Turn<'_> {
                     is_doubted = false;
                     timeouts.between
                 }
-                Either::Right(_) if is_doubted => return None,
+                Either::Right(_) if is_doubted => return Outcome::Doubted,
                 Either::Right(_) => {
                     line.lock().capacity.on_timed_out(timeouts.between);
                     line.doubt();
                     if line.lock().answered_at <= sent_at {
                         line.on_silence();
                     }
-                    return Some(Err(HttpError::no_response(TIMED_OUT)));
+                    return Outcome::TimedOut;
                 }
             };
             received = download.received();

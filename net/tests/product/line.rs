@@ -1,6 +1,7 @@
 //! The line to a relay when it is slow, far or failing, and when the relay loses data unnoticed.
 
 mod file_reads;
+mod flaky_proxy;
 mod hints;
 
 use std::{cell::Cell, rc::Rc, time::Duration};
@@ -208,7 +209,7 @@ fn wipe(network: &mut Network) {
 #[test]
 fn a_failure_that_stays_costs_at_most_a_megabyte_an_hour() {
     type Case = (&'static str, fn(&mut MailboxOptions), fn(&mut Network));
-    let cases: [Case; 11] = [
+    let cases: [Case; 13] = [
         ("no room for files", |options| options.files_bytes = 100_000, |_| {}),
         ("no room for packs", |options| options.mailbox_bytes = 100_000, |_| {}),
         ("a full relay", |options| options.total_bytes = 300_000, |_| {}),
@@ -240,9 +241,26 @@ fn a_failure_that_stays_costs_at_most_a_megabyte_an_hour() {
             },
         ),
         (
+            "no server for uploads",
+            |_| {},
+            |network| {
+                fail(network, Some(502), |request| {
+                    request.action().is_some_and(|action| is_upload(&action))
+                })
+            },
+        ),
+        (
+            "no server for POST",
+            |_| {},
+            |network| fail(network, Some(502), |request| length(request) > 0),
+        ),
+        (
             "no hints",
             |_| {},
-            |network| fail(network, Some(400), |request| request.wait().is_some()),
+            |network| {
+                let refusal = || (HttpError::no_response("refused"), ROUND_TRIP / 2);
+                network.proxy = Some(Box::new(move |request| request.wait().map(|_| refusal())));
+            },
         ),
     ];
     for (name, limit, fault) in cases {
@@ -328,7 +346,9 @@ fn parts_shrink_until_they_pass_a_proxy_that_shows_no_status() {
         status(network, ADA).pending == 0
     };
     time_until(&mut network, is_saved);
-    assert!(network.devices[ADA].line.uploaded < 5 * MB + 200_000);
+    // The longest part is sent twice, because its failure may be chance.
+    let bytes = network.devices[ADA].line.uploaded;
+    assert!(bytes < 6 * MB + 200_000, "{bytes}");
     network.open(BEN);
     time_until(&mut network, |network| len(network, BEN) == 201);
     let read = read_files(&network, BEN, &files);

@@ -38,6 +38,8 @@ pub struct Network {
     pub traffic: blake3::Hasher,
     /// Answers the requests to a hostile relay in place of its mailboxes.
     pub adversary: Option<Box<Adversary>>,
+    /// Sees each request first, also those for hints.
+    pub proxy: Option<Box<Proxy>>,
     /// The delay of all messages in milliseconds. Without it, each link and request draws one.
     pub delay: Option<u64>,
     random: Random,
@@ -64,6 +66,9 @@ enum HintsReply {
 
 /// Gets a request, all relays and the time in seconds. Returns `None` to let the request pass.
 pub type Adversary = dyn FnMut(&Request, &[Relay], u64) -> Option<Result<Vec<u8>, HttpError>>;
+
+/// Returns `None` to let a request pass, or else a failure and the milliseconds that it takes.
+pub type Proxy = dyn FnMut(&Request) -> Option<(HttpError, u64)>;
 
 #[derive(Clone)]
 pub struct Relay {
@@ -121,6 +126,7 @@ impl Network {
             has_links: true,
             traffic: blake3::Hasher::new(),
             adversary: None,
+            proxy: None,
             delay: None,
             random: Random::new(seed),
             links: BTreeMap::new(),
@@ -483,6 +489,12 @@ impl Network {
 
     fn deliver(&mut self, message: Message) {
         match message {
+            Message::Request(device, request)
+                if let Some((error, delay)) = self.proxy.as_mut().and_then(|proxy| proxy(&request)) =>
+            {
+                self.devices[device].line.requests += 1;
+                self.send(delay, Message::Answer(device, request, Err(error)));
+            }
             Message::Request(device, request) if request.wait().is_some() => {
                 self.devices[device].line.waits += 1;
                 self.waits.push(Waiting {
