@@ -220,7 +220,7 @@ impl Download {
             end.min(start + SLICE_BYTES)
         };
         let options = GetOptions::new().with_range(Some(start..self.rest.start));
-        let chunks = run(&self.runtime, async {
+        let chunks = run::<object_store::Result<_>>(&self.runtime, async {
             let object = self.store.get_opts(&self.path, options).await?;
             Ok(match permit {
                 Some(permit) => object.into_stream().inspect(move |_| _ = &permit).boxed(),

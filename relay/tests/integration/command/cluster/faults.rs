@@ -8,7 +8,7 @@ use std::{
 
 use crate::command::devices::{put_file, read_file};
 use futures::future::join_all;
-use gossipstore_core::{replica::Write, testing::noise};
+use gossipstore_core::testing::noise;
 use gossipstore_net::Handle;
 use tempfile::TempDir;
 use tokio::{sync::watch, task::block_in_place};

@@ -192,7 +192,7 @@ async fn a_change_reaches_the_waiting_devices_of_each_process_and_a_gap_is_repor
         [PackId(id_of(pack).to_be_bytes())]
             .into_iter()
             .collect::<ListDigest>()
-            .state()
+            .state(ListDigest::default())
     };
     // A process may still have to tell of an earlier state.
     let wait_until = async |mailbox: &Mailbox, mut state, is_done: &dyn Fn(&Hints) -> bool| loop {

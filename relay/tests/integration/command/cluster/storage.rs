@@ -11,7 +11,7 @@ use std::{
 use gossipstore_core::mailbox::{Action, PackId};
 use tempfile::TempDir;
 
-use super::{Postgres, bucket_objects, device, parts::eventually, query, settings, start, until_in_mailbox};
+use super::{bucket_objects, device, parts::eventually, query, start, until_in_mailbox};
 use crate::command::{
     ANY_PORT, RelayProcess,
     admission::{self, put, subjects, token},
