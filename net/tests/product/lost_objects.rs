@@ -3,6 +3,7 @@
 
 use gossipstore_core::{
     id::MemberId,
+    mailbox::PACKS_MAX,
     replica::{Replica, Write},
     testing::noise,
 };
@@ -97,6 +98,19 @@ fn a_flipped_bit_that_only_a_reader_meets_is_repaired() {
     network.wait(MINUTE);
     assert_eq!(network.app(BEN).store.read(Replica::len), 3);
     assert_eq!(refresh(&mut network, BEN), Ok(()));
+}
+
+#[test]
+fn a_pack_that_nobody_repairs_blocks_no_later_upload() {
+    let mut network = with_ben_behind(1);
+    lose(&network, BODIES);
+    network.open(BEN);
+    for number in 0..PACKS_MAX + 10 {
+        put(&mut network, BEN, &number.to_string(), 1_000);
+        network.wait(3 * SECOND);
+    }
+    assert_eq!(status(&network, BEN).pending, 0);
+    assert!(newcomer(&network).0 > PACKS_MAX + 10);
 }
 
 #[test]

@@ -89,7 +89,12 @@ impl Packs {
     /// The store must have all values of the packs.
     pub fn plan_merge(&self, id: PackId, store: &Store, is_busy: bool) -> Option<Upload> {
         let pinned = self.pinned(store.vector());
-        if !self.packs.iter().all(|pack| self.is_sound(pack)) {
+        // A repair goes first. A pack that this member cannot repair must not stop merges for good.
+        if !self
+            .packs
+            .iter()
+            .all(|pack| self.is_sound(pack) || pinned.contains(&pack.id))
+        {
             return None;
         }
         let is_dead = self.bytes() > 2 * store.snapshot_bytes() + WASTE_BYTES_MIN && self.packs.len() > 1;
