@@ -68,6 +68,10 @@ impl Line {
             Err(_) => Ok(turn),
         }
     }
+
+    fn retries_timeout(&self) -> bool {
+        self.lock().retry_budget.on_timed_out(self.environment.uptime())
+    }
 }
 
 impl Turn<'_> {
@@ -78,6 +82,9 @@ impl Turn<'_> {
         let is_repeatable = self.request.lane != Lane::Hints;
         // A WebSocket that breaks again and again must not keep the request from ending.
         let mut heeds_doubt = is_repeatable;
+        // A long request may need more time, or shorter parts. A short one that times out twice is
+        // itself the cause.
+        let mut may_time_out = is_repeatable && self.request.lane.direction().is_none();
         let mut retries = 0;
         let mut wasted = 0;
         let error = loop {
@@ -98,17 +105,7 @@ impl Turn<'_> {
                     wasted += RETRY_BYTES;
                 }
                 Outcome::Failed(error) => break error,
-                // A long request may need more time, or shorter parts.
-                Outcome::TimedOut if is_repeatable && self.request.lane.direction().is_none() => {
-                    if !self
-                        .line
-                        .lock()
-                        .retry_budget
-                        .on_timed_out(self.line.environment.uptime())
-                    {
-                        break HttpError::no_response(TIMED_OUT);
-                    }
-                }
+                Outcome::TimedOut if may_time_out && self.line.retries_timeout() => may_time_out = false,
                 Outcome::TimedOut => break HttpError::no_response(TIMED_OUT),
                 Outcome::Doubted => heeds_doubt = false,
             }

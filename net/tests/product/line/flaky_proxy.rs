@@ -73,3 +73,25 @@ fn a_write_is_saved_although_the_dead_server_is_silent() {
         }
     }
 }
+
+#[test]
+fn an_upload_that_always_times_out_does_not_stop_the_reads() {
+    let mut network = start();
+    network.open(BEN);
+    network.proxy = Some(Box::new(|request| {
+        let is_long = request.body.as_ref().is_some_and(|body| body.len() > 2_000);
+        is_long.then(|| (HttpError::no_response("dropped"), 60 * MINUTE))
+    }));
+    put(&mut network, ADA, "long", 3_000);
+    // The hints for these writes are the answers that Ada gets between her timeouts.
+    for _ in 0..100 {
+        put(&mut network, BEN, "short", 10);
+        network.wait(3 * SECOND);
+    }
+    put(&mut network, BEN, "last", 10);
+    for _ in 0..200 {
+        put(&mut network, BEN, "short", 10);
+        network.wait(3 * SECOND);
+    }
+    assert_eq!(len(&network, ADA), 3);
+}
