@@ -396,8 +396,17 @@ impl World {
                 ),
             )?;
         }
+        // A writer with an old log can upload under a key that a later admin lacks. If it is then
+        // demoted, only readers have that write, and the admin's status says so.
+        let is_reported = owner
+            .store()
+            .status()
+            .mailboxes
+            .iter()
+            .any(|mailbox| mailbox.has_stranded_writes);
+        let has_saved = |device: &Member| device.vector().dominates(&self.oracle.saved);
         check(
-            self.may_lose_writes || owner.vector().dominates(&self.oracle.saved),
+            self.may_lose_writes || has_saved(owner) || is_reported && self.devices.iter().any(has_saved),
             "an acknowledged write is lost",
         )
     }
