@@ -177,9 +177,9 @@ function letADayPass() {
 }
 
 describe.each(['open', 'closed'])('`forget` of a store that is %s, while its mailbox cannot be asked,', (state) => {
-  async function startOffline() {
+  async function startOffline(value: unknown = 1) {
     const { relay, device, ada } = await start();
-    await ada.set('key', 1);
+    await ada.set('key', value);
     await ada.synced();
     await (state === 'open' ? ada.disconnect() : ada.close().then(() => relay.stop()));
     return device;
@@ -189,6 +189,11 @@ describe.each(['open', 'closed'])('`forget` of a store that is %s, while its mai
     const { storage } = await startOffline();
     await GossipStore.forget('list', { storage });
     expect(await GossipStore.list({ storage })).toEqual([]);
+  });
+
+  it('trusts no confirmation for files', async () => {
+    const { storage } = await startOffline(new Blob([new Uint8Array(100_000)]));
+    await failure('UnsavedWrites', () => GossipStore.forget('list', { storage }));
   });
 
   it('trusts no old confirmation', async () => {
@@ -206,13 +211,12 @@ it('`forget` trusts no confirmation that is older than a write which only a memb
   await ben.synced();
   await ada.members.setRole(ben.me, 'admin');
   await ada.synced();
-  await Promise.all([ada.disconnect(), ben.disconnect()]);
+  await relay.stop();
   await ada.set('key', 1);
   const separate = await connect(ada, ben);
   await ada.synced({ peers: 1 });
   separate();
   await ada.close();
-  await relay.stop();
   await failure('UnsavedWrites', () => GossipStore.forget('list', { storage: device.storage }));
 });
 
@@ -344,7 +348,7 @@ it('remembers when it was last up to date', async () => {
   const { relay, device, ada, link } = await start();
   const before = Date.now();
   await ada.synced();
-  expect(ada.status.syncedAt).toBeGreaterThanOrEqual(before);
+  await expect.poll(() => ada.status.syncedAt).toBeGreaterThanOrEqual(before);
   await relay.stop();
   await expect(ada.export()).rejects.toThrow();
   const { syncedAt } = ada.status;

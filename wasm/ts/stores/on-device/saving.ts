@@ -108,11 +108,14 @@ export function isInMailbox(status: Status): boolean {
   return access === 'reader' || isShutOut(access) || mailboxes.some(({ state }) => state === 'saved');
 }
 
-/** Returns whether no relay answers, but a mailbox has recently had all that this device has. */
+/**
+ * Returns whether no relay answers, but a mailbox has recently had all that this device has. A
+ * confirmation says nothing about files, of which this device may have the last copy.
+ */
 export function isConfirmedOffline(status: Status & Pick<EngineStatus, 'confirmation'>): boolean {
   const { confirmation, network, mailboxes, relays, pending, files } = status;
   const isOffline = network === 'offline' && !relays.some(({ refused }) => refused);
-  if (!isOffline || pending > 0 || files.checking || !confirmation) return false;
+  if (!isOffline || pending > 0 || files.bytes > 0 || !confirmation) return false;
   const isPresent = mailboxes.some(({ relay }) => relay === confirmation.relay);
   return isPresent && Math.abs(Date.now() - confirmation.at) < CONFIRMATION_LIFETIME_MS;
 }
