@@ -20,7 +20,7 @@ async function backupOfManyAuthors() {
   return all.export().finally(() => all.close());
 }
 
-it('brings back the rows that a member has replaced who was behind', async () => {
+it('tells a member that is behind of the damage, and loses no row by its write', async () => {
   const relay = await new Relay().start();
   onTestFinished(() => relay.destroy());
   const ada = await GossipStore.open('list', relay.device());
@@ -40,7 +40,8 @@ it('brings back the rows that a member has replaced who was behind', async () =>
   for (const path of paths) rmSync(path);
   const ben = await GossipStore.open('list', bensDevice);
   await ben.set('second', 2);
-  await ben.synced();
+  await expect.poll(() => ben.status.mailboxes[0]?.error).toContain('cannot be read');
+  await expect.poll(() => ben.status.pending).toBe(0);
   expect(await ben.collection('rows').count()).toBe(0);
   await ben.close();
   for (const [path, bytes] of objects) writeFileSync(path, bytes);

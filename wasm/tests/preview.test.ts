@@ -40,6 +40,8 @@ function holdBackPages() {
   const { iterator } = ClassicLevel.prototype;
   const spy = vi.spyOn(ClassicLevel.prototype, 'iterator').mockImplementation(function (this: never, range) {
     const records = iterator.call(this, range);
+    // The search for another record that is absent ends at its neighbour, which may be a page.
+    if (range.reverse && (range.lte as Uint8Array)[0] !== PAGE_KIND) return records;
     const next = records.next.bind(records) as () => Promise<[Uint8Array, Uint8Array] | undefined>;
     const held = async () => {
       const record = await next();

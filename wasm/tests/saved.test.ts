@@ -109,7 +109,7 @@ describe('the status', () => {
     expect(ada.status.syncedAt).toBeUndefined();
     const before = Date.now();
     await meet(ada, ben);
-    expect(ada.status.syncedAt).toBeGreaterThanOrEqual(before);
+    await expect.poll(() => ada.status.syncedAt).toBeGreaterThanOrEqual(before);
   });
 });
 

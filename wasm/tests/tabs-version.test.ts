@@ -35,6 +35,7 @@ const HASHES: Record<number, string> = {
   38: 'c9efa09ec63518ba',
   39: 'b5362ab7cfd33515',
   40: 'e8242188c71212d2',
+  41: 'ae8e3c3d4649e248',
 };
 
 /** A type in another file, a string, the name of a property, or any other name. */
