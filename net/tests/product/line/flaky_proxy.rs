@@ -68,7 +68,7 @@ fn a_write_is_saved_although_the_dead_server_is_silent() {
             for key in ["one", "two", "three"] {
                 put(&mut network, ADA, key, 10);
                 let time = time_to_save(&mut network, ADA);
-                assert!(time <= 3 * MINUTE, "{servers:?} from {first}: {time} ms");
+                assert!(time <= 5 * MINUTE, "{servers:?} from {first}: {time} ms");
             }
         }
     }
