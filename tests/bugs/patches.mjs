@@ -54,16 +54,16 @@ export const PATCHES = [
   },
   {
     promise: 'a mailbox that is saved has the files',
-    file: 'net/src/replica/files/copies.rs',
-    from: 'if !self.roster.is_writer() || store.files().next().is_none() {',
+    file: 'net/src/file_state/copies.rs',
+    from: 'if store.files().next().is_none() {',
     to: 'if true || store.files().next().is_none() {',
     test: PROMISES,
   },
   {
     promise: 'an interrupted transfer resumes',
-    file: 'net/src/replica/stored_stage.rs',
-    from: 'if !self.disk.has_storage() {\n            return None;',
-    to: 'if true {\n            return None;',
+    file: 'net/src/file_state/stage.rs',
+    from: 'self.reader.as_ref()?;\n        let stage',
+    to: 'self.reader.as_ref().filter(|_| false)?;\n        let stage',
     test: PRODUCT('transfers::an_interruption_repeats_at_most_a_megabyte_or_two_seconds', 40),
   },
   {
