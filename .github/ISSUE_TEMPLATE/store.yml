@@ -41,5 +41,5 @@ body:
     attributes:
       label: Console
       description: >-
-        The output with the [debug engine](https://github.com/gossipstore/gossipstore/blob/main/docs/guides/debugging.md).
+        The output with the [debug engine](https://github.com/gossipstore/gossipstore/blob/main/docs/guides/testing.md#the-debug-engine).
       render: text

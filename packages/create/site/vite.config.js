@@ -19,7 +19,7 @@ const NAVIGATION = `
     <a href="../docs/">Docs</a>
     <a href="../examples/" class="optional">Examples</a>
     <p>This app is a template.</p>
-    <a href="../docs/start/five-minutes.html" class="call">npm create gossipstore -- --template notes</a>
+    <a href="../docs/start/five-minutes.html" class="call">Start from this template</a>
   </nav>`;
 
 const navigation = {

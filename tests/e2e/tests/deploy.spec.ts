@@ -31,8 +31,8 @@ function guideSnippet(heading: string, language: string): string {
   const [, section] = readFileSync(join(ROOT, 'docs', 'deploy.md'), 'utf8').split(`# ${heading}\n`);
   const block = section?.split(`\`\`\`${language}\n`)[1]?.split('```')[0];
   if (block === undefined) throw new Error(`no ${language} under "${heading}"`);
-  // `relay.spec.ts` tests the npm package. Files of the guide lie in the network's folder.
-  return block.replace(/(sudo )?npx @gossipstore\/relay/, 'gossipstore-relay').replaceAll('/etc/ssl/relay/', '');
+  // Files of the guide lie in the network's folder.
+  return block.replace(/^sudo /, '').replaceAll('/etc/ssl/relay/', '');
 }
 
 /** Waits until the relay answers with a certificate that the file `roots` vouches for. */
