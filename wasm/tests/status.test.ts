@@ -11,7 +11,9 @@ it('reports why a relay is unreachable, and works without it', async () => {
   await store.set('k', 1);
   await new Promise<void>((resolve) => {
     const check = () => {
-      if (store.status.relays[0]?.error !== undefined) resolve();
+      // The socket and the mailbox fail one after the other.
+      const { relays, mailboxes } = store.status;
+      if (relays[0]?.error !== undefined && mailboxes[0]?.error !== undefined) resolve();
     };
     store.addEventListener('status', check);
     check();
