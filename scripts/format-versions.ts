@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
-export const VECTORS = ['core/tests/vectors', 'relay/tests/vectors'];
+export const VECTORS = ['core/tests/vectors', 'net/tests/vectors', 'relay/tests/vectors'];
 
 /** Returns the highest version of each format that has golden vectors, one in each line. */
 export function presentFormats(root = join(import.meta.dirname, '..')): string {

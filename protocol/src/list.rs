@@ -8,6 +8,7 @@
 //! flags   1 a digest of the files follows   2 the request is denied   4 an offer follows
 //!         8 writers under notice follow   16 the relay has no room for the offered operations
 //!         32 the length of withheld operations follows   64 the relay awaits a restore
+//!         128 packs can be recalled
 //! ```
 
 use alloc::vec::Vec;
@@ -49,6 +50,8 @@ pub struct ListHead<'a> {
     /// Whether packs are damaged, and the operator may still restore them. Until then, a pack that
     /// nobody can read is not known to be worthless.
     pub awaits_restore: bool,
+    /// Whether [`Action::Recall`](crate::mailbox::Action::Recall) would list more packs.
+    pub has_recallable: bool,
 }
 
 impl<'a> ListHead<'a> {
@@ -62,6 +65,7 @@ impl<'a> ListHead<'a> {
             self.lacks_room,
             self.withheld_bytes > 0,
             self.awaits_restore,
+            self.has_recallable,
         ];
         let mut out = Vec::from([flags.iter().rev().fold(0, |byte, flag| byte << 1 | u8::from(*flag))]);
         out.varint(self.time);
@@ -93,6 +97,7 @@ impl<'a> ListHead<'a> {
             is_denied: flags & 2 != 0,
             lacks_room: flags & 16 != 0,
             awaits_restore: flags & 64 != 0,
+            has_recallable: flags & 128 != 0,
             time: reader.varint()?,
             log: LogDigest(reader.array()?),
             tag: u64::from_le_bytes(reader.array()?),

@@ -76,7 +76,7 @@ describe('a relay that lacks objects', () => {
   const text = Buffer.from(crypto.getRandomValues(new Uint8Array(60_000))).toString('hex');
 
   /** Ada, of ddb4f455, has saved a long value that Ben lacks. The relay has lost all objects. */
-  async function loseObjects() {
+  async function loseObjects(beforeLoss?: (link: string, relay: Relay) => Promise<void>) {
     const Released: typeof GossipStore = (await import(join(await buildReleasedPackage('ddb4f455'), 'index.js')))
       .GossipStore;
     const relay = await new Relay().start();
@@ -95,16 +95,17 @@ describe('a relay that lacks objects', () => {
     const joined = await Released.join(link, { ...ben, name: 'notes' });
     await joined.synced().finally(() => joined.close());
     await visit(ada, (store) => store.set('long', text).then(() => store.synced()));
+    await beforeLoss?.(link, relay);
     await relay.stop();
     const paths = globSync(join(relay.folder, 'data/mailboxes/*/*/*')).filter((path) => !path.endsWith('index'));
     const backup = paths.map((path) => ({ path, bytes: readFileSync(path) }));
     for (const path of paths) rmSync(path);
     await relay.start();
-    const read = async () => {
+    const read = async (last = 'long') => {
       const store = await GossipStore.join(link, relay.device());
       onTestFinished(() => store.close());
       await store.synced();
-      return [await store.get('first'), await store.get('long')];
+      return [await store.get('first'), await store.get(last)];
     };
     return { ada, ben, visit, backup, read };
   }
@@ -114,6 +115,25 @@ describe('a relay that lacks objects', () => {
     await visit(ben, (store) => store.set('ben', 2).then(() => store.synced()));
     for (const { path, bytes } of backup) writeFileSync(path, bytes);
     expect(await read()).toEqual([1, text]);
+  });
+
+  it('keeps an intact pack that a member of ddb4f455 has replaced, for a writer that can read it @soak', SLOW, async () => {
+    let dan!: OpenOptions;
+    const { ben, visit, read } = await loseObjects(async (link, relay) => {
+      dan = relay.device();
+      // Dan has the long value, and only the mailbox has Cy's write.
+      for (const device of [dan, relay.device()]) {
+        await using store = await GossipStore.join(link, { ...device, name: 'notes' });
+        await store.synced();
+        if (device !== dan) await store.set('cy', 3).then(() => store.synced());
+      }
+    });
+    await visit(ben, (store) => store.set('ben', 2).then(() => store.synced()));
+    {
+      await using store = await GossipStore.open('notes', dan);
+      await store.synced();
+    }
+    expect(await read('cy')).toEqual([1, 3]);
   });
 
   it('is repaired by a writer of ddb4f455 @soak', SLOW, async () => {

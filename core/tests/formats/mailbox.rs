@@ -100,6 +100,7 @@ fn list() -> Vec<u8> {
         under_notice: vec![OperationId([4; 16])],
         withheld_bytes: 500,
         awaits_restore: false,
+        has_recallable: false,
     }
     .encode();
     let pack = Listed {

@@ -72,6 +72,10 @@ pub(super) struct Visits {
     pub(super) suspects: Vec<PackId>,
     /// The end of the pause after which damaged packs are read again, and its length.
     pub(super) damage_pause: Option<(Timestamp, Duration)>,
+    /// Whether the last list had a damaged pack, and whether packs were recalled since the damage
+    /// began or its pause has ended.
+    pub(super) has_lost_packs: bool,
+    pub(super) has_recalled: bool,
     /// The packs that were searched for missing values, and the store's count of losses then.
     pub(super) searched: Vec<PackId>,
     pub(super) searched_at_loss: u64,

@@ -71,6 +71,12 @@ impl Client {
             } else if is_denied {
                 return Err(SyncError::Denied(self.store.read_roster(|roster, _| roster.access())));
             }
+            // Only once, because an older device that is online replaces them again.
+            if head.has_recallable && !self.visits().has_recalled {
+                self.request(Action::Recall, 0).await?;
+                self.visits().has_recalled = true;
+                continue;
+            }
             self.read_key_packs(&mut list).await?;
             if !self.complete(&mut list, &known) {
                 known = list;
@@ -82,7 +88,10 @@ impl Client {
                 Some(previous) if previous.is_list(&listed) => previous.clone(),
                 _ => self.evaluate(&listed, previous.as_ref())?,
             };
-            packs.await_restore(head.awaits_restore.then_some(&listed));
+            packs.set_damage(&head, &listed);
+            let has_lost_packs = listed.iter().any(Listed::is_lost);
+            self.visits().has_lost_packs = has_lost_packs;
+            self.visits().has_recalled &= has_lost_packs || head.has_recallable;
             self.update_known_list(|known| *known = list.filter(&|listed| !packs.is_suspect(listed.id)));
             self.report_suspects(&packs, &list).await?;
             if self.is_writer() {
@@ -138,6 +147,7 @@ impl Client {
             }
         };
         visits.damage_pause = Some((now + pause, pause));
+        visits.has_recalled = false;
         visits.keyring.forget_damaged();
         true
     }

@@ -404,7 +404,16 @@ impl Client {
     }
 
     /// Uploads the next bytes of a pack. With its listing, the pack is complete.
-    async fn put(&self, id: PackId, offset: u64, bytes: &[u8], listing: Option<Listing<'_>>) -> Result<(), SyncError> {
+    async fn put(
+        &self,
+        id: PackId,
+        offset: u64,
+        bytes: &[u8],
+        mut listing: Option<Listing<'_>>,
+    ) -> Result<(), SyncError> {
+        if let Some(listing) = listing.as_mut().filter(|_| self.visits().has_lost_packs) {
+            listing.replaces.push(id);
+        }
         let action = |at, bytes, is_last| {
             Action::Put(Part {
                 id,

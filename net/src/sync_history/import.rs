@@ -78,3 +78,17 @@ impl Imported {
         Some(Self { join, ranges })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{super::tests::hex, *};
+
+    #[test]
+    fn matches_the_golden_vector() {
+        let mut record = Imported::default();
+        record.ranges.insert(AuthorId([3; 16]), (4, 300));
+        let bytes = record.on_joined(Dot::new(AuthorId([1; 16]), 2));
+        assert_eq!(hex(&bytes), include_str!("../../tests/vectors/import-1.hex").trim());
+        assert_eq!(Imported::decode(&bytes), Some(record));
+    }
+}

@@ -246,11 +246,15 @@ mod tests {
         assert!(history.take_due(START, false).is_some());
     }
 
+    pub(super) fn hex(bytes: &[u8]) -> String {
+        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+
     #[test]
-    fn keeps_its_format() {
+    fn matches_the_golden_vector() {
         let record = confirmed().record;
-        let bytes = [&[0, 0xc0, 0x84, 0x3d, 0xc0, 0x84, 0x3d][..], &EVENTS.0, b"a"].concat();
-        assert_eq!(record.encode(), bytes);
+        let bytes = record.encode();
+        assert_eq!(hex(&bytes), include_str!("../../tests/vectors/sync-1.hex").trim());
         assert_eq!(SyncRecord::decode(&bytes), Some(record));
         assert_eq!(SyncRecord::decode(&bytes[..9]), None);
     }

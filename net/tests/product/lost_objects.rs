@@ -7,7 +7,7 @@ use gossipstore_core::{
     replica::{Replica, Write},
     testing::noise,
 };
-use gossipstore_net::{MailboxState, MemberRole, Options, Status, mailbox::RefreshScope};
+use gossipstore_net::{InviteOptions, MailboxState, MemberRole, Options, Status, mailbox::RefreshScope};
 use gossipstore_relay::{LostObjects, SimulatedMailboxes};
 
 use crate::{
@@ -85,9 +85,7 @@ fn a_flipped_bit_that_only_a_reader_meets_is_repaired() {
     let members = network.app(ADA).store.members();
     let ben = members.list().members.into_iter().find(|member| !member.is_owner);
     let ben = MemberId::parse(&ben.unwrap().id).unwrap();
-    let demotion = async move { members.set_role(ben, MemberRole::Reader, Default::default()).await };
-    network.call(ADA, demotion).unwrap().unwrap();
-    network.wait(MINUTE);
+    set_role(&mut network, ben, MemberRole::Reader);
     network.close(ADA);
     mailboxes(&network).damage_objects(BODIES);
     network.open(BEN);
@@ -98,6 +96,52 @@ fn a_flipped_bit_that_only_a_reader_meets_is_repaired() {
     network.wait(MINUTE);
     assert_eq!(network.app(BEN).store.read(Replica::len), 3);
     assert_eq!(refresh(&mut network, BEN), Ok(()));
+}
+
+#[test]
+fn a_writer_with_another_log_replaces_a_lost_one_unless_that_brings_an_admin_back() {
+    for was_admin in [false, true] {
+        let mut network = with_ben_behind(1);
+        let cy = add_third_member(&mut network);
+        set_role(
+            &mut network,
+            cy,
+            if was_admin {
+                MemberRole::Admin
+            } else {
+                MemberRole::Writer
+            },
+        );
+        network.open(BEN);
+        network.wait(MINUTE);
+        network.close(BEN);
+        set_role(&mut network, cy, MemberRole::Reader);
+        // These make the log an object.
+        for _ in 0..40 {
+            let members = network.app(ADA).store.members();
+            let options = InviteOptions {
+                uses: Some(1),
+                ..InviteOptions::default()
+            };
+            let invitation = async move { members.invite(options).await };
+            network.call(ADA, invitation).unwrap().unwrap();
+        }
+        network.wait(MINUTE);
+        network.close(ADA);
+        lose(&network, ALL);
+        // A restart empties the cache of logs.
+        network.relays[0] = network.relays[0].clone();
+
+        network.open(BEN);
+        network.wait(MINUTE);
+        let error = status(&network, BEN).mailboxes.remove(0).error;
+        let is_refused = error.as_ref().is_some_and(|error| error.contains("is damaged"));
+        assert_eq!(is_refused, was_admin, "{error:?}");
+        sweep(&network);
+        network.open(ADA);
+        network.wait(MINUTE);
+        assert_eq!(newcomer(&network), (3, Ok(())));
+    }
 }
 
 #[test]
@@ -159,6 +203,25 @@ fn with_ben_behind(authors: usize) -> Network {
     network.wait(5 * MINUTE);
     network.close(ADA);
     network
+}
+
+/// Opens Ada's app, and lets a third member visit once.
+fn add_third_member(network: &mut Network) -> MemberId {
+    network.open(ADA);
+    let device = network.add_member(Options::new("store"));
+    network.wait(MINUTE);
+    network.open(device);
+    network.wait(MINUTE);
+    let id = network.app(device).store.me();
+    network.close(device);
+    id
+}
+
+fn set_role(network: &mut Network, member: MemberId, role: MemberRole) {
+    let members = network.app(ADA).store.members();
+    let change = async move { members.set_role(member, role, Default::default()).await };
+    network.call(ADA, change).unwrap().unwrap();
+    network.wait(MINUTE);
 }
 
 fn put(network: &mut Network, device: usize, key: &str, length: usize) {

@@ -28,7 +28,7 @@ impl StorageFaults {
     /// member may have the lost data, or be able to tell that it has.
     pub fn explain(&self, status: &Status) -> bool {
         status.mailboxes.iter().any(|mailbox| {
-            let names_damage = |error: &String| error.contains("cannot be read") || error.contains("is damaged");
+            let names_damage = |error: &String| error.contains("cannot be read");
             self.is_damaged[number_of(&mailbox.relay)] && mailbox.error.as_ref().is_some_and(names_damage)
         })
     }
@@ -109,8 +109,6 @@ impl World {
         let Some(mailbox) = (status.mailboxes.iter()).find(|mailbox| number_of(&mailbox.relay) == relay) else {
             return;
         };
-        // For a week, a relay takes no other membership log in place of a lost one.
-        let is_log_lost = mailbox.error.as_ref().is_some_and(|error| error.contains("is damaged"));
         let can_upload = status.access.is_writer()
             && self.network.reaches(device, relay)
             && !self.has_missed_removal[relay]
@@ -118,7 +116,7 @@ impl World {
         let own_calls = (0..self.history.calls.len()).filter(|call| self.is_own(device, *call));
         let (held, copied) = (self.vector(device), self.check_mailbox(relay).0);
         let mut dots = own_calls.map(|call| self.history.calls[call].dot);
-        if can_upload && !is_log_lost && dots.any(|dot| held.covers(&dot) && !copied.covers(&dot)) {
+        if can_upload && dots.any(|dot| held.covers(&dot) && !copied.covers(&dot)) {
             let details = format!(
                 "relay {relay} has {copied:?} of {held:?} of {device}: {:?}",
                 mailbox.error

@@ -13,7 +13,8 @@ pub struct Listing<'a> {
     /// A key pack with the key of this one. It has to be listed still, because later ones may have
     /// dropped that key.
     pub key_pack: Option<PackId>,
-    /// The packs whose contents this one includes.
+    /// The packs whose contents this one includes. A device that has understood the damage in its
+    /// list adds the id of the new pack itself. Relays that know no damage ignore that.
     pub replaces: Vec<PackId>,
     /// Members read this before they request the pack.
     pub summary: &'a [u8],

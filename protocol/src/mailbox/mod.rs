@@ -40,6 +40,7 @@ const WRITE: u8 = 8;
 const VERIFY: u8 = 9;
 const NOTICE: u8 = 10;
 const PREPARE: u8 = 11;
+const RECALL: u8 = 12;
 
 /// The HTTP status of a request that relies on an outdated list: "Reset Content". That is usual
 /// when several members write, and browsers would log each "409 Conflict" as an error.
@@ -235,6 +236,9 @@ pub enum Action<'a> {
         /// The number of bytes, up to [`PART_BYTES_MAX`].
         length: usize,
     },
+    /// Lists the packs again that a device of ddb4f455 has replaced only because one was damaged.
+    /// It is sent only to a relay that offers it in a list.
+    Recall,
     /// Announces that writers are about to lose their right. Each list names them until then.
     Notice(Vec<Identity>),
     /// Compares bytes of a file with the relay's checksums. Damaged bytes then count as missing.
@@ -295,9 +299,11 @@ impl Action<'_> {
     pub fn required_role(&self) -> Option<Role> {
         match self {
             Self::List(..) => None,
-            Self::Get { .. } | Self::Read { .. } | Self::Verify { .. } | Self::Files { all_of: None, .. } => {
-                Some(Role::Reader)
-            }
+            Self::Get { .. }
+            | Self::Read { .. }
+            | Self::Verify { .. }
+            | Self::Files { all_of: None, .. }
+            | Self::Recall => Some(Role::Reader),
             Self::Put(_) | Self::Prepare { .. } | Self::Write { .. } | Self::Files { .. } => Some(Role::Writer),
             Self::Erase(_) | Self::Notice(_) => Some(Role::Admin),
         }
@@ -385,6 +391,7 @@ impl<'a> Request<'a> {
                 out.varint(*length);
                 listing.write(&mut out);
             }
+            Action::Recall => out.byte(RECALL),
             Action::Erase(digest) => {
                 out.byte(ERASE);
                 out.put(&digest.0);
@@ -493,6 +500,7 @@ impl<'a> Action<'a> {
                 length: reader.varint()?,
                 listing: Listing::read(&mut reader)?,
             },
+            RECALL => Action::Recall,
             ERASE => Action::Erase(ListDigest(reader.array()?)),
             other => return Err(RequestError::UnknownAction(other)),
         };

@@ -92,6 +92,7 @@ fn requests_round_trip() {
             listing,
         },
         Action::Erase(ListDigest([4; 16])),
+        Action::Recall,
         Action::Notice([OperationId([9; 16])].into()),
     ] {
         let encoded = request(action.clone()).encode(&key());

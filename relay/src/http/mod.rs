@@ -297,6 +297,7 @@ impl Http {
             Action::Get { .. } => "get",
             Action::Put(_) => "put",
             Action::Notice(_) => "notice",
+            Action::Recall => "recall",
             Action::Erase(_) => "erase",
         };
         if is_over_traffic {

@@ -16,7 +16,7 @@ use prost::Message;
 use crate::storage::{Name, Objects, Share, Version};
 
 /// The format of the indexes that this relay writes. An index without one has format 2.
-pub(super) const FORMAT: u32 = 4;
+pub(super) const FORMAT: u32 = 5;
 
 /// The longest pack whose bytes may come with the list.
 pub(super) const INCLUDED_BYTES_MAX: u64 = 64 * 1024;
@@ -107,6 +107,12 @@ pub(super) struct Index {
     /// The protected packs that members have replaced; see `mailbox::damage`.
     #[prost(message, repeated, tag = "22")]
     pub(super) set_aside: Vec<Pack>,
+    /// Hashes of the signing keys of the log's admins, and of its other writers; see
+    /// `mailbox::lost_log`.
+    #[prost(fixed64, repeated, tag = "23")]
+    pub(super) admin_keys: Vec<u64>,
+    #[prost(fixed64, repeated, tag = "24")]
+    pub(super) writer_keys: Vec<u64>,
 }
 
 /// The field of an [`Index`] that all formats share.
@@ -168,13 +174,18 @@ pub(super) struct Pack {
     pub(super) data: Blob,
     #[prost(message, repeated, tag = "4")]
     pub(super) summary: Blob,
-    /// The time of its last part, or at which it was replaced. While it is listed and damaged, the
-    /// time from which on the relay awaits its restore, and 0 after that wait.
+    /// The time of its last part, or at which it was replaced.
     #[prost(uint64, tag = "5")]
     pub(super) modified: u64,
     /// Its position among the packs that were listed when damage was found, from 1. Otherwise 0.
     #[prost(uint64, tag = "6")]
     pub(super) protection: u64,
+    /// When its damage was found, for as long as the relay awaits its restore.
+    #[prost(uint64, optional, tag = "7")]
+    pub(super) awaited_since: Option<u64>,
+    /// Whether a device has replaced it that took it for junk, although its summary is intact.
+    #[prost(bool, tag = "8")]
+    pub(super) is_recallable: bool,
 }
 
 /// A [`FileTable`], and the facts that are needed without reading it.

@@ -67,6 +67,7 @@ impl Logs {
         let bytes = log.encode(&[], Names::Included);
         let hash = hash_of(mailbox, &bytes);
         self.insert(hash, log);
+        mailbox.remember_writers(log);
         mailbox.set_log(log.store(), &bytes, hash)
     }
 

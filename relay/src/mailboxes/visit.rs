@@ -43,7 +43,7 @@ pub(super) fn only_reads(action: &Action<'_>) -> bool {
         Action::List(_, offer) => offer.as_ref().is_none_or(|offer| offer.operations.is_empty()),
         Action::Get { .. } | Action::Read { .. } | Action::Prepare { .. } | Action::Verify { .. } => true,
         Action::Files { all_of, .. } => all_of.is_none(),
-        Action::Put(_) | Action::Write { .. } | Action::Notice(_) | Action::Erase(_) => false,
+        Action::Put(_) | Action::Write { .. } | Action::Notice(_) | Action::Erase(_) | Action::Recall => false,
     }
 }
 
@@ -60,6 +60,13 @@ impl Visit<'_> {
             && blob::has_damage(&mailbox.index().log)
         {
             self.mailboxes.logs.write(mailbox, log)?;
+        }
+        // An index of an earlier format lacks them.
+        if let Ok(log) = &stored
+            && !only_reads(action)
+            && mailbox.index().admin_keys.is_empty()
+        {
+            mailbox.remember_writers(log);
         }
         // A damaged log admits nobody, and members offer theirs.
         let log = stored.unwrap_or_else(|_| Arc::new(Log::new(self.request.store)));
@@ -164,6 +171,10 @@ impl Visit<'_> {
             }
             Action::Notice(writers) => {
                 mailbox.give_notice(writers, &log);
+                Ok(Content::default())
+            }
+            Action::Recall => {
+                mailbox.recall();
                 Ok(Content::default())
             }
             Action::Erase(_) => {
@@ -291,6 +302,7 @@ impl Visit<'_> {
             lacks_room,
             withheld_bytes,
             awaits_restore: is_member && mailbox.awaits_restore(),
+            has_recallable: is_member && mailbox.has_recallable(),
             time: self.now,
             log: log.digest(Names::visible_to(is_member)),
             is_denied: !is_member,
@@ -329,9 +341,7 @@ impl Visit<'_> {
             let Some(merged) = self.merge(log, &offered)?.map(Arc::new) else {
                 return Ok(is_complete);
             };
-            // Another log may be an old one, in which a removed admin may still erase everything.
-            let earliest = self.mailboxes.clock.at(self.now).earliest;
-            if is_damaged && !Logs::is_named(mailbox, &merged) && !mailbox.gives_up_log(earliest) {
+            if is_damaged && !self.may_replace_lost_log(mailbox, &merged) {
                 return Err(Refusal::Damaged);
             }
             match self.admit_log(mailbox, log, &merged) {
@@ -355,6 +365,13 @@ impl Visit<'_> {
             }
         }
         Ok(false)
+    }
+
+    fn may_replace_lost_log(&self, mailbox: &mut Mailbox, log: &Log) -> bool {
+        let is_signed = log.role_for(self.request, self.signature, self.now) >= Some(Role::Writer);
+        is_signed && mailbox.trusts_log_of(self.request.signer, log)
+            || Logs::is_named(mailbox, log)
+            || mailbox.gives_up_log(self.mailboxes.clock.at(self.now).earliest)
     }
 
     /// Returns the log of a mailbox. Anybody can ask for long logs that are not cached, so loading

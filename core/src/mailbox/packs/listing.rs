@@ -9,7 +9,7 @@ use super::{Defect, Health, Pack, PackId, Packs, rotation::ListedKeys};
 use crate::{
     causality::VersionVector,
     mailbox::{
-        KeyId, Keyring, Listed,
+        KeyId, Keyring, ListHead, Listed,
         header::{self, Contents, Header},
         keyring::Opened,
         summary::Summary,
@@ -128,11 +128,12 @@ impl Packs {
         self.digest() == list.iter().map(|listed| listed.id).collect() && self.lost_digest() == lost_ids(list).collect()
     }
 
-    /// Takes the list if its relay awaits a restore, and else `None`. A void pack may then only
-    /// lack a header or a key that is lost, so it and its ancestors are not replaced.
-    pub fn await_restore(&mut self, list: Option<&[Listed<'_>]>) {
-        let parents = |list: &[Listed<'_>]| list.iter().map(|listed| (listed.id, listed.parent)).collect();
-        self.awaited = list.map(parents);
+    /// Takes the damage that the head of the list reports. While the relay awaits a restore, a void
+    /// pack may only lack a header or a key that is lost, so it and its ancestors are not replaced.
+    pub fn set_damage(&mut self, head: &ListHead<'_>, list: &[Listed<'_>]) {
+        let parents = || list.iter().map(|listed| (listed.id, listed.parent)).collect();
+        self.awaited = head.awaits_restore.then(parents);
+        self.has_recallable = head.has_recallable;
     }
 
     /// Returns `None` if the key of a pack is missing.

@@ -54,6 +54,8 @@ pub struct Packs {
     lost: Vec<PackId>,
     /// While the relay awaits a restore: each listed pack with its parent.
     awaited: Option<Vec<(PackId, Option<PackId>)>>,
+    /// Whether the relay keeps packs that it does not list, and that may have other events.
+    has_recallable: bool,
     /// The unusable packs of former writers. They do not count as damage. Oldest first.
     late: Vec<LatePack>,
     /// The valid packs that only others can read, each with its parent: those of a newer version,
@@ -234,9 +236,10 @@ impl Packs {
     /// does only for an empty replica: a writer that has data replaces it with its next upload.
     pub fn defect(&self, vector: &VersionVector) -> Option<Defect> {
         let is_missing = |pack: &Pack| pack.is_lost(vector) && !self.of_ended_keys.contains(&pack.id);
+        let has_unusable = self.void.len() > self.late.len() || !self.unread.is_empty();
         if self.unknown_format.is_some() {
             self.unknown_format
-        } else if self.awaited.is_some() && (self.void.len() > self.late.len() || !self.unread.is_empty()) {
+        } else if self.has_recallable || self.awaited.is_some() && has_unusable {
             Some(Defect::Damaged)
         } else if !self.unread.is_empty() && !self.has_abandoned_packs() {
             Some(Defect::Locked)

@@ -100,6 +100,7 @@ fn exchange(device: &mut Roster, known: &mut RelayLog, relay: &mut Log) -> usize
     let head = ListHead {
         withheld_bytes: 0,
         awaits_restore: false,
+        has_recallable: false,
         under_notice: Vec::new(),
         files: Default::default(),
         tag: 0,
@@ -392,6 +393,7 @@ fn a_malformed_log_of_a_relay_is_not_called_a_wrong_signature() {
     let head = ListHead {
         withheld_bytes: 0,
         awaits_restore: false,
+        has_recallable: false,
         under_notice: Vec::new(),
         files: Default::default(),
         tag: 0,

@@ -232,6 +232,7 @@ impl World {
             answer = ListHead {
                 withheld_bytes: 0,
                 awaits_restore: false,
+                has_recallable: false,
                 under_notice: Vec::new(),
                 files: Default::default(),
                 tag: 0,

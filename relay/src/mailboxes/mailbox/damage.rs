@@ -4,7 +4,8 @@
 //! damaged pack for junk, and replaces it and those that build on it, although it may lack their
 //! events. The relay cannot tell whether a device does. So when it finds damage, it *protects* all
 //! listed packs. A protected pack that is replaced is only *set aside*, and is listed again when
-//! damaged objects are back.
+//! damaged objects are back. If such a device has replaced it, a newer one can also *recall* it:
+//! that one may have the lost events, and so be able to read the intact packs that build on them.
 
 use std::{collections::HashSet, io, ops::Range};
 
@@ -20,8 +21,8 @@ use crate::{
     storage::ObjectId,
 };
 
-/// The state of the objects of a mailbox, the worst last.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+/// The state of the objects of a mailbox.
+#[derive(Clone, Copy, Debug)]
 pub(in crate::mailboxes) enum Condition {
     Intact,
     /// Members have replaced all damaged packs. The relay still keeps those.
@@ -35,13 +36,15 @@ impl Mailbox {
         self.verify_packs(is_suspect)?;
         self.is_changed |= self.blobs.mark_damaged(&mut self.index.log, is_suspect)?.is_changed();
         let is_rest_intact = self.verify_files(is_suspect)? && !blob::has_damage(&self.index.log);
-        Ok(if !is_rest_intact || self.index.packs.iter().any(Pack::is_damaged) {
-            Condition::Damaged
-        } else if self.has_damaged_pack() {
-            Condition::Replaced
-        } else {
-            Condition::Intact
-        })
+        Ok(
+            if !is_rest_intact || self.has_recallable() || self.index.packs.iter().any(Pack::is_damaged) {
+                Condition::Damaged
+            } else if self.has_damaged_pack() {
+                Condition::Replaced
+            } else {
+                Condition::Intact
+            },
+        )
     }
 
     /// Reads all objects, and returns those that are missing or wrong. It needs no lock.
@@ -95,32 +98,53 @@ impl Mailbox {
         self.index.packs.iter().any(Pack::is_awaited)
     }
 
+    /// Returns whether packs were set aside that no device has judged by their summaries.
+    pub(in crate::mailboxes) fn has_recallable(&self) -> bool {
+        self.index.set_aside.iter().any(|pack| pack.is_recallable)
+    }
+
+    /// Lists the packs that were set aside again, unless their summaries are lost.
+    pub(in crate::mailboxes) fn recall(&mut self) {
+        if self.has_recallable() {
+            self.index
+                .set_aside
+                .iter_mut()
+                .for_each(|pack| pack.is_recallable = false);
+            self.list_again(|pack| !blob::has_damage(&pack.summary));
+        }
+    }
+
     /// Ends the wait for damaged packs after a week. Gives up the packs that were set aside, and
-    /// that nobody has restored in time.
+    /// that nobody has restored in time, unless they can be recalled.
     pub(in crate::mailboxes) fn end_waits(&mut self, earliest: u64) {
         for pack in &mut self.index.packs {
-            if pack.is_awaited() && earliest.saturating_sub(pack.modified) >= UNUSED_RETENTION {
-                pack.modified = 0;
-                self.is_changed = true;
-            }
+            let is_over = |since: &mut u64| earliest.saturating_sub(*since) >= UNUSED_RETENTION;
+            self.is_changed |= pack.awaited_since.take_if(is_over).is_some();
         }
+        let is_needed = self.has_recallable();
         self.drop_packs(Cause::SetAside, |_, pack| {
-            earliest.saturating_sub(pack.modified) >= DAMAGED_RETENTION
+            !is_needed && earliest.saturating_sub(pack.modified) >= DAMAGED_RETENTION
         });
     }
 
-    /// Takes packs that a new one has replaced.
-    pub(super) fn keep_replaced(&mut self, packs: Vec<Pack>) {
+    /// Takes the packs that a new one has replaced. `judged` are those that its uploader has named
+    /// although it understands damage.
+    pub(super) fn keep_replaced(&mut self, packs: Vec<Pack>, judged: &[PackId]) {
         for mut pack in packs {
             pack.modified = self.now;
+            pack.is_recallable = pack.is_damaged() && !blob::has_damage(&pack.summary);
             match pack.protection {
                 0 => self.index.replaced.push(pack),
                 _ => self.index.set_aside.push(pack),
             }
         }
+        // An older device may have been faster, so these may have been set aside before.
+        for pack in &mut self.index.set_aside {
+            pack.is_recallable &= !judged.contains(&pack.pack_id());
+        }
         // Their objects are back. But the member may have seen them while they were not.
         if !self.has_damaged_pack() {
-            self.list_again();
+            self.list_again(|pack| !pack.is_damaged());
         }
     }
 
@@ -142,7 +166,7 @@ impl Mailbox {
             for blob in [&mut pack.summary, &mut pack.data] {
                 let findings = self.blobs.mark_damaged(blob, is_suspect)?;
                 if findings.has_lost {
-                    pack.modified = self.now;
+                    pack.awaited_since = Some(self.now);
                 }
                 has_lost |= findings.has_lost;
                 has_recovered |= findings.has_recovered;
@@ -153,7 +177,7 @@ impl Mailbox {
             self.protect();
         }
         if has_recovered {
-            self.list_again();
+            self.list_again(|pack| !pack.is_damaged());
         }
         Ok(())
     }
@@ -168,9 +192,9 @@ impl Mailbox {
         }
     }
 
-    /// Lists the packs that were set aside again, as far as they and their ancestors are intact. If
+    /// Lists the packs that were set aside again, as far as they and their ancestors are usable. If
     /// no damage is left, that ends the protection: each member evaluates the changed list anew.
-    fn list_again(&mut self) {
+    fn list_again(&mut self, is_usable: fn(&Pack) -> bool) {
         if self.index.set_aside.is_empty() {
             return;
         }
@@ -180,7 +204,7 @@ impl Mailbox {
         let mut listed = HashSet::<_>::from_iter(index.packs.iter().map(Pack::pack_id));
         let is_ready = |pack: &mut Pack| {
             let has_parent = pack.parent_id().is_none_or(|parent| listed.contains(&parent));
-            has_parent && !pack.is_damaged() && listed.insert(pack.pack_id())
+            has_parent && is_usable(pack) && listed.insert(pack.pack_id())
         };
         let ready = Vec::from_iter(index.set_aside.extract_if(.., is_ready).take(room));
         let newer = index.packs.partition_point(|pack| pack.protection > 0);
@@ -200,6 +224,6 @@ impl Mailbox {
 
 impl Pack {
     fn is_awaited(&self) -> bool {
-        self.modified > 0 && self.is_damaged()
+        self.awaited_since.is_some() && self.is_damaged()
     }
 }

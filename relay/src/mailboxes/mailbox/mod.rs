@@ -7,6 +7,7 @@
 mod damage;
 mod files;
 mod inline;
+mod lost_log;
 mod notices;
 mod packs;
 mod released;
@@ -186,16 +187,6 @@ impl Mailbox {
         self.index.log_hash = hash.as_bytes().into();
         self.drop_blob(&old);
         Ok(())
-    }
-
-    /// Returns whether the operator has had a week to restore the damaged log, counted from the
-    /// first call.
-    pub(super) fn gives_up_log(&mut self, earliest: u64) -> bool {
-        if self.index.log_damaged_since.is_none() {
-            self.change().log_damaged_since = Some(self.now);
-        }
-        let since = self.index.log_damaged_since.unwrap_or(self.now);
-        earliest.saturating_sub(since) >= UNUSED_RETENTION
     }
 
     /// Prepares the first index of a mailbox. An index is stored before any object, so objects

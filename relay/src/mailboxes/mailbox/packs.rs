@@ -109,7 +109,7 @@ impl Mailbox {
             data,
             summary: self.store(part.listing.as_ref().map_or(&[], |listing| listing.summary))?,
             modified: self.now,
-            protection: 0,
+            ..Pack::default()
         };
         let index = self.change();
         index.uploads.retain(|upload| upload.id != pack.id);
@@ -118,7 +118,8 @@ impl Mailbox {
             Some(_) => index.packs.push(pack),
             None => index.uploads.push(pack),
         }
-        self.keep_replaced(unlisted);
+        let named = part.listing.as_ref().map_or(&[][..], |listing| &listing.replaces);
+        self.keep_replaced(unlisted, if named.contains(&part.id) { named } else { &[] });
         Ok(stored)
     }
 

@@ -84,6 +84,8 @@ fn an_index_and_a_table_match_the_golden_vector() {
             summary: blob(3),
             modified: 4,
             protection: 6,
+            awaited_since: Some(7),
+            is_recallable: true,
         }]
     };
     let index = Index {
@@ -127,6 +129,8 @@ fn an_index_and_a_table_match_the_golden_vector() {
         revision: 20,
         format: FORMAT,
         set_aside: pack(22),
+        admin_keys: vec![23],
+        writer_keys: vec![24],
     };
     let files = vec![File {
         id: vec![1],

@@ -256,3 +256,23 @@ fn a_verification_tells_damaged_replaced_and_restored_mailboxes_apart() {
     assert_eq!(counts(), [1, 0, 0]);
     assert_eq!(store.fixture.open().index().packs.len(), 5);
 }
+
+#[test]
+fn packs_that_an_older_device_has_replaced_stay_until_a_newer_one_has_judged_them() {
+    let mut store = Store::new();
+    store.put(5, 4, [5_000, 9], &[]);
+    store.put(6, 5, [9, 9], &[]);
+    store.lose(5);
+    store.readable();
+    store.put(7, 4, [9, 9], &[5, 6]);
+    store.fixture.run_days(40);
+    assert_eq!(store.readable(), [1, 2, 3, 4, 7]);
+    store.request(Action::Recall).unwrap();
+    assert_eq!(store.readable(), [1, 2, 3, 4, 6, 7]);
+
+    store.put(8, 7, [9, 9], &[5, 6, 8]);
+    store.request(Action::Recall).unwrap();
+    assert_eq!(store.readable(), [1, 2, 3, 4, 7, 8]);
+    store.fixture.run_days(30);
+    assert!(store.fixture.open().index().set_aside.is_empty());
+}

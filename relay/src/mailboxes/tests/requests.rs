@@ -241,26 +241,46 @@ fn respond(fixture: &Fixture, request: Vec<u8>) -> Result<(), Refusal> {
     complete(fixture.mailboxes.respond(request, payer, fixture.now)).map(drop)
 }
 
+fn lose_log(fixture: &mut Fixture) -> Vec<u8> {
+    let path = fixture.path(fixture.objects()[0]);
+    let log = fs::read(&path).unwrap();
+    fs::remove_file(path).unwrap();
+    fixture.restart(fixture.now);
+    log
+}
+
 #[test]
-fn only_the_same_log_replaces_a_damaged_one_until_a_week_has_passed() {
+fn a_stranger_can_replace_a_damaged_log_only_by_the_same_until_a_week_has_passed() {
     let owner = Owner::new();
     let mut fixture = with_long_log(&owner);
-    let lose_log = |fixture: &mut Fixture| {
-        let path = fixture.path(fixture.objects()[0]);
-        let log = fs::read(&path).unwrap();
-        fs::remove_file(path).unwrap();
-        fixture.restart(fixture.now);
-        assert!(matches!(respond(fixture, owner.create()), Err(Refusal::Damaged)));
-        log
+    let offer = |fixture: &Fixture, operations: &[u8]| {
+        let offer = owner.offer(operations);
+        let stranger = Membership::of_owner(Secret::new([2; 32]), "list").keys();
+        respond(
+            fixture,
+            Request::decode(&offer).unwrap().0.encode(&stranger.pair.signing),
+        )
     };
+    let older = owner.0.join(None, owner.0.identity());
     let log = lose_log(&mut fixture);
-    respond(&fixture, owner.offer(&log)).unwrap();
+    assert!(matches!(offer(&fixture, older.bytes()), Err(Refusal::Damaged)));
+    offer(&fixture, &log).unwrap();
     fixture.run_days(5);
     lose_log(&mut fixture);
+    assert!(matches!(offer(&fixture, older.bytes()), Err(Refusal::Damaged)));
     fixture.run_days(6);
-    assert!(respond(&fixture, owner.create()).is_err());
+    assert!(offer(&fixture, older.bytes()).is_err());
     fixture.run_days(1);
+    offer(&fixture, older.bytes()).unwrap();
+}
+
+#[test]
+fn a_writer_of_a_damaged_log_replaces_it_at_once() {
+    let owner = Owner::new();
+    let mut fixture = with_long_log(&owner);
+    lose_log(&mut fixture);
     respond(&fixture, owner.create()).unwrap();
+    respond(&fixture, owner.put(2, TODAY)).unwrap();
 }
 
 #[test]
