@@ -65,7 +65,6 @@ const SECTIONS = {
   Choose: {
     'Is it right for your app?': 'choose',
     Speed: 'performance',
-    'The size of the download': 'download',
   },
   Internals: {
     Architecture: 'internals/architecture',

@@ -14,7 +14,7 @@ export const DOWNLOAD_BYTES_MAX = 950_000;
 const WASM_BYTES_MAX = 3_000_000;
 
 /** The only page that states the sizes. */
-const PAGE = 'docs/download.md';
+const PAGE = 'docs/choose.md';
 /** By which share a size may differ from the stated one, so that few commits change the page. */
 const TOLERANCE = 0.01;
 /** The page rounds small sizes to this many bytes. */

@@ -25,7 +25,7 @@ const SUMMARY_INTRODUCTION = `# Speed
 ${NOTICE}
 
 GossipStore beside other libraries, also where it is slower. The values of a row come from one run, and the best is bold.
-[All benchmarks](internals/benchmarks.md) has more rows, the methods and the rivals' versions. See also [the size of the download](download.md).`;
+[All benchmarks](internals/benchmarks.md) has more rows, the methods and the rivals' versions. See also [the size of the download](choose.md#the-size-of-the-download).`;
 
 /** The table of the README, between its two comments. */
 const HEADLINES_TABLE = /(?<=<!-- bench -->\n).*(?=<!-- \/bench -->)/s;

@@ -6,7 +6,7 @@ export const title = 'The first visit';
 export const description = `A slow phone follows an invitation, and shows 50 of 200 rows from the mailbox. The line has
 1.6 Mbit/s and a round trip of 150 ms, and each new connection takes two more. The processor is throttled four times,
 and the cache is empty. Vite builds the pages, which are sent with Brotli. The rivals fetch their rows as one file from
-a second server, and have a title only then. [The size of the download](../download.md) explains the bytes.`;
+a second server, and have a title only then. [The size of the download](../choose.md#the-size-of-the-download) explains the bytes.`;
 export const parts = ['package', 'relay'];
 
 export async function measure(harness) {
