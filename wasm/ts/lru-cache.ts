@@ -43,7 +43,9 @@ export interface LRUCacheOptions<V, K = unknown> {
    * bytes of the JSON text for a plain object or array, the bytes of a buffer or `Blob`. Keys do
    * not count.
    *
-   * `heapSize` estimates the memory that a value takes instead.
+   * `heapSize` estimates the memory that a value takes instead. Neither sees into functions,
+   * `#private` fields, promises, streams, bodies of responses, weak collections, and DOM nodes
+   * other than canvases and images.
    */
   sizeCalculator?: (value: V) => number;
   /**

@@ -16,14 +16,29 @@ import { toSeed } from '../extensions/yjs/seed.js';
 import { compact } from '../extensions/yjs/updates.js';
 import type { DocKind } from '../replicated-store.js';
 
-/** The result of `StoredDoc.open`. A write that fails is an `error` event, and is repeated. */
+/**
+ * The result of `StoredDoc.open`. A write that fails is an `error` event, and is repeated.
+ *
+ * Until the edit is stored, `synced` and `close` of this opening reject, and so do `forget`,
+ * `leave`, `upload`, `adopt` and `signOut` in all tabs. After `TooLarge`, no edit is stored until
+ * the text is short enough. After `NotAllowed`, the edits are stored if the member may write again
+ * before the document is closed.
+ */
 export interface OpenDoc extends AsyncDisposable {
   /**
    * Has the stored content. Its edits are stored, and it gets those of others. The store owns it:
    * `doc.destroy()` does nothing until `close` has ended it.
    */
   readonly doc: Doc;
-  /** The cursors and selections of the people with the document open. */
+  /**
+   * The cursors and selections of the people with the document open.
+   *
+   * In the field `user` of another member, `name` is that of `store.members`, if it has one.
+   * `color` and `colorLight` are left out unless they are plain CSS colors. Treat all other fields
+   * as a stranger's input. A cursor belongs to the first tab that shows it on this device, so
+   * modified software can hide a cursor from a device that comes later, but cannot pose as its
+   * owner.
+   */
   readonly awareness: Awareness;
   /**
    * Aborts when `doc` no longer follows the row. The code of its `reason` is `NoSuchRow` after a

@@ -107,7 +107,10 @@ export class Collection<T = Record<string, unknown>, New = T> {
    *
    * The row may be one that was read, also from another store. Such a copy resolves when its files
    * and documents are durable here. Until then, a delete of its source in this tab waits for it,
-   * and rejects if it fails.
+   * and rejects if it fails. So do `clear`, `restore` and `store.forget`, which makes a move safe
+   * without `await`. Await only a copy inside an `async` transaction, or inside one of another
+   * store: it has no fixed place among the calls. A copy behind a proxy may be of any row, so all
+   * deletes wait for it.
    */
   insert(row: NewRow<New>, options?: InsertOptions): Inserted {
     const id = this.#writes.idOf(row);
@@ -121,10 +124,11 @@ export class Collection<T = Record<string, unknown>, New = T> {
   }
 
   /**
-   * Changes some fields of a row. `undefined` removes one; `increment`, `add`, `remove` and
-   * `assign` merge with concurrent changes. A value that the field has already is skipped, unless
-   * it is `confirmed` or a number beside increments. Values that others have written meanwhile, and
-   * that the row's subscribers have not got yet, become conflicts.
+   * Changes some fields of a row. `undefined` removes one, unless somebody sets it at the same
+   * time; `increment`, `add`, `remove` and `assign` merge with concurrent changes. A value that the
+   * field has already is skipped, unless it is `confirmed` or a number beside increments. Values
+   * that others have written meanwhile, and that the row's subscribers have not got yet, become
+   * conflicts.
    *
    * A copy of the row, such as `{ ...row, title }`, rejects with `InvalidOptions`: its old values
    * would revert the changes of others. Use `form` for that. Only a function may return one.
@@ -271,8 +275,9 @@ export class Collection<T = Record<string, unknown>, New = T> {
   }
 
   /**
-   * Returns the number of rows of a query. With a `filter` or a validator, it reads all of them.
-   * Until `status.outdated` is set, it may include rows that only a newer version can show.
+   * Returns the number of rows of a query. With a `filter`, a validator or a condition that no
+   * index covers, it reads all of them. Until `status.outdated` is set, it may include rows that
+   * only a newer version can show.
    */
   count(query?: Query<T>): Promise<number> {
     return this.#reads.count(query as never);

@@ -37,6 +37,11 @@ export interface CollectionOptions<T, Defaulted extends keyof T, Docs> {
    * `{ tags: { tag: (tag: string) => new Set([tag]) } }`. Until the field is written, it shows the
    * converted value. After that, an edit of the old field is a conflict. Never remove an upgrade.
    * State the type of the old value, which is `never` otherwise.
+   *
+   * A field also counts as written if `ifMissing` has seeded it. After that, it is no conflict if
+   * an old version removes the old field, or sets it to the replaced value. It is one if that
+   * version undoes an edit of the old field. A query in the order of an upgraded field reads all
+   * selected rows.
    */
   upgrade?: NoInfer<{ [K in keyof T]?: Record<string, (old: never) => Written<T[K]>> }> | undefined;
 }
@@ -55,6 +60,10 @@ export function typed<T>(): Typed<T> {
 /**
  * Describes the rows of a collection. A field is required unless it is optional or has a default.
  * Throws `InvalidOptions` if the options contradict each other.
+ *
+ * An update with the value that a row shows keeps that value, even if the validator would transform
+ * it. A write rejects with `InvalidRow` if the validator would change its own output again, as
+ * `n => n * 100` does.
  *
  * @param fields `typed<T>()`, or a validator of any library that implements Standard Schema, such
  * as Zod, Valibot or ArkType. A write stores its output, with the properties that it has stripped

@@ -54,13 +54,16 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
   ice?: readonly IceServer[] | undefined;
   /**
    * The secret of a member, 32 random bytes, for applications with their own login. All devices
-   * that pass it are one member. `open` opens its store of that name, also offline; `join` joins as
-   * that member. It is stored and need not be passed again. By default the device draws its own.
+   * that pass it are one member. `open` opens its store of that name, also offline, so each name is
+   * a different store; `join` joins as that member. It is stored and need not be passed again. By
+   * default the device draws its own.
    */
   secret?: Uint8Array | undefined;
   /**
    * An `Account` of `@gossipstore/core/account`. The name then stands for a store of that account,
-   * on all its devices. The account decides on `storage`, and gives the default for `relays`.
+   * on all its devices. The account decides on `storage`, and gives the default for `relays`. Such
+   * a store takes no `secret` and no `mailbox: false`, and remembers only its relays. In memory it
+   * stays open as long as the account, with the settings of its first opening.
    */
   account?: AccountOption | undefined;
   /** The name that the other members see, up to 128 bytes. A member who has one keeps it. */
@@ -68,8 +71,9 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
   /**
    * Where this device stores the data. `indexeddb` (default): it survives reloads, and all tabs of
    * the browser share it. `memory`: it is lost when this tab closes, and the tab exchanges data
-   * with others over the network only. `{ directory }`: a folder for a Node process; this needs the
-   * npm package `classic-level`.
+   * with others over the network only. Without a `secret` it is a new member each time, and takes
+   * one use of its invitation. `{ directory }`: a folder for a Node process; this needs the npm
+   * package `classic-level`.
    */
   storage?: StorageOption | undefined;
   /**
@@ -82,8 +86,9 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
   cache?: CacheOptions | undefined;
   /**
    * Which files this device keeps. By default, those that were used last, up to `maxBytes`: 256
-   * MiB. A file that no mailbox has is never evicted. `'all'`: it fetches every file, and evicts
-   * none.
+   * MiB. Only files that a mailbox has just confirmed are evicted, so a device may exceed the
+   * limit. A write that meets a full disk evicts files first. `'all'`: it fetches every file, and
+   * evicts none.
    */
   files?: { maxBytes: number } | 'all' | undefined;
   /**
@@ -104,6 +109,10 @@ export interface OpenOptions<S extends Schema = Schema> extends EngineOptions {
    * `shared` (at first): all stores of a page or process use one connection to each relay and to
    * each other device, so a relay can tell which stores one device has. `own`: this store has
    * connections and a peer id of its own. The store remembers the last value.
+   *
+   * Stores with different `relays` or `ice`, or with the tokens of different users, share no
+   * connection. Neither do stores that different tabs run: the tab that opens a store first runs
+   * it.
    */
   connection?: 'shared' | 'own' | undefined;
 }

@@ -17,7 +17,8 @@ export interface Change<V = unknown> {
   readonly value: V | undefined;
   /**
    * The value before this change, or before the first of several changes that were coalesced. An
-   * `UnreadableValue` if it is gone, as for a change that was made while the leading tab changed.
+   * `UnreadableValue` if it is gone, as for a change that was made while the leading tab changed,
+   * or for a value that was only on the disk and has been deleted there.
    */
   readonly previous: V | undefined;
   /** Whether the latest change was made on this device or by a peer. */

@@ -32,7 +32,9 @@ export interface WriteOptions {
   /**
    * The context from `getSiblings`: the write supersedes exactly the values that were returned with
    * it. Without a context, `set` supersedes the value that `get` returns and those that this
-   * browser wrote, and `delete` supersedes all values that this replica has.
+   * browser wrote, and `delete` supersedes all values that this replica has. So a key has at most
+   * one value of each browser. The last value of a browser that never writes again stays until a
+   * write with a context or a delete.
    */
   context?: Context | undefined;
 }

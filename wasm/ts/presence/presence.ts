@@ -9,6 +9,11 @@ import type { Presences } from './presences.js';
  * The presences of a store's open tabs. They are never stored. Connected members see a new value
  * almost at once. It disappears when it is replaced, when the tab is closed, or when the tab has
  * not renewed it for 30 seconds. Each is signed by its member, who chooses the value.
+ *
+ * Each tab repeats its value every ten seconds, which repairs a value that a congested link has
+ * dropped. A withdrawal is sent once: if it is dropped, the value expires, as that of a removed
+ * member does. In a large group, a tab that has just connected or reconnected may not see everybody
+ * until the next repetition.
  */
 export interface Presence<P = unknown> extends Pick<PresenceChannel<P>, 'value' | 'others'> {
   /** This tab's id, as others see it. */

@@ -38,7 +38,10 @@ export type OperatorOf<V> = unknown extends V
         ? never
         : FieldOperator<'assign', { readonly [K in keyof V]?: Written<V[K]> | undefined }>;
 
-/** Adds to an integer field; a negative amount subtracts. Concurrent increments add up. */
+/**
+ * Adds to an integer field; a negative amount subtracts. Concurrent increments add up. A concurrent
+ * value of another type hides them.
+ */
 export function increment(by = 1): FieldOperator<'increment', number> {
   if (Number.isSafeInteger(by)) return new FieldOperator('increment', by || 0);
   throw invalidOptions('increment', `the amount is ${String(by)}; pass an integer between -(2^53 - 1) and 2^53 - 1`);
@@ -48,6 +51,8 @@ export function increment(by = 1): FieldOperator<'increment', number> {
  * Adds texts and numbers to a `Set`. A new element stays if somebody removes it at the same time.
  * Adding one that the set shows already writes nothing, and so prevents no removal. An element
  * may have about 1,000 bytes, less the names of its collection, row and field.
+ *
+ * The cost of an operator grows with the size of its field, so pass many elements to one call.
  */
 export function add<Element extends string | number>(...elements: Element[]): FieldOperator<'add', readonly Element[]> {
   return new FieldOperator('add', checkElements('add', elements));

@@ -16,6 +16,9 @@ export interface RowInfo<T> {
    * The fields that several people have edited at the same time, each with all its values. The
    * first is the one that the row shows. Setting the field resolves the conflict. With a
    * validator, it has only the values that this accepts; see `RowConflict.unverified`.
+   *
+   * An update resolves the values that this tab has read: by a query, from `view.current`, or in a
+   * subscriber. Equal values show as one.
    */
   readonly conflicts: { readonly [K in keyof T]?: readonly Sibling<Read<T[K]>>[] };
 }

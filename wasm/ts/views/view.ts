@@ -6,9 +6,11 @@ import { Signal } from './signal.js';
 import type { Placed, Window } from './window.js';
 
 /**
- * A live result. `current` includes this tab's own writes as soon as the call returns, and is the
- * same object until something in it changes. A view stays up to date for as long as it is
- * subscribed to or referenced.
+ * A live result. `current` includes this tab's writes of keys, its inserts, and its changes of the
+ * rows that a view holds, as soon as the call returns. Other writes follow when they resolve, also
+ * updates by a function and transactions that read. All views are updated before any subscriber is
+ * called. `current` is the same object until something in it changes. A view stays up to date for
+ * as long as it is subscribed to or referenced.
  *
  * `subscribe` is bound, so it can be passed on: React's `useSyncExternalStore(view.subscribe, () =>
  * view.current)`. A view is also a readable store of Svelte.

@@ -132,7 +132,10 @@ export class Transaction<S extends Schema = Schema> {
     return decodeSiblings(await this.#readSiblings(key), this.files);
   }
 
-  /** Returns a collection whose reads and writes are part of this transaction. */
+  /**
+   * Returns a collection whose reads and writes are part of this transaction. It cannot read or
+   * copy the document of a row that the transaction has inserted.
+   */
   collection<T extends object = Record<string, unknown>>(name: IfUntyped<CollectionsOf<S>>): TransactionRows<T, T>;
   collection<Name extends keyof CollectionsOf<S>>(
     name: Name,

@@ -13,6 +13,9 @@ export interface StoredDoc<Kind extends DocKind = DocKind> {
   readonly version: string;
   /** Returns the present content as plain text, with a line for each block. */
   text(): Promise<string>;
-  /** Loads the document for an editor. Close the result. */
+  /**
+   * Loads the document for an editor. Close the result. The call is not ordered with later ones, so
+   * it may reject with `NoSuchRow` if the row is deleted before it resolves.
+   */
   open(): Promise<Kind['~types']['open']>;
 }

@@ -49,8 +49,8 @@ export interface BlobOptions extends ReadOptions {
 /**
  * A file in a store. It is the result of reading a value or field that was set to a `Blob` or
  * `File`. Its bytes are fetched when they are read: from this device, a member or a mailbox. Each
- * chunk is checked against its hash. A read rejects with `FileUnavailable` if nobody has sent a
- * chunk for 30 seconds, and with `Closed` after the store is closed.
+ * chunk of 512 KiB is checked against its hash. A read rejects with `FileUnavailable` if nobody has
+ * sent a chunk for 30 seconds, and with `Closed` after the store is closed.
  *
  * Storing it again under another key copies no bytes.
  */
@@ -85,7 +85,7 @@ export class StoredFile {
 
   /**
    * Identifies the bytes: it is the same for all objects and copies of one stored file, on all
-   * devices. Use it as the key of a cache.
+   * devices. Use it as the key of a cache. Two devices that store the same photo make two files.
    */
   get id(): string {
     // A quarter of the key is unique, and too little to decrypt anything.

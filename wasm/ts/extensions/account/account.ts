@@ -59,8 +59,8 @@ export class Account {
 
   /**
    * Creates an account, and signs this device in. Show the phrase to the person: it is the only
-   * copy. With `passkey`, a new passkey works in its place. It rejects with
-   * `MailboxUnreachable` unless its relays answer.
+   * copy. With `passkey`, a new passkey works in its place. It rejects with `MailboxUnreachable`
+   * unless all its relays answer. A passkey that was made for such an attempt opens nothing.
    */
   static async create(options: CreateOptions): Promise<{ account: Account; phrase: string }> {
     const all = [...ACCOUNT_OPTIONS, 'name', 'passkey', 'encrypt', 'signal'] as const;
@@ -178,7 +178,15 @@ export class Account {
     return this.#life.name;
   }
 
-  /** The stores of the account, the oldest first. It is empty and not `loaded` while locked. */
+  /**
+   * The stores of the account, the oldest first. It is empty and not `loaded` while locked.
+   *
+   * Two devices can create one name before they hear of each other. Each keeps its own store under
+   * that name, and lists the other with a suffix; a new device takes the older one. A name with a
+   * suffix opens the same store on every device, or rejects with `NameTaken` if a thief has added a
+   * store of that name. If both devices join one store in that time, the person is two members
+   * there. A store that `forget` has deleted stays listed, and comes back when it is opened.
+   */
   get stores(): View<readonly AccountStore[]> {
     return this.#life.stores;
   }
@@ -293,6 +301,11 @@ export class Account {
   /**
    * Deletes the account and all its stores from this device, in all tabs. It first uploads them,
    * and rejects with `UnsavedWrites` while anything exists only here, unless `discard` is set.
+   *
+   * A device that is locked, or that another one has signed out, cannot upload: call `unlock`
+   * first. If the last check rejects, the stores are closed already, so open them again. If the
+   * browser ends during the deletion, the next `current` or `signIn` completes it. A database named
+   * `gossipstore` may stay, which has no data of the person.
    */
   async signOut(options?: SignOutOptions): Promise<void> {
     const { discard, ...progress } = checkProgress('signOut', options, ['discard']);
@@ -302,7 +315,7 @@ export class Account {
   /**
    * Closes the account's stores in all tabs, and forgets the key of an encrypted device. Nothing
    * syncs until `unlock`. Rejects with `NotAllowed` if the device is not encrypted, because its
-   * data would stay readable on the disk.
+   * data would stay readable on the disk. A frozen tab locks only when it runs again.
    */
   async lock(): Promise<void> {
     if (!this.encrypted) {

@@ -44,6 +44,11 @@ const WAIT_MS_MAX = 10 * 60_000;
  * times, order keys and winners.
  *
  * By default a message takes 5 to 50 ms, and none is lost.
+ *
+ * `Date.now()` stays the real time, and the keys of `between` repeat only while a single network is
+ * open. A member that is closed loses its links at once, as in a crash: its unsent writes reach
+ * nobody, and its presence stays until it expires. To leave in good order, call
+ * `presence.set(undefined)` and `settle` before `close`.
  */
 export function createNetwork(options: NetworkOptions = {}): Network {
   if (typeof options !== 'object') throw invalid('createNetwork', 'pass an object, such as `{ seed: 1 }`');
@@ -207,7 +212,8 @@ export class Network {
 
   /**
    * Lets time pass until `isSettled`. Rejects if that takes ten virtual minutes after the end of
-   * the sleeps that have begun.
+   * the sleeps that have begun. Beside an endless loop of `sleep`, use `advance` or `synced`
+   * instead.
    */
   settle(): Promise<void> {
     const end = this.#endOfSleeps();
@@ -220,7 +226,8 @@ export class Network {
 
   /**
    * Lets time pass until a promise settles, and returns its result. The promise must wait only for
-   * members and for `sleep`. Rejects if it takes ten virtual minutes after the last `sleep`.
+   * members and for `sleep`. Rejects if it takes ten virtual minutes after the last `sleep`. Await
+   * real work, such as a timer or `crypto.subtle`, outside of it.
    */
   async run<T>(promise: Promise<T>): Promise<T> {
     if (typeof promise?.then !== 'function') throw invalid('run', 'pass a promise, not a function');

@@ -30,6 +30,8 @@ export interface InviteOptions {
   ttl?: number | undefined;
   /**
    * Whether anybody can read with it, without becoming a member. That needs a relay with mailboxes.
+   * A visitor is a `'reader'` from the start, so await `synced()` to tell an empty store from one
+   * that has not arrived.
    */
   public?: boolean | undefined;
   /**

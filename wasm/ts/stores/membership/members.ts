@@ -38,7 +38,8 @@ export interface ChangeMemberOptions {
 export interface RemoveOptions extends ChangeMemberOptions {
   /**
    * Whether an admin goes with all members that it has invited or accepted. A former admin goes
-   * with those that it has invited.
+   * with those that it has invited. The members that a former admin has accepted count as the
+   * owner's. A purge does not bring back the members that the admin has removed.
    * @experimental
    */
   purge?: boolean | undefined;
@@ -58,7 +59,8 @@ const RANKS = ['admin', 'writer', 'reader'];
  * on this device, and later calls wait for them.
  *
  * A call that takes a right away first reads the mailboxes. It rejects with `MailboxUnreachable` if
- * none answers. One that ends an admin's rights or keys needs the answers of all.
+ * none answers. One that ends an admin's rights or keys needs the answers of all. A store without
+ * mailboxes that has other writers needs a link to one of them instead.
  */
 export class Members implements View<readonly Member[]> {
   readonly initial: readonly Member[] = Object.freeze([]);
@@ -108,7 +110,8 @@ export class Members implements View<readonly Member[]> {
 
   /**
    * Up to 64 newcomers that no invitation has let in. `setRole` accepts one, and `remove` declines
-   * it. Any former holder of a link can appear here, so ask the person for its `store.me`.
+   * it. Any former holder of a link can appear here, so ask the person for its `store.me`. A flood
+   * of requests can hide a newcomer; send that person a new link.
    */
   get waiting(): readonly WaitingMember[] {
     return this.#list.waiting;
@@ -184,7 +187,10 @@ export class Members implements View<readonly Member[]> {
     await this.#change({ leave: checkFlag('leave', 'discard', checkOptions('leave', options, ['discard']).discard) });
   }
 
-  /** Makes another member the owner, for good. Only the owner can, and it stays an admin. */
+  /**
+   * Makes another member the owner, for good. Only the owner can, and it stays an admin. Handing
+   * the store back to a former owner revokes that member's open links.
+   */
   async handOver(id: string, options?: ChangeMemberOptions): Promise<void> {
     await this.#change({ handOver: [checkId('handOver', id), checkForce('handOver', options)] });
   }
@@ -192,6 +198,9 @@ export class Members implements View<readonly Member[]> {
   /**
    * Makes room after `LimitReached`, by forgetting former members. It revokes the invitations that
    * this member has made, and lets the one expire that it came by.
+   *
+   * Former members and links that were never revoked fill the log. A forgotten member can ask to be
+   * accepted again. A member of an account calls `signOutOthers` instead.
    * @experimental
    */
   async compact(options?: ChangeMemberOptions): Promise<void> {

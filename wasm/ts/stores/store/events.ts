@@ -31,7 +31,10 @@ export class ConflictEvent extends Event {
   }
 }
 
-/** `progress`: changes are arriving. For a first sync, `status.partial` has the same numbers. */
+/**
+ * `progress`: changes are arriving from one peer. For a first sync, `status.partial` has the same
+ * numbers.
+ */
 export class SyncProgressEvent extends Event {
   /** The id of the peer, as in `status.peers`, or that of the relay with the mailbox. */
   readonly peer: string;

@@ -254,9 +254,9 @@ export abstract class KeyValueStore<S extends Schema> extends StoreEventTarget {
 
   /**
    * Iterates over the entries of a range in key order. It visits the keys that exist when the loop
-   * begins, except those that are deleted before the loop reaches them. So it ends even if entries
-   * are added meanwhile. Entries are read in pages of up to 256 keys, so a value may be as old as
-   * the first of its page.
+   * begins, except those that are deleted before the loop reaches them. So it ends even if the loop
+   * adds entries. It may still visit a key that another member deletes meanwhile. Entries are read
+   * in pages of up to 256 keys, so a value may be as old as the first of its page.
    */
   entries<T = unknown>(
     this: IfUntyped<KeysOf<S>, unknown>,

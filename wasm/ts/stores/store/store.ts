@@ -79,8 +79,13 @@ import { type LeaveOptions, leave } from './leave.js';
  * whenever they are connected.
  *
  * Calls take effect in the order in which they are made: a read sees every earlier write, even one
- * that was not awaited. An `async` transaction is the exception: it takes effect at its commit.
- * And while a file is being added, later calls pass it unless they concern its key or row.
+ * that was not awaited. Each uses its arguments as they were at the call. There are three
+ * exceptions to the order. An `async` transaction takes effect at its commit, and a loop over keys
+ * reads them page by page. And while a file is being added, later calls pass it unless they concern
+ * its key or row.
+ *
+ * If a read waits for a value from the disk or from a member, a later write of that key waits, too,
+ * and so do the calls after that write.
  */
 export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   #closing: Promise<void> | undefined;
@@ -149,6 +154,11 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * accepted the invitation, and writes stay on this device meanwhile. A refusal is an `error`
    * event, and `synced` rejects with it. Joining again is harmless, and changes something only for
    * a higher role.
+   *
+   * A link never changes the relays of a store that this device has; pass `relays` for that. If the
+   * `account` has joined the store already, it opens under its listed name, and `name` is ignored.
+   * After `signOutOthers`, a store that is hidden or left is joined as a new member, with a new
+   * entry.
    */
   static async join<S extends Schema = Schema>(
     invitation: string,
@@ -160,11 +170,12 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
   /**
    * Opens the store that a link leads to: `GossipStore.openLink(location, { name: 'board' })`.
    * Without an invitation in the link, it opens the visitor's own store of this name, or creates
-   * it. A joined store never takes that name.
+   * it. A joined store never takes that name, and a link with an invitation never opens that store.
    *
-   * If `link` is the page's own address, the invitation is removed from there, because it lets
-   * in everybody who sees it. The field `store` takes its place; on other devices, such an address
-   * rejects with `NoSuchStore`. The page is reloaded when another link is pasted into its address.
+   * If `link` is the page's own address, the invitation is removed from there, because it lets in
+   * everybody who sees it. The field `store` takes its place; on other devices than those of the
+   * same `account`, such an address rejects with `NoSuchStore`. The page is reloaded when another
+   * link is pasted into its address.
    */
   static openLink<S extends Schema = Schema>(
     link: string | { readonly href: string },
@@ -196,6 +207,9 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * store with writes that were never confirmed stays offline, and is not deleted. It also rejects
    * while an edit to a document cannot be stored in any tab, and if this device has the only key of
    * the only admin of a shared store, even if the data is lost.
+   *
+   * It needs no network for a reader, or for a store without any write or invitation. A removed
+   * writer needs `discard`, because it cannot tell which of its writes the others have kept.
    */
   static async forget(name: string, options?: ForgetOptions): Promise<void> {
     const { discard, ...rest } = checkOptions('forget', options, ['storage', 'discard', 'token', 'relays', 'wasm']);
@@ -233,6 +247,9 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * Sends the unsent writes of all stores that have relays, whether they are open or not. It opens
    * a few at a time, and closes each when its writes are saved or have stalled for five seconds.
    * Such a store is named in the result, and the call does not reject for it.
+   *
+   * It trusts the earlier confirmations of mailboxes, as `list` does, unless `verify` is set. A
+   * store with `mailbox: false` reaches only members that are online.
    */
   static upload(options?: UploadOptions): Promise<UploadResult> {
     return upload(options);
@@ -286,6 +303,12 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * Where the data is stored, which members are connected, and why something does not work. A new
    * object after each `status` event, at most about 0.1 s old. `sync` and `pending` include the
    * writes of this tab as soon as their calls return.
+   *
+   * `pending` counts an import as one write, and so each file. A first sync is complete when
+   * `arrived` is true and `partial` is not set. Reads and `size` then include its data; views and
+   * `changes` follow once it is stored, or storing has failed. If the leading tab closes before
+   * that, both fields return to their stored state, and the rest is fetched again. While
+   * `storage.problem` is set, received data may be in memory only.
    */
   get status(): Status {
     return this.internals.status.current;
@@ -309,11 +332,17 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * `openLink`. Without a page, as in Node, it is only the fragment, which `join` takes, too. It
    * works once a relay or a member has learned of it, which `synced` waits for.
    *
-   * Without options it is for writers, and the same one is returned for some days. Other members
-   * than admins get the one that they came by, while that is open, and `NotAllowed` otherwise.
-   * Rejects with `InvalidOptions` for a store without relays, because its members could not find
-   * each other. With a `ttl`, it waits up to five seconds for the clock of a relay, and rejects
-   * with `WrongClock` if that of this device is ahead by more than the `ttl`.
+   * Without options it is for writers, and the same one is returned for some days, until six
+   * members have used it. Other members than admins get the one that they came by, while that is
+   * open, and `NotAllowed` otherwise. Rejects with `InvalidOptions` for a store without relays,
+   * because its members could not find each other. With a `ttl`, it waits up to five seconds for
+   * the clock of a relay, and rejects with `WrongClock` if that of this device is ahead by more
+   * than the `ttl`.
+   *
+   * The link keeps the page's route, as in `#/board?join=…`, so the app must not use a field
+   * `join`. It works at the relays that this device has reached, and `status.pending` counts it
+   * until then. Without mailboxes, newcomers get in only while its maker or one of eight writers is
+   * online.
    */
   async link(options?: LinkOptions): Promise<string> {
     const { page, invite, hasPreview } = checkLink(options);
@@ -366,6 +395,11 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * It removes only the writes of this device, and puts back all that this had replaced. So an
    * insert stays once somebody else has changed the row. Plain keys, batches such as `insertMany`,
    * and `clear` cannot be undone. Resolves when the result is durable.
+   *
+   * A step is undone in one transaction, so a new step begins after 65,536 writes. One that has
+   * changed more fields than that rejects with `TooLarge`, and leaves the history. An undo that a
+   * full disk refuses can be repeated. A write that fails with `isVisible` empties the history, and
+   * a crash of the leading tab during a write may do so.
    */
   async undo(): Promise<void> {
     this.internals.pending.flush();
@@ -416,6 +450,9 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * writes may be several transactions, which split only a row that is too large for one; after a
    * failure, calling it again completes it. It cannot be undone, so export first.
    * Progress counts the bytes of files, and `signal` ends it only until they are added.
+   *
+   * A restored row gets its `updatedAt` back, unless it was incremented since. This tab forgets its
+   * undo steps; other tabs keep theirs.
    */
   restore(backup: Blob | ArrayBuffer | Uint8Array, options?: RestoreOptions): Promise<Restored> {
     return restoreBackup(this.internals, backup, options);
@@ -448,6 +485,11 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * memory. Views then show the data that has arrived. Rejects if this member was removed, waits
    * for an admin, or its invitation was refused; and with the error of an edit to a document that
    * cannot be stored.
+   *
+   * A mailbox counts even if it is empty. The call waits for each until it answers or fails, which
+   * can take 30 seconds; `peers: 1` waits only for a writer. Without mailboxes it does not wait for
+   * files, and a writer in memory is enough, although the writes of a store on a disk then stay
+   * `pending`. It may resolve while `status.partial` is set, if nobody in reach has the rest.
    */
   async synced(options?: SyncedOptions): Promise<void> {
     const { pending, simulation, scheduler, statusSource, views, writer, documents } = this.internals;
@@ -496,6 +538,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * Deletes the encrypted copies at the relays. Only an admin can. Other members upload new ones at
    * their next visit, and this device at its next write, change of members or opening. While this
    * device lacks a file, it rejects with `FileUnavailable`, unless `discard` gives such files up.
+   * To fetch them first, open the store with `files: 'all'`.
    */
   async eraseMailbox(options?: { discard?: boolean | undefined }): Promise<void> {
     const { discard } = checkOptions('eraseMailbox', options, ['discard']);
