@@ -59,7 +59,7 @@ const SECTIONS = {
     API: 'api/',
     Errors: 'errors',
     Limits: 'limits',
-    'Edge cases': 'edge-cases',
+    'Known faults': 'edge-cases',
     Versions: 'versions',
   },
   Choose: {
