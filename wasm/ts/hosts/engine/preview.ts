@@ -68,7 +68,7 @@ export class Preview {
 
   /** Follows a change. Called in the turn of a write, the result goes along with its commit. */
   update(): void {
-    if (this.#phase === 'loading' || this.#phase === 'ended' || (!this.#pages && this.#requests.size === 0)) return;
+    if (!this.#isFollowing) return;
     this.#updates += 1;
     this.#rewriteWhenIdle();
     if (this.#burstBytesLeft > 0) this.#follow(false);
@@ -76,13 +76,18 @@ export class Preview {
 
   /** Stores the pages that can be read at once, before the store is closed. */
   close(): void {
-    this.#burstBytesLeft = BURST_BYTES_MAX;
-    this.update();
+    if (this.#isFollowing) this.#follow(true);
     this.end();
   }
 
   end(): void {
     this.#phase = 'ended';
+  }
+
+  get #isFollowing(): boolean {
+    return (
+      this.#phase !== 'loading' && this.#phase !== 'ended' && (this.#pages !== undefined || this.#requests.size > 0)
+    );
   }
 
   #follow(isIdle: boolean): void {

@@ -1,11 +1,13 @@
 /**
  * The first pages of views, as a base that is seldom written and a patch with the changes since.
  * A patch needs no index: it adds the changed rows to a page, and the view selects and sorts them.
+ *
+ * Both together hold only present data: a change takes the old row or page out of the base. The
+ * engine deletes them when they miss a change (`core/src/disk/preview.rs`).
  */
 import { decodeValue, encodeValue } from '../../data/codec/codec.js';
 import type { EncodedRow, Page, RowPage, WasmStore } from '../../gossipstore.js';
 import type { Request } from '../requests/host.js';
-import { rowKey } from '../requests/operation.js';
 import { collectionPrefix, covers } from '../requests/prefixes.js';
 import { rowRequest } from '../requests/row-request.js';
 
@@ -33,14 +35,18 @@ interface Patch {
   readonly id: number;
   /** The pages without rows that were read again. */
   readonly pages: Pages;
-  /** The changed rows by their keys. `undefined` if one is deleted. */
+  /** The changed rows by their keys. Only earlier versions have listed deleted ones. */
   readonly rows: Map<string, EncodedRow | undefined>;
+  /** Whether the base has lost rows or pages since it was read. */
+  hasRemovals?: boolean;
 }
 
 export class StoredPages {
   readonly #base: Base;
   readonly #patch: Patch;
   #isBaseSaved: boolean;
+  /** The pages of rows in the base that a change has had to look at, by their keys. */
+  readonly #decoded = new Map<string, RowPage>();
 
   private constructor(base: Base, patch?: Patch) {
     this.#base = base;
@@ -61,11 +67,16 @@ export class StoredPages {
 
   static decode(records: readonly Uint8Array[]): StoredPages | undefined {
     const [base, patch] = records.map((bytes) => decodeValue(bytes)) as [Base, Patch];
-    return base.id === patch.id ? new StoredPages(base, patch) : undefined;
+    if (base.id !== patch.id) return undefined;
+    const pages = new StoredPages(base, patch);
+    // Earlier versions have left the old data in the base.
+    for (const key of patch.pages.keys()) pages.#replaceInBase(key, undefined);
+    for (const [key, row] of patch.rows) if (row || patch.rows.delete(key)) pages.#removeFromBase(key);
+    return pages;
   }
 
   get isPatched(): boolean {
-    return this.#patch.pages.size + this.#patch.rows.size > 0;
+    return this.#patch.pages.size + this.#patch.rows.size > 0 || this.#patch.hasRemovals === true;
   }
 
   has(request: PageRequest): boolean {
@@ -80,7 +91,7 @@ export class StoredPages {
     const { rows } = this.#patch;
     const prefix = prefixOf(request);
     const changed = [...rows].flatMap(([key, row]) => (row && key.startsWith(prefix) ? [row] : []));
-    return { ...page, rows: [...page.rows.filter(({ id }) => !rows.has(prefix + id)), ...changed] };
+    return { ...page, rows: [...page.rows, ...changed] };
   }
 
   /** Adds the changes of these keys. Returns `false` if that fails; the pages are void then. */
@@ -89,12 +100,16 @@ export class StoredPages {
     for (const key of new Set(keys.filter((key) => key.startsWith('\0')).map((key) => key.split('\0', 3).join('\0')))) {
       const [, collection = '', id = ''] = key.split('\0');
       const page = ifReady(store.query(rowRequest(collection, id)));
-      if (!page || !isStorable(page) || rows.set(rowKey(collection, id), page.rows[0]).size > PATCH_ROWS_MAX)
-        return false;
+      if (!page || !isStorable(page)) return false;
+      if (page.rows[0]) rows.set(key, page.rows[0]);
+      else rows.delete(key);
+      if (rows.size > PATCH_ROWS_MAX) return false;
+      this.#removeFromBase(key);
     }
     for (const request of this.#base.requests.filter((request) => !selectsRows(request))) {
-      if (keys.some((key) => covers(prefixOf(request), key)) && this.#bytesOf(request))
-        pages.set(keyOf(request), encodePage(ifReady(readPage(store, request))));
+      if (!keys.some((key) => covers(prefixOf(request), key)) || !this.#bytesOf(request)) continue;
+      pages.set(keyOf(request), encodePage(ifReady(readPage(store, request))));
+      this.#replaceInBase(keyOf(request), undefined);
     }
     return true;
   }
@@ -106,6 +121,31 @@ export class StoredPages {
     store.savePreview(this.#base.requests.map(prefixOf), base, patch);
     this.#isBaseSaved = true;
     return patch.length + (base?.length ?? 0);
+  }
+
+  /** Takes a row out of all pages of the base. */
+  #removeFromBase(rowKey: string): void {
+    for (const request of this.#base.requests) {
+      const prefix = prefixOf(request);
+      if (!selectsRows(request) || !rowKey.startsWith(prefix)) continue;
+      const key = keyOf(request);
+      const bytes = this.#base.pages.get(key);
+      if (!bytes) continue;
+      const page = this.#decoded.get(key) ?? (decodeValue(bytes) as RowPage);
+      const rest = { ...page, rows: page.rows.filter(({ id }) => prefix + id !== rowKey) };
+      this.#decoded.set(key, rest);
+      if (rest.rows.length === page.rows.length) continue;
+      // The position at which a page ends has the sorted values of its last row.
+      const endsAtRow = page.last !== undefined && rest.rows.at(-1) !== page.rows.at(-1);
+      this.#replaceInBase(key, endsAtRow ? undefined : encodeValue(rest));
+    }
+  }
+
+  #replaceInBase(key: string, bytes: Uint8Array | undefined): void {
+    if (!this.#base.pages.get(key)) return;
+    this.#base.pages.set(key, bytes);
+    this.#patch.hasRemovals = true;
+    this.#isBaseSaved = false;
   }
 
   #bytesOf(request: PageRequest): Uint8Array | undefined {

@@ -1,0 +1,98 @@
+/** A stored record that is derived from rows or values does not outlive them on the disk. */
+import type { GossipStore } from '@gossipstore/core';
+import { ClassicLevel } from 'classic-level';
+import { afterEach, expect, it, vi } from 'vitest';
+import { meet, member, temporaryFolder } from './store.js';
+
+const SECRET = 'code 4711';
+
+afterEach(() => void vi.restoreAllMocks());
+
+/** Follows the records that stores write. Returns the keys of those that have the secret. */
+function watchDisk(): () => number[][] {
+  const records = new Map<string, { key: Uint8Array; value?: Uint8Array }>();
+  const batch = ClassicLevel.prototype.batch as (changes: unknown, options: unknown) => Promise<void>;
+  async function recorded(this: unknown, changes: { key: Uint8Array; value?: Uint8Array }[], options: unknown) {
+    const copies = changes.map(({ key, value }) => ({ key: key.slice(), value: value?.slice() ?? new Uint8Array() }));
+    await batch.call(this, changes, options);
+    for (const copy of copies) records.set(String(copy.key), copy);
+  }
+  vi.spyOn(ClassicLevel.prototype, 'batch').mockImplementation(recorded as never);
+  return () =>
+    [...records.values()].filter(({ value = [] }) => Buffer.from(value).includes(SECRET)).map(({ key }) => [...key]);
+}
+
+const cardsOf = (store: GossipStore) => store.collection<{ title: string }>('cards');
+
+function showViews(store: GossipStore) {
+  const views = [cardsOf(store).view({ orderBy: 'title', limit: 5 }), store.view({ prefix: 'setting' })];
+  return Promise.all(views.map(({ ready }) => ready));
+}
+
+/** Returns a function that opens a store whose first pages on the disk have the secret. */
+async function stored(write: (store: GossipStore) => Promise<unknown>, keysWithSecret: () => number[][]) {
+  const directory = temporaryFolder();
+  const open = () => member({ storage: { directory } }, 'shown');
+  await using store = await open();
+  await write(store);
+  await showViews(store);
+  await store.close();
+  expect(keysWithSecret()).toContainEqual([0, 1]);
+  return open;
+}
+
+type Action = (store: GossipStore) => Promise<unknown>;
+
+const insert: Action = (store) => cardsOf(store).insert({ id: 'r', title: SECRET });
+const deleteRow: Action = (store) => cardsOf(store).delete('r');
+const setKey: Action = (store) => store.set('setting', SECRET);
+
+const CASES: [change: string, write: Action, erase: Action][] = [
+  ['a deleted row', insert, deleteRow],
+  [
+    'a replaced field',
+    (store) => cardsOf(store).upsert('r', { title: SECRET }),
+    (store) => cardsOf(store).update('r', { title: 'none' }),
+  ],
+  [
+    'a deleted id',
+    (store) => cardsOf(store).insert({ id: SECRET, title: '' }),
+    (store) => cardsOf(store).delete(SECRET),
+  ],
+  ['a deleted key', setKey, (store) => store.delete('setting')],
+  ['a replaced value', setKey, (store) => store.set('setting', 'none')],
+  ['`clear`', insert, (store) => store.clear({ everywhere: true })],
+  [
+    'the delete of a peer',
+    insert,
+    async (store) => {
+      const peer = await member();
+      await meet(store, peer);
+      await deleteRow(peer);
+      await meet(store, peer);
+    },
+  ],
+];
+
+it.each(CASES.flatMap((one) => [true, false].map((hasViews) => [one[0], hasViews, one[1], one[2]] as const)))(
+  'stores no first page with %s (views: %s)',
+  async (_, hasViews, write, erase) => {
+    const keysWithSecret = watchDisk();
+    const store = await (await stored(write, keysWithSecret))();
+    if (hasViews) await showViews(store);
+    await erase(store);
+    await store.close();
+    expect(keysWithSecret().filter(([kind]) => kind === 0)).toEqual([]);
+  },
+);
+
+it('stores no position of a deleted row', async () => {
+  const keysWithSecret = watchDisk();
+  const others = Array.from({ length: 300 }, (_, n) => ({ id: `${n}`, title: 'z' }));
+  const ids = Array.from({ length: 30 }, (_, n) => `secret ${n}`);
+  const rows = [...ids.map((id) => ({ id, title: SECRET })), ...others];
+  const store = await (await stored((store) => cardsOf(store).insertMany(rows), keysWithSecret))();
+  await cardsOf(store).deleteMany(ids);
+  await store.close();
+  expect(keysWithSecret().filter(([kind]) => kind === 0)).toEqual([]);
+});
