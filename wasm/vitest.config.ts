@@ -5,7 +5,7 @@ import { defineConfig } from 'vitest/config';
 const built = fileURLToPath(new URL('./modules', import.meta.url));
 
 /** The files that `npm test` leaves to `.ci/run`, because they start a browser or take long. */
-const IN_BROWSER = 'browser,debug,deletion,docs,failover,releases,size,tabs,takeover,vite';
+const IN_BROWSER = 'browser,debug,deleted-text-tabs,deletion,docs,failover,releases,size,tabs,takeover,vite';
 const MERGE = `tests/{${IN_BROWSER},account,arrival,groups,package,preview,process,types}.test.ts`;
 const MODELS = 'tests/*model.test.ts';
 

@@ -9,6 +9,7 @@ import { add, assign, increment } from '@gossipstore/core';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { presentFormats } from '../../scripts/format-versions.ts';
 import { Relay } from './accounts.js';
+import { storedUpdates } from './notes.js';
 import { commandLine, sampleTab } from './releases/devices.js';
 import * as fields from './releases/fields.js';
 import { RELAY_PORT, record, type Texts } from './releases/record.js';
@@ -100,6 +101,18 @@ describe.each(readdirSync(RELEASES))('the sample of %s', (release) => {
     const store = await sample.open({ relays: [], storage: 'memory' });
     await store.import(readFileSync(path('sample.backup')));
     await expectContentsAndClose(store);
+  });
+
+  it('removes deleted text from a document that it has written', async () => {
+    const store = await sample.open({ relays: [], storage: 'memory' });
+    await store.import(readFileSync(path('sample.backup')));
+    const stored = async () => Buffer.concat(await storedUpdates(store as never, 'trip'));
+    expect((await stored()).includes('tram 28')).toBe(true);
+    const editor = await (await store.collection('notes').get('trip'))?.body.open();
+    editor?.doc.getText().delete('Take '.length, 'tram 28 '.length);
+    await store.link({ withoutRelays: true });
+    expect([(await stored()).includes('tram'), editor?.doc.getText().toString()]).toEqual([false, 'Take at nine']);
+    await store.close();
   });
 
   it('opens a Node folder offline, and then uploads its unsent write', async () => {

@@ -1,13 +1,13 @@
 /** One schedule of one note. The oracle knows only who had seen which act, as the guide does. */
 import type { OpenDoc } from '@gossipstore/core/yjs';
-import { ContentString, decodeUpdate, Item } from 'yjs';
+import { ContentString, createID, decodeUpdate, Item, isDeleted, mergeDeleteSets } from 'yjs';
 import type { Dice } from '../../../scripts/random.mjs';
 import { type Notebook, noteOf, storedUpdates } from '../notes.js';
 import { EDITS, type Edited, lettersIn, render } from './edits.js';
 import { check, checkEqual, type Device, expectNoEvent, setOnline, type World } from './world.js';
 
 interface Act extends Edited {
-  readonly kind: 'edit' | 'insert' | 'delete' | 'undo' | 'restore';
+  readonly kind: 'edit' | 'insert' | 'delete' | 'undo' | 'restore' | 'scrub';
   readonly saw: ReadonlySet<Act>;
   readonly isOffline: boolean;
   /** Of a restore: the content of its backup. */
@@ -43,6 +43,9 @@ const WEIGHTS = {
   move: 1,
 };
 const ALWAYS = ['type', 'sync', 'insert', 'backup'];
+
+/** At a sync after so many acts, somebody joins. No die decides that, so rare seeds stay valid. */
+const ACTS_PER_INVITATION = 5;
 
 type Step = keyof typeof WEIGHTS;
 
@@ -81,6 +84,7 @@ export class TextSchedule {
     for (const { device } of this.#people) setOnline(this.#world, device, true);
     await this.#sync();
     await this.#checkLetters(first);
+    await this.#invite();
 
     await first.store.collection('notes').deleteMany([this.#id]);
     await this.#sync();
@@ -92,9 +96,12 @@ export class TextSchedule {
     const { store, device } = person;
     const id = this.#id;
     const notes = store.collection('notes');
-    if (step === 'sync') return this.#sync();
+    if (step === 'sync') {
+      await this.#sync();
+      return this.#acts.length % ACTS_PER_INVITATION === 0 && this.#invite();
+    }
     if (step === 'toggle') return setOnline(this.#world, device, !device.isOnline);
-    if (step === 'close') return person.open?.close();
+    if (step === 'close') return this.#mayScrub(person, async () => person.open?.close());
     if (step === 'restore') return this.#restore(person);
     if (step === 'undo') return this.#undo(person);
     const note = await noteOf(store, id);
@@ -102,12 +109,7 @@ export class TextSchedule {
     if (!note) return;
     if (step === 'delete') return this.#delete(person);
     if (step === 'copy' || step === 'move') return this.#copy(person, step === 'move');
-    if (step === 'backup')
-      return this.#backups.push({
-        file: await store.export(),
-        knows: [...person.knows],
-        shown: await this.#shown(store),
-      });
+    if (step === 'backup') return this.#backup(person);
     await this.#world.network.advance(0);
     if (!person.open || person.open.signal.aborted) {
       person.open = await note.body.open();
@@ -128,6 +130,61 @@ export class TextSchedule {
       const text = await (await noteOf(store, this.#id))?.body.text();
       checkEqual(lettersIn(text ?? ''), lettersIn(expected?.content ?? ''), 'all devices show the same text');
     }
+  }
+
+  async #backup(person: Person): Promise<void> {
+    const { store } = person;
+    const { code } = this.#world;
+    const file = await this.#mayScrub(person, () => store.export());
+    this.#backups.push({ file, knows: [...person.knows], shown: await this.#shown(store) });
+    await using copy = await code.GossipStore.open(`backup ${store.me}`, { storage: 'memory', relays: [] });
+    await copy.import(file);
+    await this.#checkNoDeadText(store, copy as unknown as Notebook, 'a backup holds no deleted text');
+  }
+
+  /** Lets a newcomer get the data of the owner. Call it after a sync. */
+  async #invite(): Promise<void> {
+    const { network } = this.#world;
+    const owner = this.#people[0] as Person;
+    // A deleted row has no document to scrub.
+    if (!(await noteOf(owner.store, this.#id))) return;
+    await using newcomer = await this.#mayScrub(owner, () => network.add(undefined, { links: [owner.store] }));
+    await this.#sync();
+    await this.#checkNoDeadText(owner.store, newcomer as unknown as Notebook, 'a newcomer gets no deleted text');
+    await expectNoEvent(this.#world, 'a second scrub writes nothing', async () => {
+      for (const { store, device } of this.#people) if (device.isOnline && owner.device.isOnline) await store.export();
+    });
+  }
+
+  /** Runs an action, and records it as a scrub if it writes. The text must read as before. */
+  async #mayScrub<T>(person: Person, action: () => Promise<T>): Promise<T> {
+    const { store } = person;
+    const state = async () => {
+      const note = await noteOf(store, this.#id);
+      return { version: note?.body.version, shown: note && (await this.#shown(store)) };
+    };
+    const before = await state();
+    const result = await action();
+    const after = await state();
+    checkEqual(after.shown, before.shown, 'a scrub does not change the text');
+    if (after.version !== before.version) this.#record(person, 'scrub');
+    return result;
+  }
+
+  async #checkNoDeadText(source: Notebook, receiver: Notebook, invariant: string): Promise<void> {
+    const { content } = await this.#shown(source);
+    const stored = await this.#storedLetters(receiver);
+    for (const letter of lettersIn(content)) check(stored.includes(letter), 'a scrub keeps the shown text');
+    const updates = (await storedUpdates(receiver, this.#id)).map((update) => decodeUpdate(update));
+    const deleted = mergeDeleteSets(updates.map(({ ds }) => ds));
+    for (const struct of updates.flatMap(({ structs }) => structs)) {
+      if (!(struct instanceof Item && struct.content instanceof ContentString)) continue;
+      for (const [at, letter] of [...struct.content.str].entries())
+        check(!isDeleted(deleted, createID(struct.id.client, struct.id.clock + at)), `${invariant} (${letter})`);
+    }
+    // After a delete, updates may wait for their base. They are not shown, and not deleted either.
+    if (this.#all('delete').length > 0) return;
+    for (const letter of stored) check(content.includes(letter), `${invariant} (${letter})`);
   }
 
   /** Deletes the note, sometimes with a keystroke before the editor has learned of that. */
@@ -205,9 +262,9 @@ export class TextSchedule {
       const { letter, path = [] } = act;
       if (!letter) continue;
       const mayCarry = (removal: Act) => (other: Act) =>
-        !removal.saw.has(other) && (other.kind !== 'edit' || !other.saw.has(removal));
+        !removal.saw.has(other) && (other.kind === 'undo' || other.kind === 'restore' || !other.saw.has(removal));
       const removals = deletes.filter(({ saw }) => saw.has(act));
-      if (removals.some((removal) => !this.#all('edit', 'undo', 'restore').some(mayCarry(removal))))
+      if (removals.some((removal) => !this.#all('edit', 'scrub', 'undo', 'restore').some(mayCarry(removal))))
         check(!stored.includes(letter), 'a delete leaves no text');
       const isRemoved =
         removals.length > 0 ||

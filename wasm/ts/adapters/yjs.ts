@@ -12,6 +12,7 @@ import { Binding } from '../extensions/yjs/binding.js';
 import { textOf } from '../extensions/yjs/content.js';
 import { Cursors } from '../extensions/yjs/cursors.js';
 import { revert } from '../extensions/yjs/revert.js';
+import { scrubCollection } from '../extensions/yjs/scrub.js';
 import { toSeed } from '../extensions/yjs/seed.js';
 import { compact } from '../extensions/yjs/updates.js';
 import type { DocKind } from '../replicated-store.js';
@@ -45,7 +46,10 @@ export interface OpenDoc extends AsyncDisposable {
    * delete, and `Superseded` if the row was created anew; then open the document again.
    */
   readonly signal: AbortSignal;
-  /** Resolves when all edits are durable, or rejects. */
+  /**
+   * Resolves when all edits are durable, or rejects. If they have deleted something, it also
+   * removes the deleted content from the store; a failure of that is an `error` event.
+   */
   readonly close: () => Promise<void>;
 }
 
@@ -57,6 +61,7 @@ const format: DocumentFormat = {
   compact,
   text: textOf,
   revert,
+  scrub: scrubCollection,
   open,
 };
 

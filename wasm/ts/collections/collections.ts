@@ -58,6 +58,16 @@ export class Collections {
     return definition?.docs.get(definition.nameOf(field) ?? '');
   }
 
+  /** Returns the stored names of all declared documents, by collection and format. */
+  documents(): { collection: string; format: DocumentFormat; fields: string[] }[] {
+    return [...(this.#declared ?? [])].flatMap(([collection, definition]) =>
+      Array.from(new Set(definition.docs.values()), (format) => {
+        const names = [...definition.docs.keys()].filter((name) => definition.docs.get(name) === format);
+        return { collection, format, fields: names.map((name) => definition.storedName('docs', name)) };
+      }),
+    );
+  }
+
   /** Has a new leader build the declared indexes. */
   onReopened(): void {
     for (const request of this.#indexes) this.#build(request);

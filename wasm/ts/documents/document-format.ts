@@ -2,6 +2,7 @@
 import type { GossipStoreError } from '../basics/errors.js';
 import type { Status } from '../hosts/requests/status.js';
 import type { PresenceChannel } from '../presence/presence-channel.js';
+import type { Access } from '../writes/writer.js';
 
 /** A `DocKind` at run time. Its functions skip malformed updates, or keep them as they are. */
 export interface DocumentFormat {
@@ -15,7 +16,27 @@ export interface DocumentFormat {
   text(updates: readonly Uint8Array[]): string;
   /** Returns the update after which all these read like `backup`, unless they do already. */
   revert(backup: readonly Uint8Array[], later: readonly Uint8Array[]): Uint8Array | undefined;
+  /** Removes the deleted content from the stored updates. It writes nothing if there is none. */
+  scrub(documents: CollectionDocuments, access: Access): Promise<void>;
   open(source: DocumentSource): Promise<unknown>;
+}
+
+/** Where a document is stored. */
+export interface DocumentPlace {
+  readonly collection: string;
+  readonly id: string;
+  readonly field: string;
+  /** Whether `conflicts` has listed it, so that it can be read without its row. */
+  readonly isDeleted?: boolean;
+}
+
+/** The documents of one format in a collection. */
+export interface CollectionDocuments {
+  readonly collection: string;
+  /** Their stored names. */
+  readonly fields: readonly string[];
+  /** The same object for all openings of the store in this page. */
+  readonly replica: object;
 }
 
 /** An update that includes a new one, and the ids of the stored ones that it replaces. */
@@ -35,6 +56,8 @@ export interface DocumentSource {
   read(known: Updates): Promise<Updates>;
   /** Stores an update, or instead the compaction if that is still valid. */
   append(update: Uint8Array, compaction: Compaction | undefined): Promise<void>;
+  /** Runs a scrub between the calls of the application, unless this member cannot write. */
+  runScrub(scrub: (place: DocumentPlace, access: Access) => Promise<unknown>): Promise<unknown>;
   /** Calls `write` at the end of this turn, or before a call that needs it. It must not reject. */
   defer(write: () => Promise<unknown> | undefined): void;
   /**
@@ -54,6 +77,8 @@ export interface DocumentSubscriber {
   onStatus(status: Status): void;
   /** A backup may carry the stored updates to other devices. */
   onExported(): void;
+  /** The store is about to close. It waits for the writes that are deferred now. */
+  onClosing(): void;
   /** The store has ended. */
   end(error: GossipStoreError): void;
 }

@@ -1,8 +1,8 @@
 import { invalidOptions } from '../basics/check.js';
 import type { StoredDoc } from '../data/values/stored-doc.js';
 import type { Access } from '../writes/writer.js';
-import type { DocumentFormat } from './document-format.js';
-import type { DocumentPlace, Documents } from './documents.js';
+import type { DocumentFormat, DocumentPlace } from './document-format.js';
+import type { Documents } from './documents.js';
 
 type Target = DocumentPlace & { readonly format: DocumentFormat | undefined };
 

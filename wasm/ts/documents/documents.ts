@@ -6,23 +6,22 @@ import type { Scheduler } from '../calls/scheduler.js';
 import type { FileSource } from '../data/values/stored-file.js';
 import type { HostEvent } from '../hosts/requests/host.js';
 import { collectionPrefix } from '../hosts/requests/prefixes.js';
+import type { Status } from '../hosts/requests/status.js';
 import type { StatusTracker } from '../hosts/requests/status-tracker.js';
 import type { WatchedPrefixes } from '../keys/watched-prefixes.js';
 import type { Presences } from '../presence/presences.js';
 import type { Access, Writer } from '../writes/writer.js';
-import type { DocumentFormat, DocumentSource, DocumentSubscriber, UnstoredEdit, Updates } from './document-format.js';
+import type {
+  DocumentFormat,
+  DocumentPlace,
+  DocumentSource,
+  DocumentSubscriber,
+  UnstoredEdit,
+  Updates,
+} from './document-format.js';
 
 /** How many characters of computed texts and their keys are kept: 5,000 notes of 2 KB. */
 const CACHED_LENGTH_MAX = 12_000_000;
-
-/** Where a document is stored. */
-export interface DocumentPlace {
-  readonly collection: string;
-  readonly id: string;
-  readonly field: string;
-  /** Whether `conflicts` has listed it, so that it can be read without its row. */
-  readonly isDeleted?: boolean;
-}
 
 interface DocumentsStore extends Pick<DocumentSource, 'nameOf' | 'reportError'> {
   readonly scheduler: Scheduler;
@@ -92,7 +91,7 @@ export class Documents {
 
   sourceOf(place: DocumentPlace): DocumentSource {
     const { collection, id, field } = place;
-    const { writer, pending, status, watched, presences, unstoredEdits } = this.#store;
+    const { scheduler, writer, pending, status, watched, presences, unstoredEdits } = this.#store;
     return {
       name: nameOf(place),
       get status() {
@@ -101,6 +100,8 @@ export class Documents {
       channel: presences.channel(['', collection, id, field].join('\0')),
       read: (known) => this.read(place, known),
       append: (update, compaction) => writer.writeDocument({ append: [collection, id, field, update, compaction] }),
+      runScrub: async (scrub) =>
+        mayScrub(status.current) && scheduler.exclusive(() => scrub(place, writer.exclusiveAccess(undefined, false))),
       defer: (write) => pending.defer(write),
       addUnsaved: (save) => {
         const edit = unstoredEdits.add(this.#store.reportError);
@@ -137,6 +138,10 @@ export class Documents {
 
   onExported(): void {
     for (const subscriber of this.#subscribers.keys()) subscriber.onExported();
+  }
+
+  onClosing(): void {
+    for (const subscriber of this.#subscribers.keys()) subscriber.onClosing();
   }
 
   onHostEvent(event: HostEvent): void {
@@ -182,6 +187,11 @@ export class Documents {
     }
     return text;
   }
+}
+
+/** Returns whether the other members would accept a scrub, which is a write. */
+export function mayScrub({ access }: Pick<Status, 'access'>): boolean {
+  return access === 'writer' || access === 'admin';
 }
 
 function nameOf({ collection, id, field }: DocumentPlace): string {

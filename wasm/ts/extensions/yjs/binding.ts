@@ -1,14 +1,15 @@
 /**
- * Binds a `Y.Doc` to a stored document. Only edits are written: if the store loses something that
- * the `Y.Doc` has, the binding ends and does not store it again.
+ * Binds a `Y.Doc` to a stored document. Only edits are written, and their scrub at the end: if the
+ * store loses something that the `Y.Doc` has, the binding ends and does not store it again.
  */
 
-import { Doc } from 'yjs';
+import { Doc, type Transaction } from 'yjs';
 import { isStorageFailure } from '../../basics/errors.js';
 import type { DocumentSource, DocumentSubscriber } from '../../documents/document-format.js';
 import { GossipStoreError, type Status } from '../../replicated-store.js';
 import { Coverage } from './coverage.js';
 import { EditQueue } from './edit-queue.js';
+import { scrubDocument } from './scrub.js';
 import { UpdateLog } from './update-log.js';
 import { applyAll } from './updates.js';
 
@@ -29,6 +30,9 @@ export class Binding implements DocumentSubscriber {
   #isApplying = false;
   /** Yjs deletes redundant formatting after remote updates. That goes along with the next edit. */
   readonly #cleanups: Uint8Array[] = [];
+  /** Whether an own edit has deleted something. Somebody who only reads must write nothing. */
+  #needsScrub = false;
+  #scrubbed: Promise<unknown> | undefined;
 
   constructor(source: DocumentSource) {
     this.#source = source;
@@ -85,9 +89,18 @@ export class Binding implements DocumentSubscriber {
     this.#abort.abort(error);
   }
 
-  close(): Promise<void> {
+  onClosing(): void {
+    if (!this.#needsScrub || this.signal.aborted) return;
+    this.#needsScrub = false;
+    const scrub = () => this.#source.runScrub(scrubDocument).catch(this.#source.reportError);
+    this.#scrubbed = this.#edits.written().then(scrub);
+    this.#source.defer(() => this.#scrubbed);
+  }
+
+  async close(): Promise<void> {
+    this.onClosing();
     this.end(new GossipStoreError('Closed', `${this.#source.name} is closed; open it again`));
-    return this.#edits.close();
+    await this.#edits.close().finally(() => this.#scrubbed);
   }
 
   async #readNow(): Promise<void> {
@@ -109,13 +122,16 @@ export class Binding implements DocumentSubscriber {
     }
   }
 
-  readonly #onUpdate = (update: Uint8Array, origin: unknown): void => {
+  readonly #onUpdate = (update: Uint8Array, origin: unknown, _: Doc, transaction: Transaction): void => {
     if (origin === this) return;
     if (this.signal.aborted) {
       const { code, message } = this.signal.reason as GossipStoreError;
       this.doc.off('update', this.#onUpdate);
       this.#source.reportError({ code, message: `edits after \`signal\` has aborted are not stored: ${message}` });
     } else if (this.#isApplying && origin === null && !Coverage.of(update)?.hasInsertions) this.#cleanups.push(update);
-    else this.#edits.push([...this.#cleanups.splice(0), update]);
+    else {
+      this.#needsScrub ||= transaction.deleteSet.clients.size > 0;
+      this.#edits.push([...this.#cleanups.splice(0), update]);
+    }
   };
 }

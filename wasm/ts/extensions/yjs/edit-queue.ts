@@ -70,9 +70,14 @@ export class EditQueue {
     });
   }
 
-  async #save(): Promise<void> {
+  /** Resolves when each edit so far is durable or has failed. */
+  written(): Promise<unknown> {
     this.#flush();
-    await Promise.all(this.#writes);
+    return Promise.all(this.#writes);
+  }
+
+  async #save(): Promise<void> {
+    await this.written();
     // An earlier write may have failed meanwhile.
     await this.#flush();
     if (this.#failure) throw this.#failure.error;

@@ -17,6 +17,7 @@ import {
 import { untilCopied } from '../../rows/copies.js';
 import type { Internals } from './internals.js';
 import { revertDocuments } from './revert.js';
+import { scrubDocuments } from './scrub.js';
 
 type Backup = Blob | ArrayBuffer | Uint8Array;
 
@@ -33,6 +34,8 @@ export async function exportBackup(internals: Internals, options: ExportOptions 
       checkComplete('export', await scheduler.callNow({ call: 'status' }));
       if (stale) reportStale(stale, checked);
     }
+    // A backup must succeed on a full disk, too: it may be the only way to save the data.
+    await scrubDocuments(internals).catch(internals.reportError);
     return scheduler.callNow({ call: 'export' });
   });
   internals.documents.onExported();

@@ -73,6 +73,7 @@ import { dispatchHostEvents } from './host-events.js';
 import { assemble } from './internals.js';
 import { KeyValueStore } from './key-value-store.js';
 import { type LeaveOptions, leave } from './leave.js';
+import { inviteAfterScrub } from './scrub.js';
 
 /**
  * A replicated key-value store. Every call works offline. Writes are exchanged with other replicas
@@ -343,12 +344,14 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * `join`. It works at the relays that this device has reached, and `status.pending` counts it
    * until then. Without mailboxes, newcomers get in only while its maker or one of eight writers is
    * online.
+   *
+   * It first removes deleted text from the documents of the schema, and rejects if that fails.
    */
   async link(options?: LinkOptions): Promise<string> {
     const { page, invite, hasPreview } = checkLink(options);
     const { metadata } = this.internals;
     const change = checkInvite(invite, this);
-    const [title, invitation] = await Promise.all([metadata.readTitle(), this.#changeMembers(change)]);
+    const [title, invitation] = await Promise.all([metadata.readTitle(), inviteAfterScrub(this.internals, change)]);
     // The names of members are for members, and a public link is for anybody.
     const inviter = invite.public ? undefined : this.members.get(this.me)?.name;
     return toLink(page, hasPreview ? withPreview(invitation, textOf(title), inviter) : invitation);
@@ -428,6 +431,9 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * it cannot, unless `onStale` is set. Files that this device lacks are fetched; progress counts
    * their bytes. Rejects with `StorePartial` until the store has arrived in full, as does
    * `restore`.
+   *
+   * A writer first removes deleted text from the documents of the schema. If that fails, as on a
+   * full disk, there is an `error` event, and the backup keeps that text.
    */
   export(options?: ExportOptions): Promise<Blob> {
     return exportBackup(this.internals, options);
@@ -587,6 +593,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
    * harmless. If an edit to a document cannot be stored, it closes and rejects with that error.
    */
   close(): Promise<void> {
+    this.internals.documents.onClosing();
     this.internals.pending.flush();
     const reason = toError(this.internals.scheduler.closedFailure);
     this.#closing ??= this.#close(reason);
