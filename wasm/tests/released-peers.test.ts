@@ -117,24 +117,28 @@ describe('a relay that lacks objects', () => {
     expect(await read()).toEqual([1, text]);
   });
 
-  it('keeps an intact pack that a member of ddb4f455 has replaced, for a writer that can read it @soak', SLOW, async () => {
-    let dan!: OpenOptions;
-    const { ben, visit, read } = await loseObjects(async (link, relay) => {
-      dan = relay.device();
-      // Dan has the long value, and only the mailbox has Cy's write.
-      for (const device of [dan, relay.device()]) {
-        await using store = await GossipStore.join(link, { ...device, name: 'notes' });
+  it(
+    'keeps an intact pack that a member of ddb4f455 has replaced, for a writer that can read it @soak',
+    SLOW,
+    async () => {
+      let dan!: OpenOptions;
+      const { ben, visit, read } = await loseObjects(async (link, relay) => {
+        dan = relay.device();
+        // Dan has the long value, and only the mailbox has Cy's write.
+        for (const device of [dan, relay.device()]) {
+          await using store = await GossipStore.join(link, { ...device, name: 'notes' });
+          await store.synced();
+          if (device !== dan) await store.set('cy', 3).then(() => store.synced());
+        }
+      });
+      await visit(ben, (store) => store.set('ben', 2).then(() => store.synced()));
+      {
+        await using store = await GossipStore.open('notes', dan);
         await store.synced();
-        if (device !== dan) await store.set('cy', 3).then(() => store.synced());
       }
-    });
-    await visit(ben, (store) => store.set('ben', 2).then(() => store.synced()));
-    {
-      await using store = await GossipStore.open('notes', dan);
-      await store.synced();
-    }
-    expect(await read('cy')).toEqual([1, 3]);
-  });
+      expect(await read('cy')).toEqual([1, 3]);
+    },
+  );
 
   it('is repaired by a writer of ddb4f455 @soak', SLOW, async () => {
     const { ada, visit, read } = await loseObjects();
