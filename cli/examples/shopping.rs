@@ -30,8 +30,7 @@ async fn main() -> Result {
 async fn open() -> Result<Handle> {
     let mut options = Options::new("shopping");
     if let Ok(link) = env::var("GOSSIPSTORE_INVITATION") {
-        let (_, text) = link.rsplit_once("join=").ok_or("not a link")?;
-        options.invitation = Some(Invitation::decode(text)?);
+        options.invitation = Some(Invitation::decode(&link)?);
     }
     let storage = RedbStorage::open("shopping.redb")?;
     let (node, store) = open_stored(options, storage).await?;

@@ -2,13 +2,19 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{
+    Args, Parser, Subcommand, ValueEnum,
+    error::{ContextKind, ContextValue, ErrorKind},
+};
 use gossipstore_core::replica::Operation;
 
 /// A member of a GossipStore without a browser. Values are read and written as JSON.
 ///
 /// Each command first syncs with a mailbox or another member, and again after it has written. Exit
 /// codes: 0 success, 1 there is no such key or row, 2 failure.
+///
+/// The variable GOSSIPSTORE_INVITATION takes a public link, or an invitation by which a --file
+/// joins.
 #[derive(Parser)]
 #[command(name = "gossipstore", version)]
 pub(crate) struct Arguments {
@@ -32,11 +38,6 @@ pub(crate) struct Arguments {
     /// The name that this member takes, unless it has one.
     #[arg(long, global = true)]
     pub(crate) name: Option<String>,
-
-    /// A public link, or an invitation by which a --file joins. Prefer the variable: other users of
-    /// this machine can see flags.
-    #[arg(long, global = true, env = "GOSSIPSTORE_INVITATION", hide_env_values = true)]
-    pub(crate) invitation: Option<String>,
 
     /// The file that keeps the replica and its secret, for one process at a time. [default: none;
     /// gossipstore.redb for replicate]
@@ -81,6 +82,30 @@ pub(crate) struct Arguments {
     pub(crate) timeout: u32,
 }
 
+impl Arguments {
+    /// Parses the command line. Returns the lines of a message if it is wrong, and exits after
+    /// printing the help or the version.
+    pub(crate) fn read() -> Result<Self, String> {
+        Self::try_parse().map_err(|mut error| {
+            if !error.use_stderr() {
+                error.exit();
+            }
+            // A stray word may be a part of a phrase that has lost its quotes.
+            if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidArg)
+                && error.kind() == ErrorKind::UnknownArgument
+                && !word.starts_with('-')
+            {
+                error.insert(ContextKind::InvalidArg, ContextValue::String("[hidden]".into()));
+            }
+            error.to_string()
+        })
+    }
+}
+
+/// The argument `-`.
+#[derive(Clone, Copy)]
+pub(crate) struct Stdin;
+
 #[derive(Args)]
 pub(crate) struct AccountArguments {
     /// The directory for the stores and their keys.
@@ -106,20 +131,19 @@ pub(crate) struct AccountArguments {
 pub(crate) enum Command {
     /// Becomes a member, and prints a value for GOSSIPSTORE_KEY. Keep that secret.
     Join {
-        /// The invitation or link. Prefer the variable GOSSIPSTORE_INVITATION: other users of this
-        /// machine can see arguments.
-        #[arg(value_name = "INVITATION")]
-        link: Option<String>,
+        /// Reads the invitation or link from standard input, and not from GOSSIPSTORE_INVITATION.
+        #[arg(value_name = "-", value_parser = parse_stdin)]
+        stdin: Option<Stdin>,
     },
     #[command(flatten)]
     Members(MembersCommand),
     /// Keeps a full replica, with all its files, in a file and serves it to other members, until it
     /// is stopped.
     Replicate {
-        /// The invitation or link. Only the first start needs it. Prefer the variable
-        /// GOSSIPSTORE_INVITATION: other users of this machine can see arguments.
-        #[arg(value_name = "INVITATION")]
-        link: Option<String>,
+        /// Reads the invitation or link from standard input, and not from GOSSIPSTORE_INVITATION.
+        /// Only the first start needs one.
+        #[arg(value_name = "-", value_parser = parse_stdin)]
+        stdin: Option<Stdin>,
     },
     /// Signs in as a device of an account, and replicates all its stores, until it is stopped.
     ReplicateAccount(AccountArguments),
@@ -186,8 +210,9 @@ pub(crate) enum Command {
     /// For the operator of a relay: deletes the mailbox of a reported link at each --relay, for
     /// good. Prints a line of JSON for each, with the subjects that have used it.
     TakeDown {
-        /// Any link or invitation to the store.
-        link: String,
+        /// Reads any link or invitation to the store from standard input.
+        #[arg(value_name = "-", value_parser = parse_stdin)]
+        stdin: Stdin,
         /// The --admin-secret of the relays. Prefer the variable: other users of this machine can
         /// see flags.
         #[arg(
@@ -243,7 +268,8 @@ pub(crate) enum MembersCommand {
         #[command(flatten)]
         force: Force,
     },
-    /// Removes members, or newcomers that wait.
+    /// Removes members, or newcomers that wait. The removal of a member ends all invitations for
+    /// several people. Prints the invitations that have "ended" and those that are "kept", as JSON.
     Remove {
         /// Their ids, with commas between.
         #[arg(allow_hyphen_values = true)]
@@ -366,6 +392,12 @@ impl Expiry {
             None => operation,
         }
     }
+}
+
+fn parse_stdin(text: &str) -> Result<Stdin, &'static str> {
+    (text == "-")
+        .then_some(Stdin)
+        .ok_or("all users of this machine can see arguments; pass `-`, and the link on standard input")
 }
 
 fn parse_duration(text: &str) -> Result<Duration, &'static str> {

@@ -11,7 +11,7 @@ use futures::TryStreamExt as _;
 use gossipstore_core::files::Reference;
 use gossipstore_net::{FileWriter, Handle, StoreError};
 
-use crate::{Result, files, json, output::Output};
+use crate::{Result, files, json, output::Output, terminal};
 
 /// The beginning of a backup with files. One without any is only the snapshot.
 const MAGIC: [u8; 16] = *b"GossipStore full";
@@ -94,7 +94,7 @@ pub(crate) async fn export(store: &Handle, path: &Path, has_files: bool, skips_m
         match files::chunks(store, file, waits).try_any(async |_| !is_checked).await {
             Ok(_) => included.push((value, file)),
             Err(StoreError::FileUnavailable) if skips_missing => {
-                eprintln!("gossipstore: the file {} is left out: nobody has it", name_of(value));
+                terminal::warn(format!("the file {} is left out: nobody has it", name_of(value)));
                 waits = false;
             }
             Err(error) => {

@@ -1,9 +1,13 @@
 //! The command `gossipstore`: a member of a store for servers and scripts (`docs/command-line.md`).
 
+// `terminal` prints all text.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
 mod account;
 mod arguments;
 mod backup;
 mod files;
+mod invitation;
 mod json;
 mod member;
 mod members;
@@ -11,15 +15,11 @@ mod output;
 mod rows;
 mod stop_signal;
 mod takedown;
+mod terminal;
 mod token;
 
-use std::{
-    error::Error,
-    io::{self, Write as _},
-    process::ExitCode,
-};
+use std::{error::Error, io, process::ExitCode};
 
-use clap::Parser as _;
 use gossipstore_core::replica::{Key, Operation, Restored, Scan, Write};
 use gossipstore_net::{Handle, NodeEvent, RestoreOptions, is_watched};
 
@@ -38,7 +38,13 @@ const EXIT_FAILED: u8 = 2;
 const INTERRUPTED: &str = "interrupted";
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let arguments = match Arguments::read() {
+        Ok(arguments) => arguments,
+        Err(message) => {
+            message.lines().for_each(terminal::log);
+            return EXIT_FAILED.into();
+        }
+    };
     let prints_list = arguments.command.prints_list();
     let outcome = tokio::runtime::Runtime::new().map_err(Into::into).and_then(|runtime| {
         let outcome = runtime.block_on(run(arguments));
@@ -51,7 +57,7 @@ fn main() -> ExitCode {
         // The reader of the list has seen enough, as in `gossipstore watch | head`.
         Some(error) if prints_list && error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         _ => {
-            eprintln!("gossipstore: {error}");
+            terminal::warn(error);
             EXIT_FAILED.into()
         }
     })
@@ -59,21 +65,23 @@ fn main() -> ExitCode {
 
 async fn run(mut arguments: Arguments) -> Result<ExitCode> {
     match &mut arguments.command {
-        Command::Replicate { link } => {
-            arguments.invitation = link.take().or(arguments.invitation);
+        Command::Replicate { .. } => {
             arguments.file.get_or_insert("gossipstore.redb".into());
         }
-        Command::Join { link } => arguments.invitation = link.take().or(arguments.invitation),
         Command::Set { json, .. } | Command::Rows(RowsCommand::Update { json, .. }) if json == "-" => {
             *json = io::read_to_string(io::stdin())?
         }
         _ => {}
     }
-    if let Command::TakeDown { link, admin_secret } = &arguments.command {
-        return takedown::run(link, admin_secret, &arguments)
+    if let Command::TakeDown { admin_secret, .. } = &arguments.command {
+        return takedown::run(&invitation::read_stdin()?, admin_secret, &arguments)
             .await
             .map(|()| ExitCode::SUCCESS);
     }
+    let invitation = match arguments.command {
+        Command::ReplicateAccount(_) => None,
+        _ => invitation::read(&arguments.command)?,
+    };
     // From here on a signal does not kill the process, which would leave its files open.
     let mut stop = StopSignal::listen()?;
     if let Command::ReplicateAccount(account) = &arguments.command {
@@ -88,7 +96,7 @@ async fn run(mut arguments: Arguments) -> Result<ExitCode> {
         }
         return closed.map(|()| ExitCode::SUCCESS);
     }
-    let member = Member::open(&arguments).await?;
+    let member = Member::open(&arguments, invitation).await?;
     let runs_until_signal = matches!(arguments.command, Command::Replicate { .. } | Command::Watch { .. });
     let outcome = stop.unless_raised(execute(arguments.command, &member)).await;
     let closed = member.close().await;
@@ -110,7 +118,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             if let Some(refusal) = store.status().invitation_refused {
                 return Err(describe(refusal).into());
             }
-            writeln!(io::stdout(), "{}", store.membership().to_text())?;
+            terminal::print(store.membership().to_text())?;
         }
         Command::FillMailboxes => member.fill_mailboxes(None).await?,
         Command::Members(command) => members::execute(command, member).await?,
@@ -119,7 +127,7 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
             let Some(value) = store.get(&key).await? else {
                 return Ok(EXIT_NO_VALUE.into());
             };
-            writeln!(io::stdout(), "{}", json::decode(&value))?;
+            terminal::print(json::decode(&value))?;
         }
         Command::Set { key, json, expiry } => {
             let value = serde_json::from_str(&json)
@@ -193,16 +201,12 @@ async fn execute(command: Command, member: &Member) -> Result<ExitCode> {
                 edited,
             } = store.restore(backup.snapshot()?, options).await?;
             backup.add_files(store).await?;
-            writeln!(
-                io::stdout(),
-                "{}",
-                serde_json::json!({ "written": written, "deleted": deleted, "unreverted": edited.len() })
-            )?;
+            terminal::print(serde_json::json!({ "written": written, "deleted": deleted, "unreverted": edited.len() }))?;
             member.sync_after_write().await?;
         }
         Command::Status => {
             let synced = member.sync().await;
-            writeln!(io::stdout(), "{}", serde_json::to_string_pretty(&store.status())?)?;
+            terminal::print(serde_json::to_string_pretty(&store.status())?)?;
             synced?;
         }
     }
@@ -245,7 +249,7 @@ async fn print_entries(store: &Handle, keys: Vec<Key>) -> Result<()> {
         if let Some(value) = store.get(&key).await? {
             line["value"] = json::decode(&value);
         }
-        writeln!(io::stdout(), "{line}")?;
+        terminal::print(line)?;
     }
     Ok(())
 }
@@ -259,11 +263,13 @@ async fn report_status(store: &Handle) -> Result<!> {
         check_access(&status)?;
         let line = summary(&status);
         if line != last {
-            eprintln!("{} keys; {line}", store.read(|replica| replica.store().len()));
+            terminal::log(format!("{} keys; {line}", store.read(|replica| replica.store().len())));
             last = line;
         }
         if let NodeEvent::SiblingsDropped { key, values } = events.next().await? {
-            eprintln!("{key:?} had too many concurrent values; the oldest {values} were dropped");
+            terminal::log(format!(
+                "{key:?} had too many concurrent values; the oldest {values} were dropped"
+            ));
         }
     }
 }

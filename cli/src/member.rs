@@ -16,7 +16,7 @@ use gossipstore_net::{
 use crate::{
     Result,
     arguments::{Arguments, Command},
-    token,
+    terminal, token,
 };
 
 /// The store's name in its file. It is always the same, so that the file alone opens the store.
@@ -56,10 +56,9 @@ impl Drop for OpenFile {
 }
 
 impl Member {
-    pub(crate) async fn open(arguments: &Arguments) -> Result<Self> {
+    pub(crate) async fn open(arguments: &Arguments, invitation: Option<Invitation>) -> Result<Self> {
         let file = arguments.file.as_deref();
         let has_joined = file.is_some_and(Path::exists);
-        let invitation = arguments.invitation.as_deref().map(parse_invitation).transpose()?;
         let key = arguments
             .key
             .as_deref()
@@ -74,7 +73,7 @@ impl Member {
             // Each call would be one more member.
             Some(_) => return Err("an invitation is used once: run `gossipstore join` and set GOSSIPSTORE_KEY to what it prints, or give a --file".into()),
             None if has_joined || key.is_some() => Options::default(),
-            None => return Err("no store is named; set GOSSIPSTORE_KEY to what `gossipstore join <invitation>` prints".into()),
+            None => return Err("no store is named; set GOSSIPSTORE_INVITATION to a link, or GOSSIPSTORE_KEY to what `gossipstore join` has printed".into()),
         };
         options.member_name.clone_from(&arguments.name);
         options.relays = key.as_ref().map(|key| key.relays.clone());
@@ -231,13 +230,13 @@ impl Member {
     pub(crate) async fn close(self) -> Result<()> {
         if let Some(reversal) = self.reversal.take() {
             match self.write(reversal).await {
-                Ok(()) => eprintln!("gossipstore: the former value stays"),
-                Err(error) => eprintln!("gossipstore: the former value may be lost; {error}"),
+                Ok(()) => terminal::warn("the former value stays"),
+                Err(error) => terminal::warn(format!("the former value may be lost; {error}")),
             }
         }
         for mailbox in self.store.status().mailboxes {
             if mailbox.has_stranded_writes {
-                eprintln!("gossipstore: {}: {STRANDED}", mailbox.relay);
+                terminal::warn(format!("{}: {STRANDED}", mailbox.relay));
             }
         }
         if let Some(mailboxes) = self
@@ -284,10 +283,10 @@ impl Member {
         for mailbox in self.store.status().mailboxes {
             if is_reading(&mailbox) || mailbox.error.is_some() {
                 let reason = mailbox.error.as_deref().unwrap_or("it does not answer");
-                eprintln!(
-                    "gossipstore: the backup lacks any writes that only {} has: {reason}",
+                terminal::warn(format!(
+                    "the backup lacks any writes that only {} has: {reason}",
                     mailbox.relay
-                );
+                ));
             }
         }
         Ok(())
@@ -335,7 +334,9 @@ impl Member {
         let status = self.store.status();
         let missing = status.mailboxes.iter().map(|mailbox| mailbox.missing_files).min();
         if let Some(count @ 1..) = missing {
-            eprintln!("gossipstore: files that no relay has, because their writer has not uploaded them: {count}");
+            terminal::warn(format!(
+                "files that no relay has, because their writer has not uploaded them: {count}"
+            ));
         }
         Ok(())
     }
@@ -452,11 +453,4 @@ pub(crate) fn describe(refusal: InvitationRefusal) -> &'static str {
 
 fn writers(status: &Status) -> impl Iterator<Item = &PeerStatus> {
     status.peers.iter().filter(|peer| peer.role >= MemberRole::Writer)
-}
-
-pub(crate) fn parse_invitation(link: &str) -> Result<Invitation> {
-    let fragment = link.split_once('#').map_or(link, |(_, fragment)| fragment);
-    // No page reads a bare fragment, so a reported link must not name a store by it.
-    let text = fragment.split(['&', '?']).find_map(|part| part.strip_prefix("join="));
-    Ok(Invitation::decode(text.unwrap_or(link))?)
 }

@@ -1,9 +1,6 @@
 //! The commands `gossipstore rows …`.
 
-use std::{
-    io::{self, Write as _},
-    process::ExitCode,
-};
+use std::process::ExitCode;
 
 use gossipstore_core::{
     replica::{FieldChange, FieldOperation, Operation, RowAction, Seen},
@@ -12,7 +9,7 @@ use gossipstore_core::{
 use gossipstore_net::Handle;
 use serde_json::{Map, Value as Json, json};
 
-use crate::{EXIT_NO_VALUE, Result, arguments::RowsCommand, json, member::Member};
+use crate::{EXIT_NO_VALUE, Result, arguments::RowsCommand, json, member::Member, terminal};
 
 /// The properties that every row has beside its fields.
 const RESERVED_FIELDS: [&str; 4] = ["id", "updatedAt", "updatedBy", "conflicts"];
@@ -29,7 +26,7 @@ pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<Exi
             let Some(row) = get(store, &row_key(&collection, &id)?).await? else {
                 return Ok(EXIT_NO_VALUE.into());
             };
-            writeln!(io::stdout(), "{}", to_json(&id, &row))?;
+            terminal::print(to_json(&id, &row))?;
         }
         RowsCommand::Update {
             collection,
@@ -43,7 +40,7 @@ pub(crate) async fn execute(command: RowsCommand, member: &Member) -> Result<Exi
             let fields = fields.into_iter().map(|(field, value)| (field, json::encode(value)));
             let changes = changes(store, &key, fields).await?;
             if !upsert && get(store, &key).await?.is_none() {
-                eprintln!("gossipstore: {collection} has no row {id}; add --upsert to create it");
+                terminal::warn(format!("{collection} has no row {id}; add --upsert to create it"));
                 return Ok(EXIT_NO_VALUE.into());
             }
             let action = if upsert {
@@ -105,8 +102,8 @@ async fn list(store: &Handle, mut query: Query) -> Result<()> {
         let (page, _) = store.query(query.clone()).resolve().await??;
         for (key, row) in page.rows {
             match row {
-                Ok(row) => writeln!(io::stdout(), "{}", to_json(key.id(), &row))?,
-                Err(problem) => eprintln!("gossipstore: the row {} is left out: {problem}", key.id()),
+                Ok(row) => terminal::print(to_json(key.id(), &row))?,
+                Err(problem) => terminal::warn(format!("the row {} is left out: {problem}", key.id())),
             }
         }
         let Some(last) = page.last else { return Ok(()) };

@@ -1,24 +1,14 @@
 //! The command `take-down`, by which the operator of relays deletes a reported store.
 
-use std::{
-    io::{self, Write as _},
-    time::Duration,
-};
+use std::time::Duration;
 
-use gossipstore_net::mailbox::NativeHttpClient;
+use gossipstore_net::{Invitation, mailbox::NativeHttpClient};
 use serde_json::{Map, Value};
 
-use crate::{Result, arguments::Arguments, member::parse_invitation};
+use crate::{Result, arguments::Arguments, terminal};
 
 /// Asks each relay, also after another one has failed. Fails unless all have confirmed.
-pub(crate) async fn run(link: &str, admin_secret: &str, arguments: &Arguments) -> Result<()> {
-    // A page may find its invitation at another place than this command does. With a second one,
-    // the maker of the link could direct the takedown at the store of somebody else.
-    let decoded = link.to_lowercase().replace("%3d", "=");
-    if decoded.matches("join=").count() > 1 {
-        return Err("the link has several invitations; open each alone, and pass the one that was reported".into());
-    }
-    let invitation = parse_invitation(link)?;
+pub(crate) async fn run(invitation: &Invitation, admin_secret: &str, arguments: &Arguments) -> Result<()> {
     // The maker of the link has chosen its relays, so they must not get the secret.
     if arguments.relay.is_empty() {
         return Err("name your own relays with --relay".into());
@@ -28,7 +18,7 @@ pub(crate) async fn run(link: &str, admin_secret: &str, arguments: &Arguments) -
     for relay in &arguments.relay {
         let take_down = async {
             let http = NativeHttpClient::default();
-            let report = tokio::time::timeout(timeout, http.take_down(relay, &invitation, admin_secret)).await;
+            let report = tokio::time::timeout(timeout, http.take_down(relay, invitation, admin_secret)).await;
             let report = report.map_err(|_| "it does not answer within --timeout".to_owned())?;
             let report = report.map_err(|error| error.reason.trim().to_owned())?;
             serde_json::from_slice::<Map<_, _>>(&report).map_err(|_| "the answer is not that of a relay".to_owned())
@@ -36,7 +26,7 @@ pub(crate) async fn run(link: &str, admin_secret: &str, arguments: &Arguments) -
         match take_down.await {
             Ok(mut report) => {
                 report.insert("relay".into(), relay.as_str().into());
-                writeln!(io::stdout(), "{}", Value::Object(report))?;
+                terminal::print(Value::Object(report))?;
             }
             Err(reason) => failures.push(format!("{relay} has not confirmed the takedown: {reason}")),
         }

@@ -1,13 +1,13 @@
 //! Tests of the command `gossipstore`, with a real relay. `tests/e2e/tests/relay.spec.ts` tests it
 //! together with a browser.
 
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 
 use gossipstore_net::{Membership, Secret};
 use gossipstore_relay::{Identity, MailboxOptions, Options, Relay};
 use tempfile::TempDir;
 use tokio::{
-    io::{AsyncBufReadExt as _, BufReader},
+    io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
     process::Command,
 };
 
@@ -67,8 +67,29 @@ impl Shell {
         Self::finish(command, line, code).await
     }
 
+    /// Like [`Self::run_as_guest`], with a link in the environment.
+    async fn run_invited(&self, line: &str, link: &str, code: i32) -> String {
+        let mut command = self.command(line);
+        command
+            .env_remove("GOSSIPSTORE_KEY")
+            .env("GOSSIPSTORE_INVITATION", link);
+        Self::finish(command, line, code).await
+    }
+
+    /// Like [`Self::run_as_guest`], with a link on standard input.
+    async fn run_piped(&self, line: &str, link: &str, code: i32) -> String {
+        let mut command = self.command(line);
+        command.env_remove("GOSSIPSTORE_KEY").stdin(Stdio::piped());
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(link.as_bytes()).await.unwrap();
+        Self::check(child.wait_with_output().await.unwrap(), line, code)
+    }
+
     async fn finish(mut command: Command, line: &str, code: i32) -> String {
-        let output = command.output().await.unwrap();
+        Self::check(command.output().await.unwrap(), line, code)
+    }
+
+    fn check(output: Output, line: &str, code: i32) -> String {
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert_eq!(output.status.code(), Some(code), "{line}: {text}");
         text.trim_end().into()
@@ -107,21 +128,28 @@ async fn a_store_that_is_taken_down_does_not_come_back() {
     let shell = Shell::new().await;
     shell.run("set a 1 --file owner.redb", 0).await;
     let link = format!("https://example.org/#join={}", shell.run("invite --public", 0).await);
-    let read = format!("get a --timeout 2 --invitation {link}");
-    let take_down = |secret, relays| format!("take-down {link} --admin-secret {secret}{relays}");
+    let read = async |code| shell.run_invited("get a --timeout 2", &link, code).await;
+    let take_down = async |link: &str, secret: &str, relays: &str, code| {
+        let line = format!("take-down - --admin-secret {secret}{relays}");
+        shell.run_piped(&line, link, code).await
+    };
     let own = format!(" --relay {}", shell.relay);
-    assert!(shell.run(&take_down(ADMIN_SECRET, ""), 2).await.contains("--relay"));
-    assert!(shell.run(&take_down("wrong", &own), 2).await.contains("--admin-secret"));
-    for other in ["#x#join=other&", "%23JOIN%3Dother#", "?join=other#"] {
-        let ambiguous = take_down(ADMIN_SECRET, &own).replace('#', other);
-        assert!(shell.run(&ambiguous, 2).await.contains("several invitations"));
+    assert!(take_down(&link, ADMIN_SECRET, "", 2).await.contains("--relay"));
+    assert!(take_down(&link, "wrong", &own, 2).await.contains("--admin-secret"));
+    let other = Shell::new().await.run("invite --public", 0).await;
+    for field in ["#x#join=", "%23JOIN%3D", "?join="] {
+        let ambiguous = link.replace('#', &format!("{field}{other}#"));
+        assert!(
+            take_down(&ambiguous, ADMIN_SECRET, &own, 2)
+                .await
+                .contains("several invitations")
+        );
     }
-    let bare = take_down(ADMIN_SECRET, &own).replace("#join=", "?join=other#");
-    shell.run(&bare, 2).await;
-    assert_eq!(shell.run_as_guest(&read, 0).await, "1");
+    take_down(&link.replace("#join=", "?join=other#"), ADMIN_SECRET, &own, 2).await;
+    assert_eq!(read(0).await, "1");
 
     let both = format!(" --relay ws://127.0.0.1:1{own}");
-    let output = shell.run(&take_down(ADMIN_SECRET, &both), 2).await;
+    let output = take_down(&link, ADMIN_SECRET, &both, 2).await;
     assert!(output.contains("ws://127.0.0.1:1 has not confirmed"), "{output}");
     let report: serde_json::Value = serde_json::from_str(output.lines().next().unwrap()).unwrap();
     assert!(report["deletedBytes"].as_u64().unwrap() > 0);
@@ -132,9 +160,9 @@ async fn a_store_that_is_taken_down_does_not_come_back() {
         .join(report["mailbox"].as_str().unwrap());
     let refused = shell.run("set a 2 --file owner.redb --timeout 2", 2).await;
     assert!(refused.contains("has taken this store down"), "{refused}");
-    assert!(shell.run_as_guest(&read, 2).await.contains("has taken this store down"));
+    assert!(read(2).await.contains("has taken this store down"));
     assert_eq!(std::fs::read_dir(mailbox).unwrap().count(), 1);
-    shell.run(&take_down(ADMIN_SECRET, &own), 0).await;
+    take_down(&link, ADMIN_SECRET, &own, 0).await;
 }
 
 #[tokio::test]
@@ -160,11 +188,17 @@ async fn a_bot_joins_is_promoted_and_removed() {
     let shell = Shell::new().await;
     shell.run("set a 1", 0).await;
     let invitation = shell.run("invite --role reader --uses 1", 0).await;
-    let join = format!("join https://example.org/#join={invitation} --name bot");
-    let key = shell.run_as_guest(&join, 0).await;
+    let (start, end) = invitation.split_at(60);
+    let pasted = format!("(example.org/%23join={start}\r\n{end}).\n");
+    let key = shell.run_piped("join - --name bot", &pasted, 0).await;
     let key = key.lines().next().unwrap();
     let bot = async |line, code| shell.run_as_guest(&format!("{line} --key {key}"), code).await;
-    assert!(shell.run_as_guest(&join, 2).await.contains("as often as it allows"));
+    assert!(
+        shell
+            .run_invited("join", &pasted, 2)
+            .await
+            .contains("as often as it allows")
+    );
     assert_eq!(bot("get a", 0).await, "1");
     assert!(bot("set a 2", 2).await.contains("may not write"));
     assert!(bot("invite --role reader", 2).await.contains("only an admin"));
@@ -178,6 +212,9 @@ async fn a_bot_joins_is_promoted_and_removed() {
     let id = member.unwrap()["id"].as_str().unwrap();
     shell.run(&format!("set-role {id} writer"), 0).await;
     bot("set a 2", 0).await;
+    for terms in ["--uses 10", "--public"] {
+        shell.run(&format!("invite {terms}"), 0).await;
+    }
     let replicate = async { bot("replicate --file bot.redb", 2).await };
     let remove = async {
         bot("get a", 0).await;
@@ -192,17 +229,17 @@ async fn a_bot_joins_is_promoted_and_removed() {
 async fn a_public_link_reads_without_joining_until_it_is_revoked() {
     let shell = Shell::new().await;
     shell.run("set a 1", 0).await;
-    let get = format!("get a --invitation {}", shell.run("invite --public", 0).await);
-    assert_eq!(shell.run_as_guest(&get, 0).await, "1");
+    let link = shell.run("invite --public", 0).await;
+    assert_eq!(shell.run_invited("get a", &link, 0).await, "1");
     let list: serde_json::Value = serde_json::from_str(&shell.run("members", 0).await).unwrap();
     assert_eq!(list["members"].as_array().unwrap().len(), 1);
     shell
         .run(&format!("revoke {}", list["invitations"][0]["id"].as_str().unwrap()), 0)
         .await;
-    assert!(shell.run_as_guest(&get, 2).await.contains("revoked"));
+    assert!(shell.run_invited("get a", &link, 2).await.contains("revoked"));
 
-    let get = format!("get a --invitation {}", shell.run("invite", 0).await);
-    assert!(shell.run_as_guest(&get, 2).await.contains("gossipstore join"));
+    let link = shell.run("invite", 0).await;
+    assert!(shell.run_invited("get a", &link, 2).await.contains("gossipstore join"));
 }
 
 #[tokio::test]
@@ -210,14 +247,13 @@ async fn a_late_newcomer_is_accepted_and_takes_the_store_over() {
     let shell = Shell::new().await;
     shell.run("set a 1", 0).await;
     let invitation = shell.run("invite --uses 1", 0).await;
-    let get = |file: &str| format!("get a --file {file} --invitation {invitation}");
-    shell.run_as_guest(&get("first"), 0).await;
-    assert!(
+    let get = async |file: &str, code| {
         shell
-            .run_as_guest(&get("late"), 2)
+            .run_invited(&format!("get a --file {file}"), &invitation, code)
             .await
-            .contains("as often as it allows")
-    );
+    };
+    get("first", 0).await;
+    assert!(get("late", 2).await.contains("as often as it allows"));
     let list: serde_json::Value = serde_json::from_str(&shell.run("members", 0).await).unwrap();
     let late = list["waiting"][0]["id"].as_str().unwrap();
     for line in [
@@ -240,8 +276,8 @@ async fn a_late_newcomer_is_accepted_and_takes_the_store_over() {
             0,
         )
         .await;
-    assert!(shell.run_as_guest(&get("first"), 2).await.contains("removed"));
-    assert_eq!(shell.run_as_guest(&get("late"), 0).await, "1");
+    assert!(get("first", 2).await.contains("removed"));
+    assert_eq!(get("late", 0).await, "1");
 }
 
 #[tokio::test]
@@ -390,7 +426,7 @@ async fn failures_name_the_reason() {
         ("set a milk", "not JSON"),
         ("set a 1 --no-wait", "needs a --file"),
         ("set a 1 --relay ws://127.0.0.1:1 --timeout 1", "nothing was written"),
-        ("get a --invitation AAAA", "invitation"),
+        ("join AAAA", "standard input"),
         ("export backup", "no backup was written"),
         ("rows update cards r 5", "no JSON object"),
         (r#"rows update cards r {"id":1}"#, "leave it out"),
@@ -401,6 +437,51 @@ async fn failures_name_the_reason() {
         let output = shell.run(line, 2).await;
         assert!(output.contains(reason), "{output}");
     }
+}
+
+#[tokio::test]
+async fn no_failure_quotes_an_invitation_a_key_or_a_phrase() {
+    let shell = Shell::new().await;
+    let invitation = shell.run("invite", 0).await;
+    let link = format!("https://example.org/#join={invitation}");
+    for (line, secret) in [
+        (link.clone(), &invitation[..40]),
+        (format!("join {link}"), &invitation[..40]),
+        (format!("replicate {link}"), &invitation[..40]),
+        (format!("take-down {link}"), &invitation[..40]),
+        (format!("get a --invitation={link}"), &invitation[..40]),
+        (format!("get a --relay {link}"), &invitation[..40]),
+        (format!("get a --file missing/{}", shell.key), &shell.key[..40]),
+        ("replicate-account --phrase zebra zero zone zoo".into(), "zone"),
+    ] {
+        let output = shell.run(&line, 2).await;
+        assert!(!output.contains(secret), "{output}");
+    }
+}
+
+#[tokio::test]
+async fn the_text_of_users_cannot_control_the_terminal() {
+    let shell = Shell::new().await;
+    let text = "a\u{1b}[2J\u{7f}\u{9b}\u{202e}\u{2066}\r\n\u{fc}";
+    let value = serde_json::Value::from(text);
+    shell.run(&format!("set {text} {value} --name {text}"), 0).await;
+    shell
+        .run(&format!("rows update cards {text} {{{value}:1}} --upsert"), 0)
+        .await;
+    for (line, code) in [
+        ("list".into(), 0),
+        ("members".into(), 0),
+        ("rows list cards".into(), 0),
+        (format!("rows update {text} {text} {{}}"), 1),
+        (format!("files get {text} copy"), 2),
+    ] {
+        let output = shell.run(&line, code).await;
+        assert!(output.contains("[2J\\u007f\\u009b\\u202e\\u2066"), "{output:?}");
+        assert!(!output.contains(['\u{1b}', '\r']), "{output:?}");
+    }
+    let printed = shell.run(&format!("get {text}"), 0).await;
+    assert_eq!(serde_json::from_str::<String>(&printed).unwrap(), text);
+    assert!(printed.contains('\u{fc}'));
 }
 
 #[tokio::test]

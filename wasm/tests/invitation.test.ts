@@ -1,4 +1,5 @@
 // Invitations, as an application creates and uses them.
+import { inspect } from 'node:util';
 import { GossipStore } from '@gossipstore/core';
 import { afterEach, expect, test } from 'vitest';
 import { failure } from './store.js';
@@ -77,12 +78,68 @@ test('reports what is wrong with an invitation', async () => {
   const join = (text: string) => GossipStore.join(text, { ...memory, name: 'another' });
   expect((await failure('InvalidInvitation', () => join(''))).message).toContain('empty');
   expect((await failure('InvalidInvitation', () => join(invitation.slice(0, -3)))).message).toContain('cut off');
-  expect((await failure('InvalidInvitation', () => join(`${invitation}A`))).message).toContain('characters');
-  expect((await failure('InvalidInvitation', () => join(`https://${invitation.slice(6)}`))).message).toContain(':');
+  expect((await failure('InvalidInvitation', () => join(`https://${invitation.slice(6)}`))).message).toContain(
+    'no invitation',
+  );
 
   await failure('InvalidOptions', () => join(7 as unknown as string));
   await failure('InvalidOptions', () => GossipStore.join(invitation, { secret: 1 } as object));
   await failure('InvalidOptions', () => store.link({ ttl: 0, withoutRelays: true }));
   await failure('InvalidOptions', () => store.link({ ttl: Number.NaN }));
   await failure('InvalidOptions', () => GossipStore.open('short', { ...memory, secret: new Uint8Array(31) }));
+});
+
+const wrap = (link: string, separator: string) => link.replace(/.{60}/g, `$&${separator}`);
+
+test.each<[string, (link: string) => string]>([
+  ...['.', ',', ')', '/', '>', ' thanks', '\nAda'].map((end): [string, (link: string) => string] => [
+    `before ${JSON.stringify(end)}`,
+    (link) => link + end,
+  ]),
+  ['wrapped', (link) => wrap(link, '\r\n')],
+  ['wrapped in an address bar', (link) => wrap(link, '%20')],
+  ['in a quoted mail', (link) => wrap(link, '\n> ')],
+  ['with soft hyphens', (link) => wrap(link, '\u00ad')],
+  ['without its scheme', (link) => link.replace('https://', '')],
+  ['percent-encoded', (link) => link.replace('#', '%23').replace('~', '%7E')],
+  ['in a sentence', (link) => `Join us (${link}).`],
+  ['in Markdown', (link) => `[${link}](${link})`],
+  ['without its page', (link) => link.replace(/.*=/, '')],
+])('each call reads a link %s', async (_, paste) => {
+  const store = await kept(GossipStore.open('list', { ...memory, memberName: 'Ada' }));
+  // The titles give the preview each length modulo 3.
+  for (const title of ['a"', 'ab"', 'abc"']) {
+    await store.setTitle(title);
+    const link = paste(await store.link({ withoutRelays: true, page: 'https://example.org/' }));
+    expect(GossipStore.previewLink(link)).toEqual({ title, inviter: 'Ada' });
+    expect(await GossipStore.readInvitation(link)).toMatchObject({ id: store.id, title });
+  }
+  const link = paste(await store.link({ withoutRelays: true, page: 'https://example.org/', preview: false }));
+  const joined = await kept(GossipStore.join(link, { ...memory, name: 'joined' }));
+  const opened = await kept(GossipStore.openLink(link, { ...memory, name: 'opened' }));
+  expect([joined.id, opened.id]).toEqual([store.id, store.id]);
+});
+
+test('no error quotes an invitation', async () => {
+  const store = await kept(GossipStore.open('list', memory));
+  const link = `example.org/${await store.link({ withoutRelays: true })}`;
+  for (const call of [
+    () => GossipStore.openLink(link.slice(0, 90), memory),
+    () => GossipStore.openLink(link.replace('join=', '').slice(0, 90), memory),
+    () => store.link({ page: link, withoutRelays: true }),
+    () => GossipStore.open('other', { ...memory, relays: [link] }),
+  ]) {
+    const error = await call().catch((error) => error);
+    expect(error).toBeInstanceOf(Error);
+    expect(inspect(error)).not.toContain(link.slice(30, 60));
+  }
+});
+
+test('an error escapes the control characters in the name of a stranger', async () => {
+  const name = 'a\u001b[2J\u007f\u009b\u202e\nü';
+  const store = await kept(GossipStore.open('list', memory));
+  await kept(GossipStore.open(name, memory));
+  const link = await store.link({ withoutRelays: true });
+  const { message } = await failure('NameTaken', () => GossipStore.join(link, { ...memory, name }));
+  expect(message).toContain('a\\u001b[2J\\u007f\\u009b\\u202e\\u000aü');
 });

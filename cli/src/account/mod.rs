@@ -20,6 +20,7 @@ use crate::{
     Result,
     arguments::{AccountArguments, Arguments},
     member::Member,
+    terminal,
 };
 
 /// The file of the account's own store.
@@ -81,7 +82,7 @@ impl<'a> Device<'a> {
                 is_first.then(|| std::fs::remove_file(&file)).transpose()?;
                 return Err(error.into());
             }
-            eprintln!("signed in; start without the phrase from now on, so that this machine can be signed out");
+            terminal::log("signed in; start without the phrase from now on, so that this machine can be signed out");
         }
         Ok(Self {
             arguments,
@@ -128,7 +129,7 @@ impl<'a> Device<'a> {
         let relays = self.own.store.membership().relays;
         for Replica { listed, open } in self.stores.values() {
             if !listed.relays.iter().any(|relay| relays.contains(relay)) {
-                eprintln!("skipped {:?}, which stays at {:?}", listed.name, listed.relays);
+                terminal::log(format!("skipped {:?}, which stays at {:?}", listed.name, listed.relays));
                 continue;
             }
             let filled = match open {
@@ -140,9 +141,9 @@ impl<'a> Device<'a> {
                 Err(_) => Err("it cannot be opened".into()),
             };
             match filled {
-                Ok(()) => eprintln!("copied {:?}", listed.name),
+                Ok(()) => terminal::log(format!("copied {:?}", listed.name)),
                 Err(error) => {
-                    eprintln!("gossipstore: {:?} is not copied: {error}", listed.name);
+                    terminal::warn(format!("{:?} is not copied: {error}", listed.name));
                     failed += 1;
                 }
             }
@@ -164,7 +165,7 @@ impl<'a> Device<'a> {
         let mut stores = self.own.store.account().list().await.stores;
         let left_out = stores.drain(stores.len().min(STORES_MAX)..).count();
         if left_out > 0 && self.stores.len() < STORES_MAX {
-            eprintln!("gossipstore: stores after the first {STORES_MAX} are left out");
+            terminal::warn(format!("stores after the first {STORES_MAX} are left out"));
         }
         for listed in stores {
             match self.stores.remove(&listed.slot) {
@@ -186,10 +187,7 @@ impl<'a> Device<'a> {
                     if let Err(error) = &replica.open
                         && reported.as_ref() != Some(error)
                     {
-                        eprintln!(
-                            "gossipstore: {:?} is left out until it opens: {error}",
-                            replica.listed.name
-                        );
+                        terminal::warn(format!("{:?} is left out until it opens: {error}", replica.listed.name));
                     }
                     self.stores.insert(replica.listed.slot, replica);
                 }

@@ -6,7 +6,7 @@ use futures::future::OptionFuture;
 use gossipstore_net::{Account, AccountStore, Ended, Handle, MailboxState, Network, Sighting, Status};
 use tokio::time::{Instant, sleep_until};
 
-use crate::member::summary;
+use crate::{member::summary, terminal};
 
 /// How long a store has to be out of reach before that is reported. A retry fits in.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
@@ -32,8 +32,8 @@ pub(super) async fn watch(account: Account, listed: AccountStore, store: Handle)
         if has_source.is_some() && has_source != reported && report_at.is_none_or(|at| at <= Instant::now()) {
             reported = has_source;
             match has_source {
-                Some(true) => eprintln!("replicating {:?}", listed.name),
-                _ => eprintln!("gossipstore: {:?} cannot be reached: {}", listed.name, summary(&status)),
+                Some(true) => terminal::log(format!("replicating {:?}", listed.name)),
+                _ => terminal::warn(format!("{:?} cannot be reached: {}", listed.name, summary(&status))),
             }
         }
         let pause = OptionFuture::from(report_at.filter(|_| has_source != reported).map(sleep_until));

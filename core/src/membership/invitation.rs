@@ -17,7 +17,7 @@ use alloc::{string::String, vec::Vec};
 use base64ct::{Base64UrlUnpadded, Encoding as _};
 use sha2::{Digest as _, Sha256};
 
-use super::{DiscoverySecret, OperationId, Ticket, record::read_handover};
+use super::{DiscoverySecret, OperationId, Ticket, pasted::Pasted, record::read_handover};
 use crate::{
     id::StoreId,
     wire::{
@@ -27,6 +27,10 @@ use crate::{
 };
 
 const VERSION: u8 = 3;
+
+/// Text with a greater first byte, or with fewer characters, is no invitation of any version.
+const VERSION_MAX: u8 = 31;
+const TEXT_CHARS_MIN: usize = 40;
 
 /// The longest store name that an invitation can carry, in bytes.
 pub const NAME_BYTES_MAX: usize = 256;
@@ -39,7 +43,7 @@ pub const RELAY_BYTES_MAX: usize = 512;
 
 const CHECKSUM_BYTES: usize = 4;
 
-/// The most characters that any invitation can have. Longer text is rejected before it is decoded.
+/// The most characters that any invitation can have.
 const TEXT_CHARS_MAX: usize = (98 + NAME_BYTES_MAX + RELAYS_MAX * (RELAY_BYTES_MAX + 2) + 32) * 4 / 3;
 
 /// The contents of an invitation.
@@ -67,31 +71,18 @@ pub enum InvitationError {
     /// The text is empty.
     #[error("the invitation is empty; copy the whole link")]
     Empty,
-    /// The text contains a character that no invitation has.
-    #[error(
-        "character {at} of the invitation is '{}', which no invitation contains; copy the whole link, and nothing else",
-        found.escape_default()
-    )]
-    Character {
-        /// The invalid character.
-        found: char,
-        /// Its position, counted in characters from 1.
-        at: usize,
-    },
+    /// The text is something else, such as the address of a page.
+    #[error("the text has no invitation; copy the whole link, with the part after `#join=`")]
+    Missing,
+    /// The text has different invitations, so the store that is meant is unknown.
+    #[error("the text has several invitations; copy only one link")]
+    Several,
     /// The end of the invitation is missing.
     #[error("the invitation is cut off after {found} of {expected} characters; copy the whole link")]
     Truncated {
         /// The number of characters given.
         found: usize,
         /// The number of characters of the whole invitation.
-        expected: usize,
-    },
-    /// Further characters follow the invitation.
-    #[error("the invitation has {expected} characters, but {found} were given; copy the link, and nothing else")]
-    Trailing {
-        /// The number of characters given.
-        found: usize,
-        /// The number of characters of the invitation.
         expected: usize,
     },
     /// The checksum does not match: some characters were changed.
@@ -128,38 +119,53 @@ impl Invitation {
         Ok(Base64UrlUnpadded::encode_string(&bytes))
     }
 
-    /// Decodes an invitation.
+    /// Reads the invitation in a link, or one without a link. The text may be wrapped over lines or
+    /// percent-encoded, and anything may follow the invitation.
     ///
     /// # Errors
-    /// An [`InvitationError`] that names the cause and a remedy.
+    /// An [`InvitationError`] that names the cause and a remedy. It quotes nothing of the text.
     pub fn decode(input: &str) -> Result<Self, InvitationError> {
-        let text = fragment(input)?;
-        let bytes = decode_prefix(text);
-        let mut reader = Reader::new(&bytes);
+        let mut found = Err(InvitationError::Empty);
+        // An application may have a field of the same name.
+        for candidate in Pasted::new(input).candidates() {
+            match (&found, Self::decode_digits(candidate)) {
+                (Ok(first), Ok(next)) if *first != next => return Err(InvitationError::Several),
+                (Err(InvitationError::Empty | InvitationError::Missing), next) | (Err(_), next @ Ok(_)) => found = next,
+                _ => {}
+            }
+        }
+        found
+    }
+
+    /// Decodes the invitation at the start of some base64url digits.
+    fn decode_digits(digits: &str) -> Result<Self, InvitationError> {
+        let digits = &digits[..digits.len().min(TEXT_CHARS_MAX)];
+        let start = Base64UrlUnpadded::decode_vec(&digits[..digits.len() / 4 * 4]).unwrap_or_default();
+        let mut reader = Reader::new(&start);
         match reader.byte() {
             Ok(VERSION) => {}
-            Ok(other) => return Err(InvitationError::Version(other)),
-            Err(_) => return Err(InvitationError::Empty),
+            Ok(other @ ..=VERSION_MAX) if digits.len() >= TEXT_CHARS_MIN => {
+                return Err(InvitationError::Version(other));
+            }
+            _ if digits.is_empty() => return Err(InvitationError::Empty),
+            _ => return Err(InvitationError::Missing),
         }
         // A length above the bound means that the length itself is damaged.
         let length = reader.length("content", TEXT_CHARS_MAX);
         let length = length.map_err(|_| InvitationError::Damaged)?;
-        let content = reader.rest();
-        let expected = (4 * (bytes.len() - content.len() + length + CHECKSUM_BYTES)).div_ceil(3);
-        match text.len() {
-            found if found < expected => return Err(InvitationError::Truncated { found, expected }),
-            found if found > expected => return Err(InvitationError::Trailing { found, expected }),
-            _ => {}
-        }
-        // Not all bits of the last character are used. Comparing with the canonical text rejects
-        // variants.
-        let is_canonical = Base64UrlUnpadded::encode_string(&bytes) == text;
+        let header = start.len() - reader.rest().len();
+        let expected = (4 * (header + length + CHECKSUM_BYTES)).div_ceil(3);
+        let found = digits.len();
+        let text = digits
+            .get(..expected)
+            .ok_or(InvitationError::Truncated { found, expected })?;
+        // This also refuses a last character whose unused bits are set.
+        let bytes = Base64UrlUnpadded::decode_vec(text).map_err(|_| InvitationError::Damaged)?;
         let parts = bytes.split_last_chunk::<CHECKSUM_BYTES>();
-        if !is_canonical || parts.is_none_or(|(payload, claimed)| checksum(payload) != *claimed) {
-            return Err(InvitationError::Damaged);
-        }
+        let intact = parts.filter(|(payload, claimed)| checksum(payload) == **claimed);
+        let (payload, _) = intact.ok_or(InvitationError::Damaged)?;
         let malformed = |_| InvitationError::Malformed("has malformed contents");
-        let invitation = Self::read(&content[..length]).map_err(malformed)?;
+        let invitation = Self::read(&payload[header..]).map_err(malformed)?;
         Self::validate(&invitation.name, &invitation.relays)?;
         Ok(invitation)
     }
@@ -209,32 +215,6 @@ impl Invitation {
     }
 }
 
-/// Strips the whitespace and the `#` that people paste along with a fragment, and the preview that
-/// follows a `~` in a link. Checks the characters.
-fn fragment(input: &str) -> Result<&str, InvitationError> {
-    let text = input.trim();
-    let text = text.strip_prefix('#').unwrap_or(text);
-    let text = text.split('~').next().unwrap_or(text);
-    let is_invalid = |char: char| !(char.is_ascii_alphanumeric() || matches!(char, '-' | '_'));
-    match text.chars().enumerate().find(|(_, char)| is_invalid(*char)) {
-        Some((at, found)) => Err(InvitationError::Character { found, at: at + 1 }),
-        None if text.len() > TEXT_CHARS_MAX => Err(InvitationError::Trailing {
-            found: text.len(),
-            expected: TEXT_CHARS_MAX,
-        }),
-        None => Ok(text),
-    }
-}
-
-/// Decodes base64url text. If the end is missing, returns the bytes that are complete.
-fn decode_prefix(text: &str) -> Vec<u8> {
-    let is_digit = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
-    let whole_groups = text.bytes().take_while(is_digit).count() / 4 * 4;
-    Base64UrlUnpadded::decode_vec(text)
-        .or_else(|_| Base64UrlUnpadded::decode_vec(&text[..whole_groups]))
-        .unwrap_or_default()
-}
-
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
     *Sha256::digest(bytes)
         .first_chunk()
@@ -280,20 +260,72 @@ mod tests {
         assert!(long.encode().unwrap().len() < 340);
     }
 
+    /// Returns text with a separator after every 60 characters.
+    fn wrapped(text: &str, separator: &str) -> String {
+        let lines = text.as_bytes().chunks(60).map(|line| str::from_utf8(line).unwrap());
+        Vec::from_iter(lines).join(separator)
+    }
+
     #[test]
-    fn ignores_whitespace_and_the_hash_sign_around_a_fragment() {
+    fn reads_a_link_as_people_paste_it() {
         let text = invitation().encode().unwrap();
-        assert_eq!(decode(&format!(" #{text}\n")), Ok(invitation()));
+        let link = format!("https://example.org/#join={text}");
+        let endings = [
+            ".", ",", ")", "/", ">", "].", "\u{2026}", "~WyJ4Il0", "&x=1", " thanks", "\nAda",
+        ];
+        let separators = ["\n", "\r\n", " ", "\n> ", "%20", "%0A", "\u{ad}", "\u{200b}", "%C2%A0"];
+        let others = [
+            format!(" #{text}\n"),
+            format!("(\"{text}\")"),
+            format!("join={text}"),
+            format!("example.org/#join={text}"),
+            format!("https://example.org/%23join={text}"),
+            format!("https://example.org/%23JOIN%3d{text}"),
+            format!("https://example.org/?join=yes#/list?a=1&join={text}"),
+            format!("https://example.org/#jo\nin={text}"),
+            format!("Join us: <{link}>"),
+            format!("[{link}]({link})"),
+        ];
+        let forms = endings.iter().map(|ending| format!("{link}{ending}"));
+        let forms = forms.chain(separators.iter().map(|separator| wrapped(&link, separator)));
+        for form in forms.chain(others) {
+            assert_eq!(decode(&form), Ok(invitation()), "{form}");
+        }
+    }
+
+    #[test]
+    fn refuses_a_text_with_two_different_invitations() {
+        let other = Invitation {
+            store: StoreId([2; 16]),
+            ..invitation()
+        };
+        let [text, other] = [invitation(), other].map(|invitation| invitation.encode().unwrap());
+        for field in ["&join=", "%23JOIN%3D", "&%6Aoin=%23", "\nhttps://example.org/#join="] {
+            assert_eq!(
+                decode(&format!("#join={text}{field}{other}")),
+                Err(InvitationError::Several)
+            );
+        }
     }
 
     #[test]
     fn errors_name_the_cause() {
         let text = invitation().encode().unwrap();
         let length = text.len();
-        assert_eq!(decode(" "), Err(InvitationError::Empty));
-        assert_eq!(decode("#"), Err(InvitationError::Empty));
-        let url = format!("https://example.org/#{text}");
-        assert_eq!(decode(&url), Err(InvitationError::Character { found: ':', at: 6 }));
+        for empty in [" ", "#", "https://example.org/#join="] {
+            assert_eq!(decode(empty), Err(InvitationError::Empty));
+        }
+        // No page reads an invitation that has no field.
+        let bare = format!("https://example.org/#{text}");
+        for other in ["https://example.org/#/list", "Ada", "%4", &"abandon ".repeat(12), &bare] {
+            assert_eq!(decode(other), Err(InvitationError::Missing), "{other}");
+        }
+        assert_eq!(decode(&text.replacen('A', "B", 1)), Err(InvitationError::Version(7)));
+        let cut = format!("?join=yes#join={}.&join=no", &text[..100]);
+        assert!(matches!(
+            decode(&cut),
+            Err(InvitationError::Truncated { found: 100, .. })
+        ));
         for found in 4..length {
             let error = decode(&text[..found]).unwrap_err();
             assert!(
@@ -301,8 +333,6 @@ mod tests {
                 "{found} characters: {error}"
             );
         }
-        let doubled = format!("{text}{text}");
-        assert!(matches!(decode(&doubled), Err(InvitationError::Trailing { .. })));
     }
 
     #[test]

@@ -14,6 +14,7 @@ mod discovery;
 pub(crate) mod hpke;
 mod invitation;
 pub(crate) mod keys;
+mod pasted;
 mod proof;
 mod record;
 pub(crate) mod secret;

@@ -72,7 +72,8 @@ async function withUndo() {
 async function inReplicate() {
   const store = await GossipStore.open('s', { relays: [relay], storage: 'memory' });
   const file = `--file=${join(directory, 'replica')}`;
-  const replica = spawn(program, ['replicate', await store.link(), file], { timeout: 90_000 });
+  const env = { ...process.env, GOSSIPSTORE_INVITATION: await store.link() };
+  const replica = spawn(program, ['replicate', file], { env, timeout: 90_000 });
   let log = '';
   replica.stderr.on('data', (text) => (log += text));
   await store.synced({ peers: 1 });

@@ -48,7 +48,12 @@ function createStore(relay) {
     await store.synced();
     await store.close();`;
   const link = runIn({ cwd: project, env }, 'node', '--input-type=module', '--eval', program).trim();
-  return gossipstore(undefined, 'join', link);
+  return runIn(
+    { cwd: folder, env: { ...env, GOSSIPSTORE_INVITATION: link } },
+    'npx',
+    '@gossipstore/relay',
+    'join',
+  ).trim();
 }
 
 test('publishes each package after those that it needs, and none twice', (t) => {

@@ -68,7 +68,8 @@ test('the installed command reads and writes the same values as a browser', asyn
   // The package reads only canonical encodings.
   const json =
     '{"ü":[0,-0,1.0,1.5,0.1,100000.5,-25,1e300,5e-324,9007199254740991,9007199254740992],"aa":"𝄞","b":{"":null}}';
-  env.GOSSIPSTORE_KEY = run('join', `https://example.org/${fragment}`).trim();
+  env.GOSSIPSTORE_INVITATION = `https://example.org/${fragment}`;
+  env.GOSSIPSTORE_KEY = run('join').trim();
   run('set', 'theirs', json);
   await expect.poll(() => get(ada.page, 'theirs')).toEqual(JSON.parse(json));
   await ada.page.evaluate((json) => window.gossipstore?.store.set('ours', [JSON.parse(json), new Date(1_000)]), json);

@@ -33,10 +33,5 @@ fn invitation(text: &str) {
         return;
     };
     let written = invitation.encode().expect("a decoded invitation can be encoded");
-    assert_eq!(
-        written,
-        text.trim().trim_start_matches('#'),
-        "an invitation has a single encoding"
-    );
     assert_eq!(Invitation::decode(&written), Ok(invitation));
 }

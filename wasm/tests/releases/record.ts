@@ -58,7 +58,7 @@ export async function record(folder: string): Promise<void> {
   );
 
   const file = join(relay.folder, 'sample.redb');
-  const key = await commandLine(['join', link, '--name', 'Bot']);
+  const key = await commandLine(['join', '--name', 'Bot'], { GOSSIPSTORE_INVITATION: link });
   await commandLine(['get', 'visits', '--file', file], { GOSSIPSTORE_KEY: key });
   writeFileSync(join(folder, 'sample.redb.gz'), gzipSync(readFileSync(file)));
 

@@ -1,8 +1,11 @@
 /// <reference lib="es2022.error" preserve="true" />
+
 /**
  * The package's error type, with stable error codes. `docs/errors.md` lists the codes and their
  * remedies.
  */
+
+import { printable } from './printable.js';
 
 /**
  * The stable codes of `GossipStoreError`. `docs/errors.md` says for each when it occurs and how to
@@ -72,7 +75,7 @@ export class GossipStoreError extends Error {
   readonly isVisible: boolean;
 
   constructor(code: ErrorCode, message: string, options?: ErrorOptions & { isVisible?: boolean | undefined }) {
-    super(message, options);
+    super(printable(message), options);
     this.code = code;
     this.isVisible = options?.isVisible ?? false;
   }

@@ -1,6 +1,7 @@
 /** Converts stored fields to the application's rows, by the definition of a collection. */
 
 import { GossipStoreError } from '../basics/errors.js';
+import { printable } from '../basics/printable.js';
 import { areEqual } from '../data/codec/equal.js';
 import { filesIn } from '../data/values/attachments.js';
 import { DocumentHandle } from '../documents/document-handle.js';
@@ -300,7 +301,9 @@ export class RowFormat {
     if (this.#filledFields.has(name)) return;
     this.#filledFields.add(name);
     console.warn(
-      `GossipStore: stored rows of ${this.#owner.collection} lack \`${name}\`, and the validator fills it in. Queries see only \`defaults\`, so add it there.`,
+      printable(
+        `GossipStore: stored rows of ${this.#owner.collection} lack \`${name}\`, and the validator fills it in. Queries see only \`defaults\`, so add it there.`,
+      ),
     );
   }
 

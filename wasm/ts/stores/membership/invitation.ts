@@ -9,11 +9,8 @@ import type { DecodedInvitation, MemberChange, MemberRole } from '../../gossipst
 import { loadWasm } from '../../hosts/engine/load.js';
 import { toError, toFailure } from '../../hosts/requests/failure.js';
 import type { Status } from '../../hosts/requests/status.js';
-import { type LinkPreview, splitPreview } from './link-preview.js';
-import { readField } from './url-fields.js';
-
-/** The field of a link's fragment with the invitation. */
-export const INVITATION_FIELD = 'join';
+import { peekLink } from './link-peek.js';
+import type { LinkPreview } from './link-preview.js';
 
 /** How many digits of its id the name of a joined store has. */
 const SUFFIX_DIGITS = 8;
@@ -21,7 +18,10 @@ const SUFFIX_DIGITS = 8;
 export interface InviteOptions {
   /** The role that it gives. Default: `writer`. The owner appoints admins by `members.setRole`. */
   role?: 'reader' | 'writer' | undefined;
-  /** How many may join by it, up to 1,000. Default: 10. Further holders wait for an admin. */
+  /**
+   * How many may join by it, up to 1,000. Default: 10. Further holders wait for an admin. The
+   * removal of any member ends a link with more than one use.
+   */
   uses?: number | undefined;
   /**
    * After how many milliseconds it ends, or `Infinity`. Its members stay after that.
@@ -102,11 +102,11 @@ function checkSeconds(ttl: number | undefined): number | undefined {
   return ttl === undefined ? undefined : Math.ceil((checkTtl('link', ttl) ?? Number.POSITIVE_INFINITY) / 1_000);
 }
 
-/** Returns the invitation in a text, which may be a whole link, and the preview that follows it. */
-export function checkInvitation(method: string, invitation: unknown): [invitation: string, preview: LinkPreview] {
+/** Returns a link or an invitation as it was pasted. */
+export function checkInvitation(method: string, invitation: unknown): string {
   const text = checkText(method, 'invitation', invitation);
   if (text === undefined) throw invalidOptions(method, 'the invitation is missing; pass the text that `link` returned');
-  return splitPreview(readField(text.trim(), INVITATION_FIELD) ?? text);
+  return text;
 }
 
 export function checkJoin(method: string, options: JoinOptions | undefined): JoinOptions {
@@ -119,9 +119,9 @@ export function checkJoin(method: string, options: JoinOptions | undefined): Joi
 /** Returns the readable contents of an invitation, for `GossipStore.readInvitation`. */
 export async function readInvitation(invitation: string, options: EngineOptions | undefined): Promise<Invitation> {
   locateWasm('readInvitation', checkOptions('readInvitation', options, ['wasm']).wasm);
-  const [text, preview] = checkInvitation('readInvitation', invitation);
+  const text = checkInvitation('readInvitation', invitation);
   const { store: id, ...readable } = await decode(text);
-  return { id, ...readable, ...preview };
+  return { id, ...readable, ...peekLink(text)?.preview };
 }
 
 /** Returns the suffix that `join` adds to the name of a store. */

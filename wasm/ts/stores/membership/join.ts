@@ -12,6 +12,7 @@ import { toError, toFailure } from '../../hosts/requests/failure.js';
 import { findStores, storeIdOf } from '../on-device/inventory.js';
 import { checkInvitation, checkJoin, decode, type JoinOptions, nameSuffix } from './invitation.js';
 import { peekInvitation } from './invitation-peek.js';
+import { peekLink } from './link-peek.js';
 
 /** How many characters of an invitation's name are kept, so that the longer name fits another. */
 const NAME_CHARS_MAX = 60;
@@ -33,9 +34,10 @@ export async function join<S>(
   open: (options: CheckedOptions) => Promise<S>,
 ): Promise<S> {
   const { name: requested, ...rest } = checkJoin('join', options);
-  const [text, { title }] = checkInvitation('join', invitation);
+  const text = checkInvitation('join', invitation);
+  const peeked = peekLink(text);
   const given = checkOpen(requested ?? 'unnamed', rest);
-  const hint = peekInvitation(text);
+  const hint = peeked && peekInvitation(peeked.digits);
   if (hint && !engineChoice().hasStarted) preconnect({ ...given, ...hint, relays: given.relays ?? hint.relays });
   const isNameFixed = isNameExact && requested !== undefined;
   // A link can give any name to a store that is here. A second replica would trust its relays.
@@ -53,7 +55,7 @@ export async function join<S>(
   if (checked.account) {
     const isTaken = await checked.account.has(freeNames[0] as string);
     const name = freeNames.at(isTaken ? -1 : 0) as string;
-    return open({ ...checked, name, invitation: text, store: decoded.store, title });
+    return open({ ...checked, name, invitation: text, store: decoded.store, title: peeked?.preview.title });
   }
   for (const name of new Set([checked.name, ...(await others).map(({ name }) => name), ...freeNames])) {
     const resident = await residentOf(name, checked.storage).catch((error) => {

@@ -18,6 +18,9 @@ const SEPARATOR = '~';
 /** Two labels that consist of escaped characters take less than this, in characters. */
 const ENCODED_LENGTH_MAX = 2_100;
 
+/** A JSON array of two strings, at the start of a text. */
+const TWO_TEXTS = /^\["(?:[^"\\]|\\.)*","(?:[^"\\]|\\.)*"\]/;
+
 /** Returns an invitation, followed by the preview unless that is empty. */
 export function withPreview(invitation: string, title = '', inviter = ''): string {
   if (!title && !inviter) return invitation;
@@ -25,15 +28,20 @@ export function withPreview(invitation: string, title = '', inviter = ''): strin
   return invitation + SEPARATOR + toBase64Url(String.fromCharCode(...bytes));
 }
 
-/** Splits a result of `withPreview`. A preview that is cut off or malformed counts as absent. */
-export function splitPreview(text: string): [invitation: string, preview: LinkPreview] {
-  const [invitation = '', encoded = ''] = text.split(SEPARATOR, 2);
+/**
+ * Reads the digits after the `~`, which may go on with the next words of a sentence. A preview that
+ * is cut off or malformed counts as absent.
+ */
+export function readPreview(digits: string): LinkPreview {
   try {
-    const binary = fromBase64Url(encoded.slice(0, ENCODED_LENGTH_MAX));
-    const parsed = JSON.parse(new TextDecoder().decode(Uint8Array.from(binary, (byte) => byte.charCodeAt(0))));
-    const [title, inviter] = parsed.map((label: unknown) => isLabel(label) && label);
-    return [invitation, { ...(title && { title }), ...(inviter && { inviter }) }];
+    // Padding digits make any length valid.
+    const binary = fromBase64Url(`${digits}AAA`.slice(0, Math.min(digits.length + 3, ENCODED_LENGTH_MAX) & ~3));
+    const text = new TextDecoder().decode(Uint8Array.from(binary, (byte) => byte.charCodeAt(0)));
+    const [title, inviter] = JSON.parse(TWO_TEXTS.exec(text)?.[0] ?? '[]').map(
+      (label: unknown) => isLabel(label) && label,
+    );
+    return { ...(title && { title }), ...(inviter && { inviter }) };
   } catch {
-    return [invitation, {}];
+    return {};
   }
 }

@@ -5,9 +5,10 @@ import { isServer } from '../../basics/platform/server.js';
 import { type CheckedOptions, checkOpen } from '../../data/options.js';
 import type { Schema } from '../../data/values/schema-types.js';
 import { hasStore } from '../on-device/inventory.js';
-import { checkJoin, INVITATION_FIELD, INVITE_OPTIONS, type InviteOptions, type JoinOptions } from './invitation.js';
+import { checkJoin, INVITE_OPTIONS, type InviteOptions, type JoinOptions } from './invitation.js';
 import { join } from './join.js';
-import { type LinkPreview, splitPreview } from './link-preview.js';
+import { INVITATION_FIELD, peekLink } from './link-peek.js';
+import type { LinkPreview } from './link-preview.js';
 import { readField, withField, withoutField } from './url-fields.js';
 
 /** The options of `store.link`: the role that a link gives, its limits and its page. */
@@ -39,13 +40,12 @@ export function checkLink(options: LinkOptions | undefined) {
   const { page, preview = true, ...invite } = checkOptions('link', options, [...INVITE_OPTIONS, 'page', 'preview']);
   const address = page ?? globalThis.location?.href;
   const hasPreview = checkFlag('link', 'preview', preview);
-  return { page: address === undefined ? '' : toUrl('link', address).href, invite, hasPreview };
+  return { page: address === undefined ? '' : checkUrl('link', address), invite, hasPreview };
 }
 
 /** See `GossipStore.previewLink`. */
 export function previewLink(link: string | { readonly href: string }): LinkPreview | undefined {
-  const invitation = readField(String(typeof link === 'string' ? link : link?.href), INVITATION_FIELD);
-  return invitation === undefined ? undefined : splitPreview(invitation)[1];
+  return peekLink(String(typeof link === 'string' ? link : link?.href))?.preview;
 }
 
 /** Returns the address that opens the store of an invitation. */
@@ -62,17 +62,19 @@ export async function openLink<S extends { readonly name: string }>(
 ): Promise<S | undefined> {
   const { name, ...rest } = checkJoin('openLink', options);
   const own = checkOpen(name ?? 'unnamed', rest);
-  const address = toUrl('openLink', typeof link === 'string' ? link : link?.href).href;
-  const isPageAddress = address === globalThis.location?.href;
+  const text = checkText('openLink', 'link', typeof link === 'string' ? link : link?.href);
+  if (text === undefined) throw noUrl('openLink');
+  const address = toUrl(text);
+  const isPageAddress = address !== undefined && address === globalThis.location?.href;
   if (isPageAddress) reloadOnNewLink();
-  const invitation = readField(address, INVITATION_FIELD);
+  const invitation = peekLink(text);
   if (invitation === undefined) {
-    const stored = await nameToOpen(address, name, own);
+    const stored = await nameToOpen(checkUrl('openLink', text), name, own);
     return stored === undefined ? undefined : open({ ...own, name: stored });
   }
-  const store = await join(invitation, { ...rest, name }, false, open);
+  const store = await join(text, { ...rest, name }, false, open);
   // Others could read the invitation there. The name lets a reload find the store.
-  if (isPageAddress && readField(location.href, INVITATION_FIELD) === invitation) {
+  if (isPageAddress && peekLink(location.href)?.digits === invitation.digits) {
     const page = withoutStore(location.href);
     globalThis.history?.replaceState(
       history.state,
@@ -118,13 +120,23 @@ export function withoutStore(url: string): string {
   return withoutField(withoutField(url, INVITATION_FIELD), NAME_FIELD, (value) => value === name);
 }
 
-function toUrl(method: string, address: string | URL | undefined): URL {
-  const text = address === undefined ? undefined : checkText(method, 'link', String(address));
-  const base = globalThis.location?.href ?? (text?.startsWith('#') ? 'about:blank' : undefined);
+/** Returns the absolute form of an address, or `undefined` if it is none. */
+function toUrl(address: string): string | undefined {
+  const base = globalThis.location?.href ?? (address.startsWith('#') ? 'about:blank' : undefined);
   try {
-    if (text !== undefined) return new URL(text, base);
+    return new URL(address, base).href;
   } catch {
-    // The error below names the remedy.
+    // That error has the address, which may have an invitation.
+    return undefined;
   }
-  throw invalidOptions(method, `\`${text}\` is not a URL; pass that of the page, such as \`location\``);
+}
+
+function checkUrl(method: string, address: string | URL): string {
+  const url = toUrl(checkText(method, 'link', String(address)) as string);
+  if (url === undefined) throw noUrl(method);
+  return url;
+}
+
+function noUrl(method: string): GossipStoreError {
+  return invalidOptions(method, 'the address is not a URL; pass that of the page, such as `location`');
 }

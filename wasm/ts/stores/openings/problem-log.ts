@@ -1,6 +1,7 @@
 /** Warns in the console once about each problem of a store that lasts, with its remedy. */
 
 import { setRealTimeout } from '../../basics/platform/timers.js';
+import { printable } from '../../basics/printable.js';
 import { accessErrors, isShutOut } from '../../calls/access.js';
 import type { Status } from '../../gossipstore.js';
 
@@ -36,7 +37,7 @@ export class ProblemLog {
     setRealTimeout(() => {
       if (this.#problems.get(place) !== problem) return;
       // As an argument, because the console interprets `%` in the first one.
-      console.warn('%s', `GossipStore ${JSON.stringify(this.#store)}: ${problem.text}`);
+      console.warn('%s', printable(`GossipStore ${JSON.stringify(this.#store)}: ${problem.text}`));
     }, WARNING_DELAY_MS);
   }
 }

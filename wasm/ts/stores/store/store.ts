@@ -265,7 +265,7 @@ export class GossipStore<S extends Schema = Schema> extends KeyValueStore<S> {
       simulation: Simulation,
     ) =>
       GossipStore.#open<S>(
-        { ...checkOpen(name, options), invitation: invitation && checkInvitation('join', invitation)[0] },
+        { ...checkOpen(name, options), invitation: invitation && checkInvitation('join', invitation) },
         simulation,
       ),
     seedOrderKeys,
